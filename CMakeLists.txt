@@ -79,7 +79,7 @@ function(weft_folder folder)
     string(REPLACE "/" "_" name ${folder})
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.c)
     if(ARG_WITHOUT)
-        list(FILTER sources EXCLUDE REGEX "/${folder}/(${ARG_WITHOUT})/")
+        list(FILTER sources EXCLUDE REGEX "/${folder}/(${ARG_WITHOUT})")
     endif()
     set(adaptors ${sources})
     list(FILTER adaptors INCLUDE REGEX "${ADAPTOR_PATTERN}")
@@ -111,16 +111,17 @@ weft_folder(base
 weft_folder(kv CORE weft_base)
 weft_folder(gossip CORE weft_kv PkgConfig::WEFT_ZSTD ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
 weft_folder(shuffle CORE weft_base ADAPTORS weft_base_adaptors PkgConfig::WEFT_UV)
-weft_folder(conf WITHOUT manual CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
+weft_folder(conf WITHOUT manual/ CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
 
 # The local socket: what both ends share, the C library, and the commands that use it.
 weft_folder(node/api CORE weft_shuffle weft_conf)
 weft_folder(clients/c CORE weft_node_api
     ADAPTORS weft_node_api_adaptors weft_base_adaptors)
-weft_folder(clients WITHOUT c CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
+weft_folder(cli WITHOUT "run/|main_posix"
+    CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
     ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_adaptors)
 
-weft_folder(node WITHOUT "api|sim|program" CORE weft_gossip weft_shuffle weft_node_api
+weft_folder(node WITHOUT "api/|sim/" CORE weft_gossip weft_shuffle weft_node_api
     PkgConfig::WEFT_ZLIB
     ADAPTORS weft_gossip_adaptors weft_shuffle_adaptors weft_conf_adaptors
     weft_node_api_adaptors PkgConfig::WEFT_UV ${CMAKE_DL_LIBS}
@@ -166,7 +167,7 @@ set(console_scripts dom.js format.js api.js rates.js timeline.js layout.js graph
     cluster.js verdict.js main.js)
 list(TRANSFORM console_scripts PREPEND node/http/console/)
 weft_embed(console.js ${console_scripts})
-set_source_files_properties(node/http/resource.c node/program/cmd_version_posix.c PROPERTIES
+set_source_files_properties(node/http/resource.c cli/run/cmd_version_posix.c PROPERTIES
     INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR})
 
 set_source_files_properties(node/core/version.c PROPERTIES COMPILE_DEFINITIONS
@@ -176,21 +177,21 @@ set_source_files_properties(node/core/version.c PROPERTIES COMPILE_DEFINITIONS
 # build; only the program is linked again when it has changed.
 set(commit_header ${PROJECT_BINARY_DIR}/weft_commit.h)
 set(find_commit ${CMAKE_COMMAND} -D SOURCE=${PROJECT_SOURCE_DIR} -D HEADER=${commit_header}
-    -D COMMIT=${WEFT_COMMIT} -P ${PROJECT_SOURCE_DIR}/node/program/version.cmake)
+    -D COMMIT=${WEFT_COMMIT} -P ${PROJECT_SOURCE_DIR}/cli/run/version.cmake)
 execute_process(COMMAND ${find_commit} COMMAND_ERROR_IS_FATAL ANY)
 add_custom_target(weft_commit COMMAND ${find_commit} BYPRODUCTS ${commit_header} VERBATIM)
-set_source_files_properties(node/program/build_uv.c PROPERTIES
+set_source_files_properties(cli/run/build_uv.c PROPERTIES
     COMPILE_DEFINITIONS
     "WEFT_INIH_VERSION=\"${WEFT_INIH_VERSION}\";WEFT_LIBRARIES=\"${WEFT_LIBRARIES}\""
     COMPILE_OPTIONS "-include;${commit_header}")
 
-file(GLOB program_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/node/program/*.c)
-add_executable(weft ${program_sources})
+file(GLOB program_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/cli/run/*.c)
+add_executable(weft cli/main_posix.c ${program_sources})
 set_target_properties(weft PROPERTIES
     C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF)
 target_compile_definitions(weft PRIVATE _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
 target_link_libraries(weft PRIVATE
-    weft_flags weft_node_adaptors weft_clients_adaptors weft_sim_adaptors)
+    weft_flags weft_node_adaptors weft_cli_adaptors weft_sim_adaptors)
 target_link_options(weft PRIVATE ${WEFT_LINK_WHOLE})
 add_dependencies(weft weft_commit)
 

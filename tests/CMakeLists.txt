@@ -95,18 +95,19 @@ function(weft_tests program)
     target_link_options(${program} PRIVATE ${WEFT_LINK_PARTS})
 endfunction()
 
-foreach(folder base kv gossip shuffle conf clients node)
+foreach(folder base kv gossip shuffle conf clients node cli)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS
         ${CMAKE_CURRENT_SOURCE_DIR}/unit/${folder}/*_test.c)
     weft_tests(${folder}_tests FOLDER unit COST 3000 SOURCES ${sources} LIBRARIES
         $<TARGET_NAME_IF_EXISTS:weft_${folder}_adaptors>
         $<TARGET_NAME_IF_EXISTS:weft_${folder}>)
 endforeach()
-target_link_libraries(clients_tests PRIVATE weft_node)
+target_link_libraries(clients_tests PRIVATE weft_clients_c_adaptors)
+target_link_libraries(cli_tests PRIVATE weft_node)
 target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/conf/manual/settings_text.c)
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
 weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
-    LIBRARIES weft_sim_adaptors weft_clients)
+    LIBRARIES weft_sim_adaptors weft_cli)
 set(commits sim/commits/agreement.c sim/commits/check.c sim/commits/check_partitions.c
     sim/commits/commits.c sim/commits/directory.c sim/commits/lasting.c sim/commits/operator.c
     sim/commits/partitions.c sim/commits/progress.c sim/commits/recv.c sim/commits/split.c)
@@ -126,7 +127,7 @@ add_executable(weft-sim ${commits} ${experiments})
 set_target_properties(weft-sim PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
 target_compile_definitions(weft-sim PRIVATE
     _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
-target_link_libraries(weft-sim PRIVATE weft_flags weft_sim weft_clients)
+target_link_libraries(weft-sim PRIVATE weft_flags weft_sim weft_cli)
 target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
 computing_test(sim_experiments extended 5000 weft-sim --small --seed 1)
@@ -174,7 +175,7 @@ foreach(source ${fuzz_targets})
 endforeach()
 
 foreach(name node_checkpoint node_core shuffle_cluster)
-    target_link_libraries(${name}_fuzz PRIVATE weft_sim weft_clients)
+    target_link_libraries(${name}_fuzz PRIVATE weft_sim weft_cli)
 endforeach()
 
 # Taps: calls of FUNCTIONS, which LIBRARY has, go to __wrap_NAME in SOURCES, and that may call

@@ -16,7 +16,7 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
-FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "node", "clients"]
+FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "node", "clients", "cli"]
 ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|/main\.c$")
 MUST = 0.95
 

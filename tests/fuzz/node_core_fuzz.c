@@ -12,7 +12,7 @@
 
 #include "base/macros.h"
 #include "base/text/read_json.h"
-#include "clients/commands/show.h"
+#include "cli/common/show.h"
 #include "gossip/wire/encode.h"
 #include "shuffle/link/internal.h"
 #include "shuffle/state/key_owners.h"

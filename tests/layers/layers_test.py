@@ -28,9 +28,9 @@ CLEAN = {
     "node/core/node_json.c": "#include <json-c/json.h>",
     "node/sim/world.h": '#include "node/core/node.h"',
     "node/sim/world.c": '#include "node/sim/world.h"\n#include <stdio.h>',
-    "node/program/cmd_sim_posix.c": '#include "node/sim/world.h"\n#include <unistd.h>',
-    "clients/records/send_posix.h": "",
-    "node/program/main_posix.c": '#include "clients/records/send_posix.h"\n#include <signal.h>',
+    "cli/run/cmd_sim_posix.c": '#include "node/sim/world.h"\n#include <unistd.h>',
+    "cli/send/send_posix.h": "",
+    "cli/main_posix.c": '#include "cli/send/send_posix.h"\n#include <signal.h>',
     "tests/unit/any_test.c": '#include "no/such.h"\n#include <uv.h>',
 }
 

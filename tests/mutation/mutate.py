@@ -42,13 +42,14 @@ KNOWN = WORK / "known.json"
 ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|^node/sim/")
 # The tests that may detect a change in a folder: its own, and those of folders that use it.
 ABOVE = {
-    "base": ["base", "kv", "gossip", "shuffle", "conf", "clients", "node"],
+    "base": ["base", "kv", "gossip", "shuffle", "conf", "clients", "node", "cli"],
     "kv": ["kv", "gossip", "node"],
     "gossip": ["gossip", "node"],
-    "shuffle": ["shuffle", "clients", "node"],
-    "conf": ["conf", "clients", "node"],
-    "clients": ["clients", "node"],
-    "node": ["node"],
+    "shuffle": ["shuffle", "clients", "node", "cli"],
+    "conf": ["conf", "clients", "node", "cli"],
+    "clients": ["clients", "cli"],
+    "node": ["node", "cli"],
+    "cli": ["cli"],
 }
 FOLDERS = list(ABOVE)
 MUST = 0.85

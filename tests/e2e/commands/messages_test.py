@@ -10,7 +10,7 @@ from support import ROOT
 from support.cluster import ClusterTest, agree, wait_until
 from support.sources import read_source
 
-PRODUCT = ("base", "clients", "conf", "gossip", "node", "shuffle")
+PRODUCT = ("base", "cli", "clients", "conf", "gossip", "node", "shuffle")
 
 
 class Causes(ClusterTest):

@@ -10,10 +10,10 @@
 #include <semaphore.h>
 
 #include "base/hash.h"
+#include "cli/pipe/pipe_files.h"
+#include "cli/pipe/unsent.h"
+#include "cli/send/spool/spool_queue.h"
 #include "clients/c/files/commit_files.h"
-#include "clients/records/pipe/pipe_files.h"
-#include "clients/records/pipe/unsent.h"
-#include "clients/records/spool/spool_queue.h"
 #include "tests/sim/files/disk.h"
 
 enum {

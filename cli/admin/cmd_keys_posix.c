@@ -1,0 +1,182 @@
+/* The `weft keys` commands, which generate a cluster key and replace it while the cluster runs.
+ *
+ * A change is requested repeatedly until every node has applied it, so that it also reaches
+ * nodes that are busy or have just started. */
+#include "cli/admin/admin.h"
+
+#include <fcntl.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/keyring.h"
+#include "cli/common/progress_posix.h"
+#include "cli/common/show.h"
+#include "conf/key_file_posix.h"
+#include "node/api/client_posix.h"
+
+struct change {
+    const struct cli *cli;
+    uint64_t deadline_ms;
+    struct progress progress;
+};
+
+/* Prints a new cluster key, and makes the output file private if other users can access it. A
+ * file that is already closed to them keeps its mode, because it may be shared with a service's
+ * group on purpose. */
+int cmd_keys_gen(const struct cli *cli)
+{
+    char key[KEYRING_KEY_TEXT_BYTES + 1];
+    struct stat out;
+
+    (void)cli;
+    (void)prctl(PR_SET_DUMPABLE, 0);
+    (void)setvbuf(stdout, NULL, _IONBF, 0); /* a buffer would keep a copy of the key */
+    (void)keyring_generate(key);
+    key[KEYRING_KEY_TEXT_BYTES - 1] = '\n';
+    key[KEYRING_KEY_TEXT_BYTES] = '\0';
+    if (fstat(STDOUT_FILENO, &out) == 0 && S_ISREG(out.st_mode) && (out.st_mode & S_IRWXO) != 0 &&
+            fchmod(STDOUT_FILENO, S_IRUSR | S_IWUSR) != 0) {
+        return cmd_fail(CLI_EXIT_FAILURE, "cannot set the mode of the key file");
+    }
+    (void)fputs(key, stdout);
+    keyring_wipe(key, sizeof(key));
+    return cmd_finish(CLI_EXIT_DONE);
+}
+
+/* Repeats a request until every node has applied it. `key` is the new cluster key or a
+ * fingerprint, and `done` is the beginning of the success message. */
+static int change(struct change *c, enum request_command command, const char *key, const char *done)
+{
+    const struct request request = {.command = command, .key = bytes_text(key)};
+    uint64_t began_ms = client_now_ms();
+    char node[ANSWER_TEXT_BYTES];
+    char id[ANSWER_TEXT_BYTES];
+    char obstacle[ANSWER_TEXT_BYTES];
+
+    do {
+        struct client client;
+        struct client_answer answer;
+        int code = cmd_ask(c->cli, &request, "fingerprint", c->deadline_ms, &client, &answer);
+
+        if (code != CLI_EXIT_DONE) {
+            return code;
+        }
+        (void)answer_text(answer.json, 0, "waits_for", node);
+        (void)answer_text(answer.json, 0, "fingerprint", id);
+        if (!answer_text(answer.json, 0, "obstacle", obstacle)) {
+            (void)snprintf(obstacle, sizeof(obstacle),
+                    "node %.20s has not updated its cluster keys yet", node);
+        }
+        client_close(&client);
+        if (node[0] == '\0') {
+            (void)printf("%s key %s\n", done, id);
+            return CLI_EXIT_DONE;
+        }
+    } while (cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle));
+    return cmd_fail(CLI_EXIT_TIMED_OUT, "timed out: %s; repeat the command when that is resolved",
+            obstacle);
+}
+
+static const char added[] = "every node has";
+static const char used[] = "every node encrypts with";
+static const char removed[] = "no node has";
+
+/* Fills the ring from a key file, from standard input if `path` is "-", or with one new key if
+ * `path` is NULL. */
+static int load_keys(const char *path, struct keyring *ring, struct error *err)
+{
+    char key[KEYRING_KEY_TEXT_BYTES];
+    int code;
+
+    if (path != NULL) {
+        code = strcmp(path, "-") == 0 ? key_file_read_stream(STDIN_FILENO, ring, err)
+                                      : key_file_read(AT_FDCWD, path, ring, err);
+        return code == 0 ? 0 : error_prefix(err, code, "\"%s\" ", path);
+    }
+    (void)keyring_generate(key);
+    code = keyring_parse(ring, bytes_text(key), err);
+    keyring_wipe(key, sizeof(key));
+    return code;
+}
+
+static int add_keys(struct change *c, const struct keyring *ring)
+{
+    char key[KEYRING_KEY_TEXT_BYTES];
+    int code = CLI_EXIT_DONE;
+
+    for (size_t i = 0; i < ring->count && code == CLI_EXIT_DONE; i++) {
+        keyring_key_text(ring->keys[i].secret, key);
+        code = change(c, REQUEST_KEYS_ADD, key, added);
+    }
+    keyring_wipe(key, sizeof(key));
+    return code;
+}
+
+/* Adds the ring's keys, switches to the first of them, and removes every other key that any node
+ * had before. A node that missed an earlier rotation may have keys that this node lacks. */
+static int rotate(struct change *c, const struct keyring *ring)
+{
+    char old[REQUEST_KEYS_MAX][ANSWER_TEXT_BYTES];
+    char first[KEYRING_ID_TEXT_BYTES];
+    struct client client;
+    struct client_answer answer;
+    size_t count = 0;
+    int code = cmd_ask(c->cli, &(struct request){.command = REQUEST_KEYS}, "fingerprint",
+            c->deadline_ms, &client, &answer);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    while (count < REQUEST_KEYS_MAX && answer_text(answer.json, count, "fingerprint", old[count])) {
+        count++;
+    }
+    client_close(&client);
+    code = add_keys(c, ring);
+    if (code == CLI_EXIT_DONE) {
+        code = change(c, REQUEST_KEYS_USE, keyring_id_text(ring->keys[0].id, first), used);
+    }
+    for (size_t i = 0; i < count && code == CLI_EXIT_DONE; i++) {
+        uint64_t id;
+
+        if (!keyring_id_parse(bytes_text(old[i]), &id) || keyring_find(ring, id) == NULL) {
+            code = change(c, REQUEST_KEYS_REMOVE, old[i], removed);
+        }
+    }
+    return code;
+}
+
+/* Runs `weft keys add` or `weft keys rotate`. */
+static int install_keys(struct change *c)
+{
+    const char *path = c->cli->arguments_count > 0 ? c->cli->arguments[0] : NULL;
+    struct keyring ring;
+    struct error err;
+    int code;
+
+    if (keyring_init(&ring, bytes_of(NULL, 0), &err) != 0 || load_keys(path, &ring, &err) != 0) {
+        code = cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    } else {
+        code = c->cli->verb == CLI_KEYS_ADD ? add_keys(c, &ring) : rotate(c, &ring);
+    }
+    keyring_close(&ring);
+    return code;
+}
+
+int cmd_keys_change(const struct cli *cli)
+{
+    struct change c = {.cli = cli, .deadline_ms = cmd_deadline_ms(cli)};
+    int code;
+
+    (void)prctl(PR_SET_DUMPABLE, 0); /* a core file would contain keys */
+    progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false);
+    if (cli->verb == CLI_KEYS_USE) {
+        code = change(&c, REQUEST_KEYS_USE, cli->arguments[0], used);
+    } else if (cli->verb == CLI_KEYS_REMOVE) {
+        code = change(&c, REQUEST_KEYS_REMOVE, cli->arguments[0], removed);
+    } else {
+        code = install_keys(&c);
+    }
+    return cmd_finish(code);
+}

@@ -1,0 +1,413 @@
+/* The commands that send one request to the node and print its answer. */
+#include "cli/admin/admin.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/hash.h"
+#include "base/macros.h"
+#include "base/text/read_json.h"
+#include "base/xmalloc.h"
+#include "cli/common/progress_posix.h"
+#include "cli/common/settings_posix.h"
+#include "cli/common/show.h"
+#include "node/api/client_posix.h"
+
+enum {
+    VALUE_MAX = 64 << 10, /* larger than any value that a node accepts */
+    BARRIER_GRACE_MS = 4000,
+    /* Before a waiting command repeats its request, it pauses for a fraction of the time that it
+     * has waited so far, within these limits. */
+    REPEAT_FRACTION = 8,
+    REPEAT_MIN_MS = 5,
+    REPEAT_MAX_MS = 200,
+    MISSING_BYTES = 1024,
+};
+
+/* What a command requests, the expected answer, and how to print it as text. */
+struct kind {
+    enum request_command command;
+    const char *field; /* a field that the answer, or each of its items, must have */
+    show_view *view; /* Prints the answer, or is NULL if there is nothing to print. */
+};
+
+enum {
+    CHECKPOINTS = CLI_VERBS, /* info --checkpoints */
+};
+
+static const struct kind kinds[] = {
+        [CLI_MEMBERS] = {REQUEST_MEMBERS, "gossip_id", show_members},
+        [CLI_INFO] = {REQUEST_INFO, "id", show_info},
+        [CLI_HEALTH] = {REQUEST_HEALTH, "state", show_health},
+        [CLI_BARRIER] = {REQUEST_BARRIER, "outcome", show_barrier},
+        [CLI_LEAVE] = {REQUEST_LEAVE, "state", NULL},
+        [CLI_FORGET_SOURCE] = {REQUEST_FORGET_SOURCE, "name", NULL},
+        [CLI_FORGET_PARTITION] = {REQUEST_FORGET_PARTITION, "stage", NULL},
+        [CLI_FORGET_STAGE] = {REQUEST_FORGET_STAGE, "stage", NULL},
+        [CLI_OWNER] = {REQUEST_OWNER, "stage", show_owner},
+        [CLI_FORGET_NODE] = {REQUEST_FORGET_NODE, "epoch", show_forgotten},
+        [CLI_KV_GET] = {REQUEST_KV_GET, "value", show_value},
+        [CLI_KV_SET] = {REQUEST_KV_SET, "key", NULL},
+        [CLI_KV_DEL] = {REQUEST_KV_DEL, "key", NULL},
+        [CLI_KV_LS] = {REQUEST_KV_LS, "key", show_keys},
+        [CLI_KV_WATCH] = {REQUEST_KV_WATCH, "key", NULL},
+        [CLI_KEYS_LIST] = {REQUEST_KEYS, "fingerprint", show_keyring},
+        [CHECKPOINTS] = {REQUEST_CHECKPOINTS, "epoch", show_checkpoints},
+};
+
+static const struct kind *kind_of(const struct cli *cli)
+{
+    return &kinds[cli->flag[CLI_CHECKPOINTS].given ? CHECKPOINTS : cli->verb];
+}
+
+static struct request request_of(const struct cli *cli)
+{
+    struct request r = {
+            .command = kind_of(cli)->command,
+            .node = cli->flag[CLI_NODE].number,
+            .ttl = cli->flag[CLI_TTL].given,
+            .keep = cli->flag[CLI_KEEP].given,
+            .all = cli->flag[CLI_ALL].given,
+            .dead = cli->flag[CLI_DEAD].given,
+            .force = cli->flag[CLI_FORCE].given,
+    };
+    bool is_prefix = cli->verb == CLI_KV_LS || cli->verb == CLI_KV_WATCH;
+
+    if (cli->verb == CLI_FORGET_SOURCE) {
+        r.stage = bytes_text(cli->arguments[0]);
+        r.name = bytes_text(cli->arguments[1]);
+    } else if (cli->verb == CLI_FORGET_PARTITION) {
+        r.stage = bytes_text(cli->arguments[0]);
+        /* cli_parse has checked the index. */
+        (void)request_read_partition(bytes_text(cli->arguments[1]), &r.partition, NULL);
+    } else if (cli->verb == CLI_FORGET_STAGE) {
+        r.stage = bytes_text(cli->arguments[0]);
+    } else if (cli->verb == CLI_OWNER) {
+        r.stage = bytes_text(cli->arguments[0]);
+        r.hash = hash_xxh3(bytes_text(cli->arguments[1]));
+    } else if (cli->verb == CLI_FORGET_NODE) {
+        for (size_t i = 0; i < cli->arguments_count; i++) {
+            /* cli_parse has checked the ids. */
+            (void)request_add_node(&r, bytes_text(cli->arguments[i]), NULL);
+        }
+    } else if (cli->arguments_count > 0) {
+        *(is_prefix ? &r.prefix : &r.key) = bytes_text(cli->arguments[0]);
+    }
+    return r;
+}
+
+static void print_json(struct bytes json)
+{
+    columns_put_json(json, stdout);
+    (void)fputc('\n', stdout);
+}
+
+static int fail_call(const struct cli *cli, int rc, const struct error *err)
+{
+    if (rc == CLIENT_TIMED_OUT) {
+        return cmd_timed_out(cli);
+    }
+    if (cli->verb == CLI_LEAVE) {
+        return cmd_fail(CLI_EXIT_FAILURE, "%s, so it may not have shut down cleanly", err->text);
+    }
+    return cmd_fail(rc == ERR_DENIED ? CLI_EXIT_FAILURE : CLI_EXIT_NO_NODE, "%s", err->text);
+}
+
+int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
+        uint64_t deadline_ms, struct client *client, struct client_answer *answer)
+{
+    struct error err;
+    int code = cmd_connect(cli, deadline_ms, client);
+    int rc;
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    client_call(client, request);
+    rc = client_wait_full_answer(client, deadline_ms, answer, &err);
+    if (rc != 0) {
+        code = fail_call(cli, rc, &err);
+    } else if (!answer_has_field(answer->json, field)) {
+        code = cmd_fail_answer(answer);
+    }
+    if (code != CLI_EXIT_DONE) {
+        client_close(client);
+    }
+    return code;
+}
+
+static void warn_of_recovery(const struct client_answer *answer)
+{
+    struct json_object *json = json_parse(answer->json);
+
+    if (json_flag(json, "recovered")) {
+        (void)fflush(stdout);
+        (void)cmd_fail(CLI_EXIT_DONE,
+                "warning: commits that only the absent nodes knew are lost, so recent records may "
+                "be missing or duplicated. Those nodes must return with an empty node.data_dir");
+    }
+    json_close(json);
+}
+
+static int print_answer(const struct cli *cli, const struct client_answer *answer)
+{
+    const struct kind *kind = kind_of(cli);
+    struct columns_style style = cmd_style(stdout);
+
+    if (cli_is_json(cli)) {
+        print_json(answer->json);
+    } else if (kind->view != NULL) {
+        show_answer(kind->view, answer->json, &style, stdout);
+    }
+    if (cli->verb == CLI_FORGET_NODE) {
+        warn_of_recovery(answer);
+    }
+    return answer->exit;
+}
+
+/* --- one answer --- */
+
+/* Returns the command's deadline. The node aborts a checkpoint after align_timeout and reports
+ * the reason, so `weft barrier` waits a little longer than that. */
+static uint64_t deadline_of(const struct cli *cli)
+{
+    return cli->verb == CLI_BARRIER && !cli->flag[CLI_TIMEOUT].given
+                   ? client_now_ms() + settings_align_timeout_ms(cli) + BARRIER_GRACE_MS
+                   : cmd_deadline_ms(cli);
+}
+
+/* Waits for a leaving node to exit, which closes the connection. */
+static int wait_for_end(struct client *client, uint64_t deadline_ms)
+{
+    struct client_answer more;
+    int rc = 0;
+
+    while (rc == 0) {
+        rc = client_wait_answer(client, deadline_ms, &more, NULL);
+    }
+    return rc == CLIENT_TIMED_OUT ? rc : 0;
+}
+
+static int request(const struct cli *cli, const struct request *request)
+{
+    uint64_t deadline_ms = deadline_of(cli);
+    struct client client;
+    struct client_answer answer;
+    int code = cmd_ask(cli, request, kind_of(cli)->field, deadline_ms, &client, &answer);
+
+    if (code == CLI_EXIT_DONE) {
+        code = print_answer(cli, &answer);
+        if (cli->verb == CLI_LEAVE && code == CLI_EXIT_DONE &&
+                wait_for_end(&client, deadline_ms) != 0) {
+            code = cmd_timed_out(cli);
+        }
+        client_close(&client);
+    }
+    return cmd_finish(code);
+}
+
+int cmd_request(const struct cli *cli)
+{
+    struct request r = request_of(cli);
+
+    return request(cli, &r);
+}
+
+/* --- members, which may wait for others --- */
+
+bool cmd_wait(
+        struct progress *progress, uint64_t began_ms, uint64_t deadline_ms, const char *sentence)
+{
+    uint64_t pause_ms = (client_now_ms() - began_ms) / REPEAT_FRACTION;
+
+    /* The sentence contains ages that change all the time, so one message is enough. */
+    if (!progress->is_reported) {
+        progress_wait(progress, began_ms, bytes_text(sentence));
+    }
+    progress_tick(progress, client_now_ms());
+    (void)poll(NULL, 0, (int)MIN(MAX(pause_ms, REPEAT_MIN_MS), REPEAT_MAX_MS));
+    progress_clear(progress);
+    return client_now_ms() < deadline_ms;
+}
+
+/* A number of nodes that `weft members` can wait for. */
+struct goal {
+    enum cli_flag_id flag; /* The flag whose value is that number. */
+    enum cli_verb_id verb; /* The command whose answer shows whether it has been reached. */
+    bool (*show_missing)(struct bytes json, uint64_t wanted, FILE *out);
+};
+
+/* Returns true if the answer falls short of the goal, and describes the shortfall in `text`. */
+static bool are_missing(const struct cli *cli, const struct goal *goal,
+        const struct client_answer *answer, char text[MISSING_BYTES])
+{
+    FILE *out = fmemopen(text, MISSING_BYTES, "w");
+    bool are_missing = false;
+
+    if (out != NULL) {
+        are_missing = goal->show_missing(answer->json, cli->flag[goal->flag].number, out);
+        (void)fclose(out);
+    }
+    return are_missing;
+}
+
+/* Shows the known members or voters, so that the user can see which one is missing. */
+static int fail_goal(const struct cli *cli, const struct goal *goal,
+        const struct client_answer *answer, const char *missing)
+{
+    struct columns_style style = cmd_style(stderr);
+    int code;
+
+    if (goal->flag == CLI_WAIT_VOTERS) {
+        return cmd_fail(CLI_EXIT_TIMED_OUT, "%s (timed out after %s)", missing,
+                cli->flag[CLI_TIMEOUT].text);
+    }
+    code = cmd_timed_out(cli);
+    show_answer(show_members, answer->json, &style, stderr);
+    return code;
+}
+
+/* Works like cmd_ask, but repeats the request until the goal is reached. */
+static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t deadline_ms,
+        struct client *client, struct client_answer *answer)
+{
+    const struct kind *kind = &kinds[goal->verb];
+    const struct request request = {.command = kind->command};
+    uint64_t began_ms = client_now_ms();
+    char missing[MISSING_BYTES];
+    struct progress progress;
+    int code = CLI_EXIT_DONE;
+
+    progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
+    while (code == CLI_EXIT_DONE) {
+        code = cmd_ask(cli, &request, kind->field, deadline_ms, client, answer);
+        if (code != CLI_EXIT_DONE || !are_missing(cli, goal, answer, missing)) {
+            break;
+        }
+        if (!cmd_wait(&progress, began_ms, deadline_ms, missing)) {
+            code = fail_goal(cli, goal, answer, missing);
+        }
+        client_close(client);
+    }
+    return code;
+}
+
+int cmd_members(const struct cli *cli)
+{
+    static const struct goal voters = {CLI_WAIT_VOTERS, CLI_INFO, show_missing_voters};
+    static const struct goal members = {CLI_WAIT, CLI_MEMBERS, show_missing};
+    uint64_t deadline_ms = cmd_deadline_ms(cli);
+    struct client client;
+    struct client_answer answer;
+    int code;
+
+    if (cli->flag[CLI_WAIT_VOTERS].given) {
+        code = ask_until(cli, &voters, deadline_ms, &client, &answer);
+        if (code != CLI_EXIT_DONE) {
+            return code;
+        }
+        client_close(&client);
+    }
+    code = ask_until(cli, &members, deadline_ms, &client, &answer);
+    if (code == CLI_EXIT_DONE) {
+        code = print_answer(cli, &answer);
+        client_close(&client);
+    }
+    return cmd_finish(code);
+}
+
+/* Reads standard input, without its last line feed. One byte above VALUE_MAX shows that
+ * the value is too large. */
+static struct bytes read_value(char value[static VALUE_MAX + 2])
+{
+    size_t size = fread(value, 1, VALUE_MAX + 2, stdin);
+
+    if (size > 0 && size < VALUE_MAX + 2 && value[size - 1] == '\n') {
+        size--;
+    }
+    return bytes_of(value, size);
+}
+
+int cmd_kv_set(const struct cli *cli)
+{
+    struct request r = request_of(cli);
+    char *input = NULL;
+    int code;
+
+    r.value = bytes_text(cli->arguments[1]);
+    if (bytes_equal_text(r.value, "-")) {
+        input = xmalloc(VALUE_MAX + 2);
+        r.value = read_value(input);
+    }
+    if (ferror(stdin) != 0) {
+        code = cmd_fail(CLI_EXIT_FAILURE, "cannot read standard input: %s", strerror(errno));
+    } else if (r.value.size > VALUE_MAX) {
+        code = cmd_fail(
+                CLI_EXIT_FAILURE, "the value is larger than the limit of %d KiB", VALUE_MAX >> 10);
+    } else if (!bytes_is_utf8(r.value)) {
+        code = cmd_fail(CLI_EXIT_FAILURE,
+                "the value is not valid UTF-8; encode it first, for instance with base64");
+    } else {
+        code = request(cli, &r);
+    }
+    free(input);
+    return code;
+}
+
+/* --- a watch --- */
+
+/* Prints answers until --count is reached, the last answer has arrived, or standard output is
+ * closed. */
+static int watch(const struct cli *cli, struct client *client, uint64_t deadline_ms)
+{
+    uint64_t printed = 0;
+    struct client_answer answer = {0};
+
+    client->watched_fd = STDOUT_FILENO;
+    while (!answer.last) {
+        struct error err;
+        int rc = client_wait_answer(client, deadline_ms, &answer, &err);
+
+        if (rc == CLIENT_TIMED_OUT) {
+            return cmd_timed_out(cli);
+        }
+        if (rc == CLIENT_OUTPUT_CLOSED) {
+            break;
+        }
+        if (rc != 0) {
+            return cmd_fail(CLI_EXIT_FAILURE, "%s",
+                    printed > 0 && rc == ERR_IO && client->ended
+                            ? "the watch was closed, because the node stopped or because the "
+                              "changes were read too slowly"
+                            : err.text);
+        }
+        if (!answer_has_field(answer.json, kind_of(cli)->field)) {
+            return cmd_fail_answer(&answer);
+        }
+        print_json(answer.json);
+        printed++;
+        if (fflush(stdout) != 0 || printed == cli->flag[CLI_COUNT].number) {
+            break;
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
+int cmd_kv_watch(const struct cli *cli)
+{
+    uint64_t deadline_ms = cmd_deadline_ms(cli);
+    struct request r = request_of(cli);
+    struct client client;
+    int code = cmd_connect(cli, deadline_ms, &client);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    client_call(&client, &r);
+    code = watch(cli, &client, deadline_ms);
+    client_close(&client);
+    return cmd_finish(code);
+}

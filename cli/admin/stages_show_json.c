@@ -1,0 +1,337 @@
+/* The tables of `weft stages`. A cell shows "?" for a value that is unknown, and "-" for one that
+ * does not apply. All texts pass through base/text/columns.h, which escapes control characters. */
+#include "cli/admin/stages.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "base/text/format.h"
+#include "base/text/read_json.h"
+
+enum {
+    CELL_BYTES = 128,
+    /* Errors and directories are shortened in the tables, so that a row fits into 100 columns. */
+    ERROR_WIDTH = 24,
+    DIRECTORY_WIDTH = 30,
+};
+
+typedef const char *formatter(uint64_t number, char text[static FORMAT_TEXT_BYTES]);
+
+/* --- cells --- */
+
+static void put_cell(struct columns *c, const char *text)
+{
+    columns_cell(c, bytes_text(text));
+}
+
+static void put_text(struct columns *c, struct bytes text)
+{
+    columns_cell(c, text.size > 0 ? text : bytes_text("-"));
+}
+
+static void put_number(struct columns *c, struct json_object *row, const char *field,
+        formatter *format, const char *otherwise)
+{
+    char text[FORMAT_TEXT_BYTES];
+
+    put_cell(c, json_field(row, field) == NULL ? otherwise : format(json_number(row, field), text));
+}
+
+static const char *format_rate(uint64_t rate, char text[static FORMAT_TEXT_BYTES])
+{
+    if (rate < 1000) {
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%" PRIu64 "/s", rate);
+    } else if (rate < 999950) {
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%.1fk/s", (double)rate / 1e3);
+    } else {
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%.1fM/s", (double)rate / 1e6);
+    }
+    return text;
+}
+
+static const char *format_ago(uint64_t ms, char text[static FORMAT_TEXT_BYTES])
+{
+    size_t size = strlen(format_ms(ms, text));
+
+    (void)snprintf(text + size, FORMAT_TEXT_BYTES - size, " ago");
+    return text;
+}
+
+static void put_error(struct columns *c, struct bytes error)
+{
+    char text[CELL_BYTES];
+    struct bytes shown = bytes_text(format_printable(error, text, sizeof(text)));
+
+    if (shown.size > ERROR_WIDTH) {
+        shown = bytes_trim_partial_utf8(bytes_of(text, ERROR_WIDTH - strlen("...")));
+        memcpy(text + shown.size, "...", sizeof("..."));
+    }
+    put_text(c, bytes_text(text));
+}
+
+/* Keeps the end of a long path, which tells the directories of a stage apart. */
+static void put_directory(struct columns *c, struct bytes path)
+{
+    char text[CELL_BYTES];
+
+    if (path.size <= DIRECTORY_WIDTH) {
+        put_text(c, path);
+        return;
+    }
+    path = bytes_skip(path, path.size - DIRECTORY_WIDTH + strlen("..."));
+    while (path.size > 0 && !bytes_is_utf8(path)) {
+        path = bytes_skip(path, 1);
+    }
+    (void)snprintf(text, sizeof(text), "...%.*s", (int)path.size, (const char *)path.data);
+    put_cell(c, text);
+}
+
+/* Shows, for example, "41 (88.0 MiB)", or "41+ (88.0 MiB)" if there may be more batches. */
+static void put_backlog(struct columns *c, struct json_object *backlog, const char *otherwise)
+{
+    char count[FORMAT_TEXT_BYTES];
+    char size[FORMAT_TEXT_BYTES];
+    char text[CELL_BYTES];
+
+    if (json_number(backlog, "batches") == 0) {
+        put_number(c, backlog, "batches", format_count, otherwise);
+        return;
+    }
+    (void)snprintf(text, sizeof(text), "%s%s (%s)",
+            format_count(json_number(backlog, "batches"), count),
+            json_flag(backlog, "is_partial") ? "+" : "",
+            json_field(backlog, "bytes") == NULL
+                    ? "?"
+                    : format_bytes(json_number(backlog, "bytes"), size));
+    put_cell(c, text);
+}
+
+/* Returns the cell for an absent value that only exactly-once stages have. */
+static const char *absent_text(struct json_object *stage)
+{
+    return bytes_equal_text(json_text(stage, "mode"), "exactly-once") ? "?" : "-";
+}
+
+/* --- stages --- */
+
+static void put_stage(struct columns *c, struct json_object *stage)
+{
+    struct bytes state = json_text(stage, "state");
+
+    put_text(c, json_text(stage, "name"));
+    columns_coloured(c, state,
+            bytes_equal_text(state, "ok")     ? COLUMNS_GOOD
+            : bytes_equal_text(state, "idle") ? COLUMNS_FAINT
+                                              : COLUMNS_BAD);
+    put_number(c, stage, "sources", format_count, "?");
+    put_number(c, stage, "sinks", format_count, "?");
+    put_number(c, stage, "rate_out", format_rate, "?");
+    put_number(c, stage, "last_commit_ms", format_ago, absent_text(stage));
+    put_backlog(c, json_field(stage, "backlog"), absent_text(stage));
+    put_error(c, json_text(stage, "error"));
+}
+
+/* Prints the text in front of a line below a table. The first such line follows an empty line. */
+static void begin_note(FILE *out, bool *has_notes, struct bytes text)
+{
+    (void)fputs(*has_notes ? "" : "\n", out);
+    *has_notes = true;
+    columns_put_text(text, out);
+}
+
+static void end_note(FILE *out, const char *before, struct bytes text)
+{
+    (void)fputs(before, out);
+    columns_put_text(text, out);
+    (void)fputc('\n', out);
+}
+
+static void put_notes(FILE *out, struct json_object *answer)
+{
+    struct json_object *stages = json_field(answer, "stages");
+    struct json_object *unanswered = json_field(answer, "unanswered");
+    bool has_notes = false;
+
+    if (json_text(answer, "trouble").size > 0) {
+        begin_note(out, &has_notes, bytes_text("cluster"));
+        end_note(out, ": ", json_text(answer, "trouble"));
+    }
+    for (size_t i = 0; i < json_count(stages); i++) {
+        struct json_object *stage = json_item(stages, i);
+
+        if (json_text(stage, "cause").size > 0) {
+            begin_note(out, &has_notes, json_text(stage, "name"));
+            end_note(out, ": ", json_text(stage, "cause"));
+        }
+    }
+    if (json_count(unanswered) > 0) {
+        begin_note(out, &has_notes, bytes_text(json_count(unanswered) == 1 ? "node" : "nodes"));
+        for (size_t i = 0; i < json_count(unanswered); i++) {
+            (void)fputs(i == 0 ? " " : ", ", out);
+            columns_put_text(json_string(json_item(unanswered, i)), out);
+        }
+        (void)fputs(" did not answer, so the figures may be incomplete\n", out);
+    }
+    if (json_flag(answer, "is_truncated")) {
+        begin_note(out, &has_notes, bytes_text("the cluster has too many stages or sinks"));
+        (void)fputs(" to show them all; weft info on a node shows all of its own\n", out);
+    }
+}
+
+void stages_show_all(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    static const struct column columns[] = {{"STAGE", false, 0}, {"STATE", false, 0},
+            {"SOURCES", true, 2}, {"SINKS", true, 3}, {"RATE", true, 0}, {"LAST COMMIT", true, 4},
+            {"BACKLOG", true, 0}, {"LAST ERROR", false, 1}};
+    struct json_object *stages = json_field(answer, "stages");
+    struct columns c;
+
+    columns_init(&c, columns, COUNT_OF(columns), style);
+    for (size_t i = 0; i < json_count(stages); i++) {
+        put_stage(&c, json_item(stages, i));
+    }
+    columns_print(&c, out);
+    columns_close(&c);
+    put_notes(out, answer);
+}
+
+/* --- the sinks and sources of one stage --- */
+
+/* Shows, for example, "3 (weft-2)". */
+static void put_node(struct columns *c, struct json_object *sink)
+{
+    struct bytes id = json_text(sink, "node");
+    char name[CELL_BYTES / 2];
+    char text[CELL_BYTES];
+
+    if (json_text(sink, "name").size == 0) {
+        put_text(c, id);
+        return;
+    }
+    (void)snprintf(text, sizeof(text), "%.*s (%s)", (int)id.size, (const char *)id.data,
+            format_printable(json_text(sink, "name"), name, sizeof(name)));
+    put_cell(c, text);
+}
+
+static void put_sink(struct columns *c, struct json_object *stage, struct json_object *sink)
+{
+    bool is_stale = json_flag(sink, "is_stale");
+    bool is_standby = bytes_equal_text(json_text(sink, "kind"), "standby");
+    const char *fault = !json_flag(sink, "live")            ? "node down"
+                        : json_flag(sink, "is_missing")     ? "missing"
+                        : is_stale                          ? "stopped"
+                        : json_text(sink, "error").size > 0 ? "failing"
+                                                            : NULL;
+    char partition[CELL_BYTES] = "-";
+
+    if (json_field(sink, "partition") != NULL) {
+        (void)snprintf(partition, sizeof(partition), "%" PRIu64 "/%" PRIu64,
+                json_number(sink, "partition"), json_number(stage, "partitions"));
+    }
+    put_node(c, sink);
+    put_cell(c, partition);
+    put_text(c, is_standby ? bytes_text("") : json_text(sink, "kind"));
+    columns_coloured(c,
+            bytes_text(fault != NULL ? fault
+                       : is_standby  ? "standby"
+                                     : "running"),
+            fault != NULL ? COLUMNS_BAD : COLUMNS_PLAIN);
+    put_number(c, sink, "rate", format_rate, is_stale ? "-" : "?");
+    put_backlog(c, sink, absent_text(stage));
+    if (json_number(sink, "batches") > 0) {
+        put_number(c, sink, "oldest_ms", format_ms, "?");
+    } else {
+        put_cell(c, "-");
+    }
+    put_directory(c, json_text(sink, "directory"));
+}
+
+static void put_sink_errors(FILE *out, struct json_object *sinks)
+{
+    bool has_notes = false;
+
+    for (size_t i = 0; i < json_count(sinks); i++) {
+        struct json_object *sink = json_item(sinks, i);
+        char duration[FORMAT_TEXT_BYTES];
+
+        if (json_text(sink, "error").size > 0) {
+            begin_note(out, &has_notes, json_text(sink, "directory"));
+            (void)fputs(" on node ", out);
+            columns_put_text(json_text(sink, "node"), out);
+            (void)fprintf(out, ", for %s", format_ms(json_number(sink, "error_ms"), duration));
+            end_note(out, ": ", json_text(sink, "error"));
+        }
+    }
+}
+
+static void put_sinks(FILE *out, struct json_object *stage, const struct columns_style *style)
+{
+    static const struct column columns[] = {{"NODE", true, 0}, {"PARTITION", false, 0},
+            {"SINK", false, 1}, {"STATE", false, 0}, {"RATE", true, 0}, {"BACKLOG", true, 0},
+            {"OLDEST", true, 3}, {"DIRECTORY", false, 2}};
+    struct json_object *sinks = json_field(stage, "sink_rows");
+    struct columns c;
+
+    columns_init(&c, columns, COUNT_OF(columns), style);
+    for (size_t i = 0; i < json_count(sinks); i++) {
+        put_sink(&c, stage, json_item(sinks, i));
+    }
+    (void)fputc('\n', out);
+    columns_print(&c, out);
+    columns_close(&c);
+    put_sink_errors(out, sinks);
+}
+
+/* A node of an earlier release reports no state. */
+static void put_source_state(struct columns *c, struct json_object *source)
+{
+    struct bytes state = json_text(source, "state");
+
+    if (bytes_equal_text(state, "crashed")) {
+        columns_coloured(c, state, COLUMNS_BAD);
+    } else if (json_text(source, "error").size > 0) {
+        columns_coloured(c, bytes_text("failing"), COLUMNS_BAD);
+    } else {
+        put_text(c, state);
+    }
+}
+
+static void put_sources(FILE *out, struct json_object *sources, const struct columns_style *style)
+{
+    static const struct column columns[] = {{"SOURCE", false, 0}, {"NODE", true, 0},
+            {"COMMITTED", true, 0}, {"ENDED", false, 0}, {"STATE", false, 0}};
+    struct columns c;
+
+    columns_init(&c, columns, COUNT_OF(columns), style);
+    for (size_t i = 0; i < json_count(sources); i++) {
+        struct json_object *source = json_item(sources, i);
+
+        put_text(&c, json_text(source, "name"));
+        put_text(&c, json_text(source, "node"));
+        put_number(&c, source, "records", format_count, "?");
+        put_cell(&c, json_flag(source, "ended") ? "yes" : "no");
+        put_source_state(&c, source);
+    }
+    (void)fputc('\n', out);
+    columns_print(&c, out);
+    columns_close(&c);
+}
+
+void stages_show_one(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    struct json_object *stage = json_item(json_field(answer, "stages"), 0);
+    char count[FORMAT_TEXT_BYTES];
+
+    stages_show_all(answer, style, out);
+    if (json_count(json_field(stage, "sink_rows")) > 0) {
+        put_sinks(out, stage, style);
+    }
+    if (json_count(json_field(stage, "source_rows")) > 0) {
+        put_sources(out, json_field(stage, "source_rows"), style);
+    }
+    if (json_number(stage, "rows_left_out") > 0) {
+        (void)fprintf(out, "\nrows left out: %s\n",
+                format_count(json_number(stage, "rows_left_out"), count));
+    }
+}

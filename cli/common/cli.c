@@ -1,0 +1,704 @@
+#include "cli/common/cli.h"
+
+#include <ctype.h>
+#include <string.h>
+
+#include "base/edit.h"
+#include "base/macros.h"
+#include "conf/text.h"
+#include "node/api/request.h"
+#include "shuffle/wire/wire.h"
+
+enum {
+    SUFFIX_BYTES_MAX = 32,
+    EXIT_CODES = 256,
+};
+
+struct parse {
+    struct cli *cli;
+    char **argv; /* the arguments are moved to its front */
+    int argc;
+    int at; /* index of the next word to read */
+    size_t words; /* arguments collected at the front of argv */
+    struct error *err;
+};
+
+/* --- unknown names --- */
+
+/* Names that other programs use for a command. */
+static const struct {
+    const char *name;
+    const char *verb;
+} synonyms[] = {
+        {"kv put", "kv set"},
+        {"kv rm", "kv del"},
+        {"kv remove", "kv del"},
+        {"kv delete", "kv del"},
+        {"kv list", "kv ls"},
+        {"receive", "recv"},
+        {"stage", "stages"},
+        {"checkpoint", "barrier"},
+        {"start", "run"},
+        {"stop", "leave"},
+};
+
+static const char *last_word(const char *name)
+{
+    const char *space = strchr(name, ' ');
+
+    return space == NULL ? name : space + 1;
+}
+
+/* Returns true if the unknown `name` could be a misspelling of `verb`. A name of two words can
+ * match the commands of the same group. A single word can match any command without a group, or
+ * a command whose group was left out, such as "get". */
+static bool is_candidate(const char *name, const char *verb)
+{
+    size_t group = (size_t)(last_word(name) - name);
+
+    if (group == 0) {
+        return last_word(verb) == verb || strcmp(last_word(verb), name) == 0;
+    }
+    return strncmp(name, verb, group) == 0;
+}
+
+/* Returns the command that the user probably meant by `name`, or NULL. */
+static const char *nearest_verb(const char *name)
+{
+    const char *words[CLI_VERBS];
+    const char *nearest;
+    size_t count = 0;
+
+    for (size_t i = 0; i < COUNT_OF(synonyms); i++) {
+        if (strcmp(name, synonyms[i].name) == 0) {
+            return synonyms[i].verb;
+        }
+    }
+    for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+        if (is_candidate(name, cli_verbs[id].name)) {
+            words[count++] = last_word(cli_verbs[id].name);
+        }
+    }
+    nearest = edit_nearest(last_word(name), words, count);
+    for (enum cli_verb_id id = 0; id < CLI_VERBS && nearest != NULL; id++) {
+        if (last_word(cli_verbs[id].name) == nearest) {
+            return cli_verbs[id].name;
+        }
+    }
+    return NULL;
+}
+
+static int refuse_verb(const char *name, struct error *err)
+{
+    const char *nearest = nearest_verb(name);
+    bool has_nearest = nearest != NULL;
+
+    return error_set(err, ERR_INVALID,
+            "there is no command \"%s\"; %s%s%sweft --help lists them all", name,
+            has_nearest ? "the nearest is weft " : "", has_nearest ? nearest : "",
+            has_nearest ? ", and " : "");
+}
+
+static int refuse_flag(const char *name, int size, struct error *err)
+{
+    const char *names[CLI_FLAGS];
+    const char *nearest;
+    char word[EDIT_WORD_BYTES];
+
+    (void)snprintf(word, sizeof(word), "%.*s", size, name);
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        names[id] = cli_flags[id].name;
+    }
+    nearest = edit_nearest(word, names, CLI_FLAGS);
+    return error_set(err, ERR_INVALID, "there is no flag \"--%.*s\"; %s%s", size, name,
+            nearest == NULL ? "weft COMMAND --help lists the flags of a command"
+                            : "the nearest is --",
+            nearest == NULL ? "" : nearest);
+}
+
+/* --- flags --- */
+
+/* Parses `value->text` according to the flag's kind. */
+static int read_value(const struct cli_flag *flag, struct cli_value *value, struct error *err)
+{
+    struct bytes text = bytes_text(value->text);
+    bool is_number = value->text[strspn(value->text, "0123456789")] == '\0';
+    const char *expected = "";
+    char number[64];
+    bool fits = true;
+
+    if (flag->kind == CLI_FIELD && !is_number) {
+        return 0; /* The value is a name, not a number. */
+    }
+    switch (flag->kind) {
+    case CLI_NOTHING:
+    case CLI_TEXT:
+        break;
+    case CLI_FIELD:
+    case CLI_NUMBER:
+        (void)snprintf(number, sizeof(number), "a number from %llu to %llu",
+                (unsigned long long)flag->min, (unsigned long long)flag->max);
+        expected = number;
+        fits = bytes_to_u64(text, &value->number) && value->number >= flag->min &&
+               value->number <= flag->max;
+        break;
+    case CLI_DURATION:
+        expected = "a duration like 250ms, 5s or 10m";
+        fits = conf_text_to_duration(text, &value->number) && value->number > 0;
+        break;
+    case CLI_SIZE:
+        expected = "a size like 64MiB or 2GiB";
+        fits = conf_text_to_size(text, &value->number) && value->number > 0;
+        break;
+    case CLI_BYTE:
+        expected = "a single-byte character";
+        fits = text.size == 1 || bytes_equal_text(text, "\\t");
+        value->number = text.size == 1 ? text.data[0] : '\t';
+        break;
+    case CLI_FORMAT:
+        expected = "text or json";
+        value->number = conf_text_is_one_of(text, "json");
+        fits = value->number == 1 || conf_text_is_one_of(text, "text");
+        break;
+    }
+    return fits ? 0
+                : error_set(err, ERR_INVALID, "--%s must be %s, but is \"%s\"", flag->name,
+                          expected, value->text);
+}
+
+/* `attached` is the value in the same word as the flag, or NULL. */
+static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
+{
+    const struct cli_flag *flag = &cli_flags[id];
+    struct cli *cli = p->cli;
+
+    /* A repeated flag replaces the earlier value. */
+    cli->flag[id] = (struct cli_value){.given = true};
+    if (flag->kind == CLI_NOTHING) {
+        return attached == NULL ? 0
+                                : error_set(p->err, ERR_INVALID,
+                                          "--%s does not accept a value, but was given \"%s\"",
+                                          flag->name, attached);
+    }
+    if (attached == NULL && p->at == p->argc) {
+        return error_set(p->err, ERR_INVALID, "--%s needs a value: --%s %s", flag->name, flag->name,
+                flag->value);
+    }
+    cli->flag[id].text = attached != NULL ? attached : p->argv[p->at++];
+    if (id == CLI_SET && cli->sets_count == CLI_SETS_MAX) {
+        return error_set(p->err, ERR_INVALID,
+                "--set can be used at most %d times; put the other settings in a configuration "
+                "file",
+                CLI_SETS_MAX);
+    }
+    if (id == CLI_SET) {
+        cli->sets[cli->sets_count++] = cli->flag[id].text;
+    }
+    return read_value(flag, &cli->flag[id], p->err);
+}
+
+/* Parses a long flag, written as `--name` or `--name=value`. */
+static int read_long_flag(struct parse *p, const char *name)
+{
+    size_t size = strcspn(name, "=");
+
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        if (bytes_equal_text(bytes_of(name, size), cli_flags[id].name)) {
+            return take_flag(p, id, name[size] == '=' ? name + size + 1 : NULL);
+        }
+    }
+    return refuse_flag(name, (int)size, p->err);
+}
+
+/* Parses short flags, written as `-q`, `-qh`, `-c FILE` or `-cFILE`. */
+static int read_letters(struct parse *p, const char *text)
+{
+    const char *attached = NULL;
+    int rc = 0;
+
+    for (const char *c = text + 1; rc == 0 && attached == NULL && *c != '\0'; c++) {
+        enum cli_flag_id id = 0;
+
+        while (id < CLI_FLAGS && cli_flags[id].letter != *c) {
+            id++;
+        }
+        if (id == CLI_FLAGS) {
+            return error_set(p->err, ERR_INVALID,
+                    "there is no flag -%c in \"%s\"; if this is an argument, put -- before it", *c,
+                    text);
+        }
+        if (cli_flags[id].kind != CLI_NOTHING && c[1] != '\0') {
+            attached = c + 1;
+        }
+        rc = take_flag(p, id, attached);
+    }
+    return rc;
+}
+
+static int read_all(struct parse *p)
+{
+    bool flags_ended = false;
+    int rc = 0;
+
+    while (rc == 0 && p->at < p->argc) {
+        char *text = p->argv[p->at++];
+
+        if (flags_ended || text[0] != '-' || text[1] == '\0') {
+            p->argv[p->words++] = text;
+        } else if (strcmp(text, "--") == 0) {
+            flags_ended = true;
+        } else if (text[1] == '-') {
+            rc = read_long_flag(p, text + 2);
+        } else {
+            rc = read_letters(p, text);
+        }
+    }
+    return rc;
+}
+
+/* --- the command --- */
+
+/* Returns true if the word names a group of commands, such as "kv". */
+static bool is_group(const char *word)
+{
+    size_t size = strlen(word);
+
+    for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+        const char *name = cli_verbs[id].name;
+
+        if (strncmp(name, word, size) == 0 && name[size] == ' ') {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int find_verb(struct parse *p)
+{
+    struct cli *cli = p->cli;
+    char name[2 * EDIT_WORD_BYTES]; /* the first two words */
+
+    (void)snprintf(name, sizeof(name), "%s %s", p->words > 0 ? p->argv[0] : "",
+            p->words > 1 ? p->argv[1] : "");
+    for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+        const char *verb = cli_verbs[id].name;
+        size_t taken = last_word(verb) == verb ? 1 : 2;
+
+        if (p->words >= taken && strcmp(verb, taken == 1 ? p->argv[0] : name) == 0) {
+            cli->has_verb = true;
+            cli->verb = id;
+            cli->arguments = p->argv + taken;
+            cli->arguments_count = p->words - taken;
+            return 0;
+        }
+    }
+    if (p->words == 0) {
+        return cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given
+                       ? 0
+                       : error_set(p->err, ERR_INVALID,
+                                 "a command is missing; weft --help lists them");
+    }
+    if (!is_group(p->argv[0])) {
+        return refuse_verb(p->argv[0], p->err);
+    }
+    if (p->words > 1) {
+        return refuse_verb(name, p->err);
+    }
+    cli->group = p->argv[0];
+    return cli->flag[CLI_HELP].given
+                   ? 0
+                   : error_set(p->err, ERR_INVALID,
+                             "weft %s needs a subcommand; weft %s --help lists them", cli->group,
+                             cli->group);
+}
+
+/* --- combinations of flags and arguments --- */
+
+static int check_flags(const struct cli *cli, struct error *err)
+{
+    const char *verb = cli_verbs[cli->verb].name;
+
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        if (cli->flag[id].given && id != CLI_PROGRAM_VERSION && !cli_verb_takes(cli->verb, id)) {
+            return error_set(err, ERR_INVALID,
+                    "weft %s does not accept --%s; weft %s --help lists its flags", verb,
+                    cli_flags[id].name, verb);
+        }
+    }
+    return 0;
+}
+
+static int check_arguments(const struct cli *cli, struct error *err)
+{
+    const struct cli_verb *verb = &cli_verbs[cli->verb];
+
+    if (cli->arguments_count < verb->arguments_min) {
+        return error_set(err, ERR_INVALID, "an argument is missing; usage: weft %s %s", verb->name,
+                verb->arguments);
+    }
+    if (cli->arguments_count > verb->arguments_max) {
+        return error_set(err, ERR_INVALID, "unexpected argument \"%s\"; usage: weft %s%s%s%s",
+                cli->arguments[verb->arguments_max], verb->name,
+                *verb->arguments == '\0' ? "" : " ", verb->arguments,
+                cli->verb == CLI_RUN ? " -c FILE" : "");
+    }
+    return 0;
+}
+
+static const struct rule {
+    enum cli_flag_id flag;
+    enum cli_flag_id other;
+    bool together; /* True if `flag` requires `other`, and false if it excludes `other`. */
+} rules[] = {
+        {CLI_NODE, CLI_ALL, false},
+        {CLI_DEAD, CLI_ALL, true},
+        {CLI_JSON, CLI_KEY_FIELD, false},
+        {CLI_JSON, CLI_DELIMITER, false},
+        {CLI_JSON, CLI_CSV, false},
+        {CLI_ESCAPE, CLI_CSV, true},
+        {CLI_HEADER, CLI_CSV, true},
+        {CLI_HEADER, CLI_KEY_FIELD, true},
+        {CLI_SKIP_LINES, CLI_RAW, false},
+        {CLI_SOURCES, CLI_FOLLOW, false},
+        {CLI_WORKERS, CLI_COMMIT_TO, false},
+        {CLI_WORKERS, CLI_RAW, false},
+        {CLI_TO, CLI_RAW, true},
+        {CLI_KEY_FIELD, CLI_RAW, false},
+        {CLI_CSV, CLI_RAW, false},
+        {CLI_JSON, CLI_RAW, false},
+        {CLI_SINKS, CLI_RAW, false},
+        {CLI_NULL, CLI_RAW, false},
+        {CLI_COMMIT_TO, CLI_RAW, false},
+        {CLI_NULL, CLI_CSV, false},
+        {CLI_SKIP_LONG, CLI_RAW, false},
+        {CLI_NAME, CLI_RAW, false},
+        {CLI_FROM, CLI_RAW, false},
+        {CLI_FROM, CLI_SKIP_LINES, false},
+        {CLI_INCLUDE, CLI_FROM, true},
+        {CLI_ROTATED, CLI_FOLLOW, true},
+        {CLI_ROTATED, CLI_FROM, false},
+        {CLI_SKIP_BAD, CLI_FOLLOW, true},
+        {CLI_SKIP_BAD, CLI_FROM, false},
+        {CLI_ACCEPT_GAP, CLI_FOLLOW, true},
+        {CLI_ACCEPT_GAP, CLI_FROM, false},
+        {CLI_SUFFIX, CLI_COMMIT_TO, true},
+};
+
+static int check_rules(const struct cli *cli, struct error *err)
+{
+    for (size_t i = 0; i < COUNT_OF(rules); i++) {
+        const struct rule *rule = &rules[i];
+
+        if (cli->flag[rule->flag].given && cli->flag[rule->other].given != rule->together) {
+            return error_set(err, ERR_INVALID,
+                    rule->together ? "--%s can only be used together with --%s"
+                                   : "--%s and --%s cannot be used together",
+                    cli_flags[rule->flag].name, cli_flags[rule->other].name);
+        }
+    }
+    return 0;
+}
+
+/* The stage laminar carries LaminarDB's binary records, and other stages carry lines. */
+static int check_names(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *key = &cli->flag[CLI_KEY_FIELD];
+    const struct cli_value *name = &cli->flag[CLI_NAME];
+    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV || cli->verb == CLI_PIPE ||
+                     cli->verb == CLI_OWNER || cli->verb == CLI_FORGET_PARTITION ||
+                     cli->verb == CLI_FORGET_STAGE ||
+                     (cli->verb == CLI_STAGES && cli->arguments_count > 0);
+    const char *stage = has_stage ? cli->arguments[0] : "laminar";
+
+    if (key->given && key->number == 0 && !cli_is_number_list(key) && !cli->flag[CLI_CSV].given) {
+        return error_set(err, ERR_INVALID,
+                "--key-field is \"%s\", but must be a field number from 1 or a list such as 2,3; "
+                "columns have names only with --csv",
+                key->text);
+    }
+    if (!shuffle_wire_is_stage(bytes_text(stage))) {
+        return error_set(err, ERR_INVALID,
+                "\"%s\" is not a valid stage name; use 1 to 64 of the characters A-Z a-z 0-9 . _ -",
+                stage);
+    }
+    if (name->given && !shuffle_wire_is_stage(bytes_text(name->text))) {
+        return error_set(err, ERR_INVALID,
+                "\"%s\" is not a valid source name; use 1 to 64 of the characters A-Z a-z 0-9 . _ "
+                "-",
+                name->text);
+    }
+    if (cli->verb == CLI_PIPE && !shuffle_wire_is_stage(bytes_text(cli->arguments[1]))) {
+        return error_set(err, ERR_INVALID,
+                "\"%s\" is not a valid stage name; use 1 to 64 of the characters A-Z a-z 0-9 . _ -",
+                cli->arguments[1]);
+    }
+    if (cli->flag[CLI_RAW].given && strcmp(stage, "laminar") != 0) {
+        return error_set(err, ERR_INVALID,
+                "--raw can only be used with the stage laminar, not with \"%s\"", stage);
+    }
+    return 0;
+}
+
+/* Marks each code of a comma-separated list. Returns false if the list is malformed. */
+static bool read_exit_codes(const char *text, bool is_listed[EXIT_CODES])
+{
+    for (const char *at = text;; at++) {
+        size_t size = strcspn(at, ",");
+        uint64_t code;
+
+        if (!bytes_to_u64(bytes_of(at, size), &code) || code >= EXIT_CODES) {
+            return false;
+        }
+        is_listed[code] = true;
+        at += size;
+        if (*at == '\0') {
+            return true;
+        }
+    }
+}
+
+static int check_exit_codes(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *codes = &cli->flag[CLI_OK_EXIT];
+    bool is_listed[EXIT_CODES];
+
+    if (codes->given && !read_exit_codes(codes->text, is_listed)) {
+        return error_set(err, ERR_INVALID,
+                "--ok-exit is \"%.100s\", but must be a list of exit codes from 0 to 255, such as "
+                "1 or 1,3",
+                codes->text);
+    }
+    return 0;
+}
+
+/* A suffix begins with a dot and a letter, so that it cannot be mistaken for the worker number
+ * at the end of a file name. */
+static bool is_suffix(const char *text)
+{
+    struct bytes suffix = bytes_text(text);
+
+    return suffix.size <= SUFFIX_BYTES_MAX && text[0] == '.' &&
+           isalpha((unsigned char)text[1]) != 0 && shuffle_wire_is_stage(suffix);
+}
+
+static int check_suffix(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *suffix = &cli->flag[CLI_SUFFIX];
+
+    if (suffix->given && !is_suffix(suffix->text)) {
+        return error_set(err, ERR_INVALID,
+                "--suffix is \"%.100s\", but must begin with a dot and a letter, as .csv does, and "
+                "consist of at most %d of the characters A-Z "
+                "a-z 0-9 . _ -",
+                suffix->text, SUFFIX_BYTES_MAX);
+    }
+    return 0;
+}
+
+bool cli_read_partition(const struct cli_value *value, uint32_t *index, uint32_t *count)
+{
+    struct bytes text = bytes_text(value->given ? value->text : "");
+    uint64_t i;
+    uint64_t n;
+
+    if (!bytes_to_u64(bytes_cut(&text, '/'), &i) || !bytes_to_u64(text, &n) || i >= n ||
+            n > SHUFFLE_PARTITIONS_MAX) {
+        return false;
+    }
+    *index = (uint32_t)i;
+    *count = (uint32_t)n;
+    return true;
+}
+
+static int check_partition(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *partition = &cli->flag[CLI_PARTITION];
+    uint32_t index;
+    uint32_t count;
+
+    if (cli->verb == CLI_FORGET_PARTITION) {
+        return request_read_partition(bytes_text(cli->arguments[1]), &index, err);
+    }
+    if (partition->given && !cli_read_partition(partition, &index, &count)) {
+        return error_set(err, ERR_INVALID,
+                "--partition is \"%.100s\", but must be I/N, where N is from 1 to %d and I is from "
+                "0 to N-1; three workers use 0/3, 1/3 and 2/3",
+                partition->text, SHUFFLE_PARTITIONS_MAX);
+    }
+    if (partition->given && cli->verb == CLI_RECV && !cli->flag[CLI_COMMIT_TO].given) {
+        return error_set(err, ERR_INVALID,
+                "--partition needs exactly-once delivery; add --commit-to DIR, with a separate "
+                "directory for each partition");
+    }
+    return 0;
+}
+
+static int check_node_ids(const struct cli *cli, struct error *err)
+{
+    struct request r = {.nodes_count = 0};
+    size_t count = cli->verb == CLI_FORGET_NODE ? cli->arguments_count : 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (request_add_node(&r, bytes_text(cli->arguments[i]), err) != 0) {
+            return ERR_INVALID;
+        }
+    }
+    return 0;
+}
+
+/* An empty value is usually a shell variable that is not set. */
+static bool is_empty(const struct cli_value *value)
+{
+    return value->given && value->text[0] == '\0';
+}
+
+static int check_values(const struct cli *cli, struct error *err)
+{
+    const struct cli_value *flag = cli->flag;
+    const struct cli_value *delimiter = &flag[CLI_DELIMITER];
+    const char *first = cli->arguments_count > 0 ? cli->arguments[0] : "";
+    bool follows_file = cli->verb == CLI_SEND && flag[CLI_FOLLOW].given && !flag[CLI_FROM].given;
+    bool is_key = cli->verb >= CLI_KV_GET && cli->verb <= CLI_KV_WATCH;
+    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV;
+    const struct {
+        bool is_wrong;
+        const char *sentence;
+    } checks[] = {
+            {is_empty(&flag[CLI_CONFIG]), "--config needs a path, but its value is empty"},
+            {is_empty(&flag[CLI_COMMIT_TO]), "--commit-to needs a path, but its value is empty"},
+            {flag[CLI_COMMIT_INTERVAL].given && cli->verb == CLI_RECV && !flag[CLI_COMMIT_TO].given,
+                    "--commit-interval can only be used together with --commit-to"},
+            {flag[CLI_COMMIT_INTERVAL].given &&
+                            flag[CLI_COMMIT_INTERVAL].number > SHUFFLE_COMMIT_MAX_MS,
+                    "--commit-interval must be between 1ms and 1h"},
+            {is_empty(&flag[CLI_FROM]), "--from needs a path, but its value is empty"},
+            {is_empty(&flag[CLI_DIR]), "--dir needs a path, but its value is empty"},
+            {is_empty(&flag[CLI_INCLUDE]),
+                    "--include is empty, but must be a pattern such as '*.csv'"},
+            {cli->verb == CLI_PIPE && !flag[CLI_DIR].given,
+                    "pipe needs --dir DIR, a directory in which it stores pending input and "
+                    "output"},
+            {cli->verb == CLI_PIPE && strcmp(first, cli->arguments[1]) == 0,
+                    "pipe needs two different stages: otherwise the program would read its own "
+                    "output forever"},
+            {cli->verb == CLI_PIPE && (strcmp(first, "laminar") == 0 ||
+                                              strcmp(cli->arguments[1], "laminar") == 0),
+                    "the stage laminar carries LaminarDB's binary records, and pipe needs lines"},
+            {flag[CLI_FROM].given && cli->arguments_count > 1,
+                    "--from sends the files in a directory, and cannot be combined with FILE "
+                    "arguments"},
+            {follows_file && (cli->arguments_count != 2 || strcmp(cli->arguments[1], "-") == 0),
+                    "--follow needs exactly one FILE, or --from DIR"},
+            {follows_file && !flag[CLI_NAME].given,
+                    "--follow needs --name NAME, under which the cluster stores the position in "
+                    "the file"},
+            {is_empty(&flag[CLI_ROTATED]),
+                    "--rotated is empty, but must be a pattern such as 'old/app-*.log*'"},
+            {delimiter->given && flag[CLI_CSV].given &&
+                            strchr("\"\r\n", (int)delimiter->number) != NULL,
+                    "--delimiter cannot be a quote or a line break when --csv is used"},
+            {delimiter->given && !flag[CLI_CSV].given && !flag[CLI_KEY_FIELD].given,
+                    "--delimiter can only be used together with --key-field or --csv"},
+            {cli_is_json(cli) && cli->verb == CLI_RECV,
+                    "recv prints records unchanged, and does not support --output json"},
+            {cli_is_json(cli) && flag[CLI_SHOW].given,
+                    "--show prints an INI file, and does not support --output json"},
+            {is_key && !bytes_is_utf8(bytes_text(first)),
+                    "the name of a KV entry must be valid UTF-8; encode it first, for example with "
+                    "base64"},
+            {has_stage && strcmp(first, "laminar") == 0 && !flag[CLI_RAW].given,
+                    "the stage laminar carries LaminarDB's binary records; add --raw, or choose "
+                    "another stage"},
+            {cli->verb == CLI_SEND && flag[CLI_RAW].given && !flag[CLI_TO].given,
+                    "--raw needs --to ID, the node that receives the records"},
+    };
+
+    for (size_t i = 0; i < COUNT_OF(checks); i++) {
+        if (checks[i].is_wrong) {
+            return error_set(err, ERR_INVALID, "%s", checks[i].sentence);
+        }
+    }
+    return 0;
+}
+
+int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
+{
+    static int (*const checks[])(const struct cli *, struct error *) = {check_arguments,
+            check_rules, check_names, check_values, check_exit_codes, check_suffix, check_partition,
+            check_node_ids};
+    struct parse p = {cli, argv + 1, argc < 1 ? 0 : argc - 1, 0, 0, err};
+    int rc;
+
+    *cli = (struct cli){0};
+    rc = read_all(&p);
+    if (rc == 0) {
+        if (p.words > 0 && strcmp(p.argv[0], "help") == 0) {
+            cli->flag[CLI_HELP].given = true; /* `help recv` means `recv --help` */
+            p.argv++;
+            p.words--;
+        }
+        rc = find_verb(&p);
+    }
+    if (rc != 0 || !cli->has_verb) {
+        return rc;
+    }
+    rc = check_flags(cli, err);
+    if (cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given) {
+        return rc;
+    }
+    for (size_t i = 0; rc == 0 && i < COUNT_OF(checks); i++) {
+        rc = checks[i](cli, err);
+    }
+    return rc;
+}
+
+bool cli_is_number_list(const struct cli_value *value)
+{
+    struct bytes list = bytes_text(value->text == NULL ? "" : value->text);
+    uint64_t number;
+    size_t count = 0;
+
+    while (memchr(list.data, ',', list.size) != NULL) {
+        if (!bytes_to_u64(bytes_cut(&list, ','), &number) || number == 0) {
+            return false;
+        }
+        count++;
+    }
+    return count > 0 && bytes_to_u64(list, &number) && number > 0;
+}
+
+bool cli_is_ok_exit(const struct cli *cli, uint8_t code)
+{
+    const struct cli_value *codes = &cli->flag[CLI_OK_EXIT];
+    bool is_listed[EXIT_CODES] = {[0] = true};
+
+    if (codes->given) {
+        (void)read_exit_codes(codes->text, is_listed);
+    }
+    return is_listed[code];
+}
+
+uint32_t cli_commit_interval_ms(const struct cli *cli)
+{
+    const struct cli_value *interval = &cli->flag[CLI_COMMIT_INTERVAL];
+
+    return interval->given ? (uint32_t)interval->number : 0;
+}
+
+bool cli_waits_for_cluster(const struct cli *cli)
+{
+    return cli->flag[CLI_WAIT].given || cli->flag[CLI_WAIT_VOTERS].given;
+}
+
+uint64_t cli_timeout_ms(const struct cli *cli)
+{
+    if (cli->flag[CLI_TIMEOUT].given) {
+        return cli->flag[CLI_TIMEOUT].number;
+    }
+    return cli_waits_for_cluster(cli) ? CLI_NO_TIMEOUT : cli_verbs[cli->verb].timeout_ms;
+}
+
+bool cli_is_json(const struct cli *cli)
+{
+    return cli->flag[CLI_OUTPUT].given && cli->flag[CLI_OUTPUT].number == 1;
+}

@@ -1,0 +1,220 @@
+/* Command-line parser: the verb, its flags and its arguments.
+ *
+ * Two tables (cli/common/table.c) describe every verb and every flag, and drive the
+ * parser, the error messages and the help. Flags may appear before or after the verb and its
+ * arguments, and `--` ends them. A usage error is reported in one sentence that suggests the
+ * nearest valid name.
+ *
+ * No allocation: texts are borrowed from argv, whose pointers are reordered so that the
+ * arguments are consecutive. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include "base/error.h"
+
+enum cli_exit {
+    CLI_EXIT_DONE = 0, /* success, or the answer is "yes" */
+    CLI_EXIT_FAILURE = 1, /* the node answered with "no", or with an error */
+    CLI_EXIT_USAGE = 2,
+    CLI_EXIT_NO_NODE = 3,
+    CLI_EXIT_TIMED_OUT = 5,
+    CLI_EXIT_CONFIG = 78,
+    CLI_EXIT_SIGNAL = 128, /* plus the number of the signal */
+};
+
+enum cli_verb_id {
+    CLI_DEV,
+    CLI_RUN,
+    CLI_MEMBERS,
+    CLI_STAGES,
+    CLI_INFO,
+    CLI_KV_GET,
+    CLI_KV_SET,
+    CLI_KV_DEL,
+    CLI_KV_LS,
+    CLI_KV_WATCH,
+    CLI_SEND,
+    CLI_RECV,
+    CLI_PIPE,
+    CLI_OWNER,
+    CLI_FORGET_SOURCE,
+    CLI_FORGET_PARTITION,
+    CLI_FORGET_STAGE,
+    CLI_BARRIER,
+    CLI_HEALTH,
+    CLI_LEAVE,
+    CLI_FORGET_NODE,
+    CLI_SIM,
+    CLI_KEYS_GEN,
+    CLI_KEYS_LIST,
+    CLI_KEYS_ADD,
+    CLI_KEYS_USE,
+    CLI_KEYS_REMOVE,
+    CLI_KEYS_ROTATE,
+    CLI_CHECK_CONFIG,
+    CLI_VERSION,
+    CLI_VERBS,
+};
+
+enum cli_flag_id {
+    CLI_CONFIG, /* Every verb accepts the flags from CLI_CONFIG to CLI_HELP. */
+    CLI_SET,
+    CLI_SOCKET,
+    CLI_OUTPUT,
+    CLI_TIMEOUT,
+    CLI_QUIET,
+    CLI_HELP,
+    CLI_PROGRAM_VERSION,
+    CLI_WAIT,
+    CLI_WAIT_VOTERS,
+    CLI_NODE,
+    CLI_TTL,
+    CLI_KEEP,
+    CLI_ALL,
+    CLI_DEAD,
+    CLI_COUNT,
+    CLI_SINKS,
+    CLI_KEY_FIELD,
+    CLI_DELIMITER,
+    CLI_CSV,
+    CLI_ESCAPE,
+    CLI_HEADER,
+    CLI_SKIP_LINES,
+    CLI_JSON,
+    CLI_SOURCES,
+    CLI_FOLLOW,
+    CLI_WORKERS,
+    CLI_NULL,
+    CLI_SKIP_LONG,
+    CLI_BINARY,
+    CLI_RAW,
+    CLI_TO,
+    CLI_MARKS,
+    CLI_COMMIT_TO,
+    CLI_COMMIT_INTERVAL,
+    CLI_SUFFIX,
+    CLI_PARTITION,
+    CLI_NAME,
+    CLI_FROM,
+    CLI_INCLUDE,
+    CLI_ROTATED,
+    CLI_SKIP_BAD,
+    CLI_ACCEPT_GAP,
+    CLI_NODES,
+    CLI_DIR,
+    CLI_MAX_BYTES,
+    CLI_OK_EXIT,
+    CLI_MAX_FAILURES,
+    CLI_CHECKPOINTS,
+    CLI_FORCE,
+    CLI_SHOW,
+    CLI_VERBOSE,
+    CLI_LICENSES,
+    CLI_SEED,
+    CLI_RUNS,
+    CLI_UNTIL,
+    CLI_ONLY,
+    CLI_TRACE,
+    CLI_FLAGS,
+};
+
+enum {
+    CLI_SETS_MAX = 64, /* how often --set may be given */
+    CLI_DEV_NODES_MAX = 16,
+    CLI_NO_TIMEOUT = 0, /* no timeout */
+};
+
+/* How a flag's value is read. */
+enum cli_kind {
+    CLI_NOTHING, /* the flag has no value */
+    CLI_TEXT,
+    CLI_NUMBER, /* decimal, between the bounds */
+    CLI_FIELD, /* a field number; for a name or a list, the parsed number is 0 */
+    CLI_DURATION, /* `250ms`, `5s`; the number is in ms */
+    CLI_SIZE, /* `64MiB`, `2G`; the number is in bytes */
+    CLI_BYTE, /* a single-byte character, or `\t` */
+    CLI_FORMAT, /* `text` or `json`; the number is 1 for json */
+};
+
+struct cli_flag {
+    char letter; /* The short form, or 0 if there is none. */
+    const char *name; /* without its dashes */
+    /* The value's placeholder in the help, or NULL if the flag takes no value. */
+    const char *value;
+    enum cli_kind kind;
+    uint64_t min; /* bounds for CLI_NUMBER and CLI_FIELD */
+    uint64_t max;
+    const char *help;
+};
+
+struct cli_verb {
+    const char *name; /* one word, or two: "kv get" */
+    const char *arguments; /* The arguments as the usage line shows them, or "". */
+    size_t arguments_min;
+    size_t arguments_max;
+    uint64_t timeout_ms; /* The default of --timeout, or CLI_NO_TIMEOUT. */
+    uint64_t flags; /* flags specific to this verb: bit n is enum cli_flag_id n */
+    const char *summary; /* one line, in the list of verbs */
+    const char *detail; /* paragraphs, which the help wraps, or "" */
+    const char *example; /* a command that works */
+};
+
+struct cli_value {
+    bool given;
+    uint64_t number; /* the parsed value, unless the kind is CLI_NOTHING or CLI_TEXT */
+    const char *text; /* The value as the user wrote it. */
+};
+
+struct cli {
+    bool has_verb; /* This is false if only --help or --version was given. */
+    enum cli_verb_id verb;
+    const char *group; /* the group of verbs that --help asks about, such as "kv", or NULL */
+    struct cli_value flag[CLI_FLAGS];
+    const char *sets[CLI_SETS_MAX];
+    size_t sets_count;
+    char **arguments;
+    size_t arguments_count;
+};
+
+/* Parses main's `argv`. Returns ERR_INVALID with a message for a usage error. With --help,
+ * required arguments may be missing. */
+int cli_parse(struct cli *cli, int argc, char **argv, struct error *err);
+
+/* True if the value of a CLI_FIELD is a list of numbers. */
+bool cli_is_number_list(const struct cli_value *value);
+
+/* Parses the value I/N of --partition. Returns false, and stores nothing, if it is absent or
+ * invalid. */
+bool cli_read_partition(const struct cli_value *value, uint32_t *index, uint32_t *count);
+
+/* True if this exit code of a pipe's program means success: it is 0, or listed in --ok-exit. */
+bool cli_is_ok_exit(const struct cli *cli, uint8_t code);
+
+/* Returns true if the command has --wait or --wait-voters. */
+bool cli_waits_for_cluster(const struct cli *cli);
+
+/* Returns the value of --timeout, or the verb's default. */
+uint64_t cli_timeout_ms(const struct cli *cli);
+
+/* Returns the value of --commit-interval, or 0 if the flag is absent. */
+uint32_t cli_commit_interval_ms(const struct cli *cli);
+
+bool cli_is_json(const struct cli *cli);
+
+/* Prints the help for the program, a group of verbs, or one verb. */
+void cli_help(const struct cli *cli, FILE *out);
+
+/* cli_print_word prints a space and then `text`, quoted for a shell if necessary.
+ * cli_print_flags prints the flags that were given in the same way. */
+void cli_print_word(const char *text, FILE *out);
+void cli_print_flags(const struct cli *cli, FILE *out);
+
+/* The rows of the tables. */
+extern const struct cli_verb cli_verbs[CLI_VERBS];
+extern const struct cli_flag cli_flags[CLI_FLAGS];
+
+bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag);

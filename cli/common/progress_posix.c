@@ -1,0 +1,158 @@
+#include "cli/common/progress_posix.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include "base/text/format.h"
+#include "cli/common/cmd.h"
+
+void progress_init(struct progress *p, bool is_wanted, bool is_typed)
+{
+    *p = (struct progress){.is_wanted = is_wanted,
+            .has_line = is_wanted && !is_typed && cmd_supports_ansi(stderr),
+            .is_typed = is_typed};
+}
+
+/* Returns true if the status line may be drawn. It may not in a background command, which shares
+ * the line with the shell's prompt, or while the terminal delivers single keys, which means that
+ * a pager or an editor owns the screen. */
+static bool is_shown(const struct progress *p)
+{
+    struct termios mode;
+    pid_t group;
+
+    if (!p->has_line || tcgetattr(STDERR_FILENO, &mode) != 0 || (mode.c_lflag & ICANON) == 0) {
+        return false;
+    }
+    group = tcgetpgrp(STDERR_FILENO);
+    return group < 0 || group == getpgrp();
+}
+
+/* Truncates the text before the last column, because a line that wraps could not be erased. */
+static void truncate_to_width(char *text, size_t width)
+{
+    for (size_t used = 0; *text != '\0'; text++) {
+        bool is_start = ((unsigned char)*text & 0xC0) != 0x80;
+
+        if (is_start && ++used >= width) {
+            *text = '\0';
+            return;
+        }
+    }
+}
+
+void progress_show(struct progress *p, struct bytes sentence)
+{
+    char text[PROGRESS_LINE_BYTES];
+
+    (void)format_printable(sentence, text, sizeof(text));
+    truncate_to_width(text, cmd_terminal_width(stderr));
+    if (!is_shown(p) || strcmp(text, p->line) == 0) {
+        return;
+    }
+    memcpy(p->line, text, sizeof(text));
+    (void)fprintf(stderr, "\r\033[K%s", text);
+    (void)fflush(stderr);
+}
+
+/* Prints the reason for a wait, unless the previous message already gave it. */
+static void report_reason(struct progress *p, const char *sentence)
+{
+    if (!p->is_reported || strcmp(sentence, p->reported.text) != 0) {
+        cmd_notice("%s", sentence);
+        (void)error_set(&p->reported, 0, "%s", sentence);
+        p->is_reported = true;
+    }
+}
+
+void progress_wait(struct progress *p, uint64_t now_ms, struct bytes sentence)
+{
+    progress_show(p, sentence);
+    (void)error_set(&p->waiting, 0, "%.*s", (int)sentence.size, (const char *)sentence.data);
+    if (p->is_wanted && p->waits_ms == 0) {
+        p->waits_ms = now_ms;
+    }
+}
+
+void progress_tick(struct progress *p, uint64_t now_ms)
+{
+    uint64_t long_ms = p->is_typed ? PROGRESS_TYPED_MS : PROGRESS_LONG_MS;
+
+    if (p->waits_ms != 0 && now_ms >= p->waits_ms + long_ms && !is_shown(p)) {
+        report_reason(p, p->waiting.text);
+        p->waits_ms = 0;
+    }
+}
+
+void progress_stall(struct progress *p, const char *sentence)
+{
+    if (p->is_wanted && !is_shown(p)) {
+        report_reason(p, sentence);
+    }
+}
+
+void progress_report_resumed(struct progress *p, const char *stage)
+{
+    progress_clear(p);
+    if (p->is_reported) {
+        cmd_notice("stage %s is no longer waiting", stage);
+        p->is_reported = false;
+    }
+}
+
+bool progress_is_due(struct progress *p, uint64_t now_ms, uint64_t records)
+{
+    if (!p->has_line || (p->samples_count > 0 && now_ms - p->samples[0].at_ms < PROGRESS_MS)) {
+        return false;
+    }
+    memmove(p->samples + 1, p->samples, (PROGRESS_SAMPLES - 1) * sizeof(p->samples[0]));
+    p->samples[0] = (struct progress_sample){now_ms, records};
+    if (p->samples_count < PROGRESS_SAMPLES) {
+        p->samples_count++;
+    }
+    return is_shown(p);
+}
+
+bool progress_is_stalled(const struct progress *p)
+{
+    return p->samples_count == PROGRESS_SAMPLES &&
+           p->samples[PROGRESS_SAMPLES - 1].records == p->samples[0].records;
+}
+
+void progress_count(struct progress *p, uint64_t bytes, const char *waits)
+{
+    const struct progress_sample *oldest = &p->samples[p->samples_count - 1];
+    uint64_t records = p->samples[0].records;
+    uint64_t ms = p->samples[0].at_ms - oldest->at_ms;
+    uint64_t rate = ms == 0 ? 0 : (records - oldest->records) * 1000 / ms;
+    char text[PROGRESS_LINE_BYTES];
+    char count[FORMAT_TEXT_BYTES];
+    char size[FORMAT_TEXT_BYTES];
+    char speed[FORMAT_TEXT_BYTES];
+
+    (void)snprintf(text, sizeof(text), "%s record%s, %s, %s/s%s%s", format_count(records, count),
+            records == 1 ? "" : "s", format_bytes(bytes, size), format_count(rate, speed),
+            *waits == '\0' ? "" : ", ", waits);
+    progress_show(p, bytes_text(text));
+}
+
+int progress_left_ms(const struct progress *p, int left_ms)
+{
+    if ((!p->has_line && p->waits_ms == 0) || (left_ms >= 0 && left_ms < PROGRESS_MS)) {
+        return left_ms;
+    }
+    return PROGRESS_MS;
+}
+
+void progress_clear(struct progress *p)
+{
+    if (p->line[0] != '\0' && is_shown(p)) {
+        (void)fputs("\r\033[K", stderr);
+        (void)fflush(stderr);
+    }
+    p->line[0] = '\0';
+    p->waits_ms = 0;
+}

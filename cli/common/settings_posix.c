@@ -1,0 +1,206 @@
+#include "cli/common/settings_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/xmalloc.h"
+#include "cli/common/cmd.h"
+#include "conf/key_file_posix.h"
+#include "conf/text.h"
+#include "conf/value.h"
+#include "node/api/socket_path_posix.h"
+
+static const char system_file[] = "/etc/weft/weft.ini";
+
+extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
+
+/* Returns the path of the settings file, or NULL if there is none. */
+static const char *choose_file(const struct cli *cli, char path[static PATH_MAX])
+{
+    const char *variable = getenv("WEFT_CONFIG");
+    struct bytes text = bytes_text(variable == NULL ? "" : variable);
+
+    if (cli->flag[CLI_CONFIG].given) {
+        return cli->flag[CLI_CONFIG].text;
+    }
+    (void)conf_text_unquote(&text, NULL); /* If unquoting fails, the quotes are part of the path. */
+    if (text.size > 0) {
+        (void)snprintf(path, PATH_MAX, "%.*s", (int)text.size, (const char *)text.data);
+        return path;
+    }
+    /* If the system refuses to look for the file, reading it reports the error. */
+    return access(system_file, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR) ? system_file
+                                                                                   : NULL;
+}
+
+/* systemd passes the files of LoadCredential= in a directory of its own. */
+static void use_credential(const char *name, char file[static CONF_DIR_BYTES])
+{
+    const char *directory = getenv("CREDENTIALS_DIRECTORY");
+    char path[PATH_MAX];
+
+    if (file[0] != '\0' || directory == NULL) {
+        return;
+    }
+    (void)snprintf(path, sizeof(path), "%s/%s", directory, name);
+    if (strlen(path) < CONF_DIR_BYTES && access(path, F_OK) == 0) {
+        memcpy(file, path, strlen(path) + 1);
+    }
+}
+
+struct settings *settings_open(const struct cli *cli, const char *file)
+{
+    struct settings *s = xmalloc(sizeof(*s));
+    struct conf *conf = &s->conf;
+    char text[PATH_MAX];
+
+    s->report = (struct conf_report){0};
+    conf_init(conf);
+    if (file == NULL) {
+        file = choose_file(cli, text);
+    }
+    if (file != NULL) {
+        conf_read_file(conf, file, &s->report);
+    }
+    conf_read_env(conf, environ, &s->report);
+    for (size_t i = 0; i < cli->sets_count; i++) {
+        conf_set(conf, cli->sets[i], &s->report);
+    }
+    if (cli->flag[CLI_SOCKET].given) {
+        (void)snprintf(text, sizeof(text), "node.socket=%s", cli->flag[CLI_SOCKET].text);
+        conf_set(conf, text, &s->report);
+    }
+    use_credential("weft.key", conf->security.key_file);
+    use_credential("weft.token", conf->admin.token_file);
+    return s;
+}
+
+void settings_check_key_file(struct settings *settings)
+{
+    const struct conf *conf = &settings->conf;
+    const struct conf_setting *setting = conf_find("security", "key_file");
+    char origin[CONF_ORIGIN_BYTES];
+    struct keyring ring;
+    struct error err;
+
+    if (conf->security.key_file[0] == '\0') {
+        return;
+    }
+    if (keyring_init(&ring, bytes_text(conf->cluster.name), &err) != 0 ||
+            key_file_read(AT_FDCWD, conf->security.key_file, &ring, &err) != 0) {
+        conf_report_add(&settings->report, "%s: security.key_file: \"%s\" %s",
+                conf_origin_text(conf, setting, conf->origins[setting - conf_table], origin),
+                conf->security.key_file, err.text);
+    }
+    keyring_close(&ring);
+}
+
+void settings_close(struct settings *settings)
+{
+    conf_report_close(&settings->report);
+    free(settings);
+}
+
+int settings_check(const struct settings *settings)
+{
+    (void)fputs(conf_report_text(&settings->report), stderr);
+    return settings->report.mistakes > 0 ? CLI_EXIT_CONFIG : CLI_EXIT_DONE;
+}
+
+uint64_t settings_align_timeout_ms(const struct cli *cli)
+{
+    struct settings *s = settings_open(cli, NULL);
+    uint64_t align_timeout_ms = s->conf.checkpoint.align_timeout_ms;
+
+    settings_close(s);
+    return align_timeout_ms;
+}
+
+/* A pipe, as in -c <(...), can be read only once. */
+static bool can_read_twice(const char *file)
+{
+    struct stat st;
+
+    return stat(file, &st) != 0 || S_ISREG(st.st_mode);
+}
+
+void settings_warn_of_overridden_socket(const struct cli *cli)
+{
+    const char *variable = getenv("WEFT_NODE_SOCKET");
+    const char *file = cli->flag[CLI_CONFIG].text;
+    char own[SOCKET_PATH_BYTES];
+    char used[SOCKET_PATH_BYTES];
+    struct settings *s;
+
+    if (variable == NULL || !cli->flag[CLI_CONFIG].given || cli->flag[CLI_SOCKET].given ||
+            cli->sets_count > 0 || !can_read_twice(file)) {
+        return;
+    }
+    s = xcalloc(1, sizeof(*s));
+    conf_init(&s->conf);
+    conf_read_file(&s->conf, file, &s->report);
+    if (s->conf.node.socket[0] != '\0' && socket_path(s->conf.node.socket, own, NULL) == 0) {
+        conf_read_env(&s->conf, environ, &s->report);
+        if (socket_path(s->conf.node.socket, used, NULL) == 0 && strcmp(own, used) != 0) {
+            (void)cmd_fail(CLI_EXIT_DONE,
+                    "warning: using the socket %s from WEFT_NODE_SOCKET instead of %s from %s; "
+                    "unset the variable to use the node of that file",
+                    used, own, file);
+        }
+    }
+    settings_close(s);
+}
+
+/* The sockets of `weft dev` begin with the default path. Its settings files do not exist
+ * yet when it starts for the first time. */
+void settings_await_node(const struct cli *cli)
+{
+    char file[PATH_MAX];
+    const char *chosen = choose_file(cli, file);
+    char usual[SOCKET_PATH_BYTES];
+    char path[SOCKET_PATH_BYTES];
+    struct settings *s;
+
+    if (chosen != NULL && !can_read_twice(chosen)) {
+        return;
+    }
+    s = settings_open(cli, NULL);
+    if (socket_path("", usual, NULL) == 0 &&
+            socket_path_find(s->conf.node.socket, path, NULL) == 0 &&
+            strncmp(path, usual, strlen(usual)) == 0) {
+        socket_path_await(usual, path);
+    }
+    settings_close(s);
+}
+
+/* If --socket or $WEFT_NODE_SOCKET specifies the socket, errors in the other settings are
+ * ignored, because they only matter to the node. A client never checks for contradictory
+ * settings, or for a key file that only the service can read. The flag and the variable accept
+ * the same syntax as the settings file. */
+int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES])
+{
+    const char *named = cli->flag[CLI_SOCKET].given ? cli->flag[CLI_SOCKET].text
+                        : cli->sets_count > 0       ? NULL
+                                                    : getenv("WEFT_NODE_SOCKET");
+    struct settings *s = settings_open(cli, NULL);
+    int code = CLI_EXIT_DONE;
+    struct error err;
+
+    if (named == NULL || *named == '\0') {
+        code = settings_check(s);
+    } else if (conf_value_parse(
+                       &s->conf, conf_find("node", "socket"), bytes_text(named), 0, &err) != 0) {
+        code = cmd_fail(CLI_EXIT_USAGE, "node.socket: %s", err.text);
+    }
+    if (code == CLI_EXIT_DONE && socket_path_find(s->conf.node.socket, path, &err) != 0) {
+        code = cmd_fail(CLI_EXIT_CONFIG, "%s", err.text);
+    }
+    settings_close(s);
+    return code;
+}

@@ -1,0 +1,38 @@
+/* Configuration loading: merges the defaults, the settings file, the environment and the flags.
+ * Later sources override earlier ones. */
+#pragma once
+
+#include "cli/common/cli.h"
+#include "conf/conf.h"
+
+struct settings {
+    struct conf conf;
+    struct conf_report report; /* all errors that were found */
+};
+
+/* Reads the settings from all sources. If `file` is NULL, the settings file is given by --config or
+ * $WEFT_CONFIG, or else is /etc/weft/weft.ini if that exists. Free the result with
+ * settings_close. */
+struct settings *settings_open(const struct cli *cli, const char *file);
+void settings_close(struct settings *settings);
+
+/* Adds an error to the report if the cluster key file cannot be used. The file must be readable
+ * only by the node's own user. */
+void settings_check_key_file(struct settings *settings);
+
+/* Prints the errors on standard error. Returns CLI_EXIT_CONFIG if there are any. */
+int settings_check(const struct settings *settings);
+
+/* Returns checkpoint.align_timeout, or its default if the setting is invalid. */
+uint64_t settings_align_timeout_ms(const struct cli *cli);
+
+/* Prints a warning if $WEFT_NODE_SOCKET overrides a different socket in the file of --config. */
+void settings_warn_of_overridden_socket(const struct cli *cli);
+
+/* If the command would connect to a node of `weft dev`, waits until that cluster has
+ * started (see socket_path_await). */
+void settings_await_node(const struct cli *cli);
+
+/* Determines the path of the node's local socket from --socket, $WEFT_NODE_SOCKET or the
+ * settings. Returns 0, or the exit code after an error message. */
+int settings_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES]);

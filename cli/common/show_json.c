@@ -1,0 +1,705 @@
+/* Template-driven rendering of JSON answers. Values are formatted according to their JSON type,
+ * and numbers also according to their field's name: `_ms` and `_us` are times, and `bytes` is a
+ * size. A line of output is therefore just a template, and a table is a list of headings and
+ * field names. */
+#include "cli/common/show.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <json-c/json.h>
+
+#include "base/macros.h"
+#include "base/text/format.h"
+#include "base/text/read_json.h"
+#include "base/writer.h"
+#include "base/xmalloc.h"
+
+enum {
+    HEARD_RECENTLY_MS = 2000,
+    NAME_BYTES = 64, /* path of a field */
+    MISSING_MAX = 3, /* the most members that show_missing lists */
+};
+
+static bool has_string(struct json_object *object, const char *field)
+{
+    return json_object_is_type(json_field(object, field), json_type_string);
+}
+
+bool answer_has_field(struct bytes json, const char *field)
+{
+    struct json_object *answer = json_parse(json);
+    bool fits = json_object_is_type(answer, json_type_array) || has_string(answer, field);
+
+    for (size_t i = 0; i < json_count(answer); i++) {
+        fits = fits && has_string(json_item(answer, i), field);
+    }
+    json_close(answer);
+    return fits;
+}
+
+bool answer_text(
+        struct bytes json, size_t index, const char *field, char text[static ANSWER_TEXT_BYTES])
+{
+    struct json_object *answer = json_parse(json);
+    struct json_object *object =
+            json_object_is_type(answer, json_type_array) ? json_item(answer, index) : answer;
+    struct json_object *value = json_field(object, field);
+    struct bytes string = json_string(json_count(value) > 0 ? json_item(value, 0) : value);
+
+    (void)snprintf(text, ANSWER_TEXT_BYTES, "%.*s", (int)string.size,
+            string.size == 0 ? "" : (const char *)string.data);
+    json_close(answer);
+    return text[0] != '\0';
+}
+
+/* --- values and lines --- */
+
+static bool ends_with(const char *name, const char *end)
+{
+    size_t size = strlen(name);
+
+    return size >= strlen(end) && strcmp(name + size - strlen(end), end) == 0;
+}
+
+/* Formats the value of a field, or returns "-" if it is absent, null or empty. */
+static struct bytes text_of(
+        struct json_object *object, const char *name, char text[static FORMAT_TEXT_BYTES])
+{
+    struct json_object *value = json_field(object, name);
+    struct bytes string = json_string(value);
+
+    if (json_object_is_type(value, json_type_double)) {
+        (void)snprintf(text, FORMAT_TEXT_BYTES, "%.2f", json_object_get_double(value));
+    } else if (json_object_is_type(value, json_type_int)) {
+        uint64_t number = json_object_get_uint64(value);
+
+        (void)(ends_with(name, "_ms")           ? format_ms(number, text)
+                : ends_with(name, "_us")        ? format_us(number, text)
+                : strstr(name, "bytes") != NULL ? format_bytes(number, text)
+                                                : format_count(number, text));
+    } else {
+        return string.size > 0 ? string : bytes_text("-");
+    }
+    return bytes_text(text);
+}
+
+/* True unless the field is absent, null, empty or 0. */
+static bool has_value(struct json_object *object, const char *name)
+{
+    return json_text(object, name).size > 0 || json_number(object, name) > 0;
+}
+
+/* Copies the name in the next braces. */
+static void next_name(const char *template, char name[static NAME_BYTES])
+{
+    const char *begin = strchr(template, '{') + 1;
+
+    (void)snprintf(name, NAME_BYTES, "%.*s", (int)strcspn(begin, "}"), begin);
+}
+
+/* Prints a template. `{name}` is the value of a field. A part in brackets is printed
+ * only if its first field has a value. */
+static void print_template(FILE *out, struct json_object *object, const char *template)
+{
+    while (*template != '\0') {
+        size_t plain = strcspn(template, "{[]");
+        char text[FORMAT_TEXT_BYTES];
+        char name[NAME_BYTES];
+
+        (void)fwrite(template, 1, plain, out);
+        template += plain;
+        if (*template == '{') {
+            next_name(template, name);
+            columns_put_text(text_of(object, name, text), out);
+            template = strchr(template, '}');
+        } else if (*template == '[') {
+            next_name(template, name);
+            template = has_value(object, name) ? template : strchr(template, ']');
+        }
+        template += *template != '\0';
+    }
+}
+
+/* Prints "node 3" or "nodes 3, 4" between two texts, or nothing if the array is empty. */
+static void put_nodes(FILE *out, const char *before, struct json_object *ids, const char *after)
+{
+    size_t count = json_count(ids);
+
+    for (size_t i = 0; i < count; i++) {
+        (void)fputs(i > 0 ? ", " : before, out);
+        (void)fputs(i > 0 ? "" : count == 1 ? "node " : "nodes ", out);
+        columns_put_text(json_string(json_item(ids, i)), out);
+    }
+    (void)fputs(count > 0 ? after : "", out);
+}
+
+/* --- tables --- */
+
+struct table_column {
+    struct column column;
+    const char *field;
+    /* Adds the cell. If this is NULL, the cell shows the value of the field. */
+    void (*cell)(struct columns *c, struct json_object *row, const char *field);
+};
+
+static void put_table(FILE *out, struct json_object *rows, const struct table_column *shown,
+        size_t count, const struct columns_style *style)
+{
+    struct column columns[COLUMNS_MAX];
+    struct columns c;
+
+    for (size_t i = 0; i < count; i++) {
+        columns[i] = shown[i].column;
+    }
+    columns_init(&c, columns, count, style);
+    for (size_t i = 0; i < json_count(rows) * count; i++) {
+        struct json_object *row = json_item(rows, i / count);
+        const struct table_column *s = &shown[i % count];
+        char text[FORMAT_TEXT_BYTES];
+
+        if (s->cell != NULL) {
+            s->cell(&c, row, s->field);
+        } else {
+            columns_cell(&c, text_of(row, s->field, text));
+        }
+    }
+    columns_print(&c, out);
+    columns_close(&c);
+}
+
+void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out)
+{
+    struct json_object *answer = json_parse(json);
+
+    view(answer, style, out);
+    json_close(answer);
+}
+
+/* --- cluster keys --- */
+
+/* Adds a cell with the number of nodes in an array. */
+static void cell_count(struct columns *c, struct json_object *row, const char *field)
+{
+    char text[FORMAT_TEXT_BYTES];
+
+    columns_cell(c, bytes_text(format_count(json_count(json_field(row, field)), text)));
+}
+
+void show_keyring(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    static const struct table_column shown[] = {
+            {{"FINGERPRINT", false, 0}, "fingerprint", NULL},
+            {{"USED BY", true, 0}, "used_by", cell_count},
+            {{"HELD BY", true, 0}, "held_by", cell_count},
+            {{"MISSING", true, 0}, "missing", cell_count},
+    };
+
+    put_table(out, answer, shown, COUNT_OF(shown), style);
+}
+
+/* --- members --- */
+
+/* A member that is not a Weft node has no name, so its gossip id is shown instead. */
+static void cell_name(struct columns *c, struct json_object *member, const char *field)
+{
+    char text[FORMAT_TEXT_BYTES];
+
+    columns_cell(c, text_of(member, has_value(member, field) ? field : "gossip_id", text));
+}
+
+static void cell_state(struct columns *c, struct json_object *member, const char *field)
+{
+    char text[FORMAT_TEXT_BYTES];
+    struct bytes state = text_of(member, field, text);
+
+    /* The state that a member last published is out of date once it is dead. */
+    if (!json_flag(member, "live") && !bytes_equal_text(state, "left") &&
+            !bytes_equal_text(state, "joining")) {
+        columns_coloured(c, bytes_text("dead"), COLUMNS_BAD);
+    } else if (json_flag(member, "suspended")) {
+        columns_coloured(c, bytes_text("suspended"), COLUMNS_BAD);
+    } else {
+        columns_coloured(
+                c, state, bytes_equal_text(state, "active") ? COLUMNS_GOOD : COLUMNS_FAINT);
+    }
+}
+
+static void cell_live(struct columns *c, struct json_object *member, const char *field)
+{
+    bool is_live = json_flag(member, field);
+
+    columns_coloured(c, bytes_text(is_live ? "yes" : "no"), is_live ? COLUMNS_GOOD : COLUMNS_BAD);
+}
+
+static void cell_heard(struct columns *c, struct json_object *member, const char *field)
+{
+    char text[FORMAT_TEXT_BYTES];
+
+    columns_cell(c, json_flag(member, "self")           ? bytes_text("self")
+                    : json_field(member, field) == NULL ? bytes_text("never")
+                                                        : text_of(member, field, text));
+}
+
+void show_members(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    static const struct table_column shown[] = {
+            {{"ID", true, 0}, "id", NULL},
+            {{"NAME", false, 0}, "name", cell_name},
+            {{"STATE", false, 0}, "state", cell_state},
+            {{"LIVE", false, 0}, "live", cell_live},
+            {{"HEARD", true, 0}, "last_heard_ms", cell_heard},
+            {{"PHI", true, 3}, "phi", NULL},
+            {{"SHUFFLE", false, 4}, "shuffle_addr", NULL},
+            {{"GOSSIP", false, 0}, "gossip_addr", NULL},
+            {{"SYN", false, 2}, "protocol", NULL},
+            {{"VERSION", false, 5}, "version", NULL},
+            {{"KEYS", true, 1}, "keys", NULL},
+    };
+
+    put_table(out, answer, shown, COUNT_OF(shown), style);
+}
+
+static bool is_active(struct json_object *member)
+{
+    return json_flag(member, "live") && !json_flag(member, "suspended") &&
+           bytes_equal_text(json_text(member, "state"), "active");
+}
+
+/* A member counts as live only after several heartbeats, and as dead as soon as its port is
+ * closed. So a recent heartbeat does not tell which of the two has happened. */
+static const char *explain_not_live(struct json_object *member)
+{
+    bool is_joining = bytes_equal_text(json_text(member, "state"), "joining");
+
+    if (json_field(member, "last_heard_ms") == NULL) {
+        return "not live: this node has never heard from it";
+    }
+    if (is_joining || json_number(member, "last_heard_ms") < HEARD_RECENTLY_MS) {
+        return "not live: it has stopped or is still starting (last heard {last_heard_ms} ago)";
+    }
+    return "dead (last heard {last_heard_ms} ago)";
+}
+
+/* Prints, for example, "; node 3 (loom, 10.0.0.3:7741) is dead (last heard 12.0 s ago)". */
+static void put_missing(struct json_object *member, FILE *out)
+{
+    print_template(out, member, "; node {id} ([{name}, ]{gossip_addr}) is ");
+    if (!json_flag(member, "live")) {
+        print_template(out, member, explain_not_live(member));
+    } else if (json_flag(member, "suspended")) {
+        (void)fputs("suspended", out);
+    } else {
+        print_template(out, member, has_value(member, "state") ? "{state}" : "joining");
+    }
+}
+
+bool show_missing(struct bytes json, uint64_t wanted, FILE *out)
+{
+    struct json_object *members = json_parse(json);
+    size_t count = json_count(members);
+    uint64_t active = 0;
+    size_t missing = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        active += is_active(json_item(members, i));
+    }
+    (void)fprintf(out, "%" PRIu64 " of %" PRIu64 " members %s active and live", active, wanted,
+            active == 1 ? "is" : "are");
+    for (size_t i = 0; i < count && missing < MISSING_MAX; i++) {
+        struct json_object *member = json_item(members, i);
+
+        if (!is_active(member) && !bytes_equal_text(json_text(member, "state"), "left")) {
+            put_missing(member, out);
+            missing++;
+        }
+    }
+    (void)fputs(missing == 0 ? "; no other members are known" : "", out);
+    json_close(members);
+    return active < wanted;
+}
+
+/* --- voters --- */
+
+/* Prints, for example, "1, 2, 3 (absent)". */
+static void put_voters(struct json_object *voters, FILE *out)
+{
+    for (size_t i = 0; i < json_count(voters); i++) {
+        struct json_object *voter = json_item(voters, i);
+
+        print_template(out, voter, i == 0 ? "{id}" : ", {id}");
+        (void)fputs(json_flag(voter, "present") ? "" : " (absent)", out);
+    }
+}
+
+bool show_missing_voters(struct bytes json, uint64_t wanted, FILE *out)
+{
+    struct json_object *info = json_parse(json);
+    struct json_object *commits = json_field(info, "commits");
+    struct json_object *voters = json_field(commits, "voters");
+    uint64_t present = 0;
+
+    for (size_t i = 0; i < json_count(voters); i++) {
+        present += json_flag(json_item(voters, i), "present");
+    }
+    if (json_count(voters) > 0) {
+        (void)fprintf(out, "%" PRIu64 " of %" PRIu64 " voters %s present; the voters are ", present,
+                wanted, present == 1 ? "is" : "are");
+        put_voters(voters, out);
+    } else if (has_value(commits, "voters_obstacle")) {
+        print_template(out, commits, "the cluster has no voters yet: {voters_obstacle}");
+    } else {
+        (void)fputs(
+                "this node knows of no voters; a cluster chooses them with its first commit", out);
+    }
+    json_close(info);
+    return present < wanted;
+}
+
+void show_forgotten(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    struct json_object *not_voters = json_field(answer, "not_voters");
+    struct json_object *voters = json_field(answer, "voters");
+
+    (void)style;
+    put_nodes(out, "removed ", json_field(answer, "removed"), " from the voters\n");
+    put_nodes(out, "", not_voters,
+            json_count(not_voters) == 1 ? " was not a voter\n" : " were not voters\n");
+    if (json_flag(answer, "recovered")) {
+        print_template(out, answer, "recovered by force; commits resume after epoch {epoch}\n");
+    }
+    if (json_count(voters) > 0) {
+        (void)fputs("voters: ", out);
+        put_voters(voters, out);
+        (void)fputc('\n', out);
+    } else {
+        print_template(out, answer, "the cluster has no voters yet[: {voters_obstacle}]\n");
+    }
+}
+
+void show_owner(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    (void)style;
+    if (json_field(answer, "partitions") != NULL) {
+        print_template(out, answer, "partition {partition}/{partitions}, ");
+    }
+    print_template(out, answer,
+            json_field(answer, "node") != NULL ? "held by node {node}[ ({node_name})]\n"
+                                               : "not held by any node\n");
+}
+
+/* --- info --- */
+
+/* Prints the reasons whose count is above 0, as in "dropped 3 foreign_cluster, 1,000 junk". */
+static void put_dropped(struct json_object *section, FILE *out)
+{
+    struct json_object *dropped = json_field(section, "dropped");
+    const char *before = "           dropped  ";
+
+    if (!json_object_is_type(dropped, json_type_object)) {
+        return;
+    }
+    json_object_object_foreach(dropped, reason, count)
+    {
+        uint64_t times = json_object_get_uint64(count);
+        char text[FORMAT_TEXT_BYTES];
+
+        if (times > 0) {
+            (void)fprintf(out, "%s%s ", before, format_count(times, text));
+            columns_put_text(bytes_text(reason), out);
+            before = ", ";
+        }
+    }
+    (void)fputs(before[0] == ',' ? "\n" : "", out);
+}
+
+static void put_checkpoint(struct json_object *checkpoint, FILE *out)
+{
+    bool is_running = json_flag(checkpoint, "running");
+
+    if (has_value(checkpoint, "last_outcome")) {
+        print_template(
+                out, checkpoint, "checkpoint epoch {epoch} {last_outcome} in {last_duration_us}");
+        (void)fputs(is_running ? ", the next is running\n" : "\n", out);
+        print_template(out, checkpoint, "[           {last_reason}\n]");
+    } else if (is_running) {
+        (void)fputs("checkpoint the first one is running\n", out);
+    }
+    put_nodes(out, "           left out: ", json_field(checkpoint, "suspended"), "\n");
+    put_dropped(checkpoint, out);
+}
+
+static void put_commits(struct json_object *commits, FILE *out)
+{
+    if (commits == NULL) {
+        return;
+    }
+    print_template(out, commits, "commits    epoch {epoch}[; {obstacle}]\n");
+    if (has_value(commits, "history")) {
+        print_template(out, commits,
+                "           history  {history}[ (latest epoch from node {proposer}, generation "
+                "{proposer_generation})]\n           voters   ");
+        put_voters(json_field(commits, "voters"), out);
+        (void)fputc('\n', out);
+    }
+    print_template(out, commits, "[           voters   none yet: {voters_obstacle}\n]");
+}
+
+/* Adds a cell with the strings of an array, separated by spaces. */
+static void cell_ids(struct columns *c, struct json_object *stage, const char *field)
+{
+    struct json_object *ids = json_field(stage, field);
+    size_t capacity = 1;
+    struct writer w;
+
+    for (size_t i = 0; i < json_count(ids); i++) {
+        capacity += json_string(json_item(ids, i)).size + 1;
+    }
+    w = writer_of(xmalloc(capacity), capacity);
+    for (size_t i = 0; i < json_count(ids); i++) {
+        writer_put(&w, bytes_text(i > 0 ? " " : ""));
+        writer_put(&w, json_string(json_item(ids, i)));
+    }
+    columns_cell(c, w.size > 0 ? writer_bytes(&w) : bytes_text("-"));
+    free(w.data);
+}
+
+static const struct table_column peers_shown[] = {
+        {{"PEER", true, 0}, "id", NULL},
+        {{"ADDRESS", false, 0}, "addr", NULL},
+        {{"DIALECT", false, 0}, "dialect", NULL},
+        {{"WAY", false, 0}, "direction", NULL},
+        {{"STATE", false, 0}, "state", NULL},
+        {{"QUEUED", true, 0}, "queued_bytes", NULL},
+        {{"UNCONFIRMED", true, 0}, "unconfirmed_records", NULL},
+        {{"FRAMES", true, 0}, "frames", NULL},
+        {{"BYTES", true, 0}, "bytes", NULL},
+        {{"RECONNECTS", true, 0}, "reconnects", NULL},
+        {{"LAST ERROR", false, 0}, "last_error", NULL},
+};
+
+static const struct table_column stages_shown[] = {
+        {{"STAGE", false, 0}, "name", NULL},
+        {{"SOURCES", true, 0}, "sources", NULL},
+        {{"SINKS", true, 0}, "sinks", NULL},
+        {{"IN", true, 0}, "records_in", NULL},
+        {{"OUT", true, 0}, "records_out", NULL},
+        {{"BYTES IN", true, 0}, "bytes_in", NULL},
+        {{"BYTES OUT", true, 0}, "bytes_out", NULL},
+        {{"WAITING", true, 0}, "waiting_bytes", NULL},
+        {{"NO CREDIT FOR", true, 0}, "longest_without_credit_ms", NULL},
+        {{"PLACEMENT", false, 0}, "placement", cell_ids},
+};
+
+static const struct table_column names_shown[] = {
+        {{"SOURCE", false, 0}, "name", NULL},
+        {{"STAGE", false, 0}, "stage", NULL},
+        {{"COMMITTED", true, 0}, "records", NULL},
+        {{"NODE", true, 0}, "node", NULL},
+        {{"ENDED IN EPOCH", true, 0}, "ended", NULL},
+};
+
+static void put_rows(FILE *out, struct json_object *rows, const struct table_column *shown,
+        size_t count, const struct columns_style *style)
+{
+    if (json_count(rows) > 0) {
+        (void)fputc('\n', out);
+        put_table(out, rows, shown, count, style);
+    }
+}
+
+/* Prints, for example, "orders has 3 partitions; this node holds partitions 0, 2". */
+static void put_partitions(FILE *out, struct json_object *stages)
+{
+    for (size_t i = 0; i < json_count(stages); i++) {
+        struct json_object *stage = json_item(stages, i);
+        struct json_object *held = json_field(stage, "held_partitions");
+
+        if (json_number(stage, "partitions") == 0) {
+            continue;
+        }
+        print_template(out, stage, "{name} has {partitions} partition");
+        (void)fprintf(out, "%s; this node holds%s",
+                json_number(stage, "partitions") == 1 ? "" : "s",
+                json_count(held) == 0   ? " none"
+                : json_count(held) == 1 ? " partition"
+                                        : " partitions");
+        for (size_t k = 0; k < json_count(held); k++) {
+            (void)fprintf(out, "%s %d", k == 0 ? "" : ",", json_object_get_int(json_item(held, k)));
+        }
+        (void)fputc('\n', out);
+    }
+}
+
+static void put_obstacles(FILE *out, struct json_object *stages)
+{
+    for (size_t i = 0; i < json_count(stages); i++) {
+        struct json_object *stage = json_item(stages, i);
+
+        if (has_value(stage, "obstacle")) {
+            print_template(out, stage, "{name} {obstacle}\n");
+        }
+    }
+}
+
+/* Prints what a sink has reported about its directory. */
+static void put_report(FILE *out, struct json_object *report)
+{
+    print_template(out, report, "{stage} in {directory}: ");
+    if (json_field(report, "batches") == NULL) {
+        (void)fputs("backlog unknown", out);
+    } else if (json_number(report, "batches") == 0) {
+        (void)fputs("no backlog", out);
+    } else {
+        print_template(out, report, "backlog of {batches} batch");
+        (void)fputs(json_number(report, "batches") == 1 ? "" : "es", out);
+        print_template(out, report, "[ ({bytes})][, waiting for {oldest_ms}]");
+    }
+    print_template(out, report,
+            json_flag(report, "is_stale") ? "; last report {report_age_ms} ago\n" : "\n");
+}
+
+static void put_programs(FILE *out, struct json_object *programs)
+{
+    for (size_t i = 0; i < json_count(programs); i++) {
+        struct json_object *program = json_item(programs, i);
+
+        if (has_value(program, "directory")) {
+            put_report(out, program);
+        }
+        if (has_value(program, "status") || !has_value(program, "directory")) {
+            print_template(out, program, "{stage}, for {age_ms}: {status}\n");
+        } else if (has_value(program, "error")) {
+            print_template(out, program, "{stage}, for {error_ms}: {error}\n");
+        }
+    }
+}
+
+void show_info(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    print_template(out, answer,
+            "node       {id} {name}, {state} for {uptime_ms}\n"
+            "           version {version}, generation {generation}\n"
+            "cluster    {cluster}, leader {leader}\n");
+    if (json_field(answer, "health") != NULL) {
+        (void)fputs("health     ", out);
+        show_health(json_field(answer, "health"), style, out);
+    }
+    print_template(out, json_field(answer, "gossip"),
+            "gossip     {addr}, {dialect}, protocol {protocol}, {rounds} "
+            "rounds\n"
+            "           members  {live} live, {dead} dead[, {deaths} "
+            "deaths][, {resets} resets]\n"
+            "           sent     {sent.packets} packets, {sent.bytes}; Syns: {syns_sent.v0} in v0, "
+            "{syns_sent.v1} in v1\n"
+            "           received {received.packets} packets, {received.bytes}; Syns: "
+            "{syns_received.v0} in v0, {syns_received.v1} in v1\n");
+    put_dropped(json_field(answer, "gossip"), out);
+    print_template(out, json_field(answer, "gossip.encryption"), "[encryption key {key}\n]");
+    put_dropped(json_field(answer, "gossip.encryption"), out);
+    print_template(out, json_field(answer, "shuffle"),
+            "shuffle    {addr}, {connections} connections\n"
+            "           sent     {sent.frames} frames, {sent.bytes}\n"
+            "           received {received.frames} frames, {received.bytes}\n");
+    put_dropped(json_field(answer, "shuffle"), out);
+    put_checkpoint(json_field(answer, "checkpoint"), out);
+    put_commits(json_field(answer, "commits"), out);
+    print_template(out, answer,
+            "memory     {memory.queued_bytes} queued of {memory.budget_bytes}; keys of others "
+            "{memory.remote_bytes} of {memory.max_remote_bytes}\n"
+            "loop       longest turn {loop.longest_turn_us}, latest round {loop.latest_round_ms} "
+            "late\n");
+    put_rows(out, json_field(answer, "shuffle.peers"), peers_shown, COUNT_OF(peers_shown), style);
+    put_rows(out, json_field(answer, "stages"), stages_shown, COUNT_OF(stages_shown), style);
+    put_partitions(out, json_field(answer, "stages"));
+    put_obstacles(out, json_field(answer, "stages"));
+    put_programs(out, json_field(answer, "programs"));
+    put_rows(out, json_field(answer, "commits.names"), names_shown, COUNT_OF(names_shown), style);
+}
+
+/* --- checkpoints --- */
+
+/* Prints, for example, "epoch 5 committed by leader 1 on 3 nodes in 2.1 ms". */
+void show_barrier(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    (void)style;
+    print_template(
+            out, answer, "epoch {epoch} {outcome} by leader {leader} on {participants_count} node");
+    (void)fputs(json_number(answer, "participants_count") == 1 ? "" : "s", out);
+    print_template(
+            out, answer, json_field(answer, "duration_us") == NULL ? "" : " in {duration_us}");
+    put_nodes(out, ", without ", json_field(answer, "left_out"), " (suspended)");
+    print_template(out, answer, "[: {reason}]\n");
+}
+
+static void cell_outcome(struct columns *c, struct json_object *checkpoint, const char *field)
+{
+    struct bytes outcome = json_text(checkpoint, field);
+
+    if (outcome.size == 0) {
+        columns_cell(c, bytes_text("running"));
+    } else {
+        columns_coloured(
+                c, outcome, bytes_equal_text(outcome, "committed") ? COLUMNS_GOOD : COLUMNS_BAD);
+    }
+}
+
+void show_checkpoints(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    static const struct table_column shown[] = {
+            {{"EPOCH", true, 0}, "epoch", NULL},
+            {{"LEADER", true, 0}, "leader", NULL},
+            {{"OUTCOME", false, 0}, "outcome", cell_outcome},
+            {{"AGE", true, 0}, "age_ms", NULL},
+            {{"NODES", true, 0}, "participants_count", NULL},
+            {{"MARKED", true, 0}, "marked_us", NULL},
+            {{"ALIGNED", true, 0}, "aligned_us", NULL},
+            {{"WRITTEN", true, 0}, "written_us", NULL},
+            {{"ACKED", true, 0}, "acked_us", NULL},
+            {{"DECIDED", true, 0}, "decided_us", NULL},
+            {{"KNOWN", true, 0}, "known_us", NULL},
+            {{"PARKED", true, 0}, "parked_bytes", NULL},
+            {{"LAST", true, 0}, "last_acked", NULL},
+            {{"REASON", false, 0}, "reason", NULL},
+    };
+
+    put_table(out, answer, shown, COUNT_OF(shown), style);
+}
+
+/* --- KV entries and health --- */
+
+/* An empty value is an empty cell. */
+static void cell_text(struct columns *c, struct json_object *row, const char *field)
+{
+    columns_cell(c, json_text(row, field));
+}
+
+void show_keys(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    static const struct table_column shown[] = {
+            {{"NODE", true, 0}, "node", cell_text},
+            {{"VERSION", true, 0}, "version", cell_text},
+            {{"KEY", false, 0}, "key", cell_text},
+            {{"VALUE", false, 0}, "value", cell_text},
+    };
+
+    put_table(out, answer, shown, COUNT_OF(shown), style);
+}
+
+void show_value(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    struct bytes value = json_text(answer, "value");
+
+    (void)style;
+    (void)fwrite(value.data, 1, value.size, out);
+    (void)fputc('\n', out);
+}
+
+void show_health(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    (void)style;
+    (void)fputs(json_flag(answer, "healthy") ? "healthy: " : "unhealthy: ", out);
+    print_template(out, answer, has_value(answer, "reason") ? "{reason}" : "{state}");
+    print_template(out, answer, "[; {commit_trouble}]\n");
+}

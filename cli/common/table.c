@@ -1,0 +1,581 @@
+/* The tables of commands and flags, and the help that is printed from them. */
+#include "cli/common/cli.h"
+
+#include <assert.h>
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "base/text/format.h"
+#include "base/xmalloc.h"
+#include "shuffle/wire/wire.h"
+
+enum {
+    MANY = 1 << 20, /* no limit other than the system's */
+    /* The highest value of gossip.members_max, plus the node itself. */
+    MEMBERS_MAX = 65535 + 1,
+    VOTERS_MAX = 5, /* The highest value of checkpoint.voters_max. */
+    LINE_COLUMNS = 80, /* width of the help */
+    VERB_COLUMN = 16, /* width of a command's name in the help */
+    FLAG_COLUMN = 28, /* width of a flag and its value */
+};
+
+#define BIT(flag) (UINT64_C(1) << (flag))
+
+static_assert(CLI_FLAGS <= 64, "a verb's flags are bits of one word");
+
+/* clang-format off */
+const struct cli_flag cli_flags[CLI_FLAGS] = {
+    [CLI_CONFIG] = {'c', "config", "FILE", CLI_TEXT, 0, 0,
+        "read settings from FILE (default: $WEFT_CONFIG, or /etc/weft/weft.ini if it exists)"},
+    [CLI_SET] = {'s', "set", "SECTION.KEY=VALUE", CLI_TEXT, 0, 0, "override one setting; may be repeated"},
+    [CLI_SOCKET] = {'S', "socket", "PATH", CLI_TEXT, 0, 0,
+        "path of the node's local socket (default: $WEFT_NODE_SOCKET, or the setting node.socket)"},
+    [CLI_OUTPUT] = {'o', "output", "text|json", CLI_FORMAT, 0, 0, "output format (default: text)"},
+    [CLI_TIMEOUT] = {0, "timeout", "DURATION", CLI_DURATION, 0, 0, "how long to wait, such as 250ms, 5s or 10m"},
+    [CLI_QUIET] = {'q', "quiet", NULL, CLI_NOTHING, 0, 0, "hide progress and notices, but not warnings"},
+    [CLI_HELP] = {'h', "help", NULL, CLI_NOTHING, 0, 0, "show help for Weft or for a command"},
+    [CLI_PROGRAM_VERSION] = {'v', "version", NULL, CLI_NOTHING, 0, 0, "print the version of Weft"},
+    [CLI_WAIT] = {0, "wait", "N", CLI_NUMBER, 1, MEMBERS_MAX, "wait until N members are live and active"},
+    [CLI_WAIT_VOTERS] = {0, "wait-voters", "N", CLI_NUMBER, 1, VOTERS_MAX,
+        "wait until N voters are live and have their data"},
+    [CLI_NODE] = {0, "node", "ID", CLI_NUMBER, 1, UINT64_MAX, "show the data of the node with this id"},
+    [CLI_TTL] = {0, "ttl", NULL, CLI_NOTHING, 0, 0,
+        "let the entry expire after the time in the setting gossip.tombstone_grace"},
+    [CLI_KEEP] = {0, "keep", NULL, CLI_NOTHING, 0, 0,
+        "restore the entry when the node restarts; requires the setting node.data_dir"},
+    [CLI_ALL] = {0, "all", NULL, CLI_NOTHING, 0, 0, "list the entries of all live members"},
+    [CLI_DEAD] = {0, "dead", NULL, CLI_NOTHING, 0, 0, "with --all, include dead members"},
+    [CLI_COUNT] = {0, "count", "N", CLI_NUMBER, 1, UINT64_MAX, "exit after printing N lines"},
+    [CLI_SINKS] = {0, "sinks", "N", CLI_NUMBER, 1, SHUFFLE_SINKS_MAX,
+        "wait until N nodes have a sink before sending (default: 1)"},
+    [CLI_KEY_FIELD] = {0, "key-field", "N|NAME", CLI_FIELD, 1, UINT32_MAX,
+        "use this field as the key: a number counted from 1, or with --csv a column name (default: the whole line is the key)"},
+    [CLI_DELIMITER] = {0, "delimiter", "C", CLI_BYTE, 0, 0,
+        "character that separates fields (default: a tab, or a comma with --csv)"},
+    [CLI_CSV] = {0, "csv", NULL, CLI_NOTHING, 0, 0,
+        "parse records as CSV, in which quoted fields may contain delimiters and line breaks"},
+    [CLI_ESCAPE] = {0, "escape", "C", CLI_BYTE, 0, 0,
+        "with --csv, treat the character after C as ordinary text (MySQL exports use \\)"},
+    [CLI_HEADER] = {0, "header", NULL, CLI_NOTHING, 0, 0,
+        "with --csv and a numeric --key-field, treat the first line as a header"},
+    [CLI_SKIP_LINES] = {0, "skip-lines", "N", CLI_NUMBER, 1, UINT32_MAX, "skip the first N lines of each file"},
+    [CLI_JSON] = {0, "json", "FIELD", CLI_TEXT, 0, 0, "parse each line as a JSON object whose FIELD is the key"},
+    [CLI_SOURCES] = {0, "sources", "N", CLI_NUMBER, 1, UINT32_MAX, "exit when N sources have finished (default: 1)"},
+    [CLI_FOLLOW] = {0, "follow", NULL, CLI_NOTHING, 0, 0, "keep waiting for more sources, more lines of FILE, or files of --from"},
+    [CLI_WORKERS] = {0, "workers", "N", CLI_NUMBER, 1, 256,
+        "share this node's keys among exactly N sinks, so that no key moves between them"},
+    [CLI_NULL] = {'0', "null", NULL, CLI_NOTHING, 0, 0, "separate records with NUL instead of a line feed"},
+    [CLI_SKIP_LONG] = {0, "skip-long", NULL, CLI_NOTHING, 0, 0,
+        "skip and count lines that are too long, instead of failing"},
+    [CLI_BINARY] = {0, "binary", NULL, CLI_NOTHING, 0, 0,
+        "split the input into lines even if it is not text"},
+    [CLI_RAW] = {0, "raw", NULL, CLI_NOTHING, 0, 0,
+        "exchange binary records with LaminarDB; only for the stage laminar"},
+    [CLI_TO] = {0, "to", "ID", CLI_NUMBER, 1, UINT64_MAX, "with --raw, the id of the LaminarDB node to send to"},
+    [CLI_MARKS] = {0, "marks", NULL, CLI_NOTHING, 0, 0,
+        "report each checkpoint on standard error, with the number of records printed before it"},
+    [CLI_COMMIT_TO] = {0, "commit-to", "DIR", CLI_TEXT, 0, 0,
+        "receive records exactly once, into files in DIR"},
+    [CLI_COMMIT_INTERVAL] = {0, "commit-interval", "DURATION", CLI_DURATION, 0, 0,
+        "time between commits, from 1ms to 1h (default: 1s for recv, 16ms for pipe)"},
+    [CLI_SUFFIX] = {0, "suffix", "TEXT", CLI_TEXT, 0, 0,
+        "with --commit-to, append an extension such as .csv to the file names"},
+    [CLI_PARTITION] = {0, "partition", "I/N", CLI_TEXT, 0, 0,
+        "always receive the same keys: partition I of N, counted from 0, where N is at most 256"},
+    [CLI_NAME] = {0, "name", "NAME", CLI_TEXT, 0, 0,
+        "name this source, so that it can resume after a failure without sending duplicates"},
+    [CLI_FROM] = {0, "from", "DIR", CLI_TEXT, 0, 0,
+        "send the files in DIR, and delete each one when its records are committed"},
+    [CLI_INCLUDE] = {0, "include", "PATTERN", CLI_TEXT, 0, 0,
+        "with --from, send only the files that match a pattern such as '*.csv'"},
+    [CLI_ROTATED] = {0, "rotated", "PATTERN", CLI_TEXT, 0, 0,
+        "with --follow, where FILE's rotated files are (default: FILE.1, FILE-DATE and the like)"},
+    [CLI_SKIP_BAD] = {0, "skip-bad", NULL, CLI_NOTHING, 0, 0,
+        "with --follow, skip and report malformed and overlong lines, instead of failing"},
+    [CLI_ACCEPT_GAP] = {0, "accept-gap", NULL, CLI_NOTHING, 0, 0,
+        "with --follow, continue with the newer files if a rotated file is missing"},
+    [CLI_NODES] = {0, "nodes", "N", CLI_NUMBER, 1, CLI_DEV_NODES_MAX, "number of nodes in a new cluster (default: 3)"},
+    [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory in which the command keeps its state"},
+    [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0,
+        "stop accepting input while DIR holds about this much data (default: 4GiB)"},
+    [CLI_OK_EXIT] = {0, "ok-exit", "N,N,…", CLI_TEXT, 0, 0,
+        "treat these exit codes of PROGRAM as success, in addition to 0 (use 1 for grep -a)"},
+    [CLI_MAX_FAILURES] = {0, "max-failures", "N", CLI_NUMBER, 1, UINT32_MAX,
+        "after N failed runs, move their input to DIR/failed and carry on with the next records"},
+    [CLI_CHECKPOINTS] = {0, "checkpoints", NULL, CLI_NOTHING, 0, 0, "show the timing of the last 64 checkpoints"},
+    [CLI_FORCE] = {0, "force", NULL, CLI_NOTHING, 0, 0,
+        "recover without a majority of the voters; the latest commits may be lost"},
+    [CLI_SHOW] = {0, "show", NULL, CLI_NOTHING, 0, 0, "print every setting and where its value came from"},
+    [CLI_VERBOSE] = {0, "verbose", NULL, CLI_NOTHING, 0, 0, "also print the Git commit and library versions"},
+    [CLI_LICENSES] = {0, "licenses", NULL, CLI_NOTHING, 0, 0, "print the license notices of Weft and its libraries"},
+    [CLI_SEED] = {0, "seed", "N", CLI_NUMBER, 0, UINT64_MAX, "random seed of the first run (overrides the scenario)"},
+    [CLI_RUNS] = {0, "runs", "N", CLI_NUMBER, 1, 10000, "number of runs (overrides the scenario)"},
+    [CLI_UNTIL] = {0, "until", "DURATION", CLI_DURATION, 0, 0,
+        "simulate one run up to this time, and print the state of each node"},
+    [CLI_ONLY] = {0, "only", "N,N,…", CLI_TEXT, 0, 0, "apply the scenario's failures only to these nodes"},
+    [CLI_TRACE] = {0, "trace", NULL, CLI_NOTHING, 0, 0, "simulate one run, and print all its events"},
+};
+
+const struct cli_verb cli_verbs[CLI_VERBS] = {
+    [CLI_DEV] = {"dev", "", 0, 0, CLI_NO_TIMEOUT, BIT(CLI_NODES) | BIT(CLI_DIR),
+        "start a cluster on this machine, for trying Weft out",
+        "The cluster needs no configuration, and runs until you press Ctrl-C. Its settings, "
+        "data and logs are kept in DIR (default: weft-dev) and reused at the next start.\n\n"
+        "Commands and client libraries connect to node 1 by default. To use node 2, add -c "
+        "weft-dev/2.ini to a command, or set WEFT_CONFIG to that file. You can kill any node "
+        "and start it again with weft run; Ctrl-C stops that node too.",
+        "weft dev --nodes 5"},
+    [CLI_RUN] = {"run", "", 0, 0, CLI_NO_TIMEOUT, 0,
+        "run one node in the foreground",
+        "Settings are read from the configuration file, from WEFT_* environment variables and "
+        "from --set; later ones take precedence. Exactly-once delivery requires the setting "
+        "node.data_dir.\n\n"
+        "On SIGTERM or Ctrl-C, the node finishes its pending work and leaves the cluster within "
+        "8 seconds. A second signal makes it exit immediately.",
+        "weft run -s node.data_dir=weft-data"},
+    [CLI_MEMBERS] = {"members", "", 0, 0, 5000, BIT(CLI_WAIT) | BIT(CLI_WAIT_VOTERS),
+        "list the members of the cluster",
+        "LIVE shows whether a member is considered reachable, and HEARD how long ago its last "
+        "heartbeat arrived. PHI rises while a member is silent; above the setting gossip.phi, "
+        "the member is declared dead. SYN is the gossip protocol version that this node uses "
+        "with the member, and KEYS is its number of KV entries.\n\n"
+        "With --wait, the command waits indefinitely unless you also give --timeout. After a "
+        "timeout, it prints the members that it knows and exits with code 5.\n\n"
+        "--wait-voters waits in the same way for the nodes that decide commits. A cluster of "
+        "three or four nodes has three voters, and a larger cluster has five.",
+        "weft members --wait 3 --timeout 30s"},
+    [CLI_STAGES] = {"stages", "[STAGE]", 0, 1, 10000, 0,
+        "show the rate, backlog and faults of all stages",
+        "Queries all nodes twice, about a second apart, and prints a row for each stage of the "
+        "cluster. If a stage is behind, failing or stalled, the cause follows the table. With "
+        "STAGE, it also prints a row for each sink and each named source of that stage.\n\n"
+        "The backlog is the number of committed batches that programs have not finished. A "
+        "question mark means that a value is unknown. The exit code is 1 if STAGE does not exist; "
+        "a fault of a stage does not change the exit code.",
+        "weft stages"},
+    [CLI_INFO] = {"info", "", 0, 0, 5000, BIT(CLI_CHECKPOINTS) | BIT(CLI_NODE),
+        "show a node's status, stages and counters",
+        "",
+        "weft info -o json"},
+    [CLI_KV_GET] = {"kv get", "KEY", 1, 1, 5000, BIT(CLI_NODE),
+        "print the value of a KV entry",
+        "Reads an entry of this node, or of another node with --node. If that node is dead, "
+        "this is its last known value. The exit code is 1 if the entry does not exist.",
+        "weft kv get shuffle:addr"},
+    [CLI_KV_SET] = {"kv set", "KEY VALUE|-", 2, 2, 5000, BIT(CLI_TTL) | BIT(CLI_KEEP),
+        "create or change a KV entry of this node",
+        "Each node writes its own entries, and all other nodes can read them. If VALUE is -, it "
+        "is read from standard input, without the final line feed.\n\n"
+        "An entry is not restored when its node restarts, unless it was last set with --keep.",
+        "weft kv set colour blue --keep"},
+    [CLI_KV_DEL] = {"kv del", "KEY", 1, 1, 5000, 0,
+        "delete a KV entry of this node",
+        "The exit code is 1 if the entry does not exist.",
+        "weft kv del colour"},
+    [CLI_KV_LS] = {"kv ls", "[PREFIX]", 0, 1, 5000,
+        BIT(CLI_NODE) | BIT(CLI_ALL) | BIT(CLI_DEAD),
+        "list the KV entries of one node or of all nodes",
+        "Lists only this node's entries, unless you pass --node or --all. With PREFIX, only the "
+        "entries whose names begin with it are listed.",
+        "weft kv ls shuffle: --all"},
+    [CLI_KV_WATCH] = {"kv watch", "[PREFIX]", 0, 1, CLI_NO_TIMEOUT,
+        BIT(CLI_COUNT),
+        "print KV entries as they change",
+        "Prints the current entries whose names begin with PREFIX, and then every change, as "
+        "one JSON object per line. The value is null if an entry was deleted or its node has "
+        "gone.",
+        "weft kv watch shuffle: --count 1"},
+    [CLI_SEND] = {"send", "STAGE [FILE…]", 1, MANY, CLI_NO_TIMEOUT,
+        BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) | BIT(CLI_DELIMITER) |
+            BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_SKIP_LINES) | BIT(CLI_JSON) | BIT(CLI_NULL) |
+            BIT(CLI_SKIP_LONG) | BIT(CLI_RAW) | BIT(CLI_TO) | BIT(CLI_NAME) | BIT(CLI_FROM) | BIT(CLI_FOLLOW) |
+            BIT(CLI_INCLUDE) | BIT(CLI_BINARY) | BIT(CLI_ROTATED) | BIT(CLI_SKIP_BAD) | BIT(CLI_ACCEPT_GAP),
+        "send records to a stage, distributed by key",
+        "A stage is a named stream of records. This command is a source of STAGE: it sends each "
+        "line as one record, and records with the same key go to the same sink (see weft "
+        "recv). It reads standard input if FILE is missing or is -. Input in gzip or zstd "
+        "format is decompressed, and a line may be up to 16 MiB long.\n\n"
+        "The command first waits for a sink; --timeout limits that wait. It exits with code 0 "
+        "when every record is committed or, if the sinks are at-most-once, acknowledged.\n\n"
+        "The key is the whole line, unless you select a field with --key-field or --json. A key "
+        "may combine several fields, as in --csv --key-field city,year or --json "
+        "user.name,year. Column names are looked up in the first line of each file, and every "
+        "sink receives that header. Lines that lack the key field get an empty key and are "
+        "counted. If all lines lack it, the command fails.\n\n"
+        "With --name, you can run a failed command again on any node. It verifies and skips the "
+        "part of the input that is already committed, and sends the rest. It refuses an input "
+        "that has changed other than by growing.\n\n"
+        "With --follow and --name, it follows FILE as tail -F does, and sends each line exactly "
+        "once, also across rotations and crashes. It never changes the file.\n\n"
+        "With --from, it sends each file in DIR exactly once and then deletes the file. "
+        "Temporary files such as *.part and *.tmp are left alone, and a file that is not text is "
+        "refused. Add --follow to wait for new files. Both --name and --from require "
+        "exactly-once sinks, such as weft recv --commit-to.",
+        "printf 'red\\ngreen\\nred\\n' | weft send words"},
+    [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_NO_TIMEOUT,
+        BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) |
+            BIT(CLI_MARKS) | BIT(CLI_COMMIT_TO) | BIT(CLI_SUFFIX) | BIT(CLI_WORKERS) | BIT(CLI_PARTITION) |
+            BIT(CLI_COMMIT_INTERVAL),
+        "receive this node's share of a stage's records",
+        "This command is a sink of STAGE. It prints the records whose keys are assigned to this "
+        "node, and exits when its sources (see weft send) have finished. The exit code is 1 if "
+        "a source was lost. --timeout limits the wait for the first source. Several sinks on "
+        "one node share that node's keys.\n\n"
+        "By default, delivery is at-most-once: records can be lost if a process crashes. With "
+        "--commit-to it is exactly-once: each record appears in exactly one file. Files are "
+        "named DIR/STAGE-EPOCH-NODE, where EPOCH is the number of the commit. After a crash, "
+        "run the command again with the same DIR.\n\n"
+        "Keys move to other sinks whenever a sink starts or stops. To prevent that, add "
+        "--partition to --commit-to: a worker started with --partition 2/3 always receives the "
+        "same third of the keys, on whichever node it runs, and the stage waits while it is "
+        "away. Each partition needs its own DIR, which must move with its worker. A second "
+        "worker for the same partition waits, and takes over when the first one stops.",
+        "weft recv words | sort | uniq -c"},
+    [CLI_PIPE] = {"pipe", "STAGE STAGE --dir DIR [FLAG…] -- PROGRAM [ARGUMENT…]", 3, MANY, CLI_NO_TIMEOUT,
+        BIT(CLI_DIR) | BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) |
+            BIT(CLI_DELIMITER) | BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_JSON) |
+            BIT(CLI_NULL) | BIT(CLI_SKIP_LONG) | BIT(CLI_MAX_BYTES) | BIT(CLI_OK_EXIT) |
+            BIT(CLI_MAX_FAILURES) | BIT(CLI_PARTITION) | BIT(CLI_COMMIT_INTERVAL),
+        "process records with a program, from one stage to another",
+        "Runs PROGRAM whenever records of the first stage are waiting on this node, with those "
+        "records on standard input. Its output is sent to the second stage, which needs an "
+        "exactly-once sink: weft recv --commit-to, another pipe, or a Python or C program that "
+        "reads batches. The flags that select a key apply to this output.\n\n"
+        "PROGRAM keeps no state between runs. If it fails, it is run again with the same "
+        "records. For each record, the output of exactly one run is committed, but the side "
+        "effects of PROGRAM can repeat.\n\n"
+        "Pending input and output are stored in the directory given by --dir, which is "
+        "required. After a crash, run the command again with the same directory.\n\n"
+        "With --partition, the pipe always receives the same keys of the first stage, as "
+        "described in weft recv --help.\n\n"
+        "The example reads lines of the form order,customer,amount and writes partial sums. The "
+        "customer is the key of the output, so all sums for one customer reach the same sink, "
+        "which can add them up.",
+        "weft pipe orders totals --dir pipe-state --csv --key-field 1 -- awk -F, '{ n[$2] += $3 "
+        "} END { for (c in n) printf \"%s,%.2f\\n\", c, n[c] }'"},
+    [CLI_OWNER] = {"owner", "STAGE KEY", 2, 2, 5000, 0,
+        "show the partition and the node that receive a key",
+        "KEY is the decoded value of the key field, without quotes or escapes. Join the fields of "
+        "a compound key with the byte 0x1F. The partition of a key is its XXH3-64 hash modulo the "
+        "number of partitions, so it never changes. In a stage without partitions, the key can "
+        "move to another node whenever a sink starts or stops.\n\n"
+        "The exit code is 1 if the cluster knows no partitions and no sinks of the stage.",
+        "weft owner orders alice"},
+    [CLI_FORGET_SOURCE] = {"forget source", "STAGE NAME", 2, 2, 10000, 0,
+        "make the cluster forget a named source's progress",
+        "The next weft send --name NAME starts at the beginning of its input. Records that were "
+        "committed under the name stay committed, so sending them again duplicates them.\n\n"
+        "The exit code is 1 if the name does not exist or a running source uses it. To list all "
+        "names, run weft info -o json.",
+        "weft forget source orders import"},
+    [CLI_FORGET_PARTITION] = {"forget partition", "STAGE I", 2, 2, 10000, 0,
+        "accept the loss of a partition's directory",
+        "A worker is refused if its directory lacks the latest records of its partition. After "
+        "this command, partition I of the stage can start with a new or outdated directory. "
+        "Records that were committed to the lost directory are not sent again.\n\n"
+        "The exit code is 1 if the partition does not exist or a worker holds it.",
+        "weft forget partition orders 2"},
+    [CLI_FORGET_STAGE] = {"forget stage", "STAGE", 1, 1, 10000, 0,
+        "make the cluster forget a stage's partitions",
+        "Afterwards the stage can be used with another number of partitions, or with none. First "
+        "let its sources finish, and stop all its workers. Keys will belong to other partitions, "
+        "so redistribute your workers' state and give them new directories. The progress of "
+        "named sources is kept. The command also removes the backlogs and errors that stopped "
+        "programs of the stage have reported. If the stage's PostgreSQL workers have stopped, "
+        "other sinks may take over at once instead of after a minute.\n\n"
+        "The exit code is 1 if there is nothing to forget, or if a worker holds a partition.",
+        "weft forget stage orders"},
+    [CLI_BARRIER] = {"barrier", "", 0, 0, 12000, 0,
+        "take a checkpoint of the cluster, and wait for the result",
+        "A checkpoint is one consistent point in all streams of the cluster. You do not need "
+        "this command for exactly-once delivery, which commits automatically.\n\n"
+        "You can run it on any node. Requests that arrive during a checkpoint share the next "
+        "one. The default timeout is the setting checkpoint.align_timeout plus 4 seconds. The "
+        "exit code is 0 if the checkpoint was committed, 1 if it was aborted, and 5 if the "
+        "result is unknown or the command timed out.\n\n"
+        "If one node makes checkpoint.patience checkpoints in a row fail, usually because its "
+        "sink is paused, the next checkpoint excludes that node. Sources that have "
+        "unacknowledged records for it then fail.",
+        "weft barrier"},
+    [CLI_HEALTH] = {"health", "", 0, 0, 5000, 0,
+        "check whether the node is ready",
+        "The exit code is 0 if the node is ready, 1 if it is not, and 3 if it does not answer. "
+        "A node can be ready while it is alone; to wait for other nodes, use weft members "
+        "--wait.\n\n"
+        "The output also reports when the node cannot take part in exactly-once commits, for "
+        "example because its disk is full. That does not change the exit code.",
+        "weft health && echo ready"},
+    [CLI_LEAVE] = {"leave", "", 0, 0, 10000, 0,
+        "stop the node gracefully",
+        "The node finishes its pending work, leaves the cluster and exits. The command returns "
+        "when the node has exited.",
+        "weft leave"},
+    [CLI_FORGET_NODE] = {"forget node", "ID...", 1, MANY, 30000, BIT(CLI_FORCE),
+        "give up nodes that are lost for good",
+        "Exactly-once commits need a majority of the voters, which weft info lists. This "
+        "command removes absent nodes from that list. You rarely need it, because the cluster "
+        "replaces a lost voter by itself if it has a majority and three running nodes. If fewer "
+        "than three remain, the leader becomes the only voter.\n\n"
+        "If the majority is lost, list every absent voter and add --force. The running nodes "
+        "then resume from the latest commit that one of them knows. Later commits are lost, so "
+        "records can be missing or duplicated. Force a recovery only if the absent nodes are "
+        "not running anywhere, and empty their node.data_dir before you start them again.\n\n"
+        "It is safe to repeat the command. The exit code is 1 if a listed node is running, or "
+        "if the majority is lost and --force is missing.",
+        "weft forget node 7"},
+    [CLI_SIM] = {"sim", "FILE", 1, 1, CLI_NO_TIMEOUT,
+        BIT(CLI_SEED) | BIT(CLI_RUNS) | BIT(CLI_UNTIL) | BIT(CLI_ONLY) |
+            BIT(CLI_TRACE),
+        "simulate a cluster and its failures",
+        "FILE is a scenario, which describes the nodes, their network, and events such as "
+        "crashes. Use --config and --set to simulate your own settings; the environment and "
+        "/etc/weft/weft.ini are not read.\n\n"
+        "The same scenario, settings and seed always produce the same output. Exit code 1 means "
+        "that the simulation found a bug in Weft, and the output includes a command that "
+        "reproduces it.",
+        "printf '[scenario]\\nnodes=3\\nduration=1m\\n[events]\\nat=30s kill 2\\n' | weft sim "
+        "/dev/stdin"},
+    [CLI_KEYS_GEN] = {"keys gen", "", 0, 0, CLI_NO_TIMEOUT, 0,
+        "generate a cluster key for encrypting traffic between nodes",
+        "Copy the file to every node, and set security.key_file to its path.",
+        "weft keys gen > weft.key"},
+    [CLI_KEYS_LIST] = {"keys list", "", 0, 0, 5000, 0,
+        "list the fingerprints of the cluster keys",
+        "For each cluster key, shows how many nodes encrypt with it, only decrypt with it, or "
+        "lack it.",
+        "weft keys list"},
+    [CLI_KEYS_ADD] = {"keys add", "FILE", 1, 1, 30000, 0,
+        "install the cluster keys in a file on all nodes",
+        "Nodes accept traffic that is encrypted with the new key, but do not encrypt with it "
+        "until you run weft keys use. They store their keys in node.data_dir, which from then "
+        "on takes precedence over security.key_file. If FILE is -, it reads standard input.",
+        "weft keys add new.key"},
+    [CLI_KEYS_USE] = {"keys use", "FINGERPRINT", 1, 1, 30000, 0,
+        "make all nodes encrypt with a cluster key",
+        "Every live node must already have the key. Nodes can still decrypt with their other "
+        "keys. To see the fingerprints, run weft keys list.",
+        "weft keys use 3fa9c0de3fa9c0de"},
+    [CLI_KEYS_REMOVE] = {"keys remove", "FINGERPRINT", 1, 1, 30000, 0,
+        "remove a cluster key from all nodes",
+        "The key cannot be removed while a live node encrypts with it. A node that is down and "
+        "has only this key will be unable to rejoin. To see the fingerprints, run weft keys "
+        "list.",
+        "weft keys remove 3fa9c0de3fa9c0de"},
+    [CLI_KEYS_ROTATE] = {"keys rotate", "[FILE]", 0, 1, 60000, 0,
+        "replace the cluster key while the cluster is running",
+        "Generates a new key, installs it on all nodes, switches to it, and removes all other "
+        "keys. No record is lost. With FILE, it installs the keys in that file instead, and "
+        "switches to the first of them. If FILE is -, it reads standard input.",
+        "weft keys rotate"},
+    [CLI_CHECK_CONFIG] = {"check-config", "[FILE]", 0, 1, CLI_NO_TIMEOUT,
+        BIT(CLI_SHOW),
+        "check a node's configuration for errors",
+        "Checks FILE, or the settings that weft run would use. Each error is printed on one "
+        "line, with its location. The exit code is 78 if there are errors.",
+        "weft check-config --show"},
+    [CLI_VERSION] = {"version", "", 0, 0, CLI_NO_TIMEOUT, BIT(CLI_VERBOSE) | BIT(CLI_LICENSES),
+        "print the version of Weft",
+        "",
+        "weft version --verbose"},
+};
+
+/* The sections of `weft --help`. Bit n of `verbs` is enum cli_verb_id n. */
+static const struct {
+    const char *heading;
+    uint64_t verbs;
+} sections[] = {
+    {"Run nodes", BIT(CLI_DEV) | BIT(CLI_RUN) | BIT(CLI_LEAVE) | BIT(CLI_FORGET_NODE) | BIT(CLI_CHECK_CONFIG)},
+    {"Send and process records", BIT(CLI_SEND) | BIT(CLI_RECV) | BIT(CLI_PIPE) | BIT(CLI_OWNER) |
+        BIT(CLI_FORGET_SOURCE) | BIT(CLI_FORGET_PARTITION) | BIT(CLI_FORGET_STAGE)},
+    {"Inspect the cluster", BIT(CLI_MEMBERS) | BIT(CLI_STAGES) | BIT(CLI_INFO) |
+        BIT(CLI_HEALTH)},
+    {"Share small values between nodes (the KV store)",
+        BIT(CLI_KV_GET) | BIT(CLI_KV_SET) | BIT(CLI_KV_DEL) | BIT(CLI_KV_LS) | BIT(CLI_KV_WATCH)},
+    {"Manage encryption", BIT(CLI_KEYS_GEN) | BIT(CLI_KEYS_LIST) | BIT(CLI_KEYS_ADD) | BIT(CLI_KEYS_USE) |
+        BIT(CLI_KEYS_REMOVE) | BIT(CLI_KEYS_ROTATE)},
+    {"Other commands", BIT(CLI_BARRIER) | BIT(CLI_SIM) | BIT(CLI_VERSION)},
+};
+/* clang-format on */
+
+/* Returns the common flags that a verb accepts. `run` has nothing that could time out, and `dev`
+ * writes its own settings. */
+static uint64_t common_flags(enum cli_verb_id verb)
+{
+    const uint64_t all = BIT(CLI_HELP + 1) - 1;
+
+    if (verb == CLI_DEV) {
+        return BIT(CLI_SOCKET) | BIT(CLI_HELP);
+    }
+    return verb == CLI_RUN ? all & ~BIT(CLI_TIMEOUT) : all;
+}
+
+bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag)
+{
+    return ((common_flags(verb) | cli_verbs[verb].flags) & BIT(flag)) != 0;
+}
+
+void cli_print_word(const char *text, FILE *out)
+{
+    size_t capacity = strlen(text) * FORMAT_ESCAPE_BYTES + 16;
+    char *word = xmalloc(capacity);
+
+    (void)fprintf(out, " %s", format_shell_word(text, word, capacity));
+    free(word);
+}
+
+void cli_print_flags(const struct cli *cli, FILE *out)
+{
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        const struct cli_value *value = &cli->flag[id];
+        size_t count = id == CLI_SET ? cli->sets_count : value->given;
+
+        for (size_t i = 0; i < count; i++) {
+            const char *text = id == CLI_SET ? cli->sets[i] : value->text;
+
+            (void)fprintf(out, " --%s", cli_flags[id].name);
+            if (cli_flags[id].kind != CLI_NOTHING) {
+                cli_print_word(text, out);
+            }
+        }
+    }
+}
+
+/* --- help --- */
+
+/* Prints text that begins at column `indent`, and breaks its lines between words. */
+static void print_wrapped(FILE *out, const char *text, int indent)
+{
+    int column = indent;
+
+    while (*text != '\0') {
+        int size = (int)strcspn(text, " \n");
+
+        if (column > indent && column + 1 + size > LINE_COLUMNS) {
+            (void)fprintf(out, "\n%*s", indent, "");
+            column = indent;
+        }
+        column += fprintf(out, "%s%.*s", column > indent ? " " : "", size, text);
+        text += size;
+        if (*text == '\n') {
+            (void)fprintf(out, "\n%*s", indent, "");
+            column = indent;
+        }
+        text += *text != '\0';
+    }
+    (void)fputc('\n', out);
+}
+
+static void print_summary(FILE *out, const struct cli_verb *verb)
+{
+    (void)fprintf(out, "  %-*s %s\n", VERB_COLUMN, verb->name, verb->summary);
+}
+
+static void print_flag(FILE *out, const struct cli_flag *flag)
+{
+    char left[64];
+    int width = 0;
+
+    (void)snprintf(left, sizeof(left), "%c%c%s --%s%s%s", flag->letter == 0 ? ' ' : '-',
+            flag->letter == 0 ? ' ' : flag->letter, flag->letter == 0 ? " " : ",", flag->name,
+            flag->value == NULL ? "" : " ", flag->value == NULL ? "" : flag->value);
+    for (const char *c = left; *c != '\0'; c++) {
+        width += ((unsigned char)*c & 0xC0) != 0x80; /* characters, not bytes */
+    }
+    if (width > FLAG_COLUMN) {
+        (void)fprintf(out, "  %s\n%*s", left, FLAG_COLUMN + 3, "");
+    } else {
+        (void)fprintf(out, "  %s%*s ", left, FLAG_COLUMN - width, "");
+    }
+    print_wrapped(out, flag->help, FLAG_COLUMN + 3);
+}
+
+/* Prints a verb's flags from `first` to `last` under a heading, unless it has none of them. */
+static void print_flags(FILE *out, enum cli_verb_id verb, const char *heading,
+        enum cli_flag_id first, enum cli_flag_id last)
+{
+    for (enum cli_flag_id id = first; id <= last; id++) {
+        if (cli_verb_takes(verb, id)) {
+            (void)fputs(heading, out);
+            heading = "";
+            print_flag(out, &cli_flags[id]);
+        }
+    }
+}
+
+static void print_program(FILE *out)
+{
+    print_wrapped(out,
+            "Weft distributes a stream of records across several machines by "
+            "key, and can deliver each record exactly once. To try it out, run "
+            "weft dev.",
+            0);
+    (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
+    for (size_t i = 0; i < COUNT_OF(sections); i++) {
+        (void)fprintf(out, "\n%s:\n", sections[i].heading);
+        for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+            if ((sections[i].verbs & BIT(id)) != 0) {
+                print_summary(out, &cli_verbs[id]);
+            }
+        }
+    }
+    print_flags(out, CLI_MEMBERS, "\nCommon flags:\n", 0, CLI_HELP);
+    print_flag(out, &cli_flags[CLI_PROGRAM_VERSION]);
+    print_wrapped(out,
+            "\nFlags may come before or after the arguments. Everything after "
+            "-- is an argument. Run weft COMMAND --help for the details of a "
+            "command.\n\n"
+            "The exit code is 0 for success, 1 for failure or a negative "
+            "answer, 2 for incorrect usage, 3 if no node answers, 5 after a "
+            "timeout, and 78 if the configuration is invalid.",
+            0);
+    (void)fputs("\nexample: weft dev\n", out);
+}
+
+/* Prints the help for a group of commands, with the example of its first command. */
+static void print_group(FILE *out, const char *group)
+{
+    const char *example = NULL;
+
+    (void)fprintf(out, "usage: weft %s COMMAND [ARGUMENT…] [FLAG…]\n\n", group);
+    for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+        const struct cli_verb *verb = &cli_verbs[id];
+
+        if (strncmp(verb->name, group, strlen(group)) == 0) {
+            print_summary(out, verb);
+            example = example == NULL ? verb->example : example;
+        }
+    }
+    assert(example != NULL);
+    (void)fprintf(out, "\nexample: %s\n", example);
+}
+
+static void print_verb(FILE *out, enum cli_verb_id id)
+{
+    const struct cli_verb *verb = &cli_verbs[id];
+    /* Flags after `--` would be passed to the program of a pipe. */
+    bool has_program = id == CLI_PIPE;
+
+    (void)fprintf(out, "usage: weft %s%s%s%s\n\n%c%s.\n", verb->name,
+            *verb->arguments == '\0' ? "" : " ", verb->arguments, has_program ? "" : " [FLAG…]",
+            toupper((unsigned char)verb->summary[0]), verb->summary + 1);
+    if (*verb->detail != '\0') {
+        (void)fputc('\n', out);
+        print_wrapped(out, verb->detail, 0);
+    }
+    print_flags(out, id, "\nFlags:\n", CLI_PROGRAM_VERSION, CLI_FLAGS - 1);
+    print_flags(out, id, "\nCommon flags:\n", 0, CLI_HELP);
+    (void)fprintf(out, "\nexample: %s\n", verb->example);
+}
+
+void cli_help(const struct cli *cli, FILE *out)
+{
+    if (cli->has_verb) {
+        print_verb(out, cli->verb);
+    } else if (cli->group != NULL) {
+        print_group(out, cli->group);
+    } else {
+        print_program(out);
+    }
+}

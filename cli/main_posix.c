@@ -1,0 +1,89 @@
+/* The program `weft`: parses the command line and runs the command. */
+#include <signal.h>
+
+#include "cli/admin/admin.h"
+#include "cli/common/settings_posix.h"
+#include "cli/pipe/pipe_posix.h"
+#include "cli/recv/recv_posix.h"
+#include "cli/run/run.h"
+#include "cli/send/send_posix.h"
+
+static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
+        [CLI_DEV] = cmd_dev,
+        [CLI_RUN] = cmd_run,
+        [CLI_MEMBERS] = cmd_members,
+        [CLI_STAGES] = cmd_stages,
+        [CLI_INFO] = cmd_request,
+        [CLI_KV_GET] = cmd_request,
+        [CLI_KV_SET] = cmd_kv_set,
+        [CLI_KV_DEL] = cmd_request,
+        [CLI_KV_LS] = cmd_request,
+        [CLI_KV_WATCH] = cmd_kv_watch,
+        [CLI_KEYS_GEN] = cmd_keys_gen,
+        [CLI_KEYS_LIST] = cmd_request,
+        [CLI_KEYS_ADD] = cmd_keys_change,
+        [CLI_KEYS_USE] = cmd_keys_change,
+        [CLI_KEYS_REMOVE] = cmd_keys_change,
+        [CLI_KEYS_ROTATE] = cmd_keys_change,
+        [CLI_SEND] = cmd_send,
+        [CLI_RECV] = cmd_recv,
+        [CLI_PIPE] = cmd_pipe,
+        [CLI_FORGET_SOURCE] = cmd_request,
+        [CLI_OWNER] = cmd_request,
+        [CLI_FORGET_PARTITION] = cmd_forget_partitions,
+        [CLI_FORGET_STAGE] = cmd_forget_partitions,
+        [CLI_FORGET_NODE] = cmd_request,
+        [CLI_BARRIER] = cmd_request,
+        [CLI_HEALTH] = cmd_request,
+        [CLI_LEAVE] = cmd_request,
+        [CLI_SIM] = cmd_sim,
+        [CLI_CHECK_CONFIG] = cmd_check_config,
+        [CLI_VERSION] = cmd_version,
+};
+
+/* Buffers standard error by line, so that each message is one write and messages of
+ * several processes do not mix. */
+static void buffer_stderr_by_line(void)
+{
+    static char line[16 << 10];
+
+    (void)setvbuf(stderr, line, _IOLBF, sizeof(line));
+}
+
+static bool is_client(enum cli_verb_id verb)
+{
+    return verb != CLI_DEV && verb != CLI_RUN && verb != CLI_SIM && verb != CLI_KEYS_GEN &&
+           verb != CLI_CHECK_CONFIG && verb != CLI_VERSION;
+}
+
+int main(int argc, char **argv)
+{
+    struct error err;
+    struct cli cli;
+
+    buffer_stderr_by_line();
+    cmd_fill_closed_stdio();
+    if (argc <= 1) {
+        cli_help(&(struct cli){0}, stdout);
+        return cmd_finish(CLI_EXIT_USAGE);
+    }
+    if (cli_parse(&cli, argc, argv, &err) != 0) {
+        return cmd_fail(CLI_EXIT_USAGE, "%s", err.text);
+    }
+    if (signal(SIGPIPE, SIG_IGN) == SIG_ERR) {
+        return cmd_fail(CLI_EXIT_FAILURE, "cannot ignore SIGPIPE");
+    }
+    if (cli.flag[CLI_HELP].given) {
+        cli_help(&cli, stdout);
+        return cmd_finish(CLI_EXIT_DONE);
+    }
+    if (cli.flag[CLI_PROGRAM_VERSION].given) {
+        return cmd_version(&cli);
+    }
+    cmd_exit_on_signals();
+    if (is_client(cli.verb)) {
+        settings_warn_of_overridden_socket(&cli);
+        settings_await_node(&cli);
+    }
+    return cmd_end(commands[cli.verb](&cli));
+}

@@ -1,0 +1,50 @@
+/* The directory of a pipe on a real file system: creates and locks it, connects pipe_files.h to the
+ * batches and the spool, and prints the messages.
+ *
+ * Functions return 0, or the exit code after a message. */
+#pragma once
+
+#include "cli/pipe/pipe_files.h"
+#include "cli/send/spool/spool_posix.h"
+#include "clients/c/weft.h"
+
+enum {
+    PIPE_PATH_BYTES = 4096,
+};
+
+struct cli;
+struct status_reporter;
+
+struct pipe_directory {
+    const struct cli *cli;
+    const char *path;
+    int fd;
+    int lock_fd; /* The directory's lock file, or -1. */
+    char in[PIPE_PATH_BYTES]; /* The directory of the input batches. */
+    char out[PIPE_PATH_BYTES]; /* The directory of the output spool. */
+    struct fence fence;
+    struct pipe_files files;
+    struct spool spool;
+    struct weft_batches *batches; /* The owner opens and closes them, after the recovery. */
+    bool has_ended; /* The input ended before this pipe started. */
+    uint64_t records_set_aside; /* This counts only what this process has set aside. */
+};
+
+/* Creates, checks and locks the directory that --dir names. The pipe of a partition waits for the
+ * lock, and tells `reporter` that it is a standby. Call pipe_directory_close also after a failure. */
+int pipe_directory_open(
+        struct pipe_directory *d, const struct cli *cli, struct status_reporter *reporter);
+void pipe_directory_close(struct pipe_directory *d);
+
+/* Resumes the unfinished job of an earlier pipe, if there is one. With --follow, there is no job
+ * to resume. Sets `exit` to the code with which that job must end. */
+int pipe_directory_resume_job(struct pipe_directory *d, int *exit);
+
+/* Commits the output of the run on the batches up to `epoch`, and wakes the sender. */
+int pipe_directory_commit_output(struct pipe_directory *d, uint64_t epoch);
+
+/* Reports the input that has been set aside, also by earlier pipes, and fails if there is any. */
+int pipe_directory_report_failed(struct pipe_directory *d);
+
+/* Converts the result of a core to an exit code, and prints the message of a failure. */
+int pipe_directory_exit_code(int rc, const struct error *err);

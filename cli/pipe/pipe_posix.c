@@ -1,0 +1,514 @@
+#include "cli/pipe/pipe_posix.h"
+
+#include <poll.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "base/files/descriptor_posix.h"
+#include "base/xmalloc.h"
+#include "cli/common/cmd.h"
+#include "cli/common/settings_posix.h"
+#include "cli/pipe/dead_letters_posix.h"
+#include "cli/pipe/outdated_posix.h"
+#include "cli/pipe/pipe_directory_posix.h"
+#include "cli/pipe/runner_posix.h"
+#include "cli/recv/standby_posix.h"
+#include "cli/send/send_posix.h"
+#include "clients/c/batches/batches_posix.h"
+#include "node/api/client_posix.h"
+
+enum {
+    FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */
+    ANSWER_MS = 1000, /* How long a standby waits for its node before it reports that. */
+    DRAIN_MS = 20, /* The pause between two checks for output that is not committed yet. */
+    /* The default commit interval. Each batch starts the program, so a pipe needs a longer pause
+     * than a batch reader. With shorter pauses, batches only wait for the processor. */
+    INTERVAL_MS = 16,
+    /* Used in place of an exit code: the pipe must unlock its directory and wait for its node. */
+    NODE_ABSENT = -1,
+};
+
+struct pipe {
+    const struct cli *cli;
+    struct pipe_directory dir;
+    struct outdated outdated; /* used only with a partition */
+    struct dead_letters dead_letters; /* Only the thread of a reporter uses this. */
+    char socket[CONF_SOCKET_BYTES];
+    uint64_t deadline_ms; /* the end of the waits that follow the lock */
+    bool has_seen_node;
+    uint64_t part_bytes; /* size limit for each of `in` and `out` */
+    char **command; /* the program, with its arguments and NULL */
+    struct supervisor supervisor;
+    struct output_check check;
+    struct runner runner;
+    bool is_finished; /* the input has ended, and all output is committed */
+    int signal_fd; /* a signalfd, which only the main thread reads */
+    int stop_fd; /* an eventfd that tells the runner's thread to exit */
+    pthread_t thread;
+    int exit; /* the exit code that the runner's thread reports */
+};
+
+/* --- reports to the node --- */
+
+static struct status_subject subject_of(struct pipe *p)
+{
+    return (struct status_subject){.socket = p->socket,
+            .stage = p->cli->arguments[0],
+            .kind = "pipe",
+            .directory = p->cli->flag[CLI_DIR].text,
+            .batches = p->dir.in,
+            .to = p->cli->arguments[1],
+            .partition = standby_partition(p->cli),
+            .count_failed = dead_letters_count,
+            .context = &p->dead_letters};
+}
+
+/* Sends the last report, with a `refusal` unless that is NULL. The reporter belongs to the batches,
+ * so a pipe that has not opened them uses one of its own. */
+static void report_exit(struct pipe *p, const char *refusal)
+{
+    struct status_subject subject = subject_of(p);
+    struct status_reporter *reporter = batches_reporter(p->dir.batches);
+    struct status_reporter own;
+
+    status_reporter_init(&own, &subject);
+    reporter = reporter != NULL ? reporter : &own;
+    if (refusal != NULL) {
+        status_report_refusal(reporter, refusal);
+    } else {
+        status_reporter_start(reporter);
+    }
+    status_reporter_stop(reporter, refusal == NULL);
+    status_reporter_close(&own, false);
+}
+
+/* --- the program --- */
+
+/* Processes the current batches, up to `epoch`. Returns false if the thread must exit. */
+static bool process_batches(struct pipe *p, uint64_t epoch)
+{
+    struct error err;
+    int rc;
+
+    switch (runner_run(&p->runner)) {
+    case RUNNER_DONE:
+        return pipe_directory_commit_output(&p->dir, epoch) == CLI_EXIT_DONE;
+    case RUNNER_GAVE_UP:
+        rc = pipe_files_set_aside(&p->dir.files, epoch, p->runner.outcome.records, &err);
+        return pipe_directory_exit_code(rc, &err) == CLI_EXIT_DONE;
+    case RUNNER_STOPPED:
+        break;
+    }
+    return false;
+}
+
+static bool is_still_owner(const struct pipe *p)
+{
+    struct error err;
+
+    return pipe_directory_exit_code(fence_check(&p->dir.fence, &err), &err) == CLI_EXIT_DONE;
+}
+
+/* Waits for the next batches. Returns WEFT_AGAIN if the thread must exit. */
+static int next_batches(const struct pipe *p, uint64_t *epoch)
+{
+    bool is_kept_out = false;
+    bool is_explained = false;
+    int rc;
+
+    while ((rc = weft_batches_next_all(p->dir.batches, epoch)) == WEFT_AGAIN) {
+        struct weft_poll batches = weft_batches_poll(p->dir.batches);
+        struct pollfd fds[] = {{batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
+
+        if (is_kept_out && !is_explained) {
+            cmd_notice("%s", weft_batches_error(p->dir.batches));
+        }
+        is_explained = is_kept_out;
+        if ((poll(fds, 2, FENCE_MS) == 0 && !is_still_owner(p)) || fds[1].revents != 0) {
+            return WEFT_AGAIN;
+        }
+        is_kept_out = batches_are_kept_out(p->dir.batches);
+    }
+    return rc;
+}
+
+/* --- the thread --- */
+
+/* Waits until the output of the completed runs is committed, or the thread must exit. */
+static void drain_output(const struct pipe *p)
+{
+    struct pollfd stop = {p->stop_fd, POLLIN, 0};
+
+    while (spool_bytes(&p->dir.spool) > 0 && poll(&stop, 1, DRAIN_MS) <= 0) {
+    }
+}
+
+static bool end_input(struct pipe *p)
+{
+    struct error err;
+    int rc = pipe_files_end_input(&p->dir.files, &err);
+
+    return pipe_directory_exit_code(rc, &err) == CLI_EXIT_DONE;
+}
+
+static void *run_batches(void *context)
+{
+    struct pipe *p = context;
+    uint64_t epoch;
+    int rc = WEFT_OK;
+
+    while (rc == WEFT_OK && (rc = next_batches(p, &epoch)) == WEFT_OK) {
+        rc = process_batches(p, epoch) ? WEFT_OK : WEFT_AGAIN;
+    }
+    if (rc == WEFT_ERROR) {
+        p->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(p->dir.batches));
+    }
+    /* An error of the batches, such as a lost history, may recur at every start. */
+    if (rc == WEFT_ERROR && !batches_are_over(p->dir.batches)) {
+        drain_output(p);
+    }
+    runner_report_unread(&p->runner);
+    if (!runner_is_interrupted(&p->runner)) {
+        spool_finish(&p->dir.spool, batches_are_over(p->dir.batches) && end_input(p));
+    }
+    return NULL;
+}
+
+static struct runner runner_of(struct pipe *p)
+{
+    return (struct runner){.filter = {.cli = p->cli,
+                                   .command = p->command,
+                                   .batches = p->dir.batches,
+                                   .supervisor = &p->supervisor,
+                                   .stop_fd = p->stop_fd},
+            .files = &p->dir.files,
+            .reporter = batches_reporter(p->dir.batches),
+            .spool = &p->dir.spool,
+            .check = &p->check,
+            .part_bytes = p->part_bytes,
+            .signal_fd = p->signal_fd};
+}
+
+static void open_batches(struct pipe *p)
+{
+    const struct cli_value *flag = p->cli->flag;
+    uint32_t sources = flag[CLI_FOLLOW].given    ? 0
+                       : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
+                                                 : 1;
+    uint32_t interval_ms = cli_commit_interval_ms(p->cli);
+    struct status_subject subject = subject_of(p);
+
+    p->dir.batches =
+            batches_open_for_pipe(&subject, sources, interval_ms != 0 ? interval_ms : INTERVAL_MS);
+    weft_batches_set_timeout(p->dir.batches, 0);
+    weft_batches_set_max_bytes(p->dir.batches, p->part_bytes);
+}
+
+static bool has_partition(const struct pipe *p)
+{
+    return p->cli->flag[CLI_PARTITION].given;
+}
+
+/* The pipe of a partition must not wait for its node while it holds the lock, because a standby on
+ * another node could take over. */
+static int connect_node(struct pipe *p, struct client *client)
+{
+    int rc = has_partition(p) ? client_connect(client, p->socket, NULL) : ERR_IO;
+
+    if (rc == ERR_NOT_FOUND) {
+        return NODE_ABSENT;
+    }
+    p->has_seen_node = true;
+    return rc == 0 ? CLI_EXIT_DONE : cmd_connect(p->cli, p->deadline_ms, client);
+}
+
+/* Returns true if the directory is accepted or `code` has been set, and false to try again. */
+static bool try_partition(struct pipe *p, struct client *client, struct error *reason, int *code)
+{
+    int rc = outdated_check(&p->outdated, client, client_now_ms() + ANSWER_MS, reason);
+
+    if (rc == ERR_DENIED) {
+        report_exit(p, reason->text);
+    }
+    if (rc != 0) {
+        *code = rc == ERR_DENIED ? cmd_fail(CLI_EXIT_FAILURE, "%s", reason->text) : NODE_ABSENT;
+        return rc != CLIENT_TIMED_OUT;
+    }
+    if (p->dir.batches == NULL) {
+        open_batches(p);
+    }
+    rc = batches_check_partition(p->dir.batches);
+    (void)error_set(reason, 0, "%s", weft_batches_error(p->dir.batches));
+    if (rc == WEFT_OK && unsent_mark_unchecked(&p->outdated.unsent, reason) != 0) {
+        rc = WEFT_ERROR;
+    }
+    *code = rc == WEFT_ERROR ? cmd_fail(CLI_EXIT_FAILURE, "%s", reason->text) : CLI_EXIT_DONE;
+    return rc != WEFT_AGAIN;
+}
+
+/* An outdated copy of the directory contains input and output that have already been passed on. The
+ * pipe therefore neither runs its program nor sends anything until the directory is accepted. */
+static int await_partition(struct pipe *p)
+{
+    struct standby standby;
+    struct client client;
+    int code = connect_node(p, &client);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    standby_init(&standby, p->cli, p->dir.path, p->deadline_ms);
+    while (!try_partition(p, &client, &standby.reason, &code)) {
+        if (!standby_pause(&standby)) {
+            code = CLI_EXIT_TIMED_OUT;
+            break;
+        }
+    }
+    standby_end(&standby);
+    client_close(&client);
+    return code;
+}
+
+static int start_thread(struct pipe *p)
+{
+    if (p->dir.batches == NULL) {
+        open_batches(p);
+    }
+    p->stop_fd = eventfd(0, EFD_CLOEXEC);
+    p->runner = runner_of(p);
+    return p->stop_fd >= 0 && pthread_create(&p->thread, NULL, run_batches, p) == 0
+                   ? CLI_EXIT_DONE
+                   : cmd_fail(CLI_EXIT_FAILURE,
+                             "cannot start a thread: out of threads or file descriptors");
+}
+
+static void stop_thread(struct pipe *p)
+{
+    const uint64_t one = 1;
+
+    if (!p->dir.has_ended) {
+        (void)!write(p->stop_fd, &one, sizeof(one));
+        (void)pthread_join(p->thread, NULL);
+    }
+}
+
+/* --- the sender's hooks --- */
+
+static int on_take(void *context, struct error *err)
+{
+    const struct pipe *p = context;
+
+    return fence_check(&p->dir.fence, err);
+}
+
+static int on_named(void *context, uint64_t committed, struct error *err)
+{
+    struct pipe *p = context;
+    int rc = fence_check(&p->dir.fence, err);
+
+    if (rc != 0 || !has_partition(p)) {
+        return rc;
+    }
+    rc = outdated_check_finally(&p->outdated, p->socket, committed, err);
+    if (rc == ERR_DENIED) {
+        report_exit(p, err->text);
+    }
+    return rc;
+}
+
+static void on_send(void *context, struct weft_source *source, const char *path)
+{
+    const struct pipe *p = context;
+
+    if (has_partition(p)) {
+        outdated_announce(&p->outdated, source, path);
+    }
+}
+
+/* --- the command --- */
+
+static int send_output(struct pipe *p)
+{
+    const struct send_input_hooks hooks = {on_named, on_take, on_send, p};
+    struct send_options options = send_options_of(p->cli);
+    struct client client;
+    struct error err;
+    int code;
+
+    options.files.stage = p->cli->arguments[1];
+    options.files.rows.is_unchecked = true;
+    options.files.spool = &p->dir.spool;
+    options.files.hooks = &hooks;
+    options.files.name = p->dir.spool.source;
+    output_check_init(&p->check, &options.files.rows, &p->dir.spool);
+    p->deadline_ms = options.deadline_ms;
+    code = has_partition(p) && !p->dir.has_ended ? await_partition(p) : CLI_EXIT_DONE;
+    if (code == CLI_EXIT_DONE) {
+        code = connect_node(p, &client);
+    }
+    if (code == CLI_EXIT_DONE) {
+        options.stop_fd = cmd_catch_signals();
+        options.socket = p->socket;
+        p->signal_fd = options.stop_fd;
+        code = p->dir.has_ended ? CLI_EXIT_DONE : start_thread(p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = send_run(client_release(&client), &options);
+        stop_thread(p);
+    }
+    if (code == CLI_EXIT_DONE && (p->dir.has_ended || batches_are_over(p->dir.batches))) {
+        report_exit(p, NULL);
+    }
+    weft_batches_close(p->dir.batches);
+    p->dir.batches = NULL;
+    output_check_close(&p->check);
+    if (code == CLI_EXIT_DONE) {
+        code = pipe_directory_exit_code(pipe_files_finish_job(&p->dir.files, &err), &err);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    spool_end_source(&p->dir.spool);
+    p->is_finished = true;
+    return pipe_directory_report_failed(&p->dir) == CLI_EXIT_DONE ? p->exit : CLI_EXIT_FAILURE;
+}
+
+static char **command_of(const struct cli *cli)
+{
+    size_t count = cli->arguments_count - 2;
+    char **command = xcalloc(count + 1, sizeof(*command));
+
+    memcpy(command, cli->arguments + 2, count * sizeof(*command));
+    return command;
+}
+
+/* Returns a third of --max-bytes, rounded up. */
+static uint64_t part_bytes_of(const struct cli *cli)
+{
+    const struct cli_value *max = &cli->flag[CLI_MAX_BYTES];
+
+    return ((max->given ? max->number : WEFT_BATCHES_MAX_BYTES) - 1) / 3 + 1;
+}
+
+static int prepare_program(struct pipe *p)
+{
+    struct error err;
+
+    return filter_check(p->command[0], &err) == 0 && supervisor_open(&p->supervisor, &err) == 0
+                   ? CLI_EXIT_DONE
+                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+}
+
+static int recover(struct pipe *p)
+{
+    struct error err;
+    int rc = pipe_files_recover(&p->dir.files, &err);
+
+    if (rc == 0 && has_partition(p)) {
+        p->outdated = (struct outdated){.partition = standby_partition(p->cli),
+                .unsent = {.directory = p->dir.files.directory, .stage = p->dir.files.stage}};
+        rc = unsent_survey(&p->outdated.unsent, &err);
+    }
+    return pipe_directory_exit_code(rc, &err);
+}
+
+static int open_directory(struct pipe *p)
+{
+    struct status_subject subject = subject_of(p);
+    struct status_reporter standby;
+    int code;
+
+    status_reporter_init(&standby, &subject);
+    code = pipe_directory_open(&p->dir, p->cli, &standby);
+    status_reporter_stop(&standby, false);
+    status_reporter_close(&standby, false);
+    p->dead_letters = (struct dead_letters){.fd = p->dir.fd,
+            .stage = p->cli->arguments[0],
+            .terminator = p->cli->flag[CLI_NULL].given ? '\0' : '\n'};
+    return code;
+}
+
+/* Runs the pipe from locking its directory to unlocking it. Returns an exit code or NODE_ABSENT. */
+static int run_pipe(struct pipe *p)
+{
+    int code = open_directory(p);
+
+    if (code == CLI_EXIT_DONE) {
+        code = pipe_directory_resume_job(&p->dir, &p->exit);
+    }
+    if (code == CLI_EXIT_DONE) {
+        p->dir.spool.is_pipe_output = true;
+        atomic_store(&p->dir.spool.is_followed, !p->dir.has_ended);
+        code = recover(p);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = send_output(p);
+    }
+    if (code != NODE_ABSENT) {
+        supervisor_close(&p->supervisor, p->is_finished);
+    }
+    pipe_directory_close(&p->dir);
+    return code;
+}
+
+static bool is_node_absent(const struct pipe *p, struct error *why)
+{
+    struct client client;
+    int rc = client_connect(&client, p->socket, why);
+
+    if (rc == 0) {
+        client_close(&client);
+    }
+    return rc == ERR_NOT_FOUND;
+}
+
+/* A node that has answered before may be restarting, so only --timeout limits the wait for it. */
+static int await_restart(const struct pipe *p)
+{
+    struct standby standby;
+
+    standby_init(&standby, p->cli, p->dir.path, p->deadline_ms);
+    (void)error_set(&standby.reason, 0, "the node has closed the connection");
+    do {
+        if (!standby_pause(&standby)) {
+            return CLI_EXIT_TIMED_OUT;
+        }
+    } while (is_node_absent(p, &standby.reason));
+    standby_end(&standby);
+    return CLI_EXIT_DONE;
+}
+
+static int await_first_start(const struct pipe *p)
+{
+    struct client client;
+    int code = cmd_connect(p->cli, p->deadline_ms, &client);
+
+    if (code == CLI_EXIT_DONE) {
+        client_close(&client);
+    }
+    return code;
+}
+
+int cmd_pipe(const struct cli *cli)
+{
+    struct pipe p = {.cli = cli,
+            .part_bytes = part_bytes_of(cli),
+            .command = command_of(cli),
+            .supervisor = SUPERVISOR_CLOSED,
+            .stop_fd = -1};
+    int code = settings_socket(cli, p.socket);
+
+    if (code == CLI_EXIT_DONE) {
+        code = prepare_program(&p);
+    }
+    while (code == CLI_EXIT_DONE && (code = run_pipe(&p)) == NODE_ABSENT) {
+        code = p.has_seen_node ? await_restart(&p) : await_first_start(&p);
+    }
+    supervisor_close(&p.supervisor, false);
+    free(p.command);
+    descriptor_close(&p.stop_fd);
+    return cmd_finish(code);
+}

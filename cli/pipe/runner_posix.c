@@ -1,0 +1,420 @@
+#include "cli/pipe/runner_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/files/descriptor_posix.h"
+#include "base/hash.h"
+#include "base/text/format.h"
+#include "cli/common/cmd.h"
+#include "cli/recv/standby_posix.h"
+#include "cli/send/replay_posix.h"
+
+enum {
+    FILE_MODE = 0666,
+    RETRY_MS = 1000,
+    RETRY_MAX_MS = 60000,
+    WAIT_MS = 50, /* The pause between two checks for room or for a lock. */
+    /* How long after the program a shutdown may signal the pipe. */
+    SHUTDOWN_MS = 1000,
+    UNREAD_EVERY_MS = 60000, /* The minimum time between two reports of unread input. */
+    /* timeout(1) and shells use this exit code and all higher ones for their own errors. */
+    EXIT_TIMED_OUT = 124,
+};
+
+/* Waits for up to `for_ms`. Returns true if the thread must exit. */
+static bool wait_for_stop(const struct runner *r, int for_ms)
+{
+    struct pollfd stop = {r->filter.stop_fd, POLLIN, 0};
+
+    return poll(&stop, 1, for_ms) > 0;
+}
+
+/* The main thread sets the flag before it reads the signal. */
+bool runner_is_interrupted(const struct runner *r)
+{
+    struct pollfd pending = {r->signal_fd, POLLIN, 0};
+
+    return poll(&pending, 1, 0) > 0 || atomic_load(&r->spool->is_interrupted);
+}
+
+static const char *program_of(const struct runner *r)
+{
+    return r->filter.command[0];
+}
+
+/* --- the output file --- */
+
+static int fail_output(const struct runner *r, const char *action, struct error *err)
+{
+    return error_set_system(err, filter_result_of(errno), errno, "cannot %s %s/%s", action,
+            r->files->directory.path, r->files->fence->output);
+}
+
+static void remove_output(const struct runner *r)
+{
+    (void)unlinkat(r->files->directory.fd, r->files->fence->output, 0);
+}
+
+/* If an earlier pipe was killed, its supervisor holds the lock on its output until it has stopped
+ * the program. Returns false if the thread must exit. */
+static bool remove_earlier_output(const struct runner *r)
+{
+    int fd = openat(r->files->directory.fd, r->files->fence->output, O_RDWR | O_CLOEXEC);
+    bool is_stopped = false;
+
+    while (fd >= 0 && !is_stopped && flock(fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        is_stopped = wait_for_stop(r, WAIT_MS);
+    }
+    descriptor_close(&fd);
+    if (!is_stopped) {
+        remove_output(r);
+    }
+    return !is_stopped;
+}
+
+/* Returns as filter_run does. */
+static int open_output(struct runner *r, struct error *err)
+{
+    if (!remove_earlier_output(r)) {
+        return FILTER_STOPPED;
+    }
+    if (fence_check(r->files->fence, err) != 0) {
+        return ERR_DENIED;
+    }
+    r->filter.out_fd = openat(r->files->directory.fd, r->files->fence->output,
+            O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    if (r->filter.out_fd < 0) {
+        return fail_output(r, "create", err);
+    }
+    (void)flock(r->filter.out_fd, LOCK_EX | LOCK_NB);
+    return FILTER_DONE;
+}
+
+/* Syncs the file if `rc` is FILTER_DONE. Ctrl-C and service managers signal the program too, and
+ * it may then exit with 0 in the middle of its input, so an interruption overrides any result. */
+static int sync_output(struct runner *r, int rc, struct error *err)
+{
+    if (runner_is_interrupted(r)) {
+        rc = FILTER_STOPPED;
+    }
+    if (rc == FILTER_DONE && fsync(r->filter.out_fd) != 0) {
+        rc = fail_output(r, "sync", err);
+    }
+    return rc;
+}
+
+static int check_output(const struct runner *r, struct error *err)
+{
+    char name[ROWS_NAME_BYTES];
+
+    (void)snprintf(name, sizeof(name), "the output of %.200s", program_of(r));
+    return output_check_file(r->check, r->filter.out_fd, name, err);
+}
+
+/* --- one run --- */
+
+/* Returns as filter_run does. */
+static int run_once(struct runner *r, struct error *err)
+{
+    int rc = open_output(r, err);
+
+    if (rc != FILTER_DONE) {
+        return rc;
+    }
+    rc = filter_run(&r->filter, &r->outcome, err);
+    if (rc == FILTER_DONE && r->filter.cli->flag[CLI_MAX_FAILURES].given) {
+        rc = check_output(r, err);
+    }
+    rc = sync_output(r, rc, err);
+    if (rc == FILTER_DONE) {
+        output_check_accept(r->check, r->filter.out_fd);
+    }
+    (void)close(r->filter.out_fd);
+    if (rc == FILTER_DONE) {
+        supervisor_release(r->filter.supervisor);
+        return rc;
+    }
+    if (!supervisor_stop(r->filter.supervisor)) {
+        cmd_notice(
+                "some processes of %s could not be killed, and are still running", program_of(r));
+    }
+    remove_output(r);
+    return rc;
+}
+
+void runner_report_unread(struct runner *r)
+{
+    char runs[FORMAT_TEXT_BYTES];
+    char size[FORMAT_TEXT_BYTES];
+
+    if (r->unread.runs > 0) {
+        cmd_notice("%s left input unread in %s more run%s, %s in total; those records count as "
+                   "processed",
+                program_of(r), format_count(r->unread.runs, runs), r->unread.runs == 1 ? "" : "s",
+                format_bytes(r->unread.bytes, size));
+    }
+    r->unread = (struct runner_unread){.due_ms = client_now_ms() + UNREAD_EVERY_MS};
+}
+
+/* Programs such as `head` stop reading on purpose, so this is a warning. The first run is
+ * reported at once, and later runs are summed up. */
+static void note_unread(struct runner *r)
+{
+    const struct filter_outcome *run = &r->outcome;
+    char text[3][FORMAT_TEXT_BYTES];
+
+    if (run->unread_bytes > 0 && r->unread.due_ms == 0) {
+        cmd_notice(
+                "%s exited with %d without reading the last %s of its input (%s record%s, %s); the "
+                "unread records count as processed, so unless that is intended, make the program "
+                "read to the end of its input",
+                program_of(r), WEXITSTATUS(run->status), format_bytes(run->unread_bytes, text[0]),
+                format_count(run->records, text[1]), run->records == 1 ? "" : "s",
+                format_bytes(run->bytes, text[2]));
+        r->unread.due_ms = client_now_ms() + UNREAD_EVERY_MS;
+    } else if (run->unread_bytes > 0) {
+        r->unread.runs++;
+        r->unread.bytes += run->unread_bytes;
+    }
+    if (r->unread.runs > 0 && client_now_ms() >= r->unread.due_ms) {
+        runner_report_unread(r);
+    }
+}
+
+/* --- failures --- */
+
+static int rewind_input(const struct runner *r, struct error *err)
+{
+    return weft_batches_repeat(r->filter.batches) == WEFT_OK
+                   ? FILTER_DONE
+                   : error_set(err, ERR_IO, "%s", weft_batches_error(r->filter.batches));
+}
+
+/* Checks that DIR/failed has room for the input. Its first file may have any size, so that one
+ * bad record never blocks the stage. */
+static int check_room_for_input(const struct runner *r, struct error *err)
+{
+    uint64_t used_bytes = pipe_files_measure_failed(r->files).bytes;
+    char limit[FORMAT_TEXT_BYTES];
+
+    if (used_bytes > 0 && used_bytes + r->outcome.bytes > r->part_bytes) {
+        return error_set(err, FILTER_UNAVAILABLE,
+                "%.300s/" PIPE_FAILED " would exceed %s, a third of --max-bytes; move its "
+                "files elsewhere, or raise the limit",
+                r->files->directory.path, format_bytes(r->part_bytes, limit));
+    }
+    return FILTER_DONE;
+}
+
+/* Returns true if a record of the input would belong to another partition if it were its own key.
+ * A pipe without a partition cannot tell. */
+static bool has_separate_keys(const struct runner *r)
+{
+    struct commit_partition own = standby_partition(r->filter.cli);
+    struct weft_record record;
+
+    while (own.count > 1 && weft_batches_record(r->filter.batches, &record) == WEFT_OK) {
+        if (hash_xxh3(bytes_of(record.data, record.size)) % own.count != own.index) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int prepare_failed_directory(const struct runner *r, struct error *err)
+{
+    bool has_header = *weft_batches_header(r->filter.batches) != '\0';
+    int rc = pipe_files_prepare_failed(r->files, err);
+
+    rc = rc == 0 ? pipe_files_update_note(r->files, REPLAY_HAS_HEADER, has_header, err) : rc;
+    rc = rc == 0 ? pipe_files_update_note(r->files, REPLAY_HAS_KEYS, has_separate_keys(r), err)
+                 : rc;
+    return rc == 0 ? FILTER_DONE : filter_result_of(r->files->directory.error);
+}
+
+/* Writes the input into the output file. Returns as filter_run does. */
+static int copy_input(struct runner *r, struct error *err)
+{
+    int status = r->outcome.status;
+    bool was_signalled = WIFSIGNALED(status) || WEXITSTATUS(status) > CLI_EXIT_SIGNAL;
+    int rc;
+
+    /* A shutdown may signal the program shortly before it signals the pipe. */
+    if (wait_for_stop(r, was_signalled ? SHUTDOWN_MS : 0)) {
+        return FILTER_STOPPED;
+    }
+    rc = fence_check(r->files->fence, err);
+    rc = rc == FILTER_DONE ? check_room_for_input(r, err) : rc;
+    rc = rc == FILTER_DONE ? rewind_input(r, err) : rc;
+    rc = rc == FILTER_DONE ? prepare_failed_directory(r, err) : rc;
+    rc = rc == FILTER_DONE ? rewind_input(r, err) : rc;
+    rc = rc == FILTER_DONE ? open_output(r, err) : rc;
+    if (rc != FILTER_DONE) {
+        return rc;
+    }
+    rc = sync_output(r, filter_copy_input(&r->filter, err), err);
+    (void)close(r->filter.out_fd);
+    if (rc != FILTER_DONE) {
+        remove_output(r);
+    }
+    return rc;
+}
+
+/* Returns true if the exit code may be a result instead of an error. grep, diff and similar
+ * programs use small exit codes for results. That is less likely if the program exited before
+ * the end of its input. */
+static bool may_mean_success(const struct runner *r)
+{
+    int code = WEXITSTATUS(r->outcome.status);
+
+    return WIFEXITED(r->outcome.status) && code < EXIT_TIMED_OUT &&
+           !cli_is_ok_exit(r->filter.cli, (uint8_t)code) &&
+           (code == 1 || r->outcome.unread_bytes == 0);
+}
+
+/* Prints what has happened, and the flags that may help. `failures` counts the failures of this
+ * input, and is 0 if the input is not the cause. */
+static void report_failure(const struct runner *r, const char *what, uint64_t failures)
+{
+    const struct cli_value *listed = &r->filter.cli->flag[CLI_OK_EXIT];
+    int code = WEXITSTATUS(r->outcome.status);
+    struct error ok_exit = {.text = ""};
+
+    if (failures > 0 && may_mean_success(r)) {
+        (void)error_set(&ok_exit, 0, "; if exit code %d is not an error%s, use --ok-exit %s%s%d",
+                code, code == 1 ? ", as with grep when nothing matches" : "",
+                listed->given ? listed->text : "", listed->given ? "," : "", code);
+    }
+    cmd_notice("%s%s%s", what, ok_exit.text,
+            failures > 1 && !r->filter.cli->flag[CLI_MAX_FAILURES].given
+                    ? "; to set aside input that keeps failing, add --max-failures 3"
+                    : "");
+}
+
+/* Returns FILTER_DONE if the input is ready to be set aside, and FILTER_FAILED if the program has
+ * to run again because there is no room for that. */
+static int give_up(struct runner *r, uint64_t failures, struct error *err)
+{
+    struct error why;
+    int rc = copy_input(r, &why);
+
+    if (rc == FILTER_DONE) {
+        (void)error_set(&why, 0, "%s; giving up on this input after %llu failed run%s", err->text,
+                (unsigned long long)failures, failures == 1 ? "" : "s");
+        report_failure(r, why.text, failures);
+    } else if (rc == FILTER_UNAVAILABLE) {
+        cmd_notice("cannot set the input aside: %s", why.text);
+        rc = FILTER_FAILED;
+    } else if (rc < 0) {
+        *err = why;
+    }
+    return rc;
+}
+
+/* Reports a failure, and waits until the next run is due. */
+static int prepare_retry(struct runner *r, uint64_t failures, int pause_ms, struct error *err)
+{
+    struct error status;
+
+    /* The node's text omits the pause, so that its age counts from the first failure. */
+    (void)error_set(&status, 0, "%s; retrying", err->text);
+    status_set_text(r->reporter, status.text);
+    (void)error_set(&status, 0, "%s; retrying in %d s", err->text, pause_ms / 1000);
+    report_failure(r, status.text, failures);
+    return wait_for_stop(r, pause_ms) ? FILTER_STOPPED : rewind_input(r, err);
+}
+
+static enum runner_result run_with_retries(struct runner *r)
+{
+    const struct cli_value *max = &r->filter.cli->flag[CLI_MAX_FAILURES];
+    int pause_ms = RETRY_MS;
+    uint64_t failures = 0;
+    struct error err;
+    int rc;
+
+    do {
+        rc = run_once(r, &err);
+        if (rc == FILTER_DONE) {
+            note_unread(r);
+            return RUNNER_DONE;
+        }
+        if (rc == FILTER_FAILED || rc == FILTER_UNAVAILABLE) {
+            status_add_failure(
+                    r->reporter, STATUS_PROGRAM, status_is_disk_full(&err) ? NULL : err.text);
+        }
+        failures += rc == FILTER_FAILED;
+        if (rc == FILTER_FAILED && max->given && failures >= max->number) {
+            rc = give_up(r, failures, &err);
+        }
+        if (rc == FILTER_DONE) {
+            return RUNNER_GAVE_UP;
+        }
+        if (rc == FILTER_FAILED || rc == FILTER_UNAVAILABLE) {
+            rc = prepare_retry(r, rc == FILTER_FAILED ? failures : 0, pause_ms, &err);
+        }
+        pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
+    } while (rc == FILTER_DONE);
+    if (rc < 0) {
+        cmd_notice("%s", err.text);
+    }
+    return RUNNER_STOPPED;
+}
+
+/* --- room --- */
+
+/* Waiting output shares its third of --max-bytes with the input that was set aside. That input
+ * alone never blocks the program, because only the user can remove it. */
+static bool has_room(const struct runner *r)
+{
+    uint64_t waiting_bytes = spool_bytes(r->spool);
+
+    return waiting_bytes == 0 ||
+           waiting_bytes + pipe_files_measure_failed(r->files).bytes < r->part_bytes;
+}
+
+/* Output piles up if the second stage is slow, or has no sink. Returns false if the thread must
+ * exit. */
+static bool wait_for_room(struct runner *r)
+{
+    char limit[FORMAT_TEXT_BYTES];
+    struct error status;
+    bool is_ready;
+
+    (void)error_set(&status, 0,
+            "%s is paused, because its unsent output for %s%s has reached %s, a third of "
+            "--max-bytes",
+            program_of(r), r->filter.cli->arguments[1],
+            pipe_files_measure_failed(r->files).bytes == 0
+                    ? ""
+                    : ", together with the input that was set aside,",
+            format_bytes(r->part_bytes, limit));
+    status_set_text(r->reporter, status.text);
+    while (!(is_ready = has_room(r)) && !wait_for_stop(r, WAIT_MS)) {
+    }
+    return is_ready;
+}
+
+enum runner_result runner_run(struct runner *r)
+{
+    enum runner_result result;
+    struct error status;
+
+    if (!has_room(r) && !wait_for_room(r)) {
+        return RUNNER_STOPPED;
+    }
+    (void)error_set(&status, 0, "%s is running", program_of(r));
+    status_set_text(r->reporter, status.text);
+    result = run_with_retries(r);
+    status_set_text(r->reporter, "");
+    if (result != RUNNER_STOPPED) {
+        status_end_failures(r->reporter, STATUS_PROGRAM, 0);
+    }
+    return result;
+}

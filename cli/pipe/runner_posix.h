@@ -1,0 +1,50 @@
+/* The retry policy of `weft pipe`: runs the program on the current batch until it succeeds, or
+ * until --max-failures says to set the input aside.
+ *
+ * The pause between two runs doubles from one second to one minute. Only a failure that the input
+ * may have caused counts towards --max-failures: an exit code, a signal, or output that `weft
+ * send` would refuse. A full disk, a program that cannot be started and an interruption of the
+ * pipe do not count. The count is not stored, so it begins at zero after a restart.
+ *
+ * Either way the result is the synced file DIR/output-TOKEN (fence.h), which the caller renames. */
+#pragma once
+
+#include "cli/pipe/filter_posix.h"
+#include "cli/pipe/output_check_posix.h"
+#include "cli/pipe/pipe_files.h"
+#include "cli/send/spool/spool_posix.h"
+#include "clients/c/status_posix.h"
+
+enum runner_result {
+    RUNNER_DONE, /* the file holds the program's output */
+    RUNNER_GAVE_UP, /* the file holds the program's input */
+    RUNNER_STOPPED, /* the pipe is stopping, or an error has been reported */
+};
+
+/* Successful runs that did not read all of their input. */
+struct runner_unread {
+    uint64_t runs; /* since the last report */
+    uint64_t bytes; /* input that these runs left unread */
+    uint64_t due_ms; /* earliest time of the next report */
+};
+
+/* The caller sets the fields up to `signal_fd`; all pointers and descriptors are borrowed. */
+struct runner {
+    struct filter filter; /* the runner sets its `out_fd` */
+    struct pipe_files *files;
+    struct status_reporter *reporter; /* Tells the node what the program is doing. */
+    const struct spool *spool;
+    struct output_check *check;
+    uint64_t part_bytes; /* a third of --max-bytes */
+    int signal_fd; /* a signalfd, which only the main thread reads */
+    struct filter_outcome outcome; /* the outcome of the latest run */
+    struct runner_unread unread;
+};
+
+enum runner_result runner_run(struct runner *r);
+
+/* True if the pipe has received SIGINT or SIGTERM. */
+bool runner_is_interrupted(const struct runner *r);
+
+/* Reports the runs with unread input that have not been reported yet. */
+void runner_report_unread(struct runner *r);

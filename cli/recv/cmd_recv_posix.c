@@ -1,0 +1,269 @@
+#include "cli/recv/recv_posix.h"
+
+#include <assert.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include "cli/common/cmd.h"
+#include "cli/common/progress_posix.h"
+#include "cli/common/settings_posix.h"
+#include "cli/recv/standby_posix.h"
+#include "clients/c/outcome_posix.h"
+
+enum {
+    ANSWER_MS = 2000,
+};
+
+/* The driver of the life cycle (clients/c/committer_posix.h) for --commit-to. Its functions
+ * return an exit code, and have printed the reason unless that is CLI_EXIT_DONE. */
+struct driver {
+    const struct cli *cli;
+    struct recv_options options;
+    struct committer committer;
+    struct status_reporter reporter;
+    struct progress progress; /* Shows what the history check is waiting for. */
+    uint64_t request_deadline_ms;
+    /* The exit code of a sink that has reported an error and continued, as after a lost source. */
+    int deferred_exit;
+};
+
+static int connect_and_receive(const struct cli *cli, const struct recv_options *options)
+{
+    struct client client;
+    int code = cmd_connect(cli, options->deadline_ms, &client);
+
+    return code == CLI_EXIT_DONE ? recv_run(client_release(&client), options) : code;
+}
+
+/* --- output into files --- */
+
+static int fail_with(struct driver *d, const struct error *err)
+{
+    if (status_is_disk_full(err)) {
+        committer_report_full_disk(&d->committer);
+    } else if (d->committer.lifecycle.step == LIFECYCLE_FAILED) {
+        status_report_refusal(&d->reporter, err->text);
+    }
+    return cmd_fail(CLI_EXIT_FAILURE, "%s", err->text);
+}
+
+/* Restarts the deadlines, because --timeout applies to each attach separately. */
+static void begin_attempt(struct driver *d, uint64_t deadline_ms)
+{
+    d->options.deadline_ms = deadline_ms;
+    d->committer.lifecycle.deadline_ms = deadline_ms;
+    d->request_deadline_ms = deadline_ms;
+    progress_init(&d->progress, d->options.shows_progress, false);
+}
+
+/* With --follow there is no run that could be resumed. */
+static int begin_run(void *context, struct client *client)
+{
+    struct driver *d = context;
+    struct committer *c = &d->committer;
+    bool was_resumed = c->run.is_resumed;
+    struct error err;
+    int rc;
+
+    progress_clear(&d->progress); /* The history check is over. */
+    if (d->options.sources == 0) {
+        rc = run_file_migrate(&c->run, c->lifecycle.node.id, &err);
+        lifecycle_run_begun(&c->lifecycle, client_now_ms(), LIFECYCLE_RUN_OPEN);
+    } else {
+        rc = committer_begin_run(c, client, &err);
+    }
+    if (c->run.is_resumed && !was_resumed) {
+        cmd_notice(RUN_FILE_RESUMING, c->run.dir->path);
+    }
+    return rc < 0 ? fail_with(d, &err) : CLI_EXIT_DONE;
+}
+
+static int ask_node(void *context, struct client *client)
+{
+    struct driver *d = context;
+    struct client_answer answer;
+    struct error err;
+    int rc = cmd_connect(d->cli, d->request_deadline_ms, client);
+
+    if (rc != CLI_EXIT_DONE) {
+        return rc;
+    }
+    rc = outcome_request(client, &(struct commit_file){0}, d->request_deadline_ms, &answer, &err);
+    if (rc != 0) {
+        return rc == CLIENT_TIMED_OUT ? cmd_timed_out(d->cli)
+                                      : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
+    }
+    if (answer.exit == CLI_EXIT_USAGE) {
+        return cmd_fail(CLI_EXIT_FAILURE,
+                "the running node is too old for --commit-to; restart the "
+                "node with this version of Weft");
+    }
+    return committer_accept_node(&d->committer, &answer) ? CLI_EXIT_DONE : cmd_fail_answer(&answer);
+}
+
+static int sleep_until_woken(void *context)
+{
+    struct driver *d = context;
+    const struct lifecycle *l = &d->committer.lifecycle;
+    uint64_t now_ms = client_now_ms();
+
+    if (l->step == LIFECYCLE_WAIT && l->wait == LIFECYCLE_WAIT_HISTORY) {
+        progress_wait(&d->progress, now_ms, bytes_text(l->message.text));
+        progress_tick(&d->progress, now_ms);
+        /* If the command times out, it must report this reason and not a late answer. */
+        if (d->request_deadline_ms < now_ms + ANSWER_MS) {
+            d->request_deadline_ms = now_ms + ANSWER_MS;
+        }
+    }
+    (void)poll(NULL, 0, client_remaining_ms(l->wake_ms));
+    return CLI_EXIT_DONE;
+}
+
+static int attach(void *context)
+{
+    struct driver *d = context;
+    struct committer *c = &d->committer;
+    int result = connect_and_receive(d->cli, &d->options);
+    int code = result & ~(RECV_INPUT_ENDED | RECV_CHECK_FAILED);
+
+    if (c->lifecycle.step == LIFECYCLE_ASK_NODE) {
+        commit_files_release(c->own_files);
+        d->options.number = (uint32_t)c->own_files->files.marked.worker;
+        begin_attempt(d, cmd_deadline_ms(d->cli));
+    } else if ((result & RECV_INPUT_ENDED) != 0) {
+        lifecycle_input_ended(&c->lifecycle, client_now_ms(), code != CLI_EXIT_DONE);
+    } else if ((result & RECV_CHECK_FAILED) != 0) {
+        if (c->lifecycle.step == LIFECYCLE_FAILED && settle_has_lost(&c->lifecycle.settle)) {
+            cmd_notice("%s", c->left.text); /* This file may be the commit that is missing. */
+        }
+    } else {
+        assert(code != CLI_EXIT_DONE); /* A sink with files ends in no other way. */
+        return code;
+    }
+    d->deferred_exit |= code;
+    return CLI_EXIT_DONE;
+}
+
+/* The worker of a partition waits here, as a standby, while another worker uses the directory. */
+static int claim_directory(struct driver *d)
+{
+    struct sink_dir *dir = d->committer.own_files->dir;
+    struct standby standby;
+    struct error err;
+    int rc;
+
+    standby_init(&standby, d->cli, dir->path, d->options.deadline_ms);
+    while ((rc = sink_dir_claim(dir, &err)) == SINK_HELD) {
+        status_reporter_stand_by(&d->reporter);
+        if (!standby_pause(&standby)) {
+            return CLI_EXIT_TIMED_OUT;
+        }
+    }
+    standby_end(&standby);
+    return rc == SINK_LOCKED ? CLI_EXIT_DONE : fail_with(d, &err);
+}
+
+static const struct committer_driver recv_driver = {
+        .ask_node = ask_node,
+        .begin_run = begin_run,
+        .attach = attach,
+        .sleep = sleep_until_woken,
+};
+
+static int run_lifecycle(struct driver *d)
+{
+    struct committer *c = &d->committer;
+    struct error err;
+    int rc;
+
+    begin_attempt(d, d->options.deadline_ms);
+    rc = claim_directory(d);
+    if (rc == CLI_EXIT_DONE) {
+        rc = committer_run(c, &recv_driver, d, &err);
+    }
+    if (rc > 0) {
+        return rc; /* This is an exit code, whose reason has been printed. */
+    }
+    if (rc == 0 && run_file_end(&c->run, &err) == 0) {
+        return d->deferred_exit;
+    }
+    progress_clear(&d->progress);
+    return c->lifecycle.step == LIFECYCLE_TIMED_OUT ? cmd_fail(CLI_EXIT_TIMED_OUT, "%s", err.text)
+                                                    : fail_with(d, &err);
+}
+
+/* Follows a last rotation of the directory, so that after an error the unfinished files are where
+ * the next command will look for them. */
+static int leave_directory(struct sink_dir *dir, int code)
+{
+    struct error err;
+
+    if (sink_dir_must_follow(dir) && sink_dir_follow(dir, &err) != 0) {
+        code = cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    }
+    if (dir->rotation.text[0] != '\0') {
+        cmd_notice("%s", dir->rotation.text);
+    }
+    return code;
+}
+
+static int commit_to(const struct cli *cli, const struct recv_options *options)
+{
+    const struct cli_value *suffix = &cli->flag[CLI_SUFFIX];
+    struct driver d = {.cli = cli, .options = *options};
+    struct lifecycle_options life = lifecycle_recv_options();
+    struct commit_directory files;
+    char socket[CONF_SOCKET_BYTES];
+    struct sink_dir dir;
+    struct error err;
+    int code = settings_socket(cli, socket);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    sink_dir_init(&dir, cli->flag[CLI_COMMIT_TO].text, bytes_text(options->stage),
+            suffix->given ? suffix->text : "");
+    commit_files_bind(&files, &dir);
+    life.partition = standby_partition(cli);
+    status_reporter_init(&d.reporter, &(struct status_subject){.socket = socket,
+                                              .stage = options->stage,
+                                              .kind = "recv",
+                                              .directory = dir.path,
+                                              .partition = life.partition});
+    committer_init(&d.committer, life, socket, &files, &d.reporter);
+    d.options.committer = &d.committer;
+    code = sink_dir_open(&dir, &err) == 0 ? leave_directory(&dir, run_lifecycle(&d))
+                                          : fail_with(&d, &err);
+    status_reporter_stop(&d.reporter, code == CLI_EXIT_DONE);
+    status_reporter_close(&d.reporter, false);
+    committer_abandon_claim(&d.committer);
+    /* A partition keeps its marker in a file, because not every copy preserves attributes. */
+    if (code == CLI_EXIT_DONE && life.partition.count == 0) {
+        sink_dir_hide_latest(&dir);
+    }
+    sink_dir_close(&dir);
+    return code;
+}
+
+int cmd_recv(const struct cli *cli)
+{
+    const struct cli_value *flag = cli->flag;
+    bool commits = flag[CLI_COMMIT_TO].given;
+    struct recv_options options = {
+            .stage = cli->arguments[0],
+            .sources = flag[CLI_FOLLOW].given    ? 0
+                       : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
+                                                 : 1,
+            .workers = flag[CLI_WORKERS].given ? (uint32_t)flag[CLI_WORKERS].number : 0,
+            .mode = flag[CLI_RAW].given    ? OUTPUT_RAW
+                    : flag[CLI_NULL].given ? OUTPUT_NULS
+                                           : OUTPUT_LINES,
+            .interval_ms = cli_commit_interval_ms(cli),
+            .deadline_ms = cmd_deadline_ms(cli),
+            .shows_progress = !flag[CLI_QUIET].given,
+            .shows_count = commits || isatty(STDOUT_FILENO) == 0,
+            .shows_marks = flag[CLI_MARKS].given,
+    };
+
+    return commits ? commit_to(cli, &options) : connect_and_receive(cli, &options);
+}

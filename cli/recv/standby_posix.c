@@ -1,0 +1,46 @@
+#include "cli/recv/standby_posix.h"
+
+#include <poll.h>
+
+#include "cli/common/cmd.h"
+#include "clients/c/files/sink_dir_posix.h"
+#include "node/api/client_posix.h"
+
+enum {
+    PAUSE_MS = 20,
+};
+
+struct commit_partition standby_partition(const struct cli *cli)
+{
+    struct commit_partition partition = {0};
+
+    (void)cli_read_partition(&cli->flag[CLI_PARTITION], &partition.index, &partition.count);
+    return partition;
+}
+
+void standby_init(struct standby *s, const struct cli *cli, const char *path, uint64_t deadline_ms)
+{
+    progress_init(&s->progress, !cli->flag[CLI_QUIET].given, false);
+    (void)error_set(&s->reason, 0, SINK_DIR_AWAITED, path);
+    s->deadline_ms = deadline_ms;
+}
+
+bool standby_pause(struct standby *s)
+{
+    uint64_t now_ms = client_now_ms();
+
+    if (now_ms >= s->deadline_ms) {
+        standby_end(s);
+        (void)cmd_fail(CLI_EXIT_TIMED_OUT, "timed out: %s", s->reason.text);
+        return false;
+    }
+    progress_wait(&s->progress, now_ms, bytes_text(s->reason.text));
+    progress_tick(&s->progress, now_ms);
+    (void)poll(NULL, 0, PAUSE_MS);
+    return true;
+}
+
+void standby_end(struct standby *s)
+{
+    progress_clear(&s->progress);
+}

@@ -1,0 +1,237 @@
+/* `weft check-config`: checks the settings, and the files, group and directory that a node needs in
+ * order to start with them. */
+#include "cli/run/run.h"
+
+#include <errno.h>
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/text/columns.h"
+#include "base/text/write_json.h"
+#include "cli/common/settings_posix.h"
+#include "cli/common/start_hint_posix.h"
+#include "conf/key_file_posix.h"
+#include "conf/table.h"
+#include "node/api/socket_path_posix.h"
+
+/* Where systemd finds the credentials of the installed service. */
+#define CHECK_CREDENTIALS "/etc/credstore"
+
+enum {
+    QUOTED_BYTES = 4096, /* Room for one error message or path, quoted as JSON. */
+};
+
+extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
+
+static void add_error(struct settings *s, const char *section, const char *key, const char *message)
+{
+    const struct conf_setting *setting = conf_find(section, key);
+    char origin[CONF_ORIGIN_BYTES];
+
+    conf_report_add(&s->report, "%s: %s.%s: %s",
+            conf_origin_text(&s->conf, setting, s->conf.origins[setting - conf_table], origin),
+            section, key, message);
+}
+
+/* --- secrets --- */
+
+/* Returns true for a systemd credential. The service gets its own copy of such a file, so its
+ * user need not be able to read the original. */
+static bool is_credential(const char *file)
+{
+    return strncmp(file, CHECK_CREDENTIALS "/", sizeof(CHECK_CREDENTIALS "/") - 1) == 0;
+}
+
+static void check_token(struct settings *s)
+{
+    const char *file = s->conf.admin.token_file;
+    char token[CONF_TOKEN_BYTES];
+    struct error err;
+
+    if (file[0] != '\0' && key_file_read_token(file, token, &err) != 0) {
+        (void)error_prefix(&err, 0, "\"%s\" ", file);
+        add_error(s, "admin", "token_file", err.text);
+    }
+    keyring_wipe(token, sizeof(token));
+}
+
+static void check_secrets(struct settings *s, bool are_credentials)
+{
+    if (is_credential(s->conf.security.key_file) == are_credentials) {
+        settings_check_key_file(s);
+    }
+    if (is_credential(s->conf.admin.token_file) == are_credentials) {
+        check_token(s);
+    }
+}
+
+/* Drops root's privileges to those of the owner of node.data_dir, because the installed service
+ * may be unable to read files that root can. The change is permanent, since the remaining work
+ * needs no privileges. */
+static void become_service_user(const struct settings *s)
+{
+    const char *dir = s->conf.node.data_dir;
+    const struct passwd *user;
+    struct stat st;
+    int code;
+
+    if (geteuid() != 0 || !start_hint_has_service() || dir[0] == '\0' || stat(dir, &st) != 0 ||
+            st.st_uid == 0) {
+        return;
+    }
+    user = getpwuid(st.st_uid);
+    code = user == NULL ? setgroups(0, NULL) : initgroups(user->pw_name, user->pw_gid);
+    if (code == 0 && setgid(user == NULL ? st.st_gid : user->pw_gid) == 0) {
+        (void)!setuid(st.st_uid);
+    }
+}
+
+/* --- the machine --- */
+
+static void check_group(struct settings *s)
+{
+    struct error err;
+    gid_t group;
+
+    if (socket_group(s->conf.node.socket_group, &group, &err) != 0) {
+        add_error(s, "node", "socket_group", err.text);
+    }
+}
+
+/* The node creates the data directory but not its parents, so the parent must exist. */
+static void check_data_dir(struct settings *s)
+{
+    char dir[CONF_DIR_BYTES];
+    char message[2 * CONF_DIR_BYTES + 120];
+    char *slash;
+    struct stat st;
+
+    (void)snprintf(dir, sizeof(dir), "%s", s->conf.node.data_dir);
+    if (dir[0] == '\0' || stat(dir, &st) == 0 || errno != ENOENT) {
+        return;
+    }
+    slash = strrchr(dir, '/');
+    if (slash == NULL || slash == dir) {
+        return;
+    }
+    *slash = '\0';
+    if (stat(dir, &st) != 0 && errno == ENOENT) {
+        (void)snprintf(message, sizeof(message),
+                "\"%s\" cannot be created, because its parent directory \"%s\" "
+                "does not exist; create the parent first",
+                s->conf.node.data_dir, dir);
+        add_error(s, "node", "data_dir", message);
+    }
+}
+
+/* Checks that node.data_dir is a directory on a writable file system. Permissions are not checked,
+ * because the node may run as a different user than this command. */
+static void check_writable(struct settings *s)
+{
+    const char *dir = s->conf.node.data_dir;
+    char message[CONF_DIR_BYTES + 80];
+    struct stat st;
+    int reason;
+
+    if (dir[0] == '\0' || stat(dir, &st) != 0) {
+        return;
+    }
+    reason = !S_ISDIR(st.st_mode) ? ENOTDIR : access(dir, W_OK) != 0 && errno == EROFS ? EROFS : 0;
+    if (reason != 0) {
+        (void)snprintf(message, sizeof(message), "cannot create files in \"%s\": %s", dir,
+                strerror(reason));
+        add_error(s, "node", "data_dir", message);
+    }
+}
+
+/* admin.bind and shuffle.bind are both TCP addresses, so they must differ. */
+static void check_ports(struct settings *s)
+{
+    const struct addr *admin = &s->conf.admin.bind;
+    const struct addr *shuffle = &s->conf.shuffle.bind;
+
+    if (admin->port != 0 && addr_equal(admin, shuffle)) {
+        add_error(s, "admin", "bind",
+                "shuffle.bind uses the same address; give each a different port");
+    }
+}
+
+/* Adds every error to the report. When run as root, checks the files with secrets as the user of
+ * the installed service, who owns node.data_dir. */
+static void check_machine(struct settings *s)
+{
+    check_group(s);
+    check_data_dir(s);
+    check_writable(s);
+    check_ports(s);
+    check_secrets(s, true);
+    become_service_user(s);
+    check_secrets(s, false);
+}
+
+/* --- the command --- */
+
+static void print_string(struct bytes text)
+{
+    char quoted[QUOTED_BYTES];
+
+    columns_put_json(bytes_text(json_quote(text, quoted, sizeof(quoted))), stdout);
+}
+
+static void print_check_json(const struct settings *s)
+{
+    const char *lines = conf_report_text(&s->report);
+
+    (void)fputs("{\"file\":", stdout);
+    if (s->conf.file[0] == '\0') {
+        (void)fputs("null", stdout);
+    } else {
+        print_string(bytes_text(s->conf.file));
+    }
+    (void)fputs(",\"mistakes\":[", stdout);
+    for (const char *comma = ""; *lines != '\0'; comma = ",") {
+        size_t size = strcspn(lines, "\n");
+
+        (void)fputs(comma, stdout);
+        print_string(bytes_of(lines, size));
+        lines += size + (lines[size] == '\n');
+    }
+    (void)puts("]}");
+}
+
+/* Errors are normally this command's output. With --show, the output is the settings, and errors
+ * go to standard error. */
+int cmd_check_config(const struct cli *cli)
+{
+    bool is_shown = cli->flag[CLI_SHOW].given;
+    struct settings *s;
+    bool is_valid;
+
+    if (start_hint_has_service()) {
+        (void)setenv("CREDENTIALS_DIRECTORY", CHECK_CREDENTIALS, 0);
+    }
+    s = settings_open(cli, cli->arguments_count > 0 ? cli->arguments[0] : NULL);
+    conf_env_warn(environ, stderr);
+    conf_check(&s->conf, &s->report);
+    check_machine(s);
+    is_valid = s->report.mistakes == 0;
+    if (cli_is_json(cli)) {
+        print_check_json(s);
+    } else if (!is_valid) {
+        (void)fputs(conf_report_text(&s->report), is_shown ? stderr : stdout);
+    } else if (is_shown) {
+        conf_show(&s->conf, stdout);
+    } else if (s->conf.file[0] == '\0') {
+        (void)puts("the configuration is valid (no configuration file is in use)");
+    } else {
+        columns_put_text(bytes_text(s->conf.file), stdout);
+        (void)puts(": the configuration is valid");
+    }
+    settings_close(s);
+    return cmd_finish(is_valid ? CLI_EXIT_DONE : CLI_EXIT_CONFIG);
+}

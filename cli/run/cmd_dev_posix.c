@@ -1,0 +1,435 @@
+/* `weft dev`: starts a cluster on this machine and supervises its nodes.
+ *
+ * Each node is a `weft run` process, which the user may kill and start again by hand.
+ * The supervisor therefore identifies a node by the lock on its data directory. It keeps
+ * the pid file of a restarted node up to date, and stops that node with the others.
+ *
+ * The nodes that it starts have their own process groups, so that Ctrl-C reaches only the
+ * supervisor: a node that receives two signals exits without leaving the cluster. The
+ * kernel kills these nodes if the supervisor is killed. */
+#include "cli/run/run.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/text/format.h"
+#include "cli/common/show.h"
+#include "cli/run/dev_cluster_posix.h"
+#include "clients/c/find_posix.h"
+#include "node/api/client_posix.h"
+
+enum {
+    POLL_MS = 50,
+    ANSWER_MS = 1000,
+    STOP_MS = 10000, /* A node leaves its cluster within 8 seconds. */
+    LINE_BYTES = 1024,
+    WORD_BYTES = 1024, /* Room for a path that is quoted for the shell. */
+};
+
+extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
+
+struct dev {
+    struct dev_cluster cluster;
+    sigset_t stop_signals;
+    /* Indexed by node number. A pid is 0 while the node is not running. */
+    struct {
+        pid_t pid;
+        bool is_child;
+    } nodes[CLI_DEV_NODES_MAX + 1];
+};
+
+static const char *quoted_file(
+        const struct dev *d, unsigned node, const char *suffix, char word[static WORD_BYTES])
+{
+    char path[DEV_PATH_BYTES];
+
+    return format_shell_word(dev_cluster_file(&d->cluster, node, suffix, path), word, WORD_BYTES);
+}
+
+/* --- signals --- */
+
+/* SIGHUP stays ignored under nohup. */
+static void block_stop_signals(struct dev *d)
+{
+    struct sigaction hangup;
+
+    (void)sigemptyset(&d->stop_signals);
+    (void)sigaddset(&d->stop_signals, SIGINT);
+    (void)sigaddset(&d->stop_signals, SIGTERM);
+    if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) {
+        (void)sigaddset(&d->stop_signals, SIGHUP);
+    }
+    (void)sigprocmask(SIG_BLOCK, &d->stop_signals, NULL);
+    (void)signal(SIGCHLD, SIG_DFL); /* waitpid needs the default action. */
+}
+
+/* Waits for up to POLL_MS. Returns the signal with which the user has asked to stop, or 0. */
+static int wait_for_stop_signal(const struct dev *d)
+{
+    const struct timespec timeout = {.tv_nsec = POLL_MS * 1000000L};
+    int number = sigtimedwait(&d->stop_signals, NULL, &timeout);
+
+    return number > 0 ? number : 0;
+}
+
+/* --- processes --- */
+
+/* A stale pid file could make the user kill an unrelated process, so it is removed. */
+static void set_pid(struct dev *d, unsigned node, pid_t pid, bool is_child)
+{
+    char path[DEV_PATH_BYTES];
+    FILE *file;
+    bool is_written;
+
+    d->nodes[node].pid = pid;
+    d->nodes[node].is_child = is_child;
+    (void)unlink(dev_cluster_file(&d->cluster, node, ".pid", path));
+    if (pid == 0) {
+        return;
+    }
+    file = fopen(path, "we");
+    is_written = file != NULL && fprintf(file, "%ld\n", (long)pid) > 0;
+    if (file == NULL || fclose(file) != 0 || !is_written) {
+        (void)cmd_fail(0, "cannot write \"%s\": %s", path, strerror(errno));
+    }
+}
+
+/* Returns true if a variable may be passed to the nodes. WEFT_ variables would override their
+ * settings files, and NOTIFY_SOCKET would make them notify our service manager. */
+static bool is_for_nodes(const char *variable)
+{
+    return strncmp(variable, "WEFT_", strlen("WEFT_")) != 0 &&
+           strncmp(variable, "NOTIFY_SOCKET=", strlen("NOTIFY_SOCKET=")) != 0;
+}
+
+/* Runs in the child process. */
+static _Noreturn void exec_node(const struct dev *d, unsigned node, pid_t supervisor, int log_fd)
+{
+    char program[PATH_MAX] = "";
+    char config[DEV_PATH_BYTES];
+    size_t kept = 0;
+
+    (void)setpgid(0, 0);
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor) {
+        _exit(CLI_EXIT_FAILURE);
+    }
+    (void)dup2(log_fd, STDOUT_FILENO);
+    (void)dup2(log_fd, STDERR_FILENO);
+    (void)sigprocmask(SIG_UNBLOCK, &d->stop_signals, NULL);
+    for (size_t i = 0; environ[i] != NULL; i++) {
+        if (is_for_nodes(environ[i])) {
+            environ[kept++] = environ[i];
+        }
+    }
+    environ[kept] = NULL;
+    if (readlink("/proc/self/exe", program, sizeof(program) - 1) > 0) {
+        (void)execl(program, "weft", "run", "-c",
+                dev_cluster_file(&d->cluster, node, ".ini", config), (char *)NULL);
+    }
+    _exit(cmd_fail(CLI_EXIT_FAILURE, "cannot execute /proc/self/exe: %s", strerror(errno)));
+}
+
+static int start_node(struct dev *d, unsigned node, struct error *err)
+{
+    char path[DEV_PATH_BYTES];
+    int log_fd = open(dev_cluster_file(&d->cluster, node, ".log", path),
+            O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    pid_t supervisor = getpid();
+    pid_t pid;
+
+    if (log_fd < 0) {
+        return error_set(err, ERR_IO, "cannot write \"%s\": %s", path, strerror(errno));
+    }
+    pid = fork();
+    if (pid == 0) {
+        exec_node(d, node, supervisor, log_fd);
+    }
+    (void)close(log_fd);
+    if (pid < 0) {
+        return error_set(err, ERR_IO, "cannot start node %u: %s", node, strerror(errno));
+    }
+    set_pid(d, node, pid, true);
+    return 0;
+}
+
+/* Returns how a running node has exited, or NULL if it is still running. */
+static const char *reap(struct dev *d, unsigned node)
+{
+    pid_t pid = d->nodes[node].pid;
+    int status = 0;
+
+    if (pid == 0 || (d->nodes[node].is_child ? waitpid(pid, &status, WNOHANG) != pid
+                                             : dev_cluster_pid(&d->cluster, node) == pid)) {
+        return NULL;
+    }
+    set_pid(d, node, 0, false);
+    if (WIFSIGNALED(status)) {
+        return WTERMSIG(status) == SIGKILL ? "was killed" : "has crashed";
+    }
+    return WEXITSTATUS(status) == 0 ? "has stopped" : "has failed";
+}
+
+/* Returns true if the user has just started this node again. */
+static bool adopt(struct dev *d, unsigned node)
+{
+    pid_t pid = d->nodes[node].pid == 0 ? dev_cluster_pid(&d->cluster, node) : 0;
+
+    if (pid != 0) {
+        set_pid(d, node, pid, false);
+    }
+    return pid != 0;
+}
+
+/* --- starting --- */
+
+static bool sees_all_members(const struct dev *d, unsigned node)
+{
+    const struct request request = {.command = REQUEST_MEMBERS};
+    char path[DEV_PATH_BYTES];
+    char missing[LINE_BYTES];
+    struct client_answer answer;
+    struct client client;
+    bool sees_all = false;
+    FILE *out;
+
+    if (client_connect(&client, dev_cluster_socket(&d->cluster, node, path), NULL) != 0) {
+        return false;
+    }
+    client_call(&client, &request);
+    if (client_wait_full_answer(&client, client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
+            (out = fmemopen(missing, sizeof(missing), "w")) != NULL) {
+        sees_all = !show_missing(answer.json, d->cluster.nodes_count, out);
+        (void)fclose(out);
+    }
+    client_close(&client);
+    return sees_all;
+}
+
+/* Reports a node that did not start, quoting the last line of its log, which has the reason. */
+static int explain_failed_start(const struct dev *d, unsigned node, struct error *err)
+{
+    char path[DEV_PATH_BYTES];
+    char line[LINE_BYTES];
+    char last[LINE_BYTES] = "";
+    FILE *log = fopen(dev_cluster_file(&d->cluster, node, ".log", path), "re");
+
+    if (log != NULL) {
+        while (fgets(line, sizeof(line), log) != NULL) {
+            memcpy(last, line, strlen(line) + 1);
+        }
+        (void)fclose(log);
+    }
+    return error_set(err, ERR_IO, "node %u did not start; %s ends with: %.*s", node, path,
+            (int)strcspn(last, "\n"), last);
+}
+
+/* Returns 0 when every node sees all others, 1 after a stop signal, or an error. */
+static int start_cluster(struct dev *d, struct error *err)
+{
+    uint64_t deadline_ms = client_now_ms() + SOCKET_PATH_START_MS;
+    unsigned count = d->cluster.nodes_count;
+    unsigned waiting_for = 1;
+    char word[WORD_BYTES];
+
+    for (unsigned node = 1; node <= count; node++) {
+        if (start_node(d, node, err) != 0) {
+            return ERR_IO;
+        }
+    }
+    while (wait_for_stop_signal(d) == 0) {
+        for (unsigned node = 1; node <= count; node++) {
+            if (reap(d, node) != NULL) {
+                return explain_failed_start(d, node, err);
+            }
+        }
+        while (sees_all_members(d, waiting_for)) {
+            if (waiting_for++ == count) {
+                return 0;
+            }
+        }
+        if (client_now_ms() >= deadline_ms) {
+            return error_set(err, ERR_IO,
+                    "node %u did not find the other nodes within %d seconds; see %s", waiting_for,
+                    SOCKET_PATH_START_MS / 1000, quoted_file(d, waiting_for, ".log", word));
+        }
+    }
+    return 1;
+}
+
+/* --- messages --- */
+
+static void warn_of_variables(void)
+{
+    for (size_t i = 0; environ[i] != NULL; i++) {
+        if (conf_env_has_effect(environ[i])) {
+            (void)cmd_fail(0,
+                    "weft dev ignores %.*s, but other weft commands do not; unset it in the shell "
+                    "where you use this cluster",
+                    (int)strcspn(environ[i], "="), environ[i]);
+        }
+    }
+}
+
+/* The examples use node 2, or node 1 if it is the only one. */
+static void print_summary(const struct dev *d)
+{
+    unsigned count = d->cluster.nodes_count;
+    unsigned node = count > 1 ? 2 : 1;
+    char found[SOCKET_PATH_BYTES];
+    char config[WORD_BYTES];
+    char word[WORD_BYTES];
+
+    (void)quoted_file(d, node, ".ini", config);
+    (void)printf("A Weft cluster of %u node%s is running. Press Ctrl-C to stop it.\n\n", count,
+            count == 1 ? "" : "s");
+    (void)printf("  Console            http://127.0.0.1:%u/\n",
+            dev_cluster_console_port(&d->cluster, 1));
+    if (find_socket(found, NULL) == 0 && strcmp(found, d->cluster.socket) == 0) {
+        (void)puts(
+                "  Use node 1         weft members    (commands and libraries find it by default)");
+    } else {
+        (void)printf("  Use node 1         weft members -c %s\n", quoted_file(d, 1, ".ini", word));
+    }
+    if (count > 1) {
+        (void)printf("  Use node 2         weft members -c %s\n", config);
+    }
+    (void)printf("  From Python or C   WEFT_CONFIG=%s ./your-program\n", config);
+    (void)printf(
+            "  Kill node %u        kill -9 $(cat %s)\n", node, quoted_file(d, node, ".pid", word));
+    (void)printf("  Start it again     weft run -c %s\n", config);
+    (void)printf("  Read its log       tail %s\n\n", quoted_file(d, node, ".log", word));
+    (void)fflush(stdout);
+}
+
+static unsigned count_running(const struct dev *d)
+{
+    unsigned running = 0;
+
+    for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
+        running += d->nodes[node].pid != 0;
+    }
+    return running;
+}
+
+static void report_exit(const struct dev *d, unsigned node, const char *how)
+{
+    unsigned majority = d->cluster.nodes_count / 2 + 1;
+    char word[WORD_BYTES];
+
+    (void)printf("Node %u %s. To start it again: weft run -c %s\n", node, how,
+            quoted_file(d, node, ".ini", word));
+    if (count_running(d) < majority && d->cluster.nodes_count > 1) {
+        (void)printf("Checkpoints need %u of the %u nodes. Commits may be waiting too, which weft "
+                     "health shows.\n",
+                majority, d->cluster.nodes_count);
+    }
+}
+
+/* --- running and stopping --- */
+
+static void supervise(struct dev *d)
+{
+    while (wait_for_stop_signal(d) == 0) {
+        for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
+            const char *how = reap(d, node);
+
+            if (how != NULL) {
+                report_exit(d, node, how);
+            }
+            if (adopt(d, node)) {
+                (void)printf("Node %u is running again.\n", node);
+            }
+        }
+        (void)fflush(stdout);
+    }
+}
+
+static void signal_nodes(struct dev *d, int number)
+{
+    for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
+        (void)reap(d, node);
+        (void)adopt(d, node);
+        if (d->nodes[node].pid != 0) {
+            (void)kill(d->nodes[node].pid, number);
+        }
+    }
+}
+
+/* Returns false if the time ran out or another stop signal arrived first. SIGHUP does not count,
+ * because a terminal that is closed sends it twice. */
+static bool wait_for_nodes(struct dev *d)
+{
+    uint64_t deadline_ms = client_now_ms() + STOP_MS;
+
+    while (count_running(d) > 0) {
+        int number = wait_for_stop_signal(d);
+
+        if ((number != 0 && number != SIGHUP) || client_now_ms() >= deadline_ms) {
+            return false;
+        }
+        for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
+            (void)reap(d, node);
+        }
+    }
+    return true;
+}
+
+static int stop_cluster(struct dev *d)
+{
+    signal_nodes(d, SIGTERM);
+    signal_nodes(d, SIGCONT); /* The user may have paused a node. */
+    if (wait_for_nodes(d)) {
+        return CLI_EXIT_DONE;
+    }
+    signal_nodes(d, SIGKILL);
+    (void)wait_for_nodes(d);
+    return cmd_fail(CLI_EXIT_FAILURE,
+            "killed the nodes that had not stopped yet; committed records are not affected");
+}
+
+static int run_cluster(struct dev *d)
+{
+    struct error err;
+    int started = start_cluster(d, &err);
+    char word[WORD_BYTES];
+    int code;
+
+    if (started < 0) {
+        (void)cmd_fail(0, "%s", err.text);
+        (void)stop_cluster(d);
+        return CLI_EXIT_FAILURE;
+    }
+    if (started == 0) {
+        warn_of_variables();
+        print_summary(d);
+        dev_cluster_ready(&d->cluster);
+        supervise(d);
+    }
+    (void)puts("Stopping the cluster.");
+    (void)fflush(stdout);
+    code = stop_cluster(d);
+    (void)printf("The cluster has stopped. Its data remains in %s.\n",
+            format_shell_word(d->cluster.dir, word, sizeof(word)));
+    return code;
+}
+
+int cmd_dev(const struct cli *cli)
+{
+    struct dev d = {0};
+    struct error err;
+    int code;
+
+    block_stop_signals(&d);
+    code = dev_cluster_open(&d.cluster, cli, &err) == 0
+                   ? run_cluster(&d)
+                   : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    dev_cluster_close(&d.cluster);
+    return cmd_finish(code);
+}

@@ -1,0 +1,308 @@
+/* The command `weft send`: reads its flags, checks its input before it waits for sinks, and then
+ * runs the source of send_posix.c. */
+#include "cli/send/send_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "cli/common/cmd.h"
+#include "cli/common/settings_posix.h"
+#include "cli/send/replay_posix.h"
+#include "cli/send/suggestion_posix.h"
+#include "clients/c/source_status_posix.h"
+#include "node/api/client_posix.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    SUGGESTION_MAX = 4096, /* The size limit of a message that suggests a command. */
+    FAIL_MS = 500, /* How long to wait for sinks that have just started, and for the answers. */
+};
+
+/* --- flags --- */
+
+static enum record_key_kind kind_of(const struct cli_value *flag)
+{
+    return flag[CLI_JSON].given        ? RECORD_KEY_JSON
+           : flag[CLI_CSV].given       ? RECORD_KEY_CSV
+           : flag[CLI_KEY_FIELD].given ? RECORD_KEY_FIELD
+                                       : RECORD_KEY_LINE;
+}
+
+static struct record_key_options keys_of(const struct cli_value *flag)
+{
+    const struct cli_value *field = &flag[CLI_KEY_FIELD];
+    struct record_key_options keys = {.kind = kind_of(flag),
+            .field = field->number,
+            .has_header = flag[CLI_HEADER].given,
+            .format = {.delimiter = flag[CLI_CSV].given ? ',' : '\t',
+                    .escape = (uint8_t)flag[CLI_ESCAPE].number}};
+
+    if (flag[CLI_DELIMITER].given) {
+        keys.format.delimiter = (uint8_t)flag[CLI_DELIMITER].number;
+    }
+    if (flag[CLI_JSON].given) {
+        keys.name = flag[CLI_JSON].text;
+    } else if (cli_is_number_list(field)) {
+        keys.numbers = field->text;
+    } else if (field->number == 0) {
+        keys.name = field->text;
+    }
+    return keys;
+}
+
+struct send_options send_options_of(const struct cli *cli)
+{
+    const struct cli_value *flag = cli->flag;
+
+    return (struct send_options){.files = {.cli = cli,
+                                         .stage = cli->arguments[0],
+                                         .rows = {.keys = keys_of(flag),
+                                                 .is_raw = flag[CLI_TO].given,
+                                                 .ends_with_nul = flag[CLI_NULL].given,
+                                                 .skips_long = flag[CLI_SKIP_LONG].given,
+                                                 .lines_to_skip = flag[CLI_SKIP_LINES].number},
+                                         .accepts_binary = flag[CLI_BINARY].given,
+                                         .to = flag[CLI_TO].number,
+                                         .name = flag[CLI_NAME].text},
+            .sinks = flag[CLI_SINKS].given ? (uint32_t)flag[CLI_SINKS].number : 1,
+            .deadline_ms = cmd_deadline_ms(cli),
+            .is_json = cli_is_json(cli),
+            .shows_progress = !flag[CLI_QUIET].given,
+            .stop_fd = -1};
+}
+
+/* --- checking the input files --- */
+
+/* Returns 0 if the file can be read, and otherwise an errno value. */
+static int check_readable(const char *path)
+{
+    int flags = send_input_is_stdin(path) ? fcntl(STDIN_FILENO, F_GETFL) : 0;
+    struct stat st;
+
+    if (flags == -1 || (!send_input_is_stdin(path) && access(path, R_OK) != 0) ||
+            (send_input_is_stdin(path) ? fstat(STDIN_FILENO, &st) : stat(path, &st)) != 0) {
+        return errno;
+    }
+    return (flags & O_ACCMODE) == O_WRONLY ? EBADF : S_ISDIR(st.st_mode) ? EISDIR : 0;
+}
+
+static int refuse_magic(const struct send_input_options *options, size_t index,
+        enum compression compression, const struct magic *magic, struct error *err)
+{
+    const char *name = send_input_shown_name(send_input_path_at(options, index));
+    char *text = suggestion(options, index, compression, magic, SUGGESTION_MAX);
+
+    cmd_notice("%s %s", name, text);
+    (void)error_set(err, ERR_INVALID, "%s %s", name, text);
+    free(text);
+    return ERR_INVALID;
+}
+
+/* Reads the first rows as they will be read when they are sent. Prints a message if it fails. */
+static int check_rows(const struct send_input_options *options, size_t index, struct rows *rows,
+        struct error *err)
+{
+    const char *path = send_input_path_at(options, index);
+    size_t room;
+    uint8_t *text;
+    struct input_file_preview preview;
+    const struct magic *magic;
+    struct row row;
+    int rc;
+
+    rows_begin(rows, send_input_shown_name(path));
+    text = input_room(&rows->input, &room);
+    preview = input_file_peek(path, send_input_are_decompressed(options), text, room);
+    input_filled(&rows->input, preview.size);
+    if (preview.is_complete) {
+        input_end(&rows->input);
+    }
+    if (preview.size > 0 && send_input_are_checked(options) &&
+            send_input_find_magic(bytes_of(text, preview.size), preview.is_complete, options,
+                    &magic) == MAGIC_FOUND) {
+        return refuse_magic(options, index, preview.compression, magic, err);
+    }
+    while ((rc = rows_next(rows, &row, err)) > ROWS_MORE) {
+    }
+    return rc == 0 ? 0 : cmd_fail(rc, "%s", err->text);
+}
+
+/* Checks that the files can be read, that they are text, and that their first rows have keys.
+ * Returns 0, or prints a message, stores it in `err`, and returns the exit code. */
+static int check_input(const struct send_input_options *options, struct error *err)
+{
+    struct rows rows;
+    int rc = 0;
+
+    if (options->spool != NULL) {
+        return CLI_EXIT_DONE;
+    }
+    rows_init(&rows, &options->rows, SHUFFLE_BODY_MAX);
+    for (size_t i = 0; rc == 0 && i < files_count(options); i++) {
+        const char *path = send_input_path_at(options, i);
+        int reason = check_readable(path);
+
+        if (reason == 0) {
+            rc = check_rows(options, i, &rows, err);
+        } else {
+            rc = error_set(err, ERR_IO, "cannot read %s: %s", send_input_shown_name(path),
+                    strerror(reason));
+            (void)cmd_fail(rc, "%s", err->text);
+        }
+    }
+    rows_close(&rows);
+    return rc == 0 ? CLI_EXIT_DONE : CLI_EXIT_FAILURE;
+}
+
+/* --- reporting unreadable input to the sinks --- */
+
+static int fail_when_started(void *context, const struct weft_event *event)
+{
+    struct weft_source *source = context;
+
+    if (event->type == WEFT_STARTED) {
+        weft_source_fail(source, "its input cannot be read");
+    }
+    return 0;
+}
+
+/* Waits until the node has forwarded the failure to the sinks. */
+static void wait_for_failure(struct weft_source *source)
+{
+    uint64_t deadline_ms = client_now_ms() + FAIL_MS;
+
+    while (weft_source_advance(source) == WEFT_OK && client_remaining_ms(deadline_ms) > 0) {
+        struct weft_poll next = weft_source_poll(source);
+
+        (void)poll(&(struct pollfd){next.fd, next.events, 0}, 1, client_remaining_ms(deadline_ms));
+    }
+}
+
+/* Sinks that are waiting for this source must not receive the records of the next job instead. They
+ * are therefore given a source that fails without sending a record, which ends their input. `sinks`
+ * is the number of sinks for which the source would have waited. This function prints nothing. */
+static void fail_at_sinks(
+        const struct cli *cli, const char *stage, uint32_t sinks, enum weft_format format)
+{
+    char socket[CONF_SOCKET_BYTES];
+    struct weft_source *source;
+    struct client client;
+
+    if (settings_socket(cli, socket) != CLI_EXIT_DONE ||
+            client_connect(&client, socket, NULL) != 0) {
+        return;
+    }
+    source = weft_source_attach(client_release(&client), stage, sinks, format);
+    weft_source_set_timeout(source, 0);
+    weft_source_on_event(source, fail_when_started, source);
+    wait_for_failure(source);
+    weft_source_close(source);
+}
+
+/* Shows in `weft stages` why a source has failed before it was attached. */
+static void report_failure(
+        const struct cli *cli, const struct send_input_options *files, const struct error *err)
+{
+    char socket[CONF_SOCKET_BYTES];
+    struct source_status status;
+
+    if (settings_socket(cli, socket) == CLI_EXIT_DONE) {
+        source_status_init(&status, files->stage, files->name);
+        source_status_enable(&status, socket);
+        source_status_end(&status, err->text);
+    }
+}
+
+/* --- running --- */
+
+static int connect_and_send(const struct cli *cli, struct send_options options)
+{
+    char socket[CONF_SOCKET_BYTES];
+    struct client client;
+    int code = cmd_connect(cli, options.deadline_ms, &client);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    options.socket = settings_socket(cli, socket) == CLI_EXIT_DONE ? socket : NULL;
+    options.stop_fd = cmd_catch_signals();
+    code = send_run(client_release(&client), &options);
+    if (code == SEND_AGAIN) {
+        (void)close(options.stop_fd);
+        return code;
+    }
+    return cmd_finish(code);
+}
+
+static int send_from_spool(const struct cli *cli, struct send_options options)
+{
+    struct spool spool;
+    struct error err;
+    int code;
+
+    if (spool_open(&spool, cli->flag[CLI_FROM].text, options.files.name, &err) != 0) {
+        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    }
+    if (spool.was_created && options.shows_progress) {
+        cmd_notice("created the directory %s, which did not exist", spool.path);
+    }
+    spool.include = cli->flag[CLI_INCLUDE].text;
+    atomic_store(&spool.is_followed, cli->flag[CLI_FOLLOW].given);
+    options.files.spool = &spool;
+    options.files.name = spool.source;
+    code = connect_and_send(cli, options);
+    if (code == CLI_EXIT_DONE) {
+        spool_end_source(&spool);
+        if (spool_check_all_sent(&spool, &err) != 0) {
+            code = cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+        }
+    }
+    spool_close(&spool);
+    return code;
+}
+
+static int follow_file(const struct cli *cli, struct send_options options)
+{
+    int code;
+
+    options.files.is_followed = true;
+    options.files.rotated = cli->flag[CLI_ROTATED].text;
+    options.files.skips_bad = cli->flag[CLI_SKIP_BAD].given;
+    options.files.accepts_gap = cli->flag[CLI_ACCEPT_GAP].given;
+    while ((code = connect_and_send(cli, options)) == SEND_AGAIN) {
+        options.deadline_ms = UINT64_MAX;
+    }
+    return code;
+}
+
+int cmd_send(const struct cli *cli)
+{
+    struct send_options options = send_options_of(cli);
+    struct error err;
+    int code;
+
+    options.files.paths = cli->arguments + 1;
+    options.files.paths_count = cli->arguments_count - 1;
+    code = replay_check(&options.files, cli->flag[CLI_FROM].text);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if (cli->flag[CLI_FROM].given) {
+        return send_from_spool(cli, options);
+    }
+    if (cli->flag[CLI_FOLLOW].given) {
+        return follow_file(cli, options);
+    }
+    code = check_input(&options.files, &err);
+    if (code != CLI_EXIT_DONE) {
+        report_failure(cli, &options.files, &err);
+        fail_at_sinks(cli, options.files.stage, options.sinks, send_input_format(&options.files));
+        return code;
+    }
+    return connect_and_send(cli, options);
+}

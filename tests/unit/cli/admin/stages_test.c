@@ -1,0 +1,135 @@
+/* The rates and tables of `weft stages`, and the backlog in `weft info`. */
+#include "cli/admin/stages.h"
+
+#include <stdlib.h>
+
+#include "tests/cmocka.h"
+
+#define ANSWER(now, fields) "{\"now_ms\":" #now ",\"stages\":[{\"name\":\"s\"," fields "}]}"
+#define COUNTERS(id, in, out)                                                                      \
+    "\"counters_id\":\"" #id "\",\"records_in\":" #in ",\"records_out\":" #out
+#define SINK(records, age)                                                                         \
+    "\"sink_rows\":[{\"node\":\"1\",\"directory\":\"/d\",\"records\":" #records                    \
+    ",\"age_ms\":" #age "}]"
+
+static void expect_rates(const char *earlier, const char *later, const char *part)
+{
+    char *json = stages_add_rates(bytes_text(earlier), bytes_text(later));
+
+    assert_contains(json, part);
+    free(json);
+}
+
+static void expect_shown(show_view *view, const char *json, const char *part)
+{
+    size_t size;
+    char *text;
+    FILE *out = open_memstream(&text, &size);
+
+    assert_non_null(out);
+    show_answer(view, bytes_text(json), &(struct columns_style){0}, out);
+    (void)fclose(out);
+    assert_contains(text, part);
+    assert_null(strchr(text, '\x1b'));
+    free(text);
+}
+
+TEST(stage_rates_come_only_from_comparable_counters)
+{
+    const char *first = ANSWER(1000, COUNTERS(1, 100, 50));
+
+    expect_rates(first, ANSWER(3000, COUNTERS(1, 300, 50)), "\"rate_in\":100,\"rate_out\":0");
+    expect_rates(first, ANSWER(3000, COUNTERS(2, 300, 50)), "\"rate_in\":null,\"rate_out\":null");
+    expect_rates(first, ANSWER(3000, COUNTERS(1, 99, 52)), "\"rate_in\":null,\"rate_out\":1");
+    expect_rates(first, first, "\"rate_in\":null");
+    expect_rates(first, "{\"stages\":[7,{\"sink_rows\":[null]}]}", "\"rate_in\":null");
+}
+
+TEST(sink_rates_span_the_time_between_two_reports)
+{
+    const char *first = ANSWER(1000, SINK(100, 900));
+
+    expect_rates(first, ANSWER(2200, SINK(500, 100)), "\"rate\":200");
+    expect_rates(first, ANSWER(2200, SINK(100, 2100)), "\"rate\":0");
+    expect_rates(first, ANSWER(2200, SINK(100, 1500)), "\"rate\":null");
+    expect_rates(first, ANSWER(2200, SINK(null, null)), "\"rate\":null");
+}
+
+TEST(stage_table_tells_unknown_values_from_zero_and_ends_with_the_causes)
+{
+    expect_shown(stages_show_all,
+            "{\"trouble\":\"no "
+            "majority\",\"unanswered\":[\"4\",\"5\"],\"is_truncated\":true,\"stages\":["
+            "{\"name\":\"a\",\"mode\":\"at-most-once\",\"state\":\"ok\",\"sources\":1,\"sinks\":2,"
+            "\"rate_out\":2500000},"
+            "{\"name\":\"b\",\"mode\":\"exactly-once\",\"state\":\"idle\",\"sources\":0,\"sinks\":"
+            "1},"
+            "{\"name\":\"c\",\"mode\":\"exactly-once\",\"state\":\"failing\",\"sources\":1,"
+            "\"sinks\":3,\"rate_out\":4100,"
+            "\"last_commit_ms\":800,\"backlog\":{\"batches\":41,\"bytes\":92274688,\"is_partial\":"
+            "true},"
+            "\"error\":\"\\u001b[2J and then a very long text\",\"cause\":\"node 3\\n\\u001b\"}]}",
+            "STAGE  STATE    SOURCES  SINKS    RATE  LAST COMMIT         BACKLOG  LAST ERROR\n"
+            "a      ok             1      2  2.5M/s            -               -  -\n"
+            "b      idle           0      1       ?            ?               ?  -\n"
+            "c      failing        1      3  4.1k/s   800 ms ago  41+ (88.0 MiB)  \\x1b[2J and "
+            "then a ve...\n"
+            "\n"
+            "cluster: no majority\n"
+            "c: node 3\\x0a\\x1b\n"
+            "nodes 4, 5 did not answer, so the figures may be incomplete\n"
+            "the cluster has too many stages or sinks");
+}
+
+TEST(one_stage_is_shown_with_its_sinks_and_named_sources)
+{
+    expect_shown(stages_show_one,
+            ANSWER(1,
+                    "\"mode\":\"exactly-once\",\"partitions\":3,\"rows_left_out\":2,\"sink_rows\":["
+                    "{\"node\":\"1\",\"live\":true,\"partition\":0,\"kind\":\"recv\",\"rate\":12,"
+                    "\"batches\":0,\"directory\":\"/d\"},"
+                    "{\"node\":\"3\",\"live\":false,\"partition\":1,\"kind\":\"pipe\",\"batches\":"
+                    "2,\"bytes\":9,\"oldest_ms\":360000,"
+                    "\"is_stale\":true,\"directory\":\"/a/very/long/path/that/ends/with/"
+                    "w1\",\"error\":\"\\u001b\",\"error_ms\":5},"
+                    "{\"live\":true,\"partition\":2,\"is_missing\":true,\"is_stale\":true}],"
+                    "\"source_rows\":[{\"name\":\"import\",\"node\":\"1\",\"records\":5000},"
+                    "{\"name\":\"shop\",\"node\":\"2\",\"records\":7,\"state\":\"crashed\"}]"),
+            "NODE  PARTITION  SINK  STATE      RATE  BACKLOG  OLDEST  DIRECTORY\n"
+            "   1  0/3        recv  running    12/s        0       -  /d\n"
+            "   3  1/3        pipe  node down     -  2 (9 B)  6m 00s  "
+            "...long/path/that/ends/with/w1\n"
+            "   -  2/3        -     missing       -        ?       -  -\n"
+            "\n"
+            "/a/very/long/path/that/ends/with/w1 on node 3, for 5 ms: \\x1b\n"
+            "\n"
+            "SOURCE  NODE  COMMITTED  ENDED  STATE\n"
+            "import     1      5,000  no     -\n"
+            "shop       2          7  no     crashed\n"
+            "\n"
+            "rows left out: 2\n");
+}
+
+TEST(standby_is_shown_with_the_name_of_its_node)
+{
+    expect_shown(stages_show_one,
+            ANSWER(1, "\"sink_rows\":[{\"node\":\"7\",\"name\":\"weft-2\",\"live\":true,"
+                      "\"kind\":\"standby\"}]"),
+            "7 (weft-2)  -          -     standby");
+}
+
+TEST(info_shows_the_backlog_and_the_errors_of_local_programs)
+{
+    expect_shown(show_info,
+            "{\"programs\":[{\"stage\":\"a\",\"directory\":\"/"
+            "a\",\"batches\":0,\"status\":\"attaching\",\"age_ms\":7},"
+            "{\"stage\":\"b\",\"directory\":\"/b\"},"
+            "{\"stage\":\"c\",\"directory\":\"/"
+            "c\",\"batches\":2,\"bytes\":9,\"oldest_ms\":4250,\"is_stale\":true,"
+            "\"report_age_ms\":20,\"error\":\"exit 1\",\"error_ms\":30}]}",
+            "a in /a: no backlog\n"
+            "a, for 7 ms: attaching\n"
+            "b in /b: backlog unknown\n"
+            "c in /c: backlog of 2 batches (9 B), waiting for 4.2 s; last report 20 ms ago\n"
+            "c, for 30 ms: exit 1\n");
+}
