@@ -54,9 +54,9 @@
  * A joining node asks for such members before it advertises itself. */
 #pragma once
 
-#include "node/core/cluster/health.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/state.h"
+#include "node/monitor/local/health.h"
 
 /* Returns ERR_FULL if gossip or the keyring cannot get memory, and ERR_INVALID for contradictory
  * options or damaged files. After an error, do not call node_close. */

@@ -4,18 +4,18 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "node/core/cluster/backlog.h"
-#include "node/core/cluster/destinations.h"
-#include "node/core/cluster/gone.h"
-#include "node/core/cluster/health.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/session.h"
 #include "node/core/cluster/sinks.h"
-#include "node/core/report/metrics.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
+#include "node/monitor/local/backlog.h"
+#include "node/monitor/local/destinations.h"
+#include "node/monitor/local/gone.h"
+#include "node/monitor/local/health.h"
+#include "node/monitor/report/metrics.h"
 #include "shuffle/link/info.h"
 
 #define PLACE_PREFIX "weft:place:"

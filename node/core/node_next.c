@@ -23,7 +23,7 @@
 #include <stdio.h>
 
 #include "base/macros.h"
-#include "node/core/cluster/encrypt.h"
+#include "node/core/encrypt.h"
 #include "node/core/requests/events.h"
 #include "node/core/state/output.h"
 

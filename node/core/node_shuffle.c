@@ -7,13 +7,13 @@
 #include <string.h>
 
 #include "node/commit/state/name_table.h"
-#include "node/core/cluster/health.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sinks.h"
 #include "node/core/cluster/unknown_senders.h"
-#include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "node/core/state/output.h"
+#include "node/monitor/local/health.h"
+#include "node/monitor/report/report_json.h"
 #include "shuffle/endpoint/named.h"
 #include "shuffle/link/info.h"
 

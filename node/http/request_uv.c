@@ -9,8 +9,8 @@
 #include "base/addr_posix.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "node/core/report/report_json.h"
 #include "node/http/call_uv.h"
+#include "node/monitor/report/report_json.h"
 
 static uint64_t now_ms(const struct admin_call *call)
 {

@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <string.h>
 
-#include "node/core/report/report_json.h"
 #include "node/core/state/output.h"
+#include "node/monitor/report/report_json.h"
 #include "shuffle/flow/send.h"
 
 enum {

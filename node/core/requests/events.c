@@ -7,9 +7,9 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/report/metrics.h"
-#include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
+#include "node/monitor/report/metrics.h"
+#include "node/monitor/report/report_json.h"
 
 enum {
     BACKLOG_BYTES = 1024 * 1024, /* A client with more unread events than this is disconnected. */

@@ -7,12 +7,12 @@
 
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "node/core/pipeline/answer_json.h"
-#include "node/core/pipeline/complete.h"
-#include "node/core/pipeline/summary_json.h"
-#include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/remote.h"
+#include "node/monitor/pipeline/answer_json.h"
+#include "node/monitor/pipeline/complete.h"
+#include "node/monitor/pipeline/summary_json.h"
+#include "node/monitor/report/report_json.h"
 
 struct query {
     uint64_t peer;

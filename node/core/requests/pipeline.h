@@ -7,8 +7,8 @@
 #pragma once
 
 #include "node/api/request.h"
-#include "node/core/pipeline/view.h"
 #include "node/core/state/state.h"
+#include "node/monitor/pipeline/view.h"
 
 enum {
     NODE_GATHER_QUERIES_MAX = 32,

@@ -6,12 +6,12 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
-#include "node/core/cluster/health.h"
-#include "node/core/pipeline/summary_json.h"
-#include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/pipeline.h"
 #include "node/core/requests/sampling.h"
+#include "node/monitor/local/health.h"
+#include "node/monitor/pipeline/summary_json.h"
+#include "node/monitor/report/report_json.h"
 
 enum {
     ANSWER_MS = 3000, /* A query needs a timeout, because earlier releases never answer. */

@@ -8,14 +8,7 @@
 #include "node/api/request.h"
 #include "node/api/request_json.h"
 #include "node/core/cluster/cluster_keys.h"
-#include "node/core/cluster/gone.h"
-#include "node/core/cluster/health.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/cluster/sink_reports.h"
-#include "node/core/cluster/source_reports.h"
-#include "node/core/report/metrics.h"
-#include "node/core/report/report_json.h"
-#include "node/core/report/timeline.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/pipeline.h"
@@ -24,6 +17,13 @@
 #include "node/core/requests/stage_keys.h"
 #include "node/core/requests/values.h"
 #include "node/core/state/output.h"
+#include "node/monitor/local/gone.h"
+#include "node/monitor/local/health.h"
+#include "node/monitor/local/sink_reports.h"
+#include "node/monitor/local/source_reports.h"
+#include "node/monitor/report/metrics.h"
+#include "node/monitor/report/report_json.h"
+#include "node/monitor/report/timeline.h"
 
 enum {
     FORGET_REPEAT_MS = 100, /* The interval at which a request to the leader is repeated. */

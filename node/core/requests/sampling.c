@@ -4,13 +4,13 @@
 
 #include "base/macros.h"
 #include "node/control/leader_choice.h"
-#include "node/core/cluster/health.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/pipeline/sample_json.h"
-#include "node/core/report/timeline.h"
 #include "node/core/requests/pipeline.h"
 #include "node/core/requests/remote.h"
 #include "node/core/state/output.h"
+#include "node/monitor/local/health.h"
+#include "node/monitor/pipeline/sample_json.h"
+#include "node/monitor/report/timeline.h"
 
 enum {
     CHECK_MS = 1000,

@@ -2,9 +2,9 @@
 
 #include <inttypes.h>
 
-#include "node/core/report/report_json.h"
 #include "node/core/requests/answer.h"
 #include "node/core/state/output.h"
+#include "node/monitor/report/report_json.h"
 #include "shuffle/endpoint/named.h"
 
 static bool is_forgetting(const struct local_client *c)

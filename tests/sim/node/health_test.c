@@ -1,9 +1,9 @@
 /* Verdicts on nodes: which are part of their cluster, and the metrics that alerts rely
  * on. */
 #include "base/macros.h"
-#include "node/core/cluster/gone.h"
 #include "node/core/node_internal.h"
-#include "node/core/report/metrics.h"
+#include "node/monitor/local/gone.h"
+#include "node/monitor/report/metrics.h"
 #include "tests/sim/node/requests.h"
 
 enum {

@@ -1,0 +1,16 @@
+/* The answer to the request `pipeline`, whose fields are documented in
+ * docs/reference/requests.md. */
+#pragma once
+
+#include "node/core/state/state.h"
+#include "node/monitor/pipeline/view.h"
+
+enum {
+    /* The stages of an answer share this many rows of each kind equally. */
+    PIPELINE_ANSWER_ROWS_MAX = 2 * PIPELINE_STAGES_MAX,
+};
+
+/* Describes the stage `only`, or all stages if it is NULL. The caller frees the text with
+ * report_free. */
+char *pipeline_answer(
+        const struct node *n, const struct pipeline_view *view, const struct pipeline_stage *only);

@@ -1,0 +1,463 @@
+#include "node/monitor/pipeline/diagnose.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "base/text/format.h"
+#include "node/core/cluster/member_view.h"
+#include "node/monitor/local/slow_disks.h"
+#include "node/monitor/pipeline/complete.h"
+#include "node/monitor/pipeline/sources_json.h"
+#include "shuffle/wire/released_texts.h"
+
+enum {
+    /* Shorter waits are normal: workers start and finish one after another, and a sink takes time
+     * to sync its files. */
+    EXPLAINED_WAIT_MS = 2000, /* for a wait whose cause is known to be a fault */
+    RECENT_COMMIT_MS = 10000, /* An exactly-once stage without a more recent commit is idle. */
+};
+
+/* The faults in ascending order of precedence. */
+enum fault {
+    FAULT_NONE,
+    FAULT_UNKNOWN_BACKLOG,
+    FAULT_BEHIND,
+    FAULT_SOURCE,
+    FAULT_LEFT_BEHIND,
+    FAULT_ERROR,
+    FAULT_WAIT,
+    FAULT_LAST_SINK,
+    FAULT_MISSING,
+    FAULT_DETACHED,
+    FAULT_ABANDONED,
+    FAULT_STRANDED,
+    FAULT_DISK,
+};
+
+struct finding {
+    enum fault fault;
+    const struct pipeline_sink *sink; /* NULL for FAULT_NONE, FAULT_SOURCE and FAULT_WAIT. */
+};
+
+/* --- finding the fault --- */
+
+static bool has_waited(const struct pipeline_stage *stage, uint64_t duration_ms)
+{
+    return stage->wait.node != 0 && stage->wait.duration_ms >= duration_ms;
+}
+
+static bool is_gone(enum pipeline_presence presence)
+{
+    return presence == PIPELINE_DEAD || presence == PIPELINE_LEFT;
+}
+
+static bool has_running_sink(const struct pipeline_stage *stage)
+{
+    /* Sinks of other kinds also report while they wait for such a stage. */
+    if (stage->has_database) {
+        return stage->has_database_worker || stage->total.sinks > 0;
+    }
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        if (!stage->sinks[i].is_stale && !stage->sinks[i].is_standby) {
+            return true;
+        }
+    }
+    return stage->total.sinks > 0;
+}
+
+static enum fault fault_of(
+        const struct pipeline_stage *stage, const struct pipeline_sink *sink, bool has_sink)
+{
+    bool has_error = sink->error.size > 0;
+    bool is_waiting = has_waited(stage, EXPLAINED_WAIT_MS);
+
+    if (has_error && sink->is_disk_error && !sink->is_stale) {
+        return FAULT_DISK;
+    }
+    if (sink->backlog.batches > 0 && is_gone(sink->presence)) {
+        return FAULT_STRANDED;
+    }
+    if (sink->backlog.batches > 0 && sink->is_stale && sink->presence == PIPELINE_ANSWERED) {
+        /* The error of a running worker explains better why a database's backlog remains. */
+        return sink->is_database && stage->has_database_worker ? FAULT_LEFT_BEHIND
+                                                               : FAULT_ABANDONED;
+    }
+    if (has_error && (sink->is_stale || sink->is_database) && is_waiting) {
+        return FAULT_DETACHED;
+    }
+    if (sink->is_missing && is_waiting) {
+        return FAULT_MISSING;
+    }
+    if (has_error) {
+        return FAULT_ERROR;
+    }
+    if (!has_sink && sink->is_database && !sink->has_backlog) {
+        return FAULT_LAST_SINK;
+    }
+    /* A free partition may belong to a finished job, but any other row shows that a sink was still
+     * attached when its node died. */
+    if (!has_sink && sink->presence == PIPELINE_DEAD && !sink->has_partition) {
+        return FAULT_LAST_SINK;
+    }
+    if (sink->presence == PIPELINE_DEAD && sink->has_partition && !sink->has_backlog) {
+        return FAULT_UNKNOWN_BACKLOG;
+    }
+    return sink->backlog.oldest_ms > PIPELINE_BEHIND_MS ? FAULT_BEHIND : FAULT_NONE;
+}
+
+/* Of several sinks with the same fault, the one with the oldest batch is chosen. */
+static struct finding find_fault(const struct pipeline_stage *stage)
+{
+    bool awaits_commit = stage->is_exactly_once && stage->total.sources > 0;
+    struct finding found = {
+            has_waited(stage, awaits_commit ? PIPELINE_COMMIT_WAIT_MS : PIPELINE_LONG_WAIT_MS)
+                    ? FAULT_WAIT
+                    : FAULT_NONE,
+            NULL};
+    bool has_sink = has_running_sink(stage);
+
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        const struct pipeline_sink *sink = &stage->sinks[i];
+        enum fault fault = fault_of(stage, sink, has_sink);
+
+        if (fault > found.fault ||
+                (fault == found.fault && found.sink != NULL &&
+                        sink->backlog.oldest_ms > found.sink->backlog.oldest_ms)) {
+            found = (struct finding){fault, sink};
+        }
+    }
+    if (found.fault < FAULT_SOURCE && pipeline_sources_find_fault(stage) != NULL) {
+        found = (struct finding){FAULT_SOURCE, NULL};
+    }
+    return found;
+}
+
+/* --- describing it --- */
+
+static void say(struct pipeline_diagnosis *d, const char *format, ...)
+        __attribute__((format(printf, 2, 3)));
+
+/* Appends to the cause. */
+static void say(struct pipeline_diagnosis *d, const char *format, ...)
+{
+    size_t size = strlen(d->cause);
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(d->cause + size, sizeof(d->cause) - size, format, arguments);
+    va_end(arguments);
+}
+
+static void say_text(struct pipeline_diagnosis *d, const char *before, struct bytes text)
+{
+    if (text.size > 0) {
+        say(d, "%s%.*s", before, (int)text.size, (const char *)text.data);
+    }
+}
+
+/* Appends `before` and, for example, "node 3 (weft-2)". */
+static void say_node(
+        struct pipeline_diagnosis *d, const struct node *n, const char *before, uint64_t id)
+{
+    char text[NODE_PEER_BYTES];
+
+    say(d, "%s%s", before, node_peer_text(n, id, text));
+}
+
+/* Appends, for example, "41 batches (88 MiB) are". */
+static void say_batches(struct pipeline_diagnosis *d, const struct pipeline_backlog *backlog)
+{
+    char count[FORMAT_TEXT_BYTES];
+    char size[FORMAT_TEXT_BYTES];
+
+    say(d, backlog->batches == 1 ? "%s batch (%s) is" : "%s batches (%s) are",
+            format_count(backlog->batches, count), format_bytes(backlog->bytes, size));
+}
+
+/* Appends, for example, "the worker in /data/w1 on node 3". */
+static void say_program(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
+{
+    say(d, "the %s",
+            bytes_equal_text(sink->kind, "pipe")   ? "pipe"
+            : bytes_equal_text(sink->kind, "recv") ? "sink"
+                                                   : "worker");
+    say_text(d, sink->is_database ? " of " : " in ", sink->directory);
+    say_node(d, n, " on ", sink->node);
+}
+
+static const char *presence_text(enum pipeline_presence presence)
+{
+    return presence == PIPELINE_DEAD   ? "is dead"
+           : presence == PIPELINE_LEFT ? "has left the cluster"
+                                       : "is not answering";
+}
+
+static void describe_disk(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
+{
+    say(d, "the disk");
+    say_text(d, " of ", sink->directory);
+    say_node(d, n, " on ", sink->node);
+    if (shuffle_released_is_disk_full(sink->error)) {
+        say(d, " is full");
+    } else {
+        say(d, " cannot be written");
+        say_text(d, ": ", sink->error);
+    }
+    say(d, "%s", sink->is_stale ? "; its program has stopped, and must be started again" : "");
+}
+
+static void describe_missing(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_stage *stage, const struct pipeline_sink *sink)
+{
+    size_t missing = 0;
+
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        missing += stage->sinks[i].is_missing ? 1 : 0;
+    }
+    say(d, "partition %" PRIu32 "/%" PRIu32 " has no worker", sink->partition, stage->partitions);
+    if (sink->node == 0) {
+        say(d, ", and no node has held it yet");
+    } else {
+        say_node(d, n, "; it was last held by ", sink->node);
+    }
+    if (sink->presence != PIPELINE_ANSWERED) {
+        say(d, ", which %s", presence_text(sink->presence));
+    }
+    if (missing > 1) {
+        say(d, " (%zu partitions are missing in all)", missing);
+    }
+}
+
+/* The sentence of a stage's wait begins with "waiting", unless its code is unknown. It mentions a
+ * node only by its id, so the name of that node is added. */
+static void describe_wait(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_view *view, const struct pipeline_wait *wait)
+{
+    uint64_t mentioned = wait->reason.node;
+    enum pipeline_presence presence = pipeline_presence_of(n, view, mentioned);
+
+    d->node = mentioned != 0 ? mentioned : wait->node;
+    if (presence != PIPELINE_ANSWERED) {
+        say_node(d, n, "", mentioned);
+        say(d, " %s, and ", presence_text(presence));
+    }
+    say_node(d, n, "", wait->node);
+    say(d, " %s %s", wait->reason.code == SHUFFLE_REASON_UNKNOWN ? "reports:" : "is", wait->text);
+    if (presence == PIPELINE_ANSWERED && d->node != wait->node) {
+        say_node(d, n, "; check ", mentioned);
+    }
+}
+
+static void describe_error(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
+{
+    char duration[FORMAT_TEXT_BYTES];
+
+    if (sink->is_disk_error) {
+        describe_disk(d, n, sink);
+        return;
+    }
+    say_program(d, n, sink);
+    if (sink->is_stale) {
+        say(d, " has stopped after an error");
+    } else {
+        say(d, " has been failing for %s", format_ms(sink->error_ms, duration));
+    }
+    say_text(d, ": ", sink->error);
+}
+
+/* A pipe falls behind through no fault of its own if its second stage does not accept records. */
+static void describe_behind(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_view *view, const struct pipeline_sink *sink)
+{
+    const struct pipeline_stage *next = pipeline_view_find(view, sink->to);
+    char age[FORMAT_TEXT_BYTES];
+
+    if (sink->is_database) {
+        d->node = 0; /* Any of the workers may be the cause. */
+        say_text(d, "the workers of ", sink->directory);
+        say(d, " are not keeping up, or one of them is stuck in its transaction: ");
+    } else if (next != NULL && find_fault(next).fault >= FAULT_WAIT) {
+        say_program(d, n, sink);
+        say(d, " is held up by the stalled stage %s: ", next->name);
+    } else {
+        say_program(d, n, sink);
+        say(d, " is not keeping up: ");
+    }
+    say_batches(d, &sink->backlog);
+    say(d, " waiting, the oldest for %s", format_ms(sink->backlog.oldest_ms, age));
+}
+
+static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_view *view, const struct pipeline_stage *stage, struct finding found)
+{
+    const struct pipeline_sink *sink = found.sink;
+
+    d->node = sink->node;
+    switch (found.fault) {
+    case FAULT_STRANDED:
+        say_node(d, n, "", sink->node);
+        say(d, " %s, and ", presence_text(sink->presence));
+        say_batches(d, &sink->backlog);
+        say(d, " stranded on it");
+        break;
+    case FAULT_LEFT_BEHIND:
+    case FAULT_ABANDONED:
+        say_program(d, n, sink);
+        say(d, " has stopped, and ");
+        say_batches(d, &sink->backlog);
+        say(d, sink->is_database ? " waiting in its database" : " stranded in its directory");
+        if (bytes_equal_text(sink->kind, "batches")) {
+            say(d, "; the last batch that it read may already be processed");
+        }
+        say_text(d, "; its last error was: ", sink->error);
+        break;
+    case FAULT_LAST_SINK:
+        say_node(d, n, "", sink->node);
+        say(d, stage->has_database
+                        ? " has lost the last worker, and batches may be waiting in the database"
+                        : " is dead and may hold unprocessed batches, and no other node has a "
+                          "sink");
+        break;
+    case FAULT_UNKNOWN_BACKLOG:
+        say_node(d, n, "", sink->node);
+        say(d, " is dead, and the backlog of its partition %" PRIu32 "/%" PRIu32 " is unknown",
+                sink->partition, stage->partitions);
+        break;
+    case FAULT_MISSING:
+        describe_missing(d, n, stage, sink);
+        break;
+    case FAULT_DISK:
+    case FAULT_DETACHED:
+    case FAULT_ERROR:
+        describe_error(d, n, sink);
+        break;
+    case FAULT_BEHIND:
+        describe_behind(d, n, view, sink);
+        break;
+    case FAULT_WAIT:
+    case FAULT_SOURCE:
+    case FAULT_NONE:
+        break;
+    }
+}
+
+static void describe_source(struct pipeline_diagnosis *d, const struct node *n,
+        const struct pipeline_view *view, const struct pipeline_stage *stage)
+{
+    const struct pipeline_source *source = pipeline_sources_find_fault(stage);
+    enum pipeline_presence presence = pipeline_presence_of(n, view, source->node);
+    char peer[NODE_PEER_BYTES];
+    char duration[FORMAT_TEXT_BYTES];
+
+    d->node = source->node;
+    say(d, "%s%s on %s", source->name[0] == '\0' ? "a source" : "the source ", source->name,
+            node_peer_text(n, source->node, peer));
+    if (is_gone(presence)) {
+        say(d, ", which %s,", presence_text(presence));
+    }
+    if (source->state == NODE_SOURCE_RUNNING) {
+        say(d, " has been failing for %s", format_ms(source->error_ms, duration));
+    } else if (source->error[0] != '\0') {
+        say(d, " has stopped after an error");
+    } else {
+        say(d, " has crashed before the end of its input");
+    }
+    say_text(d, ": ", bytes_text(source->error));
+    if (source->state == NODE_SOURCE_CRASHED) {
+        say(d, "; start it again, or if it is no longer needed, run: weft forget source %s %s",
+                stage->name, source->name);
+    }
+}
+
+/* A slow disk is not a fault of the stage, but it explains why commits are rare. */
+static void describe_slow_disks(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_stage *stage)
+{
+    char disks[NODE_SLOW_DISKS_BYTES];
+    uint64_t node = node_describe_slow_disks(n, disks);
+
+    if (stage->slow_sink_node != 0) {
+        say_node(d, n, d->cause[0] == '\0' ? "the sink on " : "; the sink on ",
+                stage->slow_sink_node);
+        say(d, " is slow to write to its disk");
+    }
+    if (node != 0) {
+        say(d, "%s%s", d->cause[0] == '\0' ? "" : "; ", disks);
+    }
+    if (d->node == 0) {
+        d->node = stage->slow_sink_node != 0 ? stage->slow_sink_node : node;
+    }
+}
+
+/* Records that were set aside do not hold the stage up, but someone must deal with them. */
+static void describe_failed_records(
+        struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_stage *stage)
+{
+    const struct pipeline_sink *most = NULL;
+    char count[FORMAT_TEXT_BYTES];
+
+    for (size_t i = 0; i < stage->sinks_count; i++) {
+        if (stage->sinks[i].failed_records > (most == NULL ? 0 : most->failed_records)) {
+            most = &stage->sinks[i];
+        }
+    }
+    say(d, "%s%s %s", d->cause[0] == '\0' ? "" : "; ", format_count(stage->failed_records, count),
+            stage->failed_records == 1 ? "record is" : "records are");
+    if (most == NULL) {
+        say(d, " set aside");
+    } else if (most->is_database) {
+        say(d, " in the table weft_failed");
+    } else {
+        say(d, " set aside%s", most->failed_records < stage->failed_records ? ", for example" : "");
+        say_text(d, " in ", most->directory);
+        say_node(d, n, "/failed on ", most->node);
+        d->node = d->node != 0 ? d->node : most->node;
+    }
+}
+
+/* Where the time of the last commit is unknown, an attached source counts as activity. */
+static bool is_active(const struct pipeline_stage *stage)
+{
+    if (stage->backlog.batches > 0) {
+        return true;
+    }
+    return stage->last_commit_epoch != 0 ? stage->last_commit_ms <= RECENT_COMMIT_MS
+                                         : stage->total.sources > 0 && stage->total.records_in > 0;
+}
+
+void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
+        const struct pipeline_stage *stage, struct pipeline_diagnosis *result)
+{
+    struct finding found = find_fault(stage);
+    bool is_failing = found.fault >= FAULT_SOURCE || stage->failed_records > 0;
+
+    result->node = 0;
+    result->cause[0] = '\0';
+    result->state = found.fault >= FAULT_WAIT     ? PIPELINE_STALLED
+                    : is_failing                  ? PIPELINE_FAILING
+                    : found.fault == FAULT_BEHIND ? PIPELINE_BEHIND
+                    : is_active(stage)            ? PIPELINE_OK
+                                                  : PIPELINE_IDLE;
+    if (found.sink != NULL) {
+        describe_sink(result, n, view, stage, found);
+    } else if (found.fault == FAULT_SOURCE) {
+        describe_source(result, n, view, stage);
+    } else if (found.fault == FAULT_WAIT) {
+        describe_wait(result, n, view, &stage->wait);
+    } else if (stage->has_database && stage->has_unknown_backlog && !has_running_sink(stage)) {
+        say(result, "no worker is running, so the backlog in the database is unknown");
+    }
+    if (found.sink == NULL && found.fault != FAULT_SOURCE && stage->is_exactly_once &&
+            stage->total.sources + stage->total.sinks > 0) {
+        describe_slow_disks(result, n, stage);
+    }
+    if (stage->failed_records > 0) {
+        describe_failed_records(result, n, stage);
+    }
+}

@@ -1,0 +1,38 @@
+/* The diagnosis of a stage: its state, and one sentence about the cause of a fault.
+ *
+ * One fault usually has several symptoms. A full disk detaches a sink, which frees its partition,
+ * which makes the sources wait. The diagnosis therefore takes the first of these that applies:
+ *
+ *   stalled   a running program cannot write to its disk
+ *   stalled   batches are stranded on a node that is dead or has left
+ *   stalled   batches are stranded in the directory of a program that has gone
+ *   stalled   the stage is waiting, and a program has exited with an error or cannot use its
+ *             database
+ *   stalled   the stage is waiting, and a partition is missing
+ *   stalled   the last sink of the stage was on a node that has died
+ *   stalled   the stage has been waiting for some seconds, for any other reason
+ *   failing   a program reports an error, a named source has crashed, or records have been set
+ *             aside
+ *   behind    a batch has been waiting for more than PIPELINE_BEHIND_MS
+ *
+ * A stage waits only while a program needs it, so a finished job is idle and not stalled. If
+ * the last holder of a partition is dead, the job may or may not have finished, so the stage keeps
+ * its state but has a cause, which says that the backlog is unknown. */
+#pragma once
+
+#include "node/core/state/pipeline_state.h"
+#include "node/core/state/state.h"
+#include "node/monitor/pipeline/view.h"
+
+enum {
+    PIPELINE_BEHIND_MS = 10000,
+};
+
+struct pipeline_diagnosis {
+    enum pipeline_state state;
+    uint64_t node; /* The node at fault, or 0. */
+    char cause[PIPELINE_CAUSE_BYTES]; /* Empty if there is nothing to report. */
+};
+
+void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
+        const struct pipeline_stage *stage, struct pipeline_diagnosis *result);

@@ -1,0 +1,313 @@
+#include "node/monitor/pipeline/summary_json.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include <json-c/json.h>
+
+#include "base/macros.h"
+#include "base/text/read_json.h"
+#include "node/core/cluster/member_view.h"
+#include "node/monitor/local/backlog.h"
+#include "node/monitor/local/sink_reports.h"
+#include "node/monitor/pipeline/sources_json.h"
+#include "node/monitor/report/report_internal.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/wire/released_texts.h"
+
+enum {
+    ENVELOPE_BYTES = 256, /* This is enough for everything in a summary except its rows. */
+    UNREPORTED_MAX = LOCAL_LONG_LIVED_MAX, /* No node has more sinks than this. */
+};
+
+/* --- writing --- */
+
+/* The node keeps a source whose program has exited until its last records are committed. */
+static uint64_t count_attached_sources(const struct shuffle_stage_info *stage)
+{
+    uint64_t count = 0;
+
+    for (const struct shuffle_source *s = stage->stage->sources; s != NULL; s = s->next_of_stage) {
+        count += s->program.client != 0 ? 1 : 0;
+    }
+    return count;
+}
+
+static void add_stage(
+        struct json_object *row, const struct node *n, const struct shuffle_stage_info *stage)
+{
+    const struct stage_reason *wait = stage_reasons_find(&n->streams.waits, stage->name);
+
+    json_add_bytes(row, "name", stage->name);
+    json_add_number(row, "sources", count_attached_sources(stage));
+    json_add_number(row, "sinks", stage->sinks);
+    json_add_number(row, "records_in", stage->records_in);
+    json_add_number(row, "records_out", stage->records_out);
+    json_add_text_or_null(row, "mode", stage->mode);
+    if (stage->partitions > 0) {
+        json_add_number(row, "partitions", stage->partitions);
+    }
+    if (stage->last_commit_epoch != 0) {
+        json_add_digits(row, "last_commit_epoch", stage->last_commit_epoch);
+        json_add_number(row, "last_commit_ms", n->now_ms - stage->last_commit_ms);
+    }
+    if (stage->has_slow_sink) {
+        json_add_flag(row, "slow_sink", true);
+    }
+    if (wait != NULL) {
+        json_add_bytes(row, "obstacle", wait->text);
+        json_add_number(row, "obstacle_code", wait->code);
+        json_add_digits(row, "obstacle_node", wait->node);
+        json_add_number(row, "obstacle_ms", n->now_ms - wait->since_ms);
+    }
+}
+
+static bool shows_fault(struct json_object *row)
+{
+    return json_number(row, "batches") > 0 || json_text(row, "error").size > 0 ||
+           json_number(row, "failed_records") > 0 || json_text(row, "obstacle").size > 0 ||
+           bytes_equal_text(json_text(row, "state"), node_source_state_name(NODE_SOURCE_CRASHED));
+}
+
+/* Appends to `to` those rows of `from` that show a fault, or those that show none, as far as they
+ * fit into `room`. Returns false if a row did not fit. */
+static bool copy_rows(struct json_object *to, struct json_object *from, bool faults, size_t *room)
+{
+    bool has_all = true;
+
+    for (size_t i = 0; i < json_count(from); i++) {
+        struct json_object *row = json_item(from, i);
+        size_t size;
+
+        if (shows_fault(row) != faults) {
+            continue;
+        }
+        size = strlen(json_object_to_json_string_ext(
+                       row, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE)) +
+               1;
+        if (size <= *room) {
+            *room -= size;
+            (void)json_object_array_add(to, json_object_get(row));
+        } else {
+            has_all = false;
+        }
+    }
+    return has_all;
+}
+
+char *pipeline_summary_write(const struct node *n, size_t bytes_max)
+{
+    struct json_object *all = json_object_new_object();
+    struct json_object *all_stages = json_add_array(all, "stages");
+    struct json_object *all_sources = json_add_array(all, "source_rows");
+    struct json_object *summary = json_object_new_object();
+    struct json_object *stages = json_add_array(summary, "stages");
+    struct json_object *programs = json_add_array(summary, "programs");
+    struct json_object *sources = json_add_array(summary, "source_rows");
+    struct shuffle_stage_info stage = {.stage = NULL};
+    size_t room = bytes_max - ENVELOPE_BYTES;
+    bool has_all;
+
+    assert(bytes_max >= ENVELOPE_BYTES);
+    while (shuffle_streams_next_stage(&n->streams, &stage)) {
+        add_stage(json_append_object(all_stages), n, &stage);
+    }
+    report_add_programs(all, n);
+    node_add_source_rows(all_sources, n);
+    has_all = copy_rows(stages, all_stages, true, &room);
+    has_all &= copy_rows(programs, json_field(all, "programs"), true, &room);
+    has_all &= copy_rows(sources, all_sources, true, &room);
+    has_all &= copy_rows(stages, all_stages, false, &room);
+    has_all &= copy_rows(programs, json_field(all, "programs"), false, &room);
+    has_all &= copy_rows(sources, all_sources, false, &room);
+    json_close(all);
+    json_add_digits(summary, "generation", n->options.generation);
+    json_add_flag(summary, "is_truncated", !has_all);
+    return json_finish(summary);
+}
+
+/* --- reading --- */
+
+static bool has_number(struct json_object *object, const char *name)
+{
+    return json_object_is_type(json_field(object, name), json_type_int);
+}
+
+/* Returns the value of a string of digits, or 0. */
+static uint64_t read_digits(struct json_object *object, const char *name)
+{
+    uint64_t number;
+
+    return bytes_to_u64(json_text(object, name), &number) ? number : 0;
+}
+
+static void read_partitions(struct pipeline_stage *stage, struct json_object *row)
+{
+    uint64_t count = json_number(row, "partitions");
+
+    if (count > 0 && count <= SHUFFLE_PARTITIONS_MAX) {
+        stage->partitions = (uint32_t)count;
+        stage->is_exactly_once = true;
+    }
+}
+
+/* A program without a directory belongs to an earlier release, and reports only a text. It is
+ * listed with the other sinks whose backlog is unknown. */
+static void read_program(struct pipeline_view *view, uint64_t node, enum pipeline_presence presence,
+        struct json_object *row)
+{
+    struct pipeline_sink sink = {.node = node,
+            .presence = presence,
+            .kind = json_text(row, "kind"),
+            .to = json_text(row, "to"),
+            .directory = json_text(row, "directory"),
+            .error = json_text(row, "error"),
+            .is_database = request_report_kind_is_database(json_text(row, "kind")),
+            .tables = json_number(row, "destination"),
+            .is_standby = bytes_equal_text(json_text(row, "kind"), NODE_REPORT_STANDBY),
+            .has_worker = has_number(row, "worker"),
+            .worker = json_number(row, "worker"),
+            .is_disk_error = bytes_equal_text(json_text(row, "error_kind"), "disk"),
+            .error_ms = json_number(row, "error_ms"),
+            .has_partition = has_number(row, "partition") &&
+                             json_number(row, "partition") < SHUFFLE_PARTITIONS_MAX,
+            .partition = (uint32_t)json_number(row, "partition"),
+            .has_records = has_number(row, "records"),
+            .records = json_number(row, "records"),
+            .age_ms = json_number(row, "report_age_ms"),
+            .has_backlog = has_number(row, "batches"),
+            .has_failed_records = has_number(row, "failed_records"),
+            .failed_records = json_number(row, "failed_records"),
+            .is_stale = json_flag(row, "is_stale")};
+    struct pipeline_stage *stage =
+            sink.directory.size == 0 ? NULL : pipeline_view_stage(view, json_text(row, "stage"));
+
+    if (stage == NULL) {
+        return;
+    }
+    if (json_number(row, "batches") > 0) {
+        sink.backlog = (struct pipeline_backlog){json_number(row, "batches"),
+                json_number(row, "bytes"), json_number(row, "oldest_ms")};
+    }
+    stage->is_exactly_once = true;
+    pipeline_view_add_sink(view, stage, &sink);
+}
+
+static struct shuffle_wire_reason read_reason(struct json_object *row, struct bytes text)
+{
+    if (!has_number(row, "obstacle_code")) {
+        return shuffle_released_wait(text);
+    }
+    return (struct shuffle_wire_reason){
+            (uint8_t)json_number(row, "obstacle_code"), read_digits(row, "obstacle_node")};
+}
+
+/* An earlier release does not say how long it has been waiting, so its wait is given
+ * the shortest duration that is still reported. */
+static void read_wait(struct pipeline_stage *stage, uint64_t node, struct json_object *row)
+{
+    struct bytes text = pipeline_cut_text(json_text(row, "obstacle"));
+    uint64_t duration_ms = has_number(row, "obstacle_ms") ? json_number(row, "obstacle_ms")
+                                                          : PIPELINE_LONG_WAIT_MS;
+
+    if (text.size > 0) {
+        pipeline_view_note_wait(stage, node, duration_ms, read_reason(row, text), text);
+    }
+}
+
+/* Adds a row for each attached sink of the node that has sent no report. The node's reports are the
+ * last rows of the stage, because they were added just before. */
+static void add_unreported(struct pipeline_view *view, struct pipeline_stage *stage,
+        const struct pipeline_node *node, uint64_t *allowance)
+{
+    const struct pipeline_sink sink = {
+            .node = node->id, .has_records = node->sinks == 1, .records = node->records_out};
+    uint64_t reported = 0;
+
+    for (size_t i = stage->sinks_count; i > 0 && stage->sinks[i - 1].node == node->id; i--) {
+        reported += stage->sinks[i - 1].is_stale ? 0 : 1;
+    }
+    for (; reported<node->sinks && * allowance> 0; reported++, (*allowance)--) {
+        pipeline_view_add_sink(view, stage, &sink);
+    }
+}
+
+static void read_stage(struct pipeline_view *view, struct pipeline_node node,
+        struct json_object *row, uint64_t *allowance)
+{
+    struct pipeline_stage *stage = pipeline_view_stage(view, json_text(row, "name"));
+    uint64_t epoch = read_digits(row, "last_commit_epoch");
+
+    if (stage == NULL) {
+        return;
+    }
+    node.sources = json_number(row, "sources");
+    node.sinks = json_number(row, "sinks");
+    node.records_in = json_number(row, "records_in");
+    node.records_out = json_number(row, "records_out");
+    pipeline_view_add_node(view, stage, &node);
+    add_unreported(view, stage, &node, allowance);
+    stage->is_exactly_once |= bytes_equal_text(json_text(row, "mode"), "exactly-once");
+    read_partitions(stage, row);
+    read_wait(stage, node.id, row);
+    if (json_flag(row, "slow_sink")) {
+        stage->slow_sink_node = node.id;
+    }
+    if (epoch > stage->last_commit_epoch) {
+        stage->last_commit_epoch = epoch;
+        stage->last_commit_ms = json_number(row, "last_commit_ms");
+    }
+}
+
+bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct bytes text)
+{
+    struct json_object *summary = json_parse(text);
+    struct json_object *stages = json_field(summary, "stages");
+    struct json_object *programs = json_field(summary, "programs");
+    struct pipeline_node identity = {.id = node, .generation = read_digits(summary, "generation")};
+    bool is_valid = json_object_is_type(stages, json_type_array);
+    uint64_t allowance = UNREPORTED_MAX;
+
+    for (size_t i = 0; is_valid && i < json_count(programs); i++) {
+        read_program(view, node, PIPELINE_ANSWERED, json_item(programs, i));
+    }
+    for (size_t i = 0; i < json_count(stages); i++) {
+        read_stage(view, identity, json_item(stages, i), &allowance);
+    }
+    pipeline_sources_read(view, is_valid ? json_field(summary, "source_rows") : NULL);
+    view->is_truncated |= is_valid && json_flag(summary, "is_truncated");
+    json_close(summary);
+    return is_valid;
+}
+
+/* A dead node cannot withdraw its report of a partition that another node has taken over. */
+static bool has_moved(const struct node *n, uint64_t node, struct json_object *row)
+{
+    uint64_t holder;
+
+    if (!json_flag(row, "is_stale") || !has_number(row, "partition")) {
+        return false;
+    }
+    holder = node_partition_holder(n, json_text(row, "stage"), json_number(row, "partition"));
+    return holder != 0 && holder != node;
+}
+
+void pipeline_summary_read_gossip(struct pipeline_view *view, const struct node *n, uint64_t node,
+        enum pipeline_presence presence)
+{
+    struct json_object *programs = node_read_backlog(n, node_member(n, node));
+
+    for (size_t i = 0; i < json_count(programs); i++) {
+        if (!has_moved(n, node, json_item(programs, i))) {
+            read_program(view, node, presence, json_item(programs, i));
+        }
+    }
+    json_close(programs);
+    /* The sources of a node that is dead or has left are in the summaries of the other nodes. */
+    if (presence == PIPELINE_SILENT) {
+        struct json_object *sources = node_read_source_rows(node_member(n, node));
+
+        pipeline_sources_read(view, sources);
+        json_close(sources);
+    }
+}

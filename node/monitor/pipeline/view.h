@@ -1,0 +1,180 @@
+/* The cluster's view of its stages, as one node assembles it for the request `pipeline`.
+ *
+ *   pipeline_view_new
+ *   pipeline_summary_read      once for each node that answers     (summary_json.h)
+ *   pipeline_complete          adds what gossip and epochs know    (complete.h)
+ *   pipeline_diagnose          for each stage                      (diagnose.h)
+ *   pipeline_answer            once for each waiting client        (answer_json.h)
+ *   pipeline_view_free
+ *
+ * The input comes from other nodes, so all tables and texts are bounded, and sums saturate. A row
+ * that does not fit is left out but still counts towards the totals of its stage. A stage that does
+ * not fit sets `is_truncated`. */
+#pragma once
+
+#include "base/bytes.h"
+#include "node/monitor/local/source_reports.h"
+#include "shuffle/wire/wire.h"
+
+enum {
+    PIPELINE_STAGES_MAX = 2048,
+    /* The limits on the rows of all stages together. A quarter of the sink rows is reserved for
+     * sinks with a backlog or an error. */
+    PIPELINE_NODE_ROWS_MAX = 65536,
+    PIPELINE_SINK_ROWS_MAX = 32768,
+    PIPELINE_SOURCE_ROWS_MAX = 8192,
+    PIPELINE_TEXT_BYTES = 320, /* Longer directories, errors and obstacles are cut. */
+    PIPELINE_CAUSE_BYTES = 1024,
+    PIPELINE_COMMIT_WAIT_MS = 2000, /* Such a wait is a fault if sources need a commit. */
+    PIPELINE_LONG_WAIT_MS = 5000, /* A wait of this length is a fault, whatever its reason. */
+};
+
+/* How much is known about the node of a sink. */
+enum pipeline_presence {
+    PIPELINE_ANSWERED,
+    PIPELINE_SILENT, /* The node is live, but has not answered. */
+    PIPELINE_DEAD,
+    PIPELINE_LEFT,
+};
+
+struct pipeline_backlog {
+    uint64_t batches;
+    uint64_t bytes;
+    uint64_t oldest_ms;
+};
+
+/* A program that reads a stage, or a partition that lacks such a program. */
+struct pipeline_sink {
+    uint64_t node; /* 0 for a partition that was never held. */
+    enum pipeline_presence presence;
+    /* An absent text is empty. The view owns the texts of the sinks that it contains. */
+    struct bytes kind;
+    struct bytes to;
+    struct bytes directory;
+    struct bytes error;
+    bool is_database; /* The backlog is shared with the stage's other workers of this kind. */
+    uint64_t tables; /* The id of that database's tables, or 0 if it is unknown. */
+    bool is_standby; /* The program is waiting to take over from another program. */
+    bool has_worker;
+    uint64_t worker; /* Distinguishes the sinks that share a directory or a database. */
+    bool is_disk_error;
+    uint64_t error_ms;
+    bool has_partition;
+    uint32_t partition;
+    bool is_missing; /* No running program holds the partition. */
+    bool has_records;
+    uint64_t records;
+    uint64_t age_ms; /* The age of the report. Valid only if `has_records` is set. */
+    bool has_backlog; /* If this is false, the backlog is unknown. */
+    struct pipeline_backlog backlog;
+    bool has_failed_records; /* If this is false, `failed_records` is unknown. */
+    uint64_t failed_records; /* Records that the program has set aside. */
+    bool is_stale; /* The program has exited or no longer reports. */
+};
+
+/* A source that a node has reported (sources_json.h). */
+struct pipeline_source {
+    char name[SHUFFLE_STAGE_MAX + 1]; /* Empty if the source has no name. */
+    uint64_t node;
+    enum node_source_state state;
+    char error[PIPELINE_TEXT_BYTES];
+    uint64_t error_ms;
+};
+
+/* The programs and counters of one stage on one node. */
+struct pipeline_node {
+    uint64_t id;
+    uint64_t generation;
+    uint64_t sources;
+    uint64_t sinks;
+    uint64_t records_in;
+    uint64_t records_out;
+};
+
+/* The reason why a node is waiting for a stage. */
+struct pipeline_wait {
+    uint64_t node; /* 0 if no node is waiting. */
+    uint64_t duration_ms;
+    struct shuffle_wire_reason reason;
+    char text[PIPELINE_TEXT_BYTES];
+};
+
+struct pipeline_stage {
+    char name[SHUFFLE_STAGE_MAX + 1];
+    bool is_exactly_once;
+    uint32_t partitions; /* 0 if the stage has no fixed partitions. */
+    struct pipeline_node total; /* The sums of all nodes; `id` and `generation` are unused. */
+    uint64_t counters_id; /* A checksum of the ids and generations of those nodes. */
+    uint64_t last_commit_epoch; /* 0 if it is unknown. */
+    uint64_t last_commit_ms;
+    struct pipeline_backlog backlog; /* The total of the known backlogs. */
+    bool has_unknown_backlog;
+    bool has_database; /* A worker of the stage keeps its batches in a database. */
+    bool has_database_worker; /* Such a worker is running. */
+    bool has_failed_records; /* If this is false, `failed_records` is unknown. */
+    uint64_t failed_records;
+    uint64_t slow_sink_node; /* A node whose sink is slow to write to disk, or 0. */
+    struct pipeline_wait wait; /* The longest wait. */
+    struct pipeline_node *nodes;
+    size_t nodes_count;
+    struct pipeline_sink *sinks;
+    size_t sinks_count;
+    struct pipeline_source *sources;
+    size_t sources_count;
+    uint64_t rows_left_out;
+};
+
+/* Another node that was live when the view was begun. */
+struct pipeline_member {
+    uint64_t id;
+    bool has_answered;
+};
+
+struct pipeline_view {
+    uint64_t began_ms;
+    struct pipeline_stage *stages[PIPELINE_STAGES_MAX]; /* Sorted by name. */
+    size_t stages_count;
+    size_t node_rows;
+    size_t sink_rows;
+    size_t source_rows;
+    bool is_truncated; /* Stages or reports were left out, by this node or by another. */
+    struct pipeline_member *members; /* Sorted by id. */
+    size_t members_count;
+};
+
+struct pipeline_view *pipeline_view_new(uint64_t now_ms);
+void pipeline_view_free(struct pipeline_view *view);
+
+/* Members must be added in ascending order of their ids. */
+void pipeline_view_add_member(struct pipeline_view *view, uint64_t id);
+
+/* Returns the member, or NULL if the view does not contain it. */
+struct pipeline_member *pipeline_view_member(const struct pipeline_view *view, uint64_t id);
+
+/* Returns the stage, or NULL if the view does not contain it. */
+struct pipeline_stage *pipeline_view_find(const struct pipeline_view *view, struct bytes name);
+
+/* Finds or adds the stage. Returns NULL if the name is invalid or the view is full. */
+struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct bytes name);
+
+/* These functions add a copy of a row to the stage, and update its totals. */
+void pipeline_view_add_node(
+        struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_node *node);
+void pipeline_view_add_sink(
+        struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_sink *sink);
+
+/* Adds the backlog of the stage's database to the totals, once all sinks have been added. The
+ * newest report of it replaces the backlog in the rows of the other running workers, and the rows of
+ * stopped workers remain only if they add something. `tables` is the stage's destination, or 0. */
+void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables);
+
+/* Returns true if the sink has a backlog, an error or failed records, or is missing. */
+bool pipeline_sink_needs_attention(const struct pipeline_sink *sink);
+
+/* Returns at most PIPELINE_TEXT_BYTES - 1 bytes of the text, without splitting a character. */
+struct bytes pipeline_cut_text(struct bytes text);
+
+/* Notes that `node` is waiting for the stage. The stage keeps the longest wait, but prefers the
+ * reason that names a broken link, because such a link causes other waits. */
+void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,
+        struct shuffle_wire_reason reason, struct bytes text);
