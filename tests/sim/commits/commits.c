@@ -599,11 +599,11 @@ static bool have_sinks_noticed(struct world *w, uint64_t unused)
 }
 
 /* Lets the programs of nodes that have exited end too, so that they do not count as survivors. A
- * sink first completes a sync that began while its disk was slow. */
+ * sink first completes a write or sync that began while it was slow. */
 static void await_exits(struct commits *c)
 {
     world_run(c->w, SETTLE_MS);
-    if (!world_within(c->w, have_sinks_noticed, 0, LASTING_SYNC_MAX_MS)) {
+    if (!world_within(c->w, have_sinks_noticed, 0, ENDING_MS)) {
         world_fail(c->w, 0, "a sink does not notice that its connection is closed");
     }
 }

@@ -23,8 +23,10 @@ bool operator_has_stable_voters(struct world *w, uint64_t unused)
     (void)unused;
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct commit *c = &w->nodes[i]->core.commit;
+        /* The reason for an election may have gone by the time that it is won. */
+        bool is_idle = c->lead.phase == COMMIT_PHASE_IDLE && c->lead.change == COMMIT_KEEPS_ROSTER;
 
-        if (w->nodes[i]->is_up && (!commit_self(c)->active || commit_term_is_new(c) ||
+        if (w->nodes[i]->is_up && (!commit_self(c)->active || (commit_term_is_new(c) && !is_idle) ||
                                           c->lead.phase == COMMIT_PHASE_ELECTING ||
                                           c->roster.history != a->roster.history)) {
             return false;
