@@ -101,10 +101,10 @@ void commit_close(struct commit *c)
     stage_reasons_clear(&c->diagnosis.reported);
     commit_placement_table_clear(c);
     shuffle_members_close(&c->own);
-    shuffle_names_clear(&c->named_sources);
+    shuffle_names_clear(&c->decided.named_sources);
     shuffle_names_clear(&c->local_cut.named_sources);
     shuffle_names_clear(&c->requested_names);
-    commit_partition_table_clear(&c->partitions);
+    commit_partition_table_clear(&c->decided.partitions);
     shuffle_partitions_clear(&c->requested_partitions);
     shuffle_partitions_clear(&c->local_cut.written_partitions);
     free(c->claims.items);
@@ -370,7 +370,7 @@ static void update_published_facts(struct commit *c, uint64_t now_ms)
     if (commit_leadership_find_leader(c) == c->options.id) {
         c->unanswered_since_ms = 0;
     }
-    own->partitions_epoch = c->partitions.changed_epoch;
+    own->partitions_epoch = c->decided.partitions.changed_epoch;
     own->is_disk_failing = c->disk.is_failing;
     own->has_slow_disk = c->disk_speed.is_slow;
     /* Earlier releases choose the leader by `can_lead` alone. */
@@ -419,7 +419,7 @@ uint64_t commit_deadline_ms(const struct commit *c)
 
 bool commit_knows_history(const struct commit *c)
 {
-    return c->roster.history != 0 || commit_history_find_holder(c) != 0;
+    return c->decided.roster.history != 0 || commit_history_find_holder(c) != 0;
 }
 
 bool commit_delays_shutdown(const struct commit *c)
@@ -429,7 +429,8 @@ bool commit_delays_shutdown(const struct commit *c)
     if (!c->options.has_disk || leader == 0 || leader == c->options.id) {
         return false;
     }
-    return c->roster.history != 0 ? commit_voters_need_node(c) : c->keeper == c->options.id;
+    return c->decided.roster.history != 0 ? commit_voters_need_node(c)
+                                          : c->decided.keeper == c->options.id;
 }
 
 bool commit_next(struct commit *c, struct commit_action *action)
@@ -444,22 +445,22 @@ bool commit_next(struct commit *c, struct commit_action *action)
 
 void commit_check(const struct commit *c)
 {
-    uint64_t head = commit_log_head(&c->log);
+    uint64_t head = commit_head(c);
 
     assert(c->acceptor.accepted.text == NULL || c->acceptor.accepted.decoded.epoch == head + 1);
     assert(commit_compare_terms(c->acceptor.accepted.decoded.term, c->acceptor.promised) <= 0);
     assert(c->local_cut.cut_id == 0 || c->local_cut.epoch == head + 1);
-    assert(c->cut_epoch <= head);
-    assert((c->roster.history != 0) == (c->roster.voters_count > 0));
+    assert(c->decided.cut_epoch <= head);
+    assert((c->decided.roster.history != 0) == (c->decided.roster.voters_count > 0));
     assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.term_progress == COMMIT_ELECTED);
     assert((c->lead.term_progress == COMMIT_UNELECTED) ==
             (c->lead.phase == COMMIT_PHASE_FOLLOWING || c->lead.phase == COMMIT_PHASE_ELECTING));
     assert(c->lead.term_progress != COMMIT_OPENING || c->lead.phase == COMMIT_PHASE_ACCEPTING);
     assert(c->disk.running_answer.to == 0 || c->disk.is_storing);
     assert(c->disk.next_answer.to == 0 || c->disk.is_dirty);
-    assert(c->named_sources.count <= CONTROL_NAMES_MAX);
-    commit_partition_table_check(&c->partitions);
-    for (size_t i = 1; i < c->log.count; i++) {
-        assert(c->log.ranges[i - 1].last <= c->log.ranges[i].last);
+    assert(c->decided.named_sources.count <= CONTROL_NAMES_MAX);
+    commit_partition_table_check(&c->decided.partitions);
+    for (size_t i = 1; i < c->decided.log.count; i++) {
+        assert(c->decided.log.ranges[i - 1].last <= c->decided.log.ranges[i].last);
     }
 }

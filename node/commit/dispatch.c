@@ -19,9 +19,9 @@
 static void on_decided(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_value *value)
 {
-    bool is_newer = value->epoch > commit_log_head(&c->log);
+    bool is_newer = value->epoch > commit_head(c);
 
-    if (is_newer && commit_history_of_proposer(value) == c->roster.history &&
+    if (is_newer && commit_history_of_proposer(value) == c->decided.roster.history &&
             commit_compare_terms(value->term, c->lead.term) != 0) {
         commit_leadership_yield(c, value->term.round);
     }
@@ -54,7 +54,7 @@ static void on_blocked(
     } else if (!is_leader && msg->members_count > 0) {
         commit_waiting_on_report(c, now_ms, msg);
         commit_action_queue_push_members(c, msg);
-        if (msg->epoch > commit_log_head(&c->log)) {
+        if (msg->epoch > commit_head(c)) {
             /* A stage may be waiting because this node has missed its placement. */
             commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
         }

@@ -33,8 +33,8 @@ static bool is_given_up(const struct commit_forget *forget, uint64_t id)
 static uint64_t find_absent_voter(
         const struct commit *c, const struct commit_forget *forget, bool named)
 {
-    for (size_t i = 0; i < c->roster.voters_count; i++) {
-        const struct control_node *voter = &c->roster.voters[i];
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        const struct control_node *voter = &c->decided.roster.voters[i];
 
         if (!commit_voter_is_present(c, voter) && is_given_up(forget, voter->id) == named) {
             return voter->id;
@@ -51,9 +51,10 @@ static int check_not_running(
     for (size_t i = 0; i < forget->count; i++) {
         uint64_t id = forget->ids[i];
         const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
-        const struct control_node *voter = commit_roster_find_voter(&c->roster, id);
-        bool is_lost = voter != NULL ? !commit_voter_is_present(c, voter)
-                                     : c->roster.history == 0 && !commit_quorum_is_possible(c);
+        const struct control_node *voter = commit_roster_find_voter(&c->decided.roster, id);
+        bool is_lost = voter != NULL
+                               ? !commit_voter_is_present(c, voter)
+                               : c->decided.roster.history == 0 && !commit_quorum_is_possible(c);
 
         if (entry != NULL && commit_participants_include(c, entry) && !is_lost) {
             return error_set(err, ERR_INVALID,
@@ -76,9 +77,9 @@ static int check_force(
                 "the cluster has no majority that could remove a node. Start the missing nodes, or "
                 "add --force if they are lost for good; the latest commits may then be lost");
     }
-    if (unnamed == 0 && commit_keeper_is_absent(c) && c->keeper != COMMIT_KEEPER_FENCE &&
-            !is_given_up(forget, c->keeper)) {
-        unnamed = c->keeper;
+    if (unnamed == 0 && commit_keeper_is_absent(c) && c->decided.keeper != COMMIT_KEEPER_FENCE &&
+            !is_given_up(forget, c->decided.keeper)) {
+        unnamed = c->decided.keeper;
     }
     if (unnamed != 0) {
         return error_set(err, ERR_INVALID,
@@ -107,7 +108,7 @@ int commit_forget_begin(const struct commit *c, struct commit_forget *forget, st
     if (code == 0 && !commit_quorum_is_possible(c)) {
         code = check_force(c, forget, err);
     }
-    forget->history = c->roster.history;
+    forget->history = c->decided.roster.history;
     forget->is_recovery = !commit_quorum_is_possible(c);
     return code;
 }
@@ -117,10 +118,10 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
 {
     bool has_quorum = commit_quorum_is_possible(c);
     bool has_voter = find_absent_voter(c, forget, true) != 0;
-    bool may_force = !has_quorum && c->roster.history == forget->history;
+    bool may_force = !has_quorum && c->decided.roster.history == forget->history;
     const struct epoch_message want = {
-            EPOCH_WANT_VOTER_REMOVAL, .want_voter_removal = {.history = c->roster.history,
-                                              .roster_epoch = c->roster.epoch,
+            EPOCH_WANT_VOTER_REMOVAL, .want_voter_removal = {.history = c->decided.roster.history,
+                                              .roster_epoch = c->decided.roster.epoch,
                                               .is_forced = may_force}};
     int code = may_force ? check_force(c, forget, err) : 0;
 
@@ -130,7 +131,7 @@ int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commi
         commit_tick(c, now_ms);
     } else if (code == 0 && !commit_roster_is_confirmed(c)) {
         /* This node may have missed the epoch that confirms the new roster. */
-        commit_request_outcome(c, now_ms, c->roster.epoch + 1);
+        commit_request_outcome(c, now_ms, c->decided.roster.epoch + 1);
     }
     return code;
 }

@@ -105,9 +105,9 @@ static bool has_current_table(
         struct commit *c, uint64_t now_ms, struct commit_partition_forget *forget)
 {
     if (forget->fresh_epoch == 0) {
-        forget->fresh_epoch = commit_log_head(&c->log) + 1;
+        forget->fresh_epoch = commit_head(c) + 1;
     }
-    if (commit_log_head(&c->log) < forget->fresh_epoch) {
+    if (commit_head(c) < forget->fresh_epoch) {
         commit_request_outcome(c, now_ms, forget->fresh_epoch);
         return false;
     }

@@ -71,7 +71,7 @@ int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct sh
                 outdated);
     }
     /* This node's table is known to be current only after a new epoch. */
-    if (known == NULL && commit_log_head(&c->log) <= since) {
+    if (known == NULL && commit_head(c) <= since) {
         commit_request_outcome(c, now_ms, since + 1);
         return 0;
     }
@@ -82,7 +82,8 @@ int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct sh
                 (const char *)name->name.data);
     }
     /* Each request for a held name causes a cut, which releases it if its source is gone. */
-    if (commit_name_table_is_held(c, known) && c->cut_epoch > since + COMMIT_FORGET_EPOCHS) {
+    if (commit_name_table_is_held(c, known) &&
+            c->decided.cut_epoch > since + COMMIT_FORGET_EPOCHS) {
         return error_set(err, ERR_INVALID,
                 "a source on node %" PRIu64
                 " is using the name \"%.*s\"; stop it first, or if it has exited, try again when "

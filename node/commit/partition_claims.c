@@ -31,11 +31,11 @@ void commit_partition_claims_send(
         struct commit *c, uint64_t now_ms, const struct shuffle_partition *requests, size_t count)
 {
     commit_messenger_ask_leader(c, now_ms,
-            &(struct epoch_message){
-                    EPOCH_WANT_PARTITIONS, .want_partitions = {.history = c->roster.history,
-                                                   .release_epoch = c->partitions.release_epoch,
-                                                   .partitions = requests,
-                                                   .partitions_count = count}});
+            &(struct epoch_message){EPOCH_WANT_PARTITIONS,
+                    .want_partitions = {.history = c->decided.roster.history,
+                            .release_epoch = c->decided.partitions.release_epoch,
+                            .partitions = requests,
+                            .partitions_count = count}});
 }
 
 /* --- the claims of local workers --- */
@@ -166,7 +166,7 @@ static void refuse_for_full_table(struct commit *c, const struct shuffle_partiti
             "the cluster has %zu partitions, and %" PRIu32 " more would exceed its limit of %d; "
             "remove those of a stage that is no longer used with: " SHUFFLE_RELEASED_FORGET_STAGE
             " STAGE",
-            c->partitions.entries.count, claim->count, CONTROL_PARTITIONS_MAX);
+            c->decided.partitions.entries.count, claim->count, CONTROL_PARTITIONS_MAX);
     tell_worker(c, *claim, &why);
 }
 
@@ -204,7 +204,7 @@ static bool review_claim(struct commit *c, uint64_t now_ms, const struct commit_
 {
     const struct shuffle_partition *wanted = &claim->partition;
     struct commit_obstacle obstacle =
-            commit_partition_plan_find_obstacle(c, &c->partitions, wanted);
+            commit_partition_plan_find_obstacle(c, &c->decided.partitions, wanted);
 
     if (!may_request(c) || !commit_self(c)->active) {
         explain_delay(c, now_ms, claim);
@@ -251,8 +251,8 @@ static bool release_abandoned(struct commit *c, uint64_t now_ms)
 {
     const struct shuffle_partition *reported = NULL;
 
-    for (size_t i = 0; i < c->partitions.entries.count; i++) {
-        const struct shuffle_partition *entry = &c->partitions.entries.items[i];
+    for (size_t i = 0; i < c->decided.partitions.entries.count; i++) {
+        const struct shuffle_partition *entry = &c->decided.partitions.entries.items[i];
         bool is_reported = reported != NULL && strcmp(reported->stage, entry->stage) == 0;
 
         if (!is_reported && commit_partition_is_held(entry) &&

@@ -40,13 +40,13 @@ int node_commit_init(struct node *n, struct error *err)
     control_memory_init(&n->parse.commit);
     control_memory_init(&n->parse.epochs);
     code = commit_init(&n->commit, &options, &n->streams.members, err);
-    n->commit_watch.roster = n->commit.roster;
+    n->commit_watch.roster = n->commit.decided.roster;
     if (code == 0 && n->commit.startup.has_lost_entries) {
         node_log(n, NODE_WARNING,
                 "the file \"commits\" in node.data_dir is incomplete after epoch %" PRIu64
                 "; this node may have forgotten a vote, so it does not vote until the other voters "
                 "have admitted it again",
-                commit_log_head(&n->commit.log));
+                commit_head(&n->commit));
     }
     return code;
 }
@@ -148,7 +148,7 @@ uint64_t node_commit_deadline_ms(const struct node *n)
 /* Tells the commit core which partitioned stages have a source on this node. */
 static void report_source_stages(struct node *n)
 {
-    const struct shuffle_partitions *entries = &n->commit.partitions.entries;
+    const struct shuffle_partitions *entries = &n->commit.decided.partitions.entries;
     struct stage_set stages = {.names = NULL};
 
     for (size_t at = 0; at < entries->count; at += entries->items[at].count) {

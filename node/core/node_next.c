@@ -109,11 +109,11 @@ static void pass_on_evictions(struct node *n)
     struct bytes stages[COMMIT_STAGES_MAX];
     char why[STAGE_REASON_BYTES];
 
-    if (n->commit.placements_count < COMMIT_STAGES_MAX) {
+    if (n->commit.decided.placements_count < COMMIT_STAGES_MAX) {
         return;
     }
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
-        stages[i] = bytes_text(n->commit.placements[i].stage);
+        stages[i] = bytes_text(n->commit.decided.placements[i].stage);
     }
     (void)snprintf(why, sizeof(why),
             "its stage had no sink and was dropped to make room for another, because a cluster has "

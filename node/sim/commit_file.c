@@ -110,12 +110,12 @@ static void check_written(const struct world *w, const struct world_node *n)
     uint64_t previous = running->local_cut.epoch - 1;
     uint64_t accepted_cut =
             commit_cut_id(accepted->proposer, accepted->generation, accepted->attempt);
-    bool has_value =
-            accepted->epoch == previous &&
-            commit_log_find(&running->log, previous, accepted_cut) == SHUFFLE_OUTCOME_COMMITTED;
+    bool has_value = accepted->epoch == previous &&
+                     commit_log_find(&running->decided.log, previous, accepted_cut) ==
+                             SHUFFLE_OUTCOME_COMMITTED;
 
-    if ((commit_log_head(&c->log) != previous && !has_value) ||
-            c->roster.epoch != running->roster.epoch) {
+    if ((commit_head(c) != previous && !has_value) ||
+            c->decided.roster.epoch != running->decided.roster.epoch) {
         world_fail(w, n->number, "has sent WRITTEN, but would forget epoch %" PRIu64, previous);
     }
     free_core(c);

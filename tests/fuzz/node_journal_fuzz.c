@@ -21,8 +21,8 @@ static void recover(struct bytes file)
 
     if (commit_init(c, &options, &members, NULL) == 0) {
         assert(!commit_next(c, &action));
-        assert(!c->startup.has_lost_entries || c->roster.history != 0);
-        commit_partition_table_check(&c->partitions);
+        assert(!c->startup.has_lost_entries || c->decided.roster.history != 0);
+        commit_partition_table_check(&c->decided.partitions);
         (void)commit_last_write(c, &write);
     }
     commit_close(c);

@@ -10,8 +10,8 @@
 
 bool commit_acceptor_is_next(const struct commit *c, const struct epoch_value *value)
 {
-    return value->epoch == commit_log_head(&c->log) + 1 &&
-           commit_history_of_proposer(value) == c->roster.history;
+    return value->epoch == commit_head(c) + 1 &&
+           commit_history_of_proposer(value) == c->decided.roster.history;
 }
 
 /* The acceptor's rule: it takes part only in the next epoch of its own history, and only in a term
@@ -34,7 +34,7 @@ void commit_acceptor_on_elect(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_elect *elect)
 {
     if (commit_compare_terms(elect->term, c->acceptor.promised) < 0 ||
-            (c->roster.history != 0 && elect->history != c->roster.history)) {
+            (c->decided.roster.history != 0 && elect->history != c->decided.roster.history)) {
         /* The refusal is this node's state, whose term or history makes the leader yield. */
         commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
         return;

@@ -21,8 +21,8 @@ static bool encode_entry(struct commit *c, struct commit_write *write)
 {
     const char *accepted = c->acceptor.accepted.text;
     const struct commit_journal_acceptor acceptor = {.promised = c->acceptor.promised,
-            .keeper = c->keeper,
-            .keeper_epoch = c->keeper_epoch,
+            .keeper = c->decided.keeper,
+            .keeper_epoch = c->decided.keeper_epoch,
             .accepted = bytes_text(accepted == NULL ? "" : accepted)};
 
     return commit_journal_append(&c->disk.journal, &acceptor, write);
@@ -85,7 +85,7 @@ void commit_disk_store_snapshot(struct commit *c, uint64_t now_ms)
  * roster. */
 static bool keeps_deciders(const struct commit *c, const struct epoch_value *value)
 {
-    return value->has_cut && c->roster.history != 0 && value->keeper == c->keeper;
+    return value->has_cut && c->decided.roster.history != 0 && value->keeper == c->decided.keeper;
 }
 
 void commit_disk_add_decision(struct commit *c, uint64_t now_ms, const struct epoch_value *value)

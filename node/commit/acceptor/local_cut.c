@@ -64,7 +64,7 @@ void commit_local_cut_begin(
 {
     const struct epoch_value *value = &prepare->value;
 
-    assert(value->epoch == commit_log_head(&c->log) + 1);
+    assert(value->epoch == commit_head(c) + 1);
     assert(commit_compare_terms(value->term, c->acceptor.promised) == 0);
     /* A new cut shows that the previous one, if it is still running, was abandoned. */
     commit_local_cut_cancel(c, SHUFFLE_OUTCOME_ABORTED);
@@ -110,7 +110,7 @@ void commit_local_cut_send_blocked(struct commit *c, uint64_t to)
     const struct shuffle_member *self = commit_self(c);
     struct stage_reasons waits = {.items = NULL};
     struct epoch_blocked blocked = {.term = c->acceptor.promised,
-            .epoch = commit_log_head(&c->log),
+            .epoch = commit_head(c),
             .attempt = c->local_cut.cut_id == 0 ? 0 : c->local_cut.attempt};
 
     stage_reasons_set(&waits, c->local_cut.blocked.items, c->local_cut.blocked.count);

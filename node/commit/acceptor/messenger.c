@@ -36,33 +36,33 @@ static bool encode_state(
     struct control_stage_epoch lagging[COMMIT_STAGES_MAX];
     struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
     struct epoch_state state = {.promised = c->acceptor.promised,
-            .epoch = commit_log_head(&c->log),
-            .keeper = c->keeper,
-            .keeper_epoch = c->keeper_epoch,
+            .epoch = commit_head(c),
+            .keeper = c->decided.keeper,
+            .keeper_epoch = c->decided.keeper_epoch,
             .placements = placements,
-            .placements_count = c->placements_count,
-            .cut_epoch = c->cut_epoch,
+            .placements_count = c->decided.placements_count,
+            .cut_epoch = c->decided.cut_epoch,
             .lagging = lagging,
-            .names = c->named_sources.items,
-            .names_count = c->named_sources.count,
-            .removal_epoch = c->removal_epoch,
+            .names = c->decided.named_sources.items,
+            .names_count = c->decided.named_sources.count,
+            .removal_epoch = c->decided.removal_epoch,
             .accepted =
                     bytes_text(c->acceptor.accepted.text == NULL ? "" : c->acceptor.accepted.text),
             .disk = commit_self(c)->epochs.disk};
 
-    for (size_t i = 0; i < c->placements_count; i++) {
-        const struct commit_placement *placement = &c->placements[i];
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        const struct commit_placement *placement = &c->decided.placements[i];
         struct bytes stage = bytes_text(placement->stage);
 
         placements[i] = (struct shuffle_cut_placement){stage, placement->sinks};
-        if (placement->cut_epoch < c->cut_epoch) {
+        if (placement->cut_epoch < c->decided.cut_epoch) {
             lagging[state.lagging_count++] =
                     (struct control_stage_epoch){stage, placement->cut_epoch};
         }
     }
-    commit_roster_write(&c->roster, &state.roster);
-    commit_partition_table_write(&c->partitions, &state);
-    commit_log_write(&c->log, &log);
+    commit_roster_write(&c->decided.roster, &state.roster);
+    commit_partition_table_write(&c->decided.partitions, &state);
+    commit_log_write(&c->decided.log, &log);
     state.log = writer_bytes(&log);
     if (kind == EPOCH_REFUSE) {
         return commit_messenger_encode(

@@ -100,8 +100,8 @@ static void choose_nodes(struct commit *c, uint64_t now_ms, bool is_in_use)
     if (commit_self(c)->epochs.unreachable_count > 0) {
         keep_replying_node(c);
     }
-    for (size_t i = 0; is_suspicious && i < c->roster.voters_count; i++) {
-        watch(c, c->roster.voters[i].id);
+    for (size_t i = 0; is_suspicious && i < c->decided.roster.voters_count; i++) {
+        watch(c, c->decided.roster.voters[i].id);
     }
     for (size_t i = 0; i < c->blocked.silent_count; i++) {
         watch(c, c->blocked.silent[i].id);

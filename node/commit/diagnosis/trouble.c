@@ -22,8 +22,8 @@ static const char *list_absent(const struct commit *c, char text[static IDS_BYTE
     size_t size = 0;
 
     text[0] = '\0';
-    for (size_t i = 0; i < c->roster.voters_count; i++) {
-        const struct control_node *voter = &c->roster.voters[i];
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        const struct control_node *voter = &c->decided.roster.voters[i];
 
         if (!commit_voter_is_present(c, voter)) {
             size += (size_t)snprintf(text + size, IDS_BYTES - size, " %" PRIu64, voter->id);
@@ -34,9 +34,9 @@ static const char *list_absent(const struct commit *c, char text[static IDS_BYTE
 
 static uint64_t find_first_absent(const struct commit *c)
 {
-    for (size_t i = 0; i < c->roster.voters_count; i++) {
-        if (!commit_voter_is_present(c, &c->roster.voters[i])) {
-            return c->roster.voters[i].id;
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        if (!commit_voter_is_present(c, &c->decided.roster.voters[i])) {
+            return c->decided.roster.voters[i].id;
         }
     }
     return 0;
@@ -53,8 +53,8 @@ static bool may_be_out_of_reach(const struct commit *c, uint64_t id)
 
 static bool may_any_voter_be_out_of_reach(const struct commit *c)
 {
-    for (size_t i = 0; i < c->roster.voters_count; i++) {
-        if (may_be_out_of_reach(c, c->roster.voters[i].id)) {
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        if (may_be_out_of_reach(c, c->decided.roster.voters[i].id)) {
             return true;
         }
     }
@@ -66,7 +66,7 @@ static void explain_voters(const struct commit *c, struct error *why)
     bool has_doubt = may_any_voter_be_out_of_reach(c);
     char absent[IDS_BYTES];
 
-    if (c->roster.voters_count == 1) {
+    if (c->decided.roster.voters_count == 1) {
         (void)error_set(why, 0,
                 "waiting for node%s, the only voter%s; start it with its data, or if that is lost, "
                 "run: weft forget node%s --force",
@@ -77,7 +77,7 @@ static void explain_voters(const struct commit *c, struct error *why)
                 "waiting for a majority of the voters (%zu of %zu are up)%s; start more, or if "
                 "their "
                 "data is lost, run: weft forget node%s --force",
-                commit_quorum_count_present(c), c->roster.voters_count,
+                commit_quorum_count_present(c), c->decided.roster.voters_count,
                 has_doubt ? "; the rest may be out of reach" : "", list_absent(c, absent));
     }
 }
@@ -90,7 +90,9 @@ static uint64_t find_needed_node(const struct commit *c)
     if (holder != 0) {
         return holder;
     }
-    return commit_keeper_is_absent(c) && c->keeper != COMMIT_KEEPER_FENCE ? c->keeper : 0;
+    return commit_keeper_is_absent(c) && c->decided.keeper != COMMIT_KEEPER_FENCE
+                   ? c->decided.keeper
+                   : 0;
 }
 
 uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why)
@@ -99,7 +101,7 @@ uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, needed);
 
     assert(!commit_quorum_is_possible(c));
-    if (c->roster.history != 0) {
+    if (c->decided.roster.history != 0) {
         explain_voters(c, why);
         return find_first_absent(c);
     }
@@ -111,7 +113,7 @@ uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why
                 ", which knows the latest commits%s; start it with its data, or if that is lost, "
                 "run: weft forget node %" PRIu64 " --force",
                 needed, may_be_out_of_reach(c, needed) ? " and may be out of reach" : "", needed);
-    } else if (c->keeper == COMMIT_KEEPER_FENCE) {
+    } else if (c->decided.keeper == COMMIT_KEEPER_FENCE) {
         (void)error_set(why, 0,
                 "waiting for the voters, whose list an older version of Weft has dropped; they "
                 "may be out of reach; start them, or if they are lost, run: weft forget node "
@@ -142,7 +144,7 @@ static const struct shuffle_member *find_foreign(const struct commit *c)
 static void explain_foreign(
         const struct commit *c, const struct shuffle_member *foreign, struct error *why)
 {
-    if (foreign->epochs.history == c->roster.former_history) {
+    if (foreign->epochs.history == c->decided.roster.former_history) {
         (void)error_set(why, 0,
                 "node %" PRIu64 " still has the commit history that a forced recovery has "
                 "replaced; if that lasts, stop all such nodes, delete the file "
@@ -166,9 +168,9 @@ static uint64_t find_unreachable(const struct commit *c)
     if (leader != c->options.id) {
         return commit_links_is_in_use(c) && commit_links_is_unreachable(c, leader) ? leader : 0;
     }
-    for (size_t i = 0; commit_links_is_isolated(c) && i < c->roster.voters_count; i++) {
-        if (commit_links_is_unreachable(c, c->roster.voters[i].id)) {
-            return c->roster.voters[i].id;
+    for (size_t i = 0; commit_links_is_isolated(c) && i < c->decided.roster.voters_count; i++) {
+        if (commit_links_is_unreachable(c, c->decided.roster.voters[i].id)) {
+            return c->decided.roster.voters[i].id;
         }
     }
     return 0;
@@ -178,8 +180,8 @@ enum commit_trouble commit_find_trouble(const struct commit *c, struct error *wh
 {
     const struct shuffle_member *foreign = find_foreign(c);
     uint64_t unreachable = find_unreachable(c);
-    bool is_needed = commit_log_head(&c->log) > 0 || c->waiting.count > 0 ||
-                     commit_history_find_holder(c) != 0;
+    bool is_needed =
+            commit_head(c) > 0 || c->waiting.count > 0 || commit_history_find_holder(c) != 0;
 
     if (c->disk.is_failing) {
         (void)error_set(why, 0,

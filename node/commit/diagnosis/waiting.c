@@ -155,7 +155,7 @@ static bool is_in_use(const struct commit *c, const struct shuffle_partition *fi
 static void add_missing_partitions(
         const struct commit *c, const struct shuffle_reason *obstacle, struct stage_reasons *found)
 {
-    const struct shuffle_partitions *entries = &c->partitions.entries;
+    const struct shuffle_partitions *entries = &c->decided.partitions.entries;
     struct shuffle_reason why;
 
     for (size_t at = 0; at < entries->count; at += entries->items[at].count) {
@@ -204,7 +204,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
     size_t count = commit_stages_list(c, names);
     uint64_t unable = commit_participants_find_unable_node(c);
     struct shuffle_reason why;
-    bool has_obstacle = (count > 0 || c->partitions.entries.count > 0) &&
+    bool has_obstacle = (count > 0 || c->decided.partitions.entries.count > 0) &&
                         commit_waiting_explain(c, now_ms, &why);
 
     add_missing_partitions(c, has_obstacle ? &why : NULL, &found);

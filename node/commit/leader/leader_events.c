@@ -28,8 +28,8 @@ enum {
 /* Returns whether the node with that state could learn something from this node's state. */
 static bool lacks_state(const struct commit *c, const struct epoch_state *state)
 {
-    return (c->roster.history != 0 && state->roster.history != c->roster.history) ||
-           state->epoch < commit_log_head(&c->log);
+    return (c->decided.roster.history != 0 && state->roster.history != c->decided.roster.history) ||
+           state->epoch < commit_head(c);
 }
 
 /* Draws a leader's conclusions from the state of a member that has not followed it. The member may
@@ -37,7 +37,7 @@ static bool lacks_state(const struct commit *c, const struct epoch_state *state)
 static void learn_from_dissent(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
 {
-    uint64_t head = commit_log_head(&c->log);
+    uint64_t head = commit_head(c);
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, from);
 
     if (c->lead.phase == COMMIT_PHASE_FOLLOWING) {
@@ -59,7 +59,7 @@ static void learn_from_dissent(
 void commit_leader_events_on_state_request(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
 {
-    if (lacks_state(c, state) || state->epoch == commit_log_head(&c->log)) {
+    if (lacks_state(c, state) || state->epoch == commit_head(c)) {
         commit_messenger_send_state(c, from, EPOCH_STATE);
     }
     learn_from_dissent(c, now_ms, from, state);

@@ -62,8 +62,8 @@ static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct e
 struct epoch_message commit_phases_make_elect_message(const struct commit *c)
 {
     return (struct epoch_message){EPOCH_ELECT, .elect = {.term = c->lead.term,
-                                                       .epoch = commit_log_head(&c->log),
-                                                       .history = c->roster.history}};
+                                                       .epoch = commit_head(c),
+                                                       .history = c->decided.roster.history}};
 }
 
 static void send_elect(struct commit *c, uint64_t now_ms)
@@ -109,7 +109,7 @@ static void end_election(struct commit *c, uint64_t now_ms)
     c->lead.change = commit_voters_choose(c, &c->lead.roster);
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.term_progress = COMMIT_ELECTED;
-    if (value->text != NULL && value->decoded.epoch == commit_log_head(&c->log) + 1) {
+    if (value->text != NULL && value->decoded.epoch == commit_head(c) + 1) {
         struct epoch_value next = value->decoded;
 
         /* A forced recovery only rescues records. Completing a change of the voters could restore
@@ -130,7 +130,7 @@ static void note_accepted(struct commit *c, const struct epoch_value *reported)
 {
     const struct epoch_value *best = &c->lead.value.decoded;
 
-    if (commit_history_of_proposer(reported) != c->roster.history) {
+    if (commit_history_of_proposer(reported) != c->decided.roster.history) {
         return;
     }
     if (c->lead.value.text == NULL || reported->epoch > best->epoch ||
@@ -187,8 +187,8 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
     }
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.next_proposal_ms = now_ms + pause_ms;
-    for (size_t i = 0; i < c->placements_count; i++) {
-        c->placements[i].demand.is_due |= !c->placements[i].demand.is_resting;
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        c->decided.placements[i].demand.is_due |= !c->decided.placements[i].demand.is_resting;
     }
     commit_agenda_add(c, c->lead.is_cut_selective ? COMMIT_DUE_STAGES : COMMIT_DUE_CUT);
 }
@@ -220,10 +220,10 @@ void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
     shuffle_names_clear(&c->lead.named_sources);
     shuffle_partitions_clear(&c->lead.written_partitions);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
-    for (size_t i = 0; i < c->placements_count; i++) {
-        struct commit_stage_demand *demand = &c->placements[i].demand;
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        struct commit_stage_demand *demand = &c->decided.placements[i].demand;
 
-        c->placements[i].pace.running_ms = 0;
+        c->decided.placements[i].pace.running_ms = 0;
         demand->is_due &= demand->is_resting;
         demand->is_announced &= demand->is_resting;
     }
@@ -301,7 +301,7 @@ static bool add_partitions_to_value(struct commit *c)
 /* Returns whether the answer is for this term and for the epoch that is being decided. */
 static bool is_current(const struct commit *c, struct epoch_term term, uint64_t epoch)
 {
-    return commit_compare_terms(term, c->lead.term) == 0 && epoch == commit_log_head(&c->log) + 1;
+    return commit_compare_terms(term, c->lead.term) == 0 && epoch == commit_head(c) + 1;
 }
 
 /* The marks of a node's sources and sinks can cancel out in its checksum, so a node with sinks is

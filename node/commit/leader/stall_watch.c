@@ -57,8 +57,7 @@ static void add_waits_to_report(const struct commit *c, struct stage_reasons *wa
 static void report_waiting(struct commit *c)
 {
     uint64_t *ids = xcalloc(c->members->count + 1, sizeof(*ids));
-    struct epoch_blocked blocked = {
-            .term = c->lead.term, .epoch = commit_log_head(&c->log), .members = ids};
+    struct epoch_blocked blocked = {.term = c->lead.term, .epoch = commit_head(c), .members = ids};
     struct stage_reasons waits = {.items = NULL};
 
     add_waits_to_report(c, &waits);

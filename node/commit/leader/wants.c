@@ -16,11 +16,12 @@ enum {
 void commit_wants_on_voter_removal(struct commit *c, uint64_t now_ms, uint64_t from,
         const struct epoch_want_voter_removal *want)
 {
-    if (want->roster_epoch > c->roster.epoch) {
+    if (want->roster_epoch > c->decided.roster.epoch) {
         commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
         return;
     }
-    if (want->history != c->roster.history || want->roster_epoch != c->roster.epoch) {
+    if (want->history != c->decided.roster.history ||
+            want->roster_epoch != c->decided.roster.epoch) {
         commit_messenger_send_state(c, from, EPOCH_STATE);
         return;
     }
@@ -88,8 +89,8 @@ void commit_wants_on_cut(
         placement->demand.is_announced = want->interval_ms == 0;
         return;
     }
-    for (size_t i = 0; want->interval_ms == 0 && i < c->placements_count; i++) {
-        c->placements[i].demand.is_due |= c->placements[i].demand.is_announced;
+    for (size_t i = 0; want->interval_ms == 0 && i < c->decided.placements_count; i++) {
+        c->decided.placements[i].demand.is_due |= c->decided.placements[i].demand.is_announced;
     }
     placement->demand.is_due = true;
     commit_agenda_add(c, COMMIT_DUE_STAGES);
@@ -102,7 +103,7 @@ void commit_wants_on_outcome(
     if (want->epoch > c->agenda.wanted_epoch) {
         c->agenda.wanted_epoch = want->epoch;
     }
-    if (want->epoch <= commit_log_head(&c->log)) {
+    if (want->epoch <= commit_head(c)) {
         /* The requested epoch is decided already, and the sender has missed it. */
         commit_messenger_send_state(c, from, EPOCH_STATE);
     }

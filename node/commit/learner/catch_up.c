@@ -37,14 +37,14 @@ static bool has_accepted_cut(const struct epoch_state *state)
 static bool is_cut_unshared(
         const struct commit *c, const struct commit_log *other, uint64_t cut_epoch)
 {
-    return cut_epoch != 0 && !commit_log_shares(&c->log, other, cut_epoch);
+    return cut_epoch != 0 && !commit_log_shares(&c->decided.log, other, cut_epoch);
 }
 
 /* Returns whether this node knows of a cut that the other log lacks. That includes a cut that is
  * still running here or is only accepted, because other nodes may have decided it. */
 static bool has_cut_to_lose(const struct commit *c, const struct commit_log *other)
 {
-    return is_cut_unshared(c, other, c->cut_epoch) || c->local_cut.cut_id != 0 ||
+    return is_cut_unshared(c, other, c->decided.cut_epoch) || c->local_cut.cut_id != 0 ||
            c->acceptor.accepted.decoded.has_cut;
 }
 
@@ -52,7 +52,7 @@ static bool may_discard_state(
         const struct commit *c, const struct epoch_state *state, const struct commit_log *log)
 {
     return !has_cut_to_lose(c, log) &&
-           (c->roster.history == 0 || state->roster.history < c->roster.history ||
+           (c->decided.roster.history == 0 || state->roster.history < c->decided.roster.history ||
                    is_cut_unshared(c, log, state->cut_epoch) || has_accepted_cut(state));
 }
 
@@ -60,8 +60,8 @@ static bool may_discard_state(
 static void discard_state(struct commit *c)
 {
     commit_history_renew_disk_id(c);
-    c->log.count = 0;
-    c->cut_epoch = 0;
+    c->decided.log.count = 0;
+    c->decided.cut_epoch = 0;
     commit_placement_table_clear(c);
     commit_name_table_discard(c);
     commit_partition_holders_discard(c);
@@ -73,17 +73,18 @@ static void discard_state(struct commit *c)
  * must adopt the state. */
 static bool join_history(struct commit *c, const struct epoch_state *state)
 {
-    bool is_successor = c->roster.history == 0 || c->roster.history == state->roster.former_history;
+    bool is_successor = c->decided.roster.history == 0 ||
+                        c->decided.roster.history == state->roster.former_history;
     struct commit_log log = {.count = 0};
 
-    assert(state->roster.history != 0 && state->roster.history != c->roster.history);
-    if (state->roster.history == c->roster.former_history || state->epoch == 0 ||
+    assert(state->roster.history != 0 && state->roster.history != c->decided.roster.history);
+    if (state->roster.history == c->decided.roster.former_history || state->epoch == 0 ||
             !commit_log_merge(&log, state->log) || commit_log_head(&log) != state->epoch) {
         return false;
     }
-    if (!is_successor || !commit_log_extends(&log, &c->log)) {
+    if (!is_successor || !commit_log_extends(&log, &c->decided.log)) {
         if (!may_discard_state(c, state, &log)) {
-            if (c->roster.history == 0) {
+            if (c->decided.roster.history == 0) {
                 commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
             }
             return false;
@@ -105,8 +106,8 @@ static void end_streams_that_missed_a_cut(struct commit *c, const struct epoch_v
     struct bytes spared[COMMIT_STAGES_MAX];
     size_t count = 0;
 
-    for (size_t i = 0; i < c->placements_count; i++) {
-        const struct commit_placement *placement = &c->placements[i];
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        const struct commit_placement *placement = &c->decided.placements[i];
 
         if (placement->cut_epoch <= previous_head || placement->cut_epoch == own_cut_epoch) {
             spared[count++] = bytes_text(placement->stage);
@@ -131,7 +132,7 @@ static void confirm_state(struct commit *c)
 static void restore_dropped_fields(
         struct commit *c, uint64_t now_ms, const struct epoch_state *state)
 {
-    if (state->partitions_epoch > c->partitions.changed_epoch) {
+    if (state->partitions_epoch > c->decided.partitions.changed_epoch) {
         commit_placement_table_replace(c, state);
         commit_partition_holders_replace(c, state);
         c->startup.may_be_stale = true;
@@ -146,7 +147,7 @@ static void restore_dropped_fields(
 static bool is_starting_and_idle(const struct commit *c)
 {
     return !c->startup.has_joined && c->local_cut.cut_id == 0 &&
-           (c->startup.may_be_stale || c->placements_count == 0);
+           (c->startup.may_be_stale || c->decided.placements_count == 0);
 }
 
 /* Copies a newer state, but holds its placements back from the streams until they are confirmed. */
@@ -168,7 +169,7 @@ static void adopt_while_running(
     enum shuffle_outcome_code outcome =
             c->local_cut.cut_id == 0
                     ? SHUFFLE_OUTCOME_UNKNOWN
-                    : commit_log_find(&c->log, c->local_cut.epoch, c->local_cut.cut_id);
+                    : commit_log_find(&c->decided.log, c->local_cut.epoch, c->local_cut.cut_id);
     uint64_t own_cut_epoch = outcome == SHUFFLE_OUTCOME_COMMITTED ? c->local_cut.epoch : 0;
     struct commit_action action = commit_local_cut_end(c, outcome);
     const struct epoch_value all = {
@@ -194,10 +195,10 @@ static void adopt_while_running(
 
 static void adopt_later_epochs(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
 {
-    uint64_t previous_head = commit_log_head(&c->log);
+    uint64_t previous_head = commit_head(c);
 
     assert(state->epoch > previous_head);
-    if (!commit_log_merge(&c->log, state->log)) {
+    if (!commit_log_merge(&c->decided.log, state->log)) {
         return;
     }
     if (is_starting_and_idle(c)) {
@@ -213,9 +214,9 @@ static void adopt_other_history(struct commit *c, uint64_t now_ms, const struct 
     if (!join_history(c, state)) {
         return;
     }
-    if (state->epoch == commit_log_head(&c->log)) {
+    if (state->epoch == commit_head(c)) {
         restore_dropped_fields(c, now_ms, state);
-    } else if (state->epoch > commit_log_head(&c->log)) {
+    } else if (state->epoch > commit_head(c)) {
         adopt_later_epochs(c, now_ms, state);
     }
 }
@@ -285,8 +286,8 @@ bool commit_catch_up_request_newer_table(struct commit *c)
         const struct shuffle_member_entry *entry = &c->members->items[c->startup.turn++ % count];
 
         if (commit_participants_include(c, entry) &&
-                entry->facts.epochs.history == c->roster.history &&
-                entry->facts.epochs.partitions_epoch > commit_log_head(&c->log)) {
+                entry->facts.epochs.history == c->decided.roster.history &&
+                entry->facts.epochs.partitions_epoch > commit_head(c)) {
             commit_messenger_send_state(c, entry->facts.id, EPOCH_STATE_REQUEST);
             return true;
         }

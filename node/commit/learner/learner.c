@@ -17,17 +17,18 @@
 static void adopt_roster_and_keeper(
         struct commit *c, const struct epoch_roster *roster, uint64_t keeper)
 {
-    bool has_changed = roster->history != c->roster.history || roster->epoch != c->roster.epoch ||
-                       (roster->history == 0 && keeper != c->keeper);
+    bool has_changed = roster->history != c->decided.roster.history ||
+                       roster->epoch != c->decided.roster.epoch ||
+                       (roster->history == 0 && keeper != c->decided.keeper);
 
-    if (c->keeper != keeper || c->keeper_epoch == 0) {
-        c->keeper = keeper;
-        c->keeper_epoch = commit_log_head(&c->log);
+    if (c->decided.keeper != keeper || c->decided.keeper_epoch == 0) {
+        c->decided.keeper = keeper;
+        c->decided.keeper_epoch = commit_head(c);
     }
-    if (roster->history != c->roster.history) {
+    if (roster->history != c->decided.roster.history) {
         commit_self(c)->epochs.history = roster->history;
     }
-    commit_roster_read(&c->roster, roster);
+    commit_roster_read(&c->decided.roster, roster);
     if (has_changed) {
         commit_leadership_drop_forget_order(c);
         commit_leadership_step_down(c);
@@ -37,14 +38,14 @@ static void adopt_roster_and_keeper(
 static void conclude(
         struct commit *c, uint64_t now_ms, const struct epoch_roster *roster, uint64_t keeper)
 {
-    if (roster->former_history != 0 && roster->former_history == c->roster.history) {
+    if (roster->former_history != 0 && roster->former_history == c->decided.roster.history) {
         commit_history_note_recovery(c, now_ms);
     }
     adopt_roster_and_keeper(c, roster, keeper);
-    if (c->acceptor.accepted.decoded.epoch <= commit_log_head(&c->log)) {
+    if (c->acceptor.accepted.decoded.epoch <= commit_head(c)) {
         commit_kept_value_clear(&c->acceptor.accepted);
     }
-    if (roster->history != 0 && c->partitions.changed_epoch == 0 && c->claims.count > 0) {
+    if (roster->history != 0 && c->decided.partitions.changed_epoch == 0 && c->claims.count > 0) {
         /* The first claims have been waiting for a history. */
         c->claims.review_ms = now_ms;
     }
@@ -61,17 +62,18 @@ void commit_learner_finish(
  * did not skip. */
 static void add_epoch(struct commit *c, const struct epoch_value *value)
 {
-    assert(value->epoch == commit_log_head(&c->log) + 1);
-    commit_log_add(&c->log, value->epoch, value->proposer, value->generation, value->attempt);
+    assert(value->epoch == commit_head(c) + 1);
+    commit_log_add(
+            &c->decided.log, value->epoch, value->proposer, value->generation, value->attempt);
     if (!value->has_cut) {
         return;
     }
-    for (size_t i = 0; i < c->placements_count; i++) {
-        if (!commit_skips_stage(value, bytes_text(c->placements[i].stage))) {
-            c->placements[i].cut_epoch = value->epoch;
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        if (!commit_skips_stage(value, bytes_text(c->decided.placements[i].stage))) {
+            c->decided.placements[i].cut_epoch = value->epoch;
         }
     }
-    c->cut_epoch = value->epoch;
+    c->decided.cut_epoch = value->epoch;
 }
 
 /* Placements that were restored from disk reach the streams only once they are known to be current.
@@ -80,11 +82,11 @@ void commit_learner_confirm_placements(struct commit *c)
 {
     struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
     const struct epoch_value current = {
-            .placements = placements, .placements_count = c->placements_count};
+            .placements = placements, .placements_count = c->decided.placements_count};
 
-    for (size_t i = 0; i < c->placements_count; i++) {
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
         placements[i] = (struct shuffle_cut_placement){
-                bytes_text(c->placements[i].stage), c->placements[i].sinks};
+                bytes_text(c->decided.placements[i].stage), c->decided.placements[i].sinks};
     }
     if (c->startup.may_be_stale) {
         commit_partition_holders_install(c);
@@ -122,7 +124,7 @@ void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_
 void commit_learner_replay(struct commit *c, const struct epoch_value *value)
 {
     add_epoch(c, value);
-    commit_partition_table_apply(&c->partitions, value);
+    commit_partition_table_apply(&c->decided.partitions, value);
     commit_placement_table_set(c, value->placements, value->placements_count);
     commit_name_table_apply(c, value);
     adopt_roster_and_keeper(c, &value->roster, value->keeper);

@@ -12,20 +12,20 @@ static bool restore_snapshot(struct commit *c, struct control_memory *memory, st
     const struct epoch_state *state = &msg.state;
 
     if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_STATE ||
-            !commit_log_merge(&c->log, state->log) ||
+            !commit_log_merge(&c->decided.log, state->log) ||
             (state->accepted.size > 0 &&
                     !commit_kept_value_parse(&c->acceptor.accepted, state->accepted))) {
         return false;
     }
     c->acceptor.promised = state->promised;
-    commit_roster_read(&c->roster, &state->roster);
+    commit_roster_read(&c->decided.roster, &state->roster);
     commit_self(c)->epochs.history = state->roster.history;
     commit_self(c)->epochs.disk = state->disk;
-    c->keeper = state->keeper;
-    c->keeper_epoch = state->keeper_epoch != 0 ? state->keeper_epoch : state->epoch;
+    c->decided.keeper = state->keeper;
+    c->decided.keeper_epoch = state->keeper_epoch != 0 ? state->keeper_epoch : state->epoch;
     commit_placement_table_replace(c, state);
     commit_name_table_replace(c, state, 0);
-    commit_partition_table_read(&c->partitions, state);
+    commit_partition_table_read(&c->decided.partitions, state);
     return true;
 }
 
@@ -34,7 +34,7 @@ static bool restore_decided(struct commit *c, struct control_memory *memory, str
     struct epoch_message msg;
 
     if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_ACCEPT ||
-            msg.accept.epoch == 0 || msg.accept.epoch != commit_log_head(&c->log) + 1) {
+            msg.accept.epoch == 0 || msg.accept.epoch != commit_head(c) + 1) {
         return false;
     }
     commit_learner_replay(c, &msg.accept);
@@ -44,8 +44,8 @@ static bool restore_decided(struct commit *c, struct control_memory *memory, str
 static bool restore_acceptor(struct commit *c, const struct commit_journal_acceptor *acceptor)
 {
     c->acceptor.promised = acceptor->promised;
-    c->keeper = acceptor->keeper;
-    c->keeper_epoch = acceptor->keeper_epoch;
+    c->decided.keeper = acceptor->keeper;
+    c->decided.keeper_epoch = acceptor->keeper_epoch;
     commit_kept_value_clear(&c->acceptor.accepted);
     return acceptor->accepted.size == 0 ||
            commit_kept_value_parse(&c->acceptor.accepted, acceptor->accepted);
@@ -69,7 +69,7 @@ static bool restore_entries(
         case COMMIT_JOURNAL_DAMAGED:
             c->startup.has_lost_entries = true;
             commit_history_renew_disk_id(c);
-            return c->roster.history != 0;
+            return c->decided.roster.history != 0;
         case COMMIT_JOURNAL_MALFORMED:
             return false;
         }
@@ -87,7 +87,8 @@ bool commit_recovery_restore(struct commit *c, struct bytes file)
     ok = commit_journal_reader_init(&reader, file) &&
          restore_snapshot(c, &memory, reader.snapshot) && restore_entries(c, &memory, &reader);
     c->disk.has_journal = reader.file_bytes != 0;
-    c->startup.may_be_stale = c->placements_count > 0 || c->partitions.changed_epoch != 0;
+    c->startup.may_be_stale =
+            c->decided.placements_count > 0 || c->decided.partitions.changed_epoch != 0;
     while (actions_pop(&c->actions) != NULL) {
         /* No source is attached yet, so the changes of names need not be reported. */
     }

@@ -110,7 +110,7 @@ static void add_silent(struct commit *c, uint64_t now_ms, uint64_t id)
 
 void commit_blocked_mark_unreachable(struct commit *c, uint64_t now_ms)
 {
-    for (size_t i = 0; c->roster.history != 0 && i < c->links.count; i++) {
+    for (size_t i = 0; c->decided.roster.history != 0 && i < c->links.count; i++) {
         if (commit_links_is_unreachable(c, c->links.items[i].id)) {
             add_silent(c, now_ms, c->links.items[i].id);
             commit_agenda_add(c, COMMIT_DUE_CUT);
@@ -160,8 +160,8 @@ void commit_blocked_check_silent(struct commit *c, uint64_t now_ms)
             give_up_if_overdue(c, now_ms, &c->blocked.silent[i++]);
         }
     }
-    for (size_t i = 0; i < c->placements_count; i++) {
-        const struct commit_placement *placement = &c->placements[i];
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        const struct commit_placement *placement = &c->decided.placements[i];
 
         for (size_t k = 0; k < shuffle_wire_sinks_count(&placement->sinks); k++) {
             struct shuffle_sink_id sink = shuffle_wire_sink_at(&placement->sinks, k);
@@ -358,8 +358,8 @@ static void add_reported(const struct commit *c, struct stage_reasons *found)
 
 static void add_silent_sinks(const struct commit *c, struct stage_reasons *found)
 {
-    for (size_t i = 0; c->blocked.silent_count > 0 && i < c->placements_count; i++) {
-        const struct commit_placement *placement = &c->placements[i];
+    for (size_t i = 0; c->blocked.silent_count > 0 && i < c->decided.placements_count; i++) {
+        const struct commit_placement *placement = &c->decided.placements[i];
 
         for (size_t k = 0; k < shuffle_wire_sinks_count(&placement->sinks); k++) {
             uint64_t node = shuffle_wire_sink_at(&placement->sinks, k).node;

@@ -50,15 +50,15 @@ static bool all_know_keeper(const struct commit *c)
 
 bool commit_keeper_is_vacant(const struct commit *c)
 {
-    return c->roster.history == 0 && c->options.expect == 0 && c->keeper == 0;
+    return c->decided.roster.history == 0 && c->options.expect == 0 && c->decided.keeper == 0;
 }
 
 bool commit_keeper_agrees(const struct commit *c)
 {
-    const struct commit_participant *keeper = commit_participants_find(&c->lead, c->keeper);
+    const struct commit_participant *keeper = commit_participants_find(&c->lead, c->decided.keeper);
 
-    assert(c->roster.history == 0);
-    if (c->keeper != 0 && (keeper == NULL || !keeper->has_answered)) {
+    assert(c->decided.roster.history == 0);
+    if (c->decided.keeper != 0 && (keeper == NULL || !keeper->has_answered)) {
         return false;
     }
     if (c->options.expect > 0) {
@@ -66,17 +66,18 @@ bool commit_keeper_agrees(const struct commit *c)
     }
     if (c->lead.phase == COMMIT_PHASE_ELECTING) {
         return have_old_nodes_answered(c) &&
-               (c->keeper != 0 || c->keeper_epoch <= commit_log_head(&c->log));
+               (c->decided.keeper != 0 || c->decided.keeper_epoch <= commit_head(c));
     }
-    return c->keeper != 0 || c->lead.value.decoded.keeper == COMMIT_KEEPER_FENCE ||
+    return c->decided.keeper != 0 || c->lead.value.decoded.keeper == COMMIT_KEEPER_FENCE ||
            all_know_keeper(c);
 }
 
 bool commit_keeper_is_absent(const struct commit *c)
 {
-    const struct shuffle_member_entry *keeper = commit_participants_find_node(c, c->keeper);
+    const struct shuffle_member_entry *keeper = commit_participants_find_node(c, c->decided.keeper);
 
-    return c->roster.history == 0 && c->keeper != 0 && c->keeper != c->options.id &&
+    return c->decided.roster.history == 0 && c->decided.keeper != 0 &&
+           c->decided.keeper != c->options.id &&
            (keeper == NULL || !commit_participants_include(c, keeper));
 }
 
@@ -84,9 +85,9 @@ bool commit_keeper_is_absent(const struct commit *c)
 
 bool commit_keeper_must_change(const struct commit *c, const struct commit_plan *plan)
 {
-    const struct shuffle_member_entry *keeper = shuffle_members_find(c->members, c->keeper);
+    const struct shuffle_member_entry *keeper = shuffle_members_find(c->members, c->decided.keeper);
 
-    return c->roster.history == 0 && c->keeper != 0 &&
+    return c->decided.roster.history == 0 && c->decided.keeper != 0 &&
            (!plan->has_sinks || (keeper != NULL && commit_participants_include(c, keeper) &&
                                         keeper->facts.draining));
 }
@@ -95,10 +96,11 @@ uint64_t commit_keeper_choose(
         const struct commit *c, const struct commit_plan *plan, const struct commit_roster *next)
 {
     if (next->history == 0) {
-        return c->options.expect == 0 && (plan->has_sinks || c->keeper == 0) ? c->options.id : 0;
+        return c->options.expect == 0 && (plan->has_sinks || c->decided.keeper == 0) ? c->options.id
+                                                                                     : 0;
     }
-    return next->voters_count == 1 && next->history == c->roster.history &&
-                           commit_roster_has_same_voters(next, &c->roster) &&
+    return next->voters_count == 1 && next->history == c->decided.roster.history &&
+                           commit_roster_has_same_voters(next, &c->decided.roster) &&
                            !commit_partition_plan_leaves_any(c, &plan->partitions)
                    ? next->voters[0].id
                    : COMMIT_KEEPER_FENCE;
@@ -123,7 +125,7 @@ bool commit_keeper_rule_is_required(const struct commit *c, struct error *why)
 {
     uint64_t outdated;
 
-    if (c->roster.history != 0) {
+    if (c->decided.roster.history != 0) {
         return false;
     }
     outdated = commit_keeper_find_outdated(c, false);
@@ -134,7 +136,7 @@ bool commit_keeper_rule_is_required(const struct commit *c, struct error *why)
                 outdated);
         return true;
     }
-    if (commit_log_head(&c->log) > 0 && commit_participants_count(c, true) < c->options.expect) {
+    if (commit_head(c) > 0 && commit_participants_count(c, true) < c->options.expect) {
         (void)error_set(why, 0,
                 "only %zu of the %" PRIu32 " expected nodes (checkpoint.expect) are active",
                 commit_participants_count(c, true), c->options.expect);
@@ -149,12 +151,12 @@ bool commit_keeper_learn(struct commit *c, const struct shuffle_member *member)
 {
     const struct shuffle_member_epochs *known = &member->epochs;
 
-    if (c->roster.history != 0 || known->history != 0 || !compat_publishes_epochs(member) ||
-            known->epoch <= c->keeper_epoch || known->keeper == c->options.id) {
+    if (c->decided.roster.history != 0 || known->history != 0 || !compat_publishes_epochs(member) ||
+            known->epoch <= c->decided.keeper_epoch || known->keeper == c->options.id) {
         return false;
     }
-    c->keeper = known->keeper;
-    c->keeper_epoch = known->epoch;
+    c->decided.keeper = known->keeper;
+    c->decided.keeper_epoch = known->epoch;
     return true;
 }
 
@@ -166,11 +168,12 @@ void commit_keeper_publish(struct commit *c)
 {
     struct shuffle_member_epochs *own = &commit_self(c)->epochs;
     const struct epoch_value *accepted = &c->acceptor.accepted.decoded;
-    bool has_next = c->acceptor.accepted.text != NULL && c->keeper == 0 && accepted->keeper != 0 &&
-                    accepted->keeper != COMMIT_KEEPER_FENCE && accepted->epoch > c->keeper_epoch;
+    bool has_next = c->acceptor.accepted.text != NULL && c->decided.keeper == 0 &&
+                    accepted->keeper != 0 && accepted->keeper != COMMIT_KEEPER_FENCE &&
+                    accepted->epoch > c->decided.keeper_epoch;
 
-    if (commit_is_durable(c) || (c->disk.is_failing && (c->keeper != 0 || has_next))) {
-        own->keeper = has_next ? accepted->keeper : c->keeper;
-        own->epoch = has_next ? accepted->epoch : c->keeper_epoch;
+    if (commit_is_durable(c) || (c->disk.is_failing && (c->decided.keeper != 0 || has_next))) {
+        own->keeper = has_next ? accepted->keeper : c->decided.keeper;
+        own->epoch = has_next ? accepted->epoch : c->decided.keeper_epoch;
     }
 }

@@ -20,8 +20,8 @@ static const struct shuffle_name *find_oldest(
 {
     const struct shuffle_name *oldest = NULL;
 
-    for (size_t i = 0; i < c->named_sources.count; i++) {
-        const struct shuffle_name *name = &c->named_sources.items[i];
+    for (size_t i = 0; i < c->decided.named_sources.count; i++) {
+        const struct shuffle_name *name = &c->decided.named_sources.items[i];
 
         if (name->ended != 0 && (oldest == NULL || name->ended < oldest->ended) &&
                 shuffle_name_is_generated(name) == is_generated &&
@@ -73,7 +73,7 @@ static const struct shuffle_name *find_victim(
 bool commit_name_plan_has_room(const struct commit *c)
 {
     const struct shuffle_names no_changes = {.items = NULL};
-    struct occupancy o = occupancy_of(&c->named_sources);
+    struct occupancy o = occupancy_of(&c->decided.named_sources);
 
     return o.names < CONTROL_NAMES_MAX || find_victim(c, &no_changes, &o) != NULL;
 }
@@ -157,7 +157,7 @@ struct shuffle_names commit_name_plan_make(struct commit *c)
     if (c->requested_names.count == 0) {
         return changes;
     }
-    o = occupancy_of(&c->named_sources);
+    o = occupancy_of(&c->decided.named_sources);
     for (size_t i = 0; i < c->requested_names.count; i++) {
         plan_request(c, &changes, &o, &c->requested_names.items[i]);
     }

@@ -43,8 +43,9 @@ static struct commit_obstacle find_obstacle_to_new_stage(const struct commit *c,
     if (unable != 0) {
         return (struct commit_obstacle){COMMIT_OBSTACLE_UNABLE_NODE, unable};
     }
-    return (struct commit_obstacle){
-            .kind = c->roster.history == 0 ? COMMIT_OBSTACLE_NO_HISTORY : COMMIT_OBSTACLE_NONE};
+    return (struct commit_obstacle){.kind = c->decided.roster.history == 0
+                                                    ? COMMIT_OBSTACLE_NO_HISTORY
+                                                    : COMMIT_OBSTACLE_NONE};
 }
 
 struct commit_obstacle commit_partition_plan_find_obstacle(const struct commit *c,
@@ -86,8 +87,9 @@ void commit_partition_plan_add_requests(
 {
     struct shuffle_partitions *requests = &c->requested_partitions;
 
-    if (commit_leadership_find_leader(c) != c->options.id || want->history != c->roster.history ||
-            want->release_epoch < c->partitions.release_epoch) {
+    if (commit_leadership_find_leader(c) != c->options.id ||
+            want->history != c->decided.roster.history ||
+            want->release_epoch < c->decided.partitions.release_epoch) {
         return;
     }
     for (size_t i = 0; i < want->partitions_count; i++) {
@@ -117,8 +119,8 @@ static void add_change(struct draft *draft, struct shuffle_partition change)
 
 static void plan_releases(const struct commit *c, struct draft *draft)
 {
-    for (size_t i = 0; i < c->partitions.entries.count; i++) {
-        struct shuffle_partition entry = c->partitions.entries.items[i];
+    for (size_t i = 0; i < c->decided.partitions.entries.count; i++) {
+        struct shuffle_partition entry = c->decided.partitions.entries.items[i];
 
         if (commit_partition_is_held(&entry) && commit_partition_holders_is_gone(c, &entry)) {
             entry.holder = (struct shuffle_sink_id){.node = entry.holder.node};
@@ -170,7 +172,7 @@ struct shuffle_partitions commit_partition_plan_make(const struct commit *c)
     struct draft draft = {.changes = &changes};
     size_t requests;
 
-    shuffle_partitions_copy(&draft.table.entries, &c->partitions.entries);
+    shuffle_partitions_copy(&draft.table.entries, &c->decided.partitions.entries);
     plan_releases(c, &draft);
     requests = changes.count == 0 ? c->requested_partitions.count : 0;
     for (size_t i = 0; i < requests; i++) {
@@ -192,7 +194,7 @@ bool commit_partition_plan_leaves_any(
     struct commit_partition_table table = {.changed_epoch = 0};
     bool remain;
 
-    shuffle_partitions_copy(&table.entries, &c->partitions.entries);
+    shuffle_partitions_copy(&table.entries, &c->decided.partitions.entries);
     for (size_t i = 0; i < changes->count; i++) {
         (void)commit_partition_table_set(&table, &changes->items[i]);
     }

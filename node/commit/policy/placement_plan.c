@@ -116,7 +116,7 @@ static void plan_partitioned_stage(const struct commit *c, struct commit_plan *p
         w->size = before;
         return;
     }
-    sinks.epoch = commit_log_head(&c->log) + 1;
+    sinks.epoch = commit_head(c) + 1;
     plan->placements[plan->count++] = (struct shuffle_cut_placement){stage, sinks};
 }
 
@@ -137,7 +137,7 @@ static void plan_stage(
     if (sinks.size > 0) {
         memmove(w->data + before, sinks.data, sinks.size);
         plan->placements[plan->count++] = (struct shuffle_cut_placement){.stage = stage,
-                .sinks = {.epoch = commit_log_head(&c->log) + 1,
+                .sinks = {.epoch = commit_head(c) + 1,
                         .packed = bytes_of(w->data + before, sinks.size)}};
     }
 }
@@ -158,8 +158,8 @@ enum usage {
 static void find_usage(const struct commit *c, const struct bytes *admitted, size_t admitted_count,
         enum usage usage[static COMMIT_STAGES_MAX])
 {
-    for (size_t i = 0; i < c->placements_count; i++) {
-        struct bytes stage = bytes_text(c->placements[i].stage);
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        struct bytes stage = bytes_text(c->decided.placements[i].stage);
 
         usage[i] = stage_reasons_find(&c->blocked.skipped_stages, stage) != NULL ? USAGE_SOURCES
                                                                                  : USAGE_NONE;
@@ -170,7 +170,7 @@ static void find_usage(const struct commit *c, const struct bytes *admitted, siz
                 c, is_lost ? bytes_text(c->lost[i].stage) : admitted[i - c->lost_count]);
 
         if (placement != NULL) {
-            usage[placement - c->placements] = is_lost ? USAGE_SOURCES : USAGE_SINKS;
+            usage[placement - c->decided.placements] = is_lost ? USAGE_SOURCES : USAGE_SINKS;
         }
     }
 }
@@ -183,7 +183,7 @@ static size_t choose_victims(
     size_t end = 0;
 
     for (enum usage level = USAGE_NONE; level < USAGE_SINKS; level++) {
-        for (size_t i = 0; i < c->placements_count && victims > 0; i++) {
+        for (size_t i = 0; i < c->decided.placements_count && victims > 0; i++) {
             if (usage[i] == level) {
                 usage[i] = USAGE_EVICTED;
                 victims--;
@@ -216,23 +216,23 @@ static void protect_from_eviction(const struct commit *c, struct commit_plan *pl
         if (placement == NULL) {
             added[added_count++] = plan->placements[i];
         } else {
-            changed[placement - c->placements] = plan->placements[i].sinks;
+            changed[placement - c->decided.placements] = plan->placements[i].sinks;
         }
     }
-    if (c->placements_count + added_count <= COMMIT_STAGES_MAX) {
+    if (c->decided.placements_count + added_count <= COMMIT_STAGES_MAX) {
         return;
     }
     find_usage(c, admitted, admitted_count, usage);
-    end = choose_victims(c, c->placements_count + added_count - COMMIT_STAGES_MAX, usage);
+    end = choose_victims(c, c->decided.placements_count + added_count - COMMIT_STAGES_MAX, usage);
     memcpy(plan->placements, added, added_count * sizeof(added[0]));
     plan->count = added_count;
-    for (size_t i = 0; i < c->placements_count; i++) {
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
         bool is_changed = changed[i].packed.size > 0;
 
         if (is_changed || (i < end && usage[i] != USAGE_EVICTED)) {
             plan->placements[plan->count++] =
-                    (struct shuffle_cut_placement){bytes_text(c->placements[i].stage),
-                            is_changed ? changed[i] : c->placements[i].sinks};
+                    (struct shuffle_cut_placement){bytes_text(c->decided.placements[i].stage),
+                            is_changed ? changed[i] : c->decided.placements[i].sinks};
         }
     }
 }
@@ -255,7 +255,7 @@ static void remove_lost(struct commit *c, struct writer *w)
 
         if ((placement != NULL &&
                     commit_placement_table_lists_sink(placement->sinks.packed, &lost.sink)) ||
-                commit_partition_table_has_holder(&c->partitions, stage, &lost.sink) ||
+                commit_partition_table_has_holder(&c->decided.partitions, stage, &lost.sink) ||
                 commit_placement_table_lists_sink(list_sinks(c, w, stage, true), &lost.sink)) {
             *kept++ = lost;
         }

@@ -16,7 +16,7 @@
 
 static bool is_outcome_wanted(const struct commit *c)
 {
-    return c->agenda.wanted_epoch == commit_log_head(&c->log) + 1;
+    return c->agenda.wanted_epoch == commit_head(c) + 1;
 }
 
 static bool is_cut_wanted(const struct commit *c)
@@ -35,7 +35,7 @@ bool commit_proposal_is_due(const struct commit *c)
 static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
 {
     /* Planning visits every sink, so it is omitted if nothing but records has changed. */
-    if (c->agenda.due == COMMIT_DUE_STAGES && c->roster.history != 0 &&
+    if (c->agenda.due == COMMIT_DUE_STAGES && c->decided.roster.history != 0 &&
             c->lead.term_progress == COMMIT_ESTABLISHED) {
         *plan = (struct commit_plan){.has_sinks = true};
         return true;
@@ -56,10 +56,10 @@ static bool plan_next_epoch(struct commit *c, struct commit_plan *plan)
 
 static bool has_due_stage(const struct commit *c)
 {
-    for (size_t i = 0; i < c->placements_count; i++) {
-        struct bytes stage = bytes_text(c->placements[i].stage);
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        struct bytes stage = bytes_text(c->decided.placements[i].stage);
 
-        if (c->placements[i].demand.is_due && !c->placements[i].pace.must_rest &&
+        if (c->decided.placements[i].demand.is_due && !c->decided.placements[i].pace.must_rest &&
                 stage_reasons_find(&c->blocked.skipped_stages, stage) == NULL) {
             return true;
         }
@@ -72,8 +72,8 @@ static void choose_resting_stages(struct commit *c, const struct commit_plan *pl
 {
     c->lead.is_cut_selective =
             c->supports_intervals && !commit_agenda_has(c, COMMIT_DUE_CUT) && plan->count == 0;
-    for (size_t i = 0; i < c->placements_count; i++) {
-        struct commit_placement *p = &c->placements[i];
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        struct commit_placement *p = &c->decided.placements[i];
         bool is_needed =
                 p->demand.is_due || (!c->lead.is_cut_selective && !p->demand.has_long_interval);
 
@@ -99,8 +99,8 @@ static size_t list_stages(const struct commit *c, struct stage_reasons *skipped,
     size_t count = 0;
 
     stage_reasons_set(skipped, c->blocked.skipped_stages.items, c->blocked.skipped_stages.count);
-    for (size_t i = 0; i < c->placements_count; i++) {
-        const struct commit_placement *p = &c->placements[i];
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        const struct commit_placement *p = &c->decided.placements[i];
 
         if (lists_own_stages && !p->demand.is_resting) {
             only[count++] = bytes_text(p->stage);
@@ -137,7 +137,7 @@ static bool must_cut(const struct commit *c, const struct commit_plan *plan)
  * it is too long. */
 static bool set_value(struct commit *c, const struct commit_plan *plan, struct epoch_value value)
 {
-    struct commit_roster *next = &c->roster;
+    struct commit_roster *next = &c->decided.roster;
 
     assert(c->lead.phase == COMMIT_PHASE_IDLE);
     if (c->lead.change != COMMIT_KEEPS_ROSTER) {
@@ -146,7 +146,7 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct e
         next->epoch = value.epoch;
     }
     if (c->lead.change == COMMIT_STARTS_HISTORY) {
-        next->former_history = c->roster.history;
+        next->former_history = c->decided.roster.history;
         next->history = commit_cut_id(value.proposer, value.generation, value.attempt);
     }
     commit_roster_write(next, &value.roster);
@@ -165,7 +165,7 @@ static enum commit_proposal propose(
                      changes_tables || is_outcome_wanted(c);
     struct stage_reasons skipped = {.items = NULL};
     struct epoch_value value = {.term = c->lead.term,
-            .epoch = commit_log_head(&c->log) + 1,
+            .epoch = commit_head(c) + 1,
             .proposer = c->options.id,
             .generation = c->options.generation,
             .attempt = c->lead.attempts + 1,

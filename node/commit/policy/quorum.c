@@ -11,8 +11,8 @@
  * needs the state of every node that responds. */
 static bool is_too_slow(const struct commit *c, const struct shuffle_member *facts)
 {
-    return facts->epochs.has_slow_disk && c->lead.has_retransmitted && c->roster.history != 0 &&
-           !c->lead.is_forced;
+    return facts->epochs.has_slow_disk && c->lead.has_retransmitted &&
+           c->decided.roster.history != 0 && !c->lead.is_forced;
 }
 
 /* Returns whether every participant has answered, has been silent for a second, or is too slow. */
@@ -37,8 +37,8 @@ size_t commit_quorum_count_votes(const struct commit *c)
 {
     size_t votes = 0;
 
-    for (size_t i = 0; i < c->roster.voters_count; i++) {
-        const struct control_node *voter = &c->roster.voters[i];
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        const struct control_node *voter = &c->decided.roster.voters[i];
         const struct commit_participant *participant =
                 commit_participants_find(&c->lead, voter->id);
 
@@ -51,13 +51,13 @@ size_t commit_quorum_count_votes(const struct commit *c)
 
 bool commit_quorum_holds_without_force(const struct commit *c)
 {
-    if (c->roster.history != 0) {
-        return commit_roster_is_majority(&c->roster, commit_quorum_count_votes(c));
+    if (c->decided.roster.history != 0) {
+        return commit_roster_is_majority(&c->decided.roster, commit_quorum_count_votes(c));
     }
     /* A history exists elsewhere, so this node must not start a second one. It may only
      * complete a value, which can be the first epoch of that very history. */
     if (c->lead.phase == COMMIT_PHASE_ELECTING && commit_history_find_holder(c) != 0 &&
-            c->lead.value.decoded.epoch != commit_log_head(&c->log) + 1) {
+            c->lead.value.decoded.epoch != commit_head(c) + 1) {
         return false;
     }
     return c->lead.answers > c->options.expect / 2 && commit_keeper_agrees(c);
@@ -74,10 +74,10 @@ bool commit_quorum_must_ask(const struct commit *c, uint64_t id)
     if (id == c->options.id || c->lead.is_forced) {
         return true;
     }
-    if (c->roster.history != 0) {
-        return commit_roster_find_voter(&c->roster, id) != NULL;
+    if (c->decided.roster.history != 0) {
+        return commit_roster_find_voter(&c->decided.roster, id) != NULL;
     }
-    return c->options.expect > 0 || c->keeper == 0 || id == c->keeper;
+    return c->options.expect > 0 || c->decided.keeper == 0 || id == c->decided.keeper;
 }
 
 bool commit_quorum_is_reached(const struct commit *c)
@@ -105,16 +105,16 @@ size_t commit_quorum_count_present(const struct commit *c)
 {
     size_t count = 0;
 
-    for (size_t i = 0; i < c->roster.voters_count; i++) {
-        count += commit_voter_is_present(c, &c->roster.voters[i]) ? 1 : 0;
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        count += commit_voter_is_present(c, &c->decided.roster.voters[i]) ? 1 : 0;
     }
     return count;
 }
 
 bool commit_quorum_is_possible(const struct commit *c)
 {
-    if (c->roster.history != 0) {
-        return commit_roster_is_majority(&c->roster, commit_quorum_count_present(c));
+    if (c->decided.roster.history != 0) {
+        return commit_roster_is_majority(&c->decided.roster, commit_quorum_count_present(c));
     }
     return commit_participants_count(c, false) > c->options.expect / 2 &&
            commit_history_find_holder(c) == 0 && !commit_keeper_is_absent(c);

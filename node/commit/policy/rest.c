@@ -39,8 +39,8 @@ void commit_rest_on_written(struct commit *c, const struct epoch_written *writte
 
 void commit_rest_on_decided(struct commit *c, uint64_t now_ms, const struct epoch_value *value)
 {
-    for (size_t i = 0; i < c->placements_count; i++) {
-        struct commit_placement *p = &c->placements[i];
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        struct commit_placement *p = &c->decided.placements[i];
 
         if (!p->demand.is_resting && !commit_skips_stage(value, bytes_text(p->stage))) {
             p->pace.recent_ms[p->pace.cuts++ % COUNT_OF(p->pace.recent_ms)] = p->pace.running_ms;
@@ -54,8 +54,8 @@ void commit_rest_on_decided(struct commit *c, uint64_t now_ms, const struct epoc
 
 static bool delays_quicker_stage(const struct commit *c, const struct commit_stage_pace *slow)
 {
-    for (size_t i = 0; typical_ms(slow) >= NOISE_MS && i < c->placements_count; i++) {
-        const struct commit_stage_pace *other = &c->placements[i].pace;
+    for (size_t i = 0; typical_ms(slow) >= NOISE_MS && i < c->decided.placements_count; i++) {
+        const struct commit_stage_pace *other = &c->decided.placements[i].pace;
 
         if (other->requested_ms != 0 && other->requested_ms + ACTIVE_MS >= slow->cut_ms &&
                 QUICKER_FACTOR * typical_ms(other) + NOISE_MS <= typical_ms(slow)) {
@@ -81,8 +81,8 @@ void commit_rest_update(struct commit *c, uint64_t now_ms)
                     commit_participants_count(c, true) == commit_participants_count(c, false);
 
     c->agenda.rest_ends_ms = DEADLINE_NEVER;
-    for (size_t i = 0; i < c->placements_count; i++) {
-        struct commit_placement *p = &c->placements[i];
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        struct commit_placement *p = &c->decided.placements[i];
         uint64_t ends_ms = now_ms < p->pace.rest_until_ms ? end_of_rest(c, &p->pace) : 0;
 
         p->pace.must_rest = may_rest && now_ms < ends_ms;

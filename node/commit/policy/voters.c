@@ -15,13 +15,13 @@ enum {
 static bool is_leaving(const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry != NULL && commit_participants_include(c, entry) &&
-           (entry->facts.draining ||
-                   commit_roster_has_leaving(&c->roster, entry->facts.id, entry->facts.generation));
+           (entry->facts.draining || commit_roster_has_leaving(&c->decided.roster, entry->facts.id,
+                                             entry->facts.generation));
 }
 
 static bool is_voter(const struct commit *c, const struct shuffle_member_entry *entry)
 {
-    return commit_roster_has_voter(&c->roster, entry->facts.id, entry->facts.epochs.disk);
+    return commit_roster_has_voter(&c->decided.roster, entry->facts.id, entry->facts.epochs.disk);
 }
 
 /* An election shows which nodes respond. Between elections, a node is assumed to respond unless it
@@ -103,12 +103,12 @@ static void pick_voters(const struct commit *c, struct commit_roster *next,
 static bool must_shrink(const struct commit *c, struct candidates candidates)
 {
     if (c->forgetting.mode != COMMIT_FORGETS_NOTHING &&
-            commit_quorum_count_present(c) < c->roster.voters_count) {
+            commit_quorum_count_present(c) < c->decided.roster.voters_count) {
         return true;
     }
-    for (size_t i = 0; i < c->roster.voters_count; i++) {
-        if (is_leaving(c, commit_participants_find_node(c, c->roster.voters[i].id))) {
-            return !commit_roster_is_majority(&c->roster, candidates.voters);
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        if (is_leaving(c, commit_participants_find_node(c, c->decided.roster.voters[i].id))) {
+            return !commit_roster_is_majority(&c->decided.roster, candidates.voters);
         }
     }
     return false;
@@ -122,13 +122,13 @@ static bool must_await_silent_voter(const struct commit *c)
 
     for (size_t i = 0; i < c->blocked.silent_count; i++) {
         const struct commit_silent *silent = &c->blocked.silent[i];
-        const struct control_node *voter = commit_roster_find_voter(&c->roster, silent->id);
+        const struct control_node *voter = commit_roster_find_voter(&c->decided.roster, silent->id);
 
         has_silent_voter |=
                 !silent->is_given_up && voter != NULL && commit_voter_is_present(c, voter);
     }
-    for (size_t i = 0; i < c->roster.voters_count; i++) {
-        if (is_leaving(c, commit_participants_find_node(c, c->roster.voters[i].id))) {
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        if (is_leaving(c, commit_participants_find_node(c, c->decided.roster.voters[i].id))) {
             return false;
         }
     }
@@ -173,7 +173,8 @@ static bool list_leaving(const struct commit *c, struct commit_roster *next)
         if (is_leaving(c, entry)) {
             next->leaving[next->leaving_count++] =
                     (struct control_node){.id = facts->id, .generation = facts->generation};
-            has_grown |= !commit_roster_has_leaving(&c->roster, facts->id, facts->generation);
+            has_grown |=
+                    !commit_roster_has_leaving(&c->decided.roster, facts->id, facts->generation);
         }
     }
     return has_grown;
@@ -181,7 +182,7 @@ static bool list_leaving(const struct commit *c, struct commit_roster *next)
 
 enum commit_change commit_voters_choose(const struct commit *c, struct commit_roster *next)
 {
-    bool is_founding = c->roster.history == 0 || c->lead.is_forced;
+    bool is_founding = c->decided.roster.history == 0 || c->lead.is_forced;
     struct candidates candidates = count_candidates(c);
     size_t size = choose_size(c, candidates, is_founding);
     bool has_new_leaving;
@@ -189,7 +190,7 @@ enum commit_change commit_voters_choose(const struct commit *c, struct commit_ro
     if (is_founding && !c->lead.is_forced && commit_keeper_rule_is_required(c, NULL)) {
         return COMMIT_KEEPS_ROSTER;
     }
-    *next = c->roster;
+    *next = c->decided.roster;
     if (size > 0) {
         pick_voters(c, next, candidates, size);
     }
@@ -197,7 +198,7 @@ enum commit_change commit_voters_choose(const struct commit *c, struct commit_ro
     if (is_founding) {
         return COMMIT_STARTS_HISTORY;
     }
-    return has_new_leaving || !commit_roster_has_same_voters(next, &c->roster)
+    return has_new_leaving || !commit_roster_has_same_voters(next, &c->decided.roster)
                    ? COMMIT_CHANGES_ROSTER
                    : COMMIT_KEEPS_ROSTER;
 }
@@ -207,7 +208,7 @@ bool commit_voters_are_outdated(const struct commit *c)
     struct commit_roster next;
 
     /* A cluster that has never committed starts its history with the first epoch that it needs. */
-    return commit_log_head(&c->log) > 0 && commit_voters_choose(c, &next) != COMMIT_KEEPS_ROSTER;
+    return commit_head(c) > 0 && commit_voters_choose(c, &next) != COMMIT_KEEPS_ROSTER;
 }
 
 /* A node that judged by its own view of the cluster could exit just when the leader makes it a
@@ -216,8 +217,8 @@ bool commit_voters_are_outdated(const struct commit *c)
 bool commit_voters_need_node(const struct commit *c)
 {
     return commit_quorum_is_possible(c) &&
-           !(commit_roster_is_confirmed(c) &&
-                   commit_roster_has_leaving(&c->roster, c->options.id, c->options.generation));
+           !(commit_roster_is_confirmed(c) && commit_roster_has_leaving(&c->decided.roster,
+                                                      c->options.id, c->options.generation));
 }
 
 bool commit_voters_need_force(const struct commit *c)

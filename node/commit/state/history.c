@@ -23,7 +23,7 @@ bool commit_history_is_foreign(const struct commit *c, const struct shuffle_memb
 {
     uint64_t other = facts->epochs.history;
 
-    if (c->histories.former_until_ms != 0 && other == c->roster.former_history) {
+    if (c->histories.former_until_ms != 0 && other == c->decided.roster.former_history) {
         return false;
     }
     return other != 0 && commit_self(c)->epochs.history != 0 &&
@@ -34,17 +34,17 @@ static bool contradicts_log(const struct commit *c, const struct epoch_state *st
 {
     struct commit_log log = {.count = 0};
 
-    return commit_log_merge(&log, state->log) &&
-           commit_log_head(&log) >= commit_log_head(&c->log) && !commit_log_extends(&log, &c->log);
+    return commit_log_merge(&log, state->log) && commit_log_head(&log) >= commit_head(c) &&
+           !commit_log_extends(&log, &c->decided.log);
 }
 
 enum commit_standing commit_history_classify(
         const struct commit *c, const struct epoch_state *state)
 {
     uint64_t history = state->roster.history;
-    uint64_t head = commit_log_head(&c->log);
+    uint64_t head = commit_head(c);
 
-    if (history != c->roster.history) {
+    if (history != c->decided.roster.history) {
         return history == 0 ? COMMIT_STANDING_BEHIND : COMMIT_STANDING_FOREIGN;
     }
     if (history != 0 && contradicts_log(c, state)) {
@@ -58,7 +58,7 @@ enum commit_standing commit_history_classify(
 
 bool commit_history_is_overtaken(const struct commit *c, const struct epoch_state *state)
 {
-    return state->roster.history == c->roster.history && state->epoch > commit_log_head(&c->log);
+    return state->roster.history == c->decided.roster.history && state->epoch > commit_head(c);
 }
 
 void commit_history_note_recovery(struct commit *c, uint64_t now_ms)
@@ -81,7 +81,7 @@ uint64_t commit_history_find_holder(const struct commit *c)
 bool commit_history_is_listening(const struct commit *c)
 {
     return c->options.has_disk && !c->startup.has_joined && !commit_self(c)->draining &&
-           c->roster.history == 0 && commit_history_find_holder(c) == 0;
+           c->decided.roster.history == 0 && commit_history_find_holder(c) == 0;
 }
 
 uint64_t commit_history_of_proposer(const struct epoch_value *value)
@@ -95,5 +95,5 @@ uint64_t commit_history_of_proposer(const struct epoch_value *value)
 bool commit_history_is_other(const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry->is_member && entry->facts.live && is_history_id(entry->facts.epochs.history) &&
-           entry->facts.epochs.history != c->roster.history;
+           entry->facts.epochs.history != c->decided.roster.history;
 }

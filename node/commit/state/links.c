@@ -32,11 +32,11 @@ bool commit_links_is_isolated(const struct commit *c)
     size_t reachable = 0;
     size_t unreachable = 0;
 
-    if (!c->links.is_supported || c->roster.history == 0) {
+    if (!c->links.is_supported || c->decided.roster.history == 0) {
         return c->blocked.is_isolated;
     }
-    for (size_t i = 0; c->links.count > 0 && i < c->roster.voters_count; i++) {
-        uint64_t id = c->roster.voters[i].id;
+    for (size_t i = 0; c->links.count > 0 && i < c->decided.roster.voters_count; i++) {
+        uint64_t id = c->decided.roster.voters[i].id;
 
         if (commit_links_is_unreachable(c, id)) {
             unreachable++;
@@ -44,7 +44,7 @@ bool commit_links_is_isolated(const struct commit *c)
             reachable++;
         }
     }
-    return unreachable > 0 && !commit_roster_is_majority(&c->roster, reachable);
+    return unreachable > 0 && !commit_roster_is_majority(&c->decided.roster, reachable);
 }
 
 /* No source connects to a sink before the leader has placed it. */
@@ -149,7 +149,7 @@ static bool can_be_served(const struct commit *c)
             return true;
         }
     }
-    return c->roster.voters_count == 1 && c->roster.voters[0].id == c->options.id;
+    return c->decided.roster.voters_count == 1 && c->decided.roster.voters[0].id == c->options.id;
 }
 
 void commit_links_publish(struct commit *c)

@@ -39,7 +39,7 @@ static bool is_candidate(
 {
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, sink->node);
 
-    if (commit_partition_table_has_holder(&c->partitions, stage, sink)) {
+    if (commit_partition_table_has_holder(&c->decided.partitions, stage, sink)) {
         return true;
     }
     return entry != NULL && commit_participants_can_commit(c, entry) &&
@@ -67,7 +67,7 @@ void commit_lost_sinks_add(
     struct commit_lost *entry;
 
     if ((sink->node != c->options.id && !commit_placement_table_is_placed(c, stage, sink) &&
-                !commit_partition_table_has_holder(&c->partitions, stage, sink)) ||
+                !commit_partition_table_has_holder(&c->decided.partitions, stage, sink)) ||
             commit_lost_sinks_contain(c, stage, sink)) {
         return;
     }
@@ -95,7 +95,7 @@ void commit_lost_sinks_expire(struct commit *c, uint64_t now_ms)
                 now_ms >= lost->since_ms + LOST_MS &&
                 !commit_placement_table_is_placed(c, bytes_text(lost->stage), &lost->sink) &&
                 !commit_partition_table_has_holder(
-                        &c->partitions, bytes_text(lost->stage), &lost->sink)) {
+                        &c->decided.partitions, bytes_text(lost->stage), &lost->sink)) {
             c->lost[i] = c->lost[--c->lost_count];
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         } else {

@@ -6,7 +6,7 @@
 const struct shuffle_name *commit_name_table_find(
         const struct commit *c, const struct shuffle_name *name)
 {
-    return shuffle_names_find(&c->named_sources, name->stage, name->name);
+    return shuffle_names_find(&c->decided.named_sources, name->stage, name->name);
 }
 
 bool commit_name_table_is_held(const struct commit *c, const struct shuffle_name *name)
@@ -21,9 +21,9 @@ uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, 
 {
     uint64_t count = 0;
 
-    for (size_t i = 0; i < c->named_sources.count; i++) {
-        count += c->named_sources.items[i].ended > since &&
-                                 bytes_equal(c->named_sources.items[i].stage, stage)
+    for (size_t i = 0; i < c->decided.named_sources.count; i++) {
+        count += c->decided.named_sources.items[i].ended > since &&
+                                 bytes_equal(c->decided.named_sources.items[i].stage, stage)
                          ? 1
                          : 0;
     }
@@ -55,8 +55,8 @@ void commit_name_table_list_changes(
     for (size_t i = 0; i < present->count; i++) {
         count_source(c, present->items[i]);
     }
-    for (size_t i = 0; is_complete && i < c->named_sources.count; i++) {
-        struct shuffle_name name = c->named_sources.items[i];
+    for (size_t i = 0; is_complete && i < c->decided.named_sources.count; i++) {
+        struct shuffle_name name = c->decided.named_sources.items[i];
 
         if (name.node == c->options.id && name.generation == c->options.generation &&
                 shuffle_names_find(present, name.stage, name.name) == NULL) {
@@ -92,7 +92,8 @@ static void remove_name(
         commit_action_queue_push(
                 c, (struct commit_action){
                            .type = COMMIT_NAME_REMOVED, .removal = removal, .name = known});
-        shuffle_names_remove(&c->named_sources, (size_t)(known - c->named_sources.items));
+        shuffle_names_remove(
+                &c->decided.named_sources, (size_t)(known - c->decided.named_sources.items));
     }
 }
 
@@ -103,9 +104,10 @@ static bool make_room(struct commit *c)
 {
     const struct shuffle_name *oldest = NULL;
 
-    for (size_t i = 0; c->named_sources.count == CONTROL_NAMES_MAX && i < c->named_sources.count;
+    for (size_t i = 0; c->decided.named_sources.count == CONTROL_NAMES_MAX &&
+                       i < c->decided.named_sources.count;
             i++) {
-        const struct shuffle_name *name = &c->named_sources.items[i];
+        const struct shuffle_name *name = &c->decided.named_sources.items[i];
 
         if (name->ended != 0 && name->node == 0 &&
                 (oldest == NULL || name->ended < oldest->ended)) {
@@ -113,7 +115,7 @@ static bool make_room(struct commit *c)
         }
     }
     remove_name(c, oldest, COMMIT_EVICTED);
-    return c->named_sources.count < CONTROL_NAMES_MAX;
+    return c->decided.named_sources.count < CONTROL_NAMES_MAX;
 }
 
 /* A grant for which there is no room is ignored, and its source requests the name again. */
@@ -134,9 +136,9 @@ static void set_name(struct commit *c, const struct shuffle_name *name)
     }
     /* A grant repeats the name's old position, which must not undo `weft forget partition`. */
     if (known != NULL && name->records > known->records) {
-        commit_partition_table_note_passed(&c->partitions, name);
+        commit_partition_table_note_passed(&c->decided.partitions, name);
     }
-    shuffle_names_set(&c->named_sources, &next);
+    shuffle_names_set(&c->decided.named_sources, &next);
 }
 
 void commit_name_table_apply(struct commit *c, const struct epoch_value *value)
@@ -147,7 +149,7 @@ void commit_name_table_apply(struct commit *c, const struct epoch_value *value)
         if (name->is_removed) {
             remove_name(c, commit_name_table_find(c, name),
                     name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED : COMMIT_FORGOTTEN);
-            c->removal_epoch = value->epoch;
+            c->decided.removal_epoch = value->epoch;
         } else {
             set_name(c, name);
         }
@@ -167,25 +169,25 @@ void commit_name_table_replace(struct commit *c, const struct epoch_state *state
         report_holder(c, &state->names[i]);
         shuffle_names_set(&names, &state->names[i]);
     }
-    for (size_t i = c->named_sources.count; i > 0; i--) {
-        const struct shuffle_name *known = &c->named_sources.items[i - 1];
+    for (size_t i = c->decided.named_sources.count; i > 0; i--) {
+        const struct shuffle_name *known = &c->decided.named_sources.items[i - 1];
 
         if (shuffle_names_find(&names, known->stage, known->name) == NULL) {
             remove_name(c, known, COMMIT_REMOVED_IN_MISSED_EPOCH);
         }
     }
-    shuffle_names_clear(&c->named_sources);
-    c->named_sources = names;
-    if (c->removal_epoch < state->removal_epoch) {
-        c->removal_epoch = state->removal_epoch;
+    shuffle_names_clear(&c->decided.named_sources);
+    c->decided.named_sources = names;
+    if (c->decided.removal_epoch < state->removal_epoch) {
+        c->decided.removal_epoch = state->removal_epoch;
     }
 }
 
 void commit_name_table_discard(struct commit *c)
 {
-    while (c->named_sources.count > 0) {
-        remove_name(c, &c->named_sources.items[c->named_sources.count - 1],
+    while (c->decided.named_sources.count > 0) {
+        remove_name(c, &c->decided.named_sources.items[c->decided.named_sources.count - 1],
                 COMMIT_REMOVED_IN_MISSED_EPOCH);
     }
-    c->removal_epoch = 0;
+    c->decided.removal_epoch = 0;
 }

@@ -12,7 +12,7 @@ bool commit_participants_can_commit(
         const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry->is_member && entry->facts.live && entry->facts.can_commit &&
-           (c->roster.history == 0 || compat_knows_voters(&entry->facts)) &&
+           (c->decided.roster.history == 0 || compat_knows_voters(&entry->facts)) &&
            !commit_history_is_foreign(c, &entry->facts);
 }
 

@@ -7,7 +7,7 @@
 
 const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage)
 {
-    return commit_partition_table_find(&c->partitions, stage);
+    return commit_partition_table_find(&c->decided.partitions, stage);
 }
 
 const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(
@@ -35,7 +35,7 @@ void commit_partition_holders_install(struct commit *c)
     c->claims.tables_in_transit++;
     c->diagnosis.update_ms = 0; /* A partition that was missing may be held now. */
     commit_action_queue_push(c, (struct commit_action){.type = COMMIT_INSTALL_PARTITIONS,
-                                        .partitions = c->partitions.entries});
+                                        .partitions = c->decided.partitions.entries});
 }
 
 /* Ends the sink of the entry or claim, if it belongs to this node and holds no partition now. */
@@ -43,7 +43,7 @@ static void end_sink_unless_holder(struct commit *c, struct shuffle_partition en
 {
     if (commit_partition_is_held(&entry) && entry.holder.node == c->options.id &&
             !commit_partition_table_has_holder(
-                    &c->partitions, bytes_text(entry.stage), &entry.holder)) {
+                    &c->decided.partitions, bytes_text(entry.stage), &entry.holder)) {
         commit_action_queue_push(
                 c, (struct commit_action){.type = COMMIT_SINK_RELEASED, .partitions = {&entry, 1}});
     }
@@ -75,11 +75,11 @@ void commit_partition_holders_apply(struct commit *c, const struct epoch_value *
     bool changes_holders = value->partitions_count > 0 && !value->has_cut;
 
     if (changes_holders) {
-        shuffle_partitions_copy(&before, &c->partitions.entries);
+        shuffle_partitions_copy(&before, &c->decided.partitions.entries);
     }
-    commit_partition_table_apply(&c->partitions, value);
+    commit_partition_table_apply(&c->decided.partitions, value);
     note_forgotten(c, value);
-    if (c->partitions.release_epoch == value->epoch) {
+    if (c->decided.partitions.release_epoch == value->epoch) {
         shuffle_partitions_clear(&c->requested_partitions);
     }
     for (size_t i = 0; i < before.count; i++) {
@@ -93,10 +93,10 @@ void commit_partition_holders_apply(struct commit *c, const struct epoch_value *
 
 void commit_partition_holders_replace(struct commit *c, const struct epoch_state *state)
 {
-    uint64_t release_epoch = c->partitions.release_epoch;
+    uint64_t release_epoch = c->decided.partitions.release_epoch;
 
-    commit_partition_table_read(&c->partitions, state);
-    if (c->partitions.release_epoch == release_epoch) {
+    commit_partition_table_read(&c->decided.partitions, state);
+    if (c->decided.partitions.release_epoch == release_epoch) {
         return;
     }
     c->forgotten.gaps++;
@@ -108,7 +108,7 @@ void commit_partition_holders_replace(struct commit *c, const struct epoch_state
 
 void commit_partition_holders_discard(struct commit *c)
 {
-    commit_partition_table_clear(&c->partitions);
+    commit_partition_table_clear(&c->decided.partitions);
     c->forgotten.gaps++;
     shuffle_partitions_clear(&c->requested_partitions);
     if (c->claims.were_sent) {

@@ -10,7 +10,8 @@ static size_t find_index(const struct commit *c, struct bytes stage)
 {
     size_t i = 0;
 
-    while (i < c->placements_count && !bytes_equal_text(stage, c->placements[i].stage)) {
+    while (i < c->decided.placements_count &&
+            !bytes_equal_text(stage, c->decided.placements[i].stage)) {
         i++;
     }
     return i;
@@ -21,14 +22,14 @@ const struct commit_placement *commit_placement_table_find(
 {
     size_t i = find_index(c, stage);
 
-    return i < c->placements_count ? &c->placements[i] : NULL;
+    return i < c->decided.placements_count ? &c->decided.placements[i] : NULL;
 }
 
 struct commit_placement *commit_placement_table_find_mutable(struct commit *c, struct bytes stage)
 {
     size_t i = find_index(c, stage);
 
-    return i < c->placements_count ? &c->placements[i] : NULL;
+    return i < c->decided.placements_count ? &c->decided.placements[i] : NULL;
 }
 
 static void free_placement(struct commit_placement *placement)
@@ -42,14 +43,14 @@ static struct commit_placement *add_placement(struct commit *c, struct bytes sta
 {
     struct commit_placement *placement;
 
-    if (c->placements_count == COMMIT_STAGES_MAX) {
-        free_placement(&c->placements[0]);
-        c->placements_count--;
-        memmove(&c->placements[0], &c->placements[1],
-                c->placements_count * sizeof(c->placements[0]));
+    if (c->decided.placements_count == COMMIT_STAGES_MAX) {
+        free_placement(&c->decided.placements[0]);
+        c->decided.placements_count--;
+        memmove(&c->decided.placements[0], &c->decided.placements[1],
+                c->decided.placements_count * sizeof(c->decided.placements[0]));
     }
-    placement = &c->placements[c->placements_count++];
-    *placement = (struct commit_placement){.cut_epoch = c->cut_epoch};
+    placement = &c->decided.placements[c->decided.placements_count++];
+    *placement = (struct commit_placement){.cut_epoch = c->decided.cut_epoch};
     memcpy(placement->stage, stage.data, stage.size);
     return placement;
 }
@@ -80,15 +81,15 @@ void commit_placement_table_set(
 
 void commit_placement_table_clear(struct commit *c)
 {
-    while (c->placements_count > 0) {
-        free_placement(&c->placements[--c->placements_count]);
+    while (c->decided.placements_count > 0) {
+        free_placement(&c->decided.placements[--c->decided.placements_count]);
     }
 }
 
 void commit_placement_table_replace(struct commit *c, const struct epoch_state *state)
 {
     commit_agenda_add(c, COMMIT_DUE_PLAN);
-    c->cut_epoch = state->cut_epoch;
+    c->decided.cut_epoch = state->cut_epoch;
     commit_placement_table_clear(c);
     commit_placement_table_set(c, state->placements, state->placements_count);
     for (size_t i = 0; i < state->lagging_count; i++) {

@@ -15,8 +15,8 @@ struct sink_cursor {
  * as any of them is. */
 static bool next_partitioned(const struct commit *c, struct sink_cursor *at, struct bytes *stage)
 {
-    while (at->partition < c->partitions.entries.count) {
-        const struct shuffle_partition *first = &c->partitions.entries.items[at->partition];
+    while (at->partition < c->decided.partitions.entries.count) {
+        const struct shuffle_partition *first = &c->decided.partitions.entries.items[at->partition];
         uint32_t held = commit_partition_count_held(first);
 
         at->partition += first->count;
@@ -117,8 +117,8 @@ size_t commit_stages_list(const struct commit *c, struct bytes names[static COMM
             continue;
         }
         sinks++;
-        if (!is_listed[placement - c->placements]) {
-            is_listed[placement - c->placements] = true;
+        if (!is_listed[placement - c->decided.placements]) {
+            is_listed[placement - c->decided.placements] = true;
             names[count++] = stage;
         }
     }

@@ -112,6 +112,27 @@ struct commit_placement {
     struct commit_stage_pace pace;
 };
 
+/* The result of all epochs so far. A zeroed struct is the state before the first epoch. */
+struct commit_decided {
+    struct commit_log log;
+    struct commit_roster roster;
+    struct commit_placement placements[COMMIT_STAGES_MAX];
+    size_t placements_count;
+    /* The latest epoch that had a cut. */
+    uint64_t cut_epoch;
+    /* The table of source names, and the latest epoch that removed a name from it. */
+    struct shuffle_names named_sources;
+    uint64_t removal_epoch;
+    struct commit_partition_table partitions;
+    /* The keeper matters only before a roster exists. It is then the node whose disk alone holds
+     * the decisions, so that every leader needs its promise, or 0 if there is none. It is also
+     * learned from gossip (keeper.c). Once there is a roster, the voters decide. This field then
+     * serves only earlier releases, and holds COMMIT_KEEPER_FENCE or the id of a sole voter. */
+    uint64_t keeper;
+    /* An epoch at which that node was the keeper, usually the first. */
+    uint64_t keeper_epoch;
+};
+
 /* A sink that a source or the leader has declared lost. */
 struct commit_lost {
     char stage[SHUFFLE_STAGE_MAX + 1];
@@ -530,26 +551,8 @@ struct commit {
     /* A table that contains only this node, with its committing sinks. */
     struct shuffle_members own;
 
-    /* --- The decided state: stored on disk, and changed only by learning epochs (learner.c).
-     * Code outside the commit core may read it. --- */
-
-    struct commit_log log;
-    struct commit_roster roster;
-    struct commit_placement placements[COMMIT_STAGES_MAX];
-    size_t placements_count;
-    /* The latest epoch that had a cut. */
-    uint64_t cut_epoch;
-    /* The table of source names, and the latest epoch that removed a name from it. */
-    struct shuffle_names named_sources;
-    uint64_t removal_epoch;
-    struct commit_partition_table partitions;
-    /* The keeper matters only before a roster exists. It is then the node whose disk alone holds
-     * the decisions, so that every leader needs its promise, or 0 if there is none. It is also
-     * learned from gossip (keeper.c). Once there is a roster, the voters decide. This field then
-     * serves only earlier releases, and holds COMMIT_KEEPER_FENCE or the id of a sole voter. */
-    uint64_t keeper;
-    /* An epoch at which that node was the keeper, usually the first. */
-    uint64_t keeper_epoch;
+    /* Code outside the commit core may read the decided state. */
+    struct commit_decided decided;
 
     /* --- Every node --- */
 
@@ -607,6 +610,12 @@ static inline struct shuffle_member *commit_self(const struct commit *c)
     return &c->own.items->facts;
 }
 
+/* Returns the latest decided epoch that this node knows, or 0 if there is none. */
+static inline uint64_t commit_head(const struct commit *c)
+{
+    return commit_log_head(&c->decided.log);
+}
+
 /* Returns whether the disk holds this node's whole state, except for deferred decisions. */
 static inline bool commit_is_durable(const struct commit *c)
 {
@@ -648,7 +657,7 @@ static inline bool commit_skips_stage(const struct epoch_value *value, struct by
 /* Returns whether an epoch has followed the latest change of the roster. */
 static inline bool commit_roster_is_confirmed(const struct commit *c)
 {
-    return c->roster.history == 0 || c->roster.epoch < commit_log_head(&c->log);
+    return c->decided.roster.history == 0 || c->decided.roster.epoch < commit_head(c);
 }
 
 static inline void commit_agenda_add(struct commit *c, enum commit_due reason)

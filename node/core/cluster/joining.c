@@ -80,8 +80,8 @@ static size_t count_confirmed_nodes(const struct node *n)
 
 static bool are_all_voters_live(const struct node *n)
 {
-    for (size_t i = 0; i < n->commit.roster.voters_count; i++) {
-        const struct gossip_member *m = node_member(n, n->commit.roster.voters[i].id);
+    for (size_t i = 0; i < n->commit.decided.roster.voters_count; i++) {
+        const struct gossip_member *m = node_member(n, n->commit.decided.roster.voters[i].id);
 
         if (m == NULL || !gossip_member_is_live(m)) {
             return false;

@@ -449,9 +449,10 @@ static void request_key_order(
  * which comes with the next cut at the latest. */
 static void request_outcome(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    enum shuffle_outcome_code outcome = commit_log_find(&n->commit.log, r->epoch, r->checkpoint);
+    enum shuffle_outcome_code outcome =
+            commit_log_find(&n->commit.decided.log, r->epoch, r->checkpoint);
 
-    if (r->epoch > commit_log_head(&n->commit.log)) {
+    if (r->epoch > commit_head(&n->commit)) {
         commit_request_outcome(&n->commit, n->now_ms, r->epoch);
     }
     node_answer_report(n, client, call, 0, report_epoch_outcome(n, outcome));
@@ -486,7 +487,8 @@ static int begin_forgetting_voters(
     *forget = (struct local_forget){.command = {.count = r->nodes_count, .is_forced = r->force}};
     for (size_t i = 0; i < r->nodes_count; i++) {
         forget->command.ids[i] = r->nodes[i];
-        forget->was_voter[i] = commit_roster_find_voter(&n->commit.roster, r->nodes[i]) != NULL;
+        forget->was_voter[i] =
+                commit_roster_find_voter(&n->commit.decided.roster, r->nodes[i]) != NULL;
     }
     node_schedule_forgetting(n);
     return commit_forget_begin(&n->commit, &forget->command, err);

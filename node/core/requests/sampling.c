@@ -28,7 +28,7 @@ static bool knows_stage(const struct node *n)
         }
     }
     return shuffle_streams_next_stage(&n->streams, &stage) || n->programs.count > 0 ||
-           n->commit.placements_count > 0 || n->commit.partitions.entries.count > 0;
+           n->commit.decided.placements_count > 0 || n->commit.decided.partitions.entries.count > 0;
 }
 
 /* A new candidate waits for one interval, in which it learns of the other new candidates. */

@@ -32,7 +32,7 @@ void node_forget_name(struct node *n, uint32_t client, struct bytes stage, struc
     writer_put(&w, name);
     assert(!w.failed);
     c->wait_text_bytes = w.size;
-    c->wait_number = commit_log_head(&n->commit.log);
+    c->wait_number = commit_head(&n->commit);
     node_schedule_forgetting(n);
 }
 

@@ -248,7 +248,7 @@ static void acquire(struct node *n, struct bytes stage, uint64_t tables)
 
     if (d != NULL &&
             (d->lease.state == NODE_LEASE_RELEASED || (d->lease.tables == 0 && tables != 0))) {
-        d->lease = (struct node_lease){tables, commit_log_head(&n->commit.log), NODE_LEASE_HELD};
+        d->lease = (struct node_lease){tables, commit_head(&n->commit), NODE_LEASE_HELD};
         d->until_ms = n->now_ms + NODE_DESTINATION_HOLD_MS;
         update(n, d);
     }

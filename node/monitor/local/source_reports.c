@@ -42,7 +42,7 @@ static bool is_adopted(const struct node *n, const struct node_source *source)
 static const struct shuffle_name *name_of(const struct node *n, const struct node_source *source)
 {
     const struct shuffle_name *name = shuffle_names_find(
-            &n->commit.named_sources, bytes_text(source->stage), bytes_text(source->name));
+            &n->commit.decided.named_sources, bytes_text(source->stage), bytes_text(source->name));
 
     return name != NULL && (name->node == 0 || name->node == source->node) &&
                            name->generation == source->generation && name->number == source->number

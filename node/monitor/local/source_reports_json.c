@@ -192,7 +192,8 @@ bool node_check_sources(struct node *n)
     }
     n->sources.check_ms = n->now_ms + CHECK_MS;
     node_expire_sources(n);
-    for (size_t i = 0; n->commit.named_sources.count > 0 && i < n->gossip.members.count; i++) {
+    for (size_t i = 0; n->commit.decided.named_sources.count > 0 && i < n->gossip.members.count;
+            i++) {
         follow_member(n, n->gossip.members.list[i]);
     }
     return node_publish_sources(n);

@@ -71,7 +71,7 @@ static void log_voters(struct node *n, const struct commit_roster *roster)
 
 static void check_voters(struct node *n)
 {
-    const struct commit_roster *roster = &n->commit.roster;
+    const struct commit_roster *roster = &n->commit.decided.roster;
     const struct commit_roster *logged = &n->commit_watch.roster;
 
     if (roster->former_history != 0 && roster->former_history == logged->history) {

@@ -150,11 +150,11 @@ static void add_stage(struct json_object *object, const struct node *n,
 
 static void add_commits(struct json_object *object, const struct node *n)
 {
-    const struct commit_roster *roster = &n->commit.roster;
+    const struct commit_roster *roster = &n->commit.decided.roster;
     struct json_object *voters;
     struct error why;
 
-    json_add_digits(object, "epoch", commit_log_head(&n->commit.log));
+    json_add_digits(object, "epoch", commit_head(&n->commit));
     json_add_digits_or_null(object, "leader", checkpoint_leader(&n->checkpoint));
     voters = json_add_array(object, "voters");
     for (size_t i = 0; i < roster->voters_count; i++) {

@@ -116,11 +116,11 @@ static void add_partition(struct pipeline_view *view, const struct node *n,
 
 static void add_decided_stages(struct pipeline_view *view, const struct node *n)
 {
-    const struct shuffle_partitions *table = &n->commit.partitions.entries;
+    const struct shuffle_partitions *table = &n->commit.decided.partitions.entries;
     struct pipeline_stage *stage;
 
-    for (size_t i = 0; i < n->commit.placements_count; i++) {
-        stage = pipeline_view_stage(view, bytes_text(n->commit.placements[i].stage));
+    for (size_t i = 0; i < n->commit.decided.placements_count; i++) {
+        stage = pipeline_view_stage(view, bytes_text(n->commit.decided.placements[i].stage));
         if (stage != NULL) {
             stage->is_exactly_once = true;
         }

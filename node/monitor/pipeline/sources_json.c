@@ -147,7 +147,7 @@ static void write_row(struct json_object *rows, const struct shuffle_name *name,
 size_t pipeline_sources_write(struct json_object *rows, const struct node *n,
         const struct pipeline_view *view, const struct pipeline_stage *stage, size_t limit)
 {
-    const struct shuffle_names *names = &n->commit.named_sources;
+    const struct shuffle_names *names = &n->commit.decided.named_sources;
     struct bytes stage_name = bytes_text(stage->name);
     size_t count = 0;
 

@@ -17,12 +17,12 @@ static void add_proposer(struct json_object *object, const struct commit_log *lo
 
 void report_add_voters(struct json_object *object, const struct node *n)
 {
-    const struct commit_roster *roster = &n->commit.roster;
+    const struct commit_roster *roster = &n->commit.decided.roster;
     struct json_object *rows;
     struct error why;
 
     json_add_digits_or_null(object, "history", roster->history);
-    add_proposer(object, &n->commit.log);
+    add_proposer(object, &n->commit.decided.log);
     rows = json_add_array(object, "voters");
     for (size_t i = 0; i < roster->voters_count; i++) {
         struct json_object *row = json_append_object(rows);
@@ -51,8 +51,8 @@ char *report_forgotten_nodes(const struct node *n, const struct local_forget *fo
     for (size_t i = 0; i < forget->command.count; i++) {
         json_append_id(forget->was_voter[i] ? removed : not_voters, forget->command.ids[i]);
     }
-    json_add_flag(object, "recovered", has_recovered(&n->commit.roster, &forget->command));
-    json_add_digits(object, "epoch", commit_log_head(&n->commit.log));
+    json_add_flag(object, "recovered", has_recovered(&n->commit.decided.roster, &forget->command));
+    json_add_digits(object, "epoch", commit_head(&n->commit));
     report_add_voters(object, n);
     return json_finish(object);
 }

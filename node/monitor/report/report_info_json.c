@@ -224,7 +224,7 @@ static void add_names(struct json_object *object, const struct shuffle_names *na
 static void add_commits(struct json_object *object, const struct node *n)
 {
     const struct stage_reasons *waiting = &n->streams.without_epochs;
-    uint64_t epoch = commit_log_head(&n->commit.log);
+    uint64_t epoch = commit_head(&n->commit);
     struct json_object *commits;
 
     if (epoch > 0 || waiting->count > 0) {
@@ -232,7 +232,7 @@ static void add_commits(struct json_object *object, const struct node *n)
         json_add_digits(commits, "epoch", epoch);
         add_obstacle(commits, waiting);
         report_add_voters(commits, n);
-        add_names(commits, &n->commit.named_sources);
+        add_names(commits, &n->commit.decided.named_sources);
     }
 }
 

@@ -55,12 +55,12 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     struct json_object *object = json_object_new_object();
 
     json_add_text(object, "outcome", shuffle_outcome_name(outcome));
-    if (n->options.checkpoint.has_disk || commit_log_head(&n->commit.log) > 0) {
-        json_add_digits(object, "decided", commit_log_head(&n->commit.log));
+    if (n->options.checkpoint.has_disk || commit_head(&n->commit) > 0) {
+        json_add_digits(object, "decided", commit_head(&n->commit));
     } else {
         json_object_object_add(object, "decided", NULL);
     }
-    json_add_digits_or_null(object, "history", n->commit.roster.history);
+    json_add_digits_or_null(object, "history", n->commit.decided.roster.history);
     json_add_digits(object, "node", n->options.id);
     /* This tells the client that the node supports SHUFFLE_ROLE_WORKER. */
     json_add_text(object, "sinks", "shared");
@@ -81,7 +81,8 @@ char *report_owner(const struct node *n, struct bytes stage,
 
     json_add_bytes(object, "stage", stage);
     if (partition != NULL) {
-        uint64_t passed = commit_partition_table_passed_epoch(&n->commit.partitions, partition);
+        uint64_t passed =
+                commit_partition_table_passed_epoch(&n->commit.decided.partitions, partition);
 
         json_add_number(object, "partition", partition->index);
         json_add_number(object, "partitions", partition->count);

@@ -206,7 +206,7 @@ static void check_leader(struct agreement *a, const struct world *w, const struc
                     seen->proposed_epoch != lead->value.decoded.epoch)) {
         seen->term = lead->term;
         seen->proposed_epoch = lead->value.decoded.epoch;
-        (void)note_proposal(a, w, bytes_text(lead->value.text), &n->core.commit.roster);
+        (void)note_proposal(a, w, bytes_text(lead->value.text), &n->core.commit.decided.roster);
     }
 }
 
@@ -269,7 +269,7 @@ static void check_log(struct agreement *a, const struct world *w, const struct w
 {
     const struct commit *c = &n->core.commit;
     struct agreement_node *seen = &a->nodes[n->number];
-    uint64_t head = commit_log_head(&c->log);
+    uint64_t head = commit_head(c);
     uint64_t disk = commit_self(c)->epochs.disk;
     bool is_same_log = seen->life == n->life && seen->disk == disk;
 
@@ -277,8 +277,8 @@ static void check_log(struct agreement *a, const struct world *w, const struct w
         return;
     }
     if (is_same_log && seen->epoch > 0 &&
-            (head < seen->epoch ||
-                    commit_log_find(&c->log, seen->epoch, seen->cut) == SHUFFLE_OUTCOME_ABORTED)) {
+            (head < seen->epoch || commit_log_find(&c->decided.log, seen->epoch, seen->cut) ==
+                                           SHUFFLE_OUTCOME_ABORTED)) {
         world_fail(w, n->number, "has revoked epoch %" PRIu64, seen->epoch);
     }
     seen->life = n->life;
@@ -287,8 +287,9 @@ static void check_log(struct agreement *a, const struct world *w, const struct w
     if (head == 0) {
         return;
     }
-    seen->cut = latest_cut(&c->log);
-    if (!is_same_roster(&c->roster, &note_decision(a, w, n->number, head, seen->cut)->after)) {
+    seen->cut = latest_cut(&c->decided.log);
+    if (!is_same_roster(
+                &c->decided.roster, &note_decision(a, w, n->number, head, seen->cut)->after)) {
         world_fail(w, n->number, "has another roster than epoch %" PRIu64 " has decided", head);
     }
 }
@@ -311,10 +312,10 @@ void agreement_print(struct world *w)
         (void)fprintf(w->options.out,
                 "node %" PRIu64 " is at epoch %" PRIu64 " of history %" PRIx64
                 ", in leader state %d; voters since epoch %" PRIu64 ":",
-                i, commit_log_head(&c->log), c->roster.history, (int)c->lead.phase,
-                c->roster.epoch);
-        for (size_t k = 0; k < c->roster.voters_count; k++) {
-            const struct control_node *voter = &c->roster.voters[k];
+                i, commit_head(c), c->decided.roster.history, (int)c->lead.phase,
+                c->decided.roster.epoch);
+        for (size_t k = 0; k < c->decided.roster.voters_count; k++) {
+            const struct control_node *voter = &c->decided.roster.voters[k];
 
             (void)fprintf(w->options.out, " %" PRIu64 "%s", voter->id,
                     commit_voter_is_present(c, voter) ? "" : " (absent)");

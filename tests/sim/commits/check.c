@@ -74,12 +74,13 @@ static void check_names(struct world *w, const struct world_node *n)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct node *other = world_node(w, i);
 
-        if (other != NULL && other->commit.roster.history == own->roster.history &&
-                commit_log_head(&other->commit.log) == commit_log_head(&own->log) &&
-                !are_same_names(&own->named_sources, &other->commit.named_sources)) {
+        if (other != NULL && other->commit.decided.roster.history == own->decided.roster.history &&
+                commit_head(&other->commit) == commit_head(own) &&
+                !are_same_names(
+                        &own->decided.named_sources, &other->commit.decided.named_sources)) {
             world_fail(w, n->number,
                     "has other source names than node %" PRIu64 " at epoch %" PRIu64, i,
-                    commit_log_head(&own->log));
+                    commit_head(own));
         }
     }
 }
@@ -88,14 +89,14 @@ static void check_names(struct world *w, const struct world_node *n)
  * epoch, the earlier epochs are therefore checked again only if the new one is a power of two. */
 void world_check_log(struct world *w, struct world_node *n)
 {
-    const struct commit_log *log = &n->core.commit.log;
+    const struct commit_log *log = &n->core.commit.decided.log;
     uint64_t *checked = &recvs_of(w)->heads[n->number];
     uint64_t head = commit_log_head(log);
     uint64_t from = head == *checked + 1 && (head & (head - 1)) != 0 ? head : 0;
 
     if (head != *checked) {
         world_trace(w, n->number, "knows epoch %" PRIu64 " of the commits, keeper %" PRIu64, head,
-                n->core.commit.keeper);
+                n->core.commit.decided.keeper);
         check_names(w, n);
     }
     for (size_t i = 0; i < log->count && head != *checked; i++) {

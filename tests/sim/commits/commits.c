@@ -244,7 +244,7 @@ bool commits_have_begun(struct world *w, uint64_t unused)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct commit *c = &w->nodes[i]->core.commit;
 
-        if (w->nodes[i]->is_up && (commit_log_head(&c->log) == 0 || !commit_is_durable(c))) {
+        if (w->nodes[i]->is_up && (commit_head(c) == 0 || !commit_is_durable(c))) {
             return false;
         }
     }

@@ -68,7 +68,7 @@ static void start_source(struct cluster *c, uint64_t pace_us)
 
 static uint64_t epoch_of(const struct cluster *c, uint64_t node)
 {
-    return commit_log_head(&world_node(c->w, node)->commit.log);
+    return commit_head(&world_node(c->w, node)->commit);
 }
 
 static uint64_t count_epochs(struct cluster *c, uint64_t ms)

@@ -105,7 +105,7 @@ static size_t count_new_files(struct cluster *c, const struct world_recv *r, uin
 
 static uint64_t latest_epoch(const struct cluster *c)
 {
-    return commit_log_head(&world_node(c->w, 1)->commit.log);
+    return commit_head(&world_node(c->w, 1)->commit);
 }
 
 FIXTURE_TEST(stages_keep_their_intervals_next_to_a_fast_one)

@@ -98,7 +98,7 @@ static bool has_all_voters(struct world *w, uint64_t unused)
     size_t nodes = w->options.nodes;
 
     for (uint64_t node = 1; node <= nodes; node++) {
-        if (commit_of(w, node)->roster.voters_count != (nodes < 5 ? 3 : 5)) {
+        if (commit_of(w, node)->decided.roster.voters_count != (nodes < 5 ? 3 : 5)) {
             return false;
         }
     }
@@ -152,7 +152,7 @@ static void fail_with_state(struct cluster *c, const struct progress *progress, 
         if (!world_is_down(c->w, node)) {
             print_message("node %" PRIu64 " follows node %" PRIu64
                           " with %zu voters and %zu reports\n",
-                    node, leader_of(c->w, node), commit_of(c->w, node)->roster.voters_count,
+                    node, leader_of(c->w, node), commit_of(c->w, node)->decided.roster.voters_count,
                     commit_self(commit_of(c->w, node))->epochs.unreachable_count);
         }
     }
@@ -383,8 +383,7 @@ FIXTURE_TEST(hub_with_an_outdated_log_wins_a_constrained_election)
     begin(c, 5, 2, 2);
     cut(c, 1, 5);
     world_run(c->w, 2500);
-    assert_true(
-            commit_log_head(&commit_of(c->w, 5)->log) < commit_log_head(&commit_of(c->w, 2)->log));
+    assert_true(commit_head(commit_of(c->w, 5)) < commit_head(commit_of(c->w, 2)));
     cut_all_except_links_of(c, 5);
     world_isolate(c->w, 1);
     expect_leader(c, 5);
@@ -504,7 +503,7 @@ FIXTURE_TEST(advice_to_force_begins_with_the_possibility_of_a_split)
 /* Cuts links at random, except those that the promise requires of one node. */
 static void split_around(struct cluster *c, uint64_t hub, uint64_t source, uint64_t sink)
 {
-    const struct commit_roster *roster = &commit_of(c->w, hub)->roster;
+    const struct commit_roster *roster = &commit_of(c->w, hub)->decided.roster;
     uint64_t first = world_random(c->w, roster->voters_count - 1);
     double share = 0.2 + 0.2 * (double)world_random(c->w, 3);
 

@@ -46,7 +46,7 @@ static void close_cluster(struct cluster *c)
 
 static struct shuffle_names *table_of(const struct cluster *c, uint64_t node)
 {
-    return &world_node(c->w, node)->commit.named_sources;
+    return &world_node(c->w, node)->commit.decided.named_sources;
 }
 
 static const struct shuffle_name *find(const struct cluster *c, uint64_t node, const char *name)

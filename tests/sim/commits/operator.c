@@ -28,7 +28,7 @@ bool operator_has_stable_voters(struct world *w, uint64_t unused)
 
         if (w->nodes[i]->is_up && (!commit_self(c)->active || (commit_term_is_new(c) && !is_idle) ||
                                           c->lead.phase == COMMIT_PHASE_ELECTING ||
-                                          c->roster.history != a->roster.history)) {
+                                          c->decided.roster.history != a->roster.history)) {
             return false;
         }
     }
@@ -43,7 +43,7 @@ bool operator_may_use(struct world *w, uint64_t node)
     if (n == NULL) {
         return false;
     }
-    has_heard = recvs_of(w)->agreement.epoch == 0 || n->commit.roster.history != 0;
+    has_heard = recvs_of(w)->agreement.epoch == 0 || n->commit.decided.roster.history != 0;
     for (size_t i = 0; i < n->commit.members->count; i++) {
         has_heard |= n->commit.members->items[i].facts.epochs.history != 0;
     }
@@ -119,7 +119,7 @@ static bool is_any_node_joining(struct world *w)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct node *n = world_node(w, i);
 
-        if (n != NULL && n->commit.roster.history == 0 && operator_may_use(w, i)) {
+        if (n != NULL && n->commit.decided.roster.history == 0 && operator_may_use(w, i)) {
             return true;
         }
     }
@@ -306,7 +306,7 @@ static bool have_voters_their_disks(const struct agreement *a)
 static bool knows_latest_epoch(struct world *w, uint64_t node)
 {
     return operator_has_stable_voters(w, 0) && have_voters_their_disks(&recvs_of(w)->agreement) &&
-           commit_log_head(&world_node(w, node)->commit.log) == recvs_of(w)->agreement.epoch;
+           commit_head(&world_node(w, node)->commit) == recvs_of(w)->agreement.epoch;
 }
 
 static bool has_lost_majority(struct world *w, uint64_t node)

@@ -364,11 +364,11 @@ FIXTURE_TEST(slow_program_of_another_stage_delays_few_commits)
     c->events->mark_us = SLOW_MS * 1000;
     c->gap_ms = SLOW_MS + 1000;
     settle(c);
-    before = commit_log_head(&world_node(c->w, LEADER)->commit.log);
+    before = commit_head(&world_node(c->w, LEADER)->commit);
     events_before = progress_of(c->w, events).records;
     watch(c, 2 * WATCH_MS);
-    assert_true(commit_log_head(&world_node(c->w, LEADER)->commit.log) >=
-                before + 2 * WATCH_MS / 1000 * 2 / 3);
+    assert_true(
+            commit_head(&world_node(c->w, LEADER)->commit) >= before + 2 * WATCH_MS / 1000 * 2 / 3);
     assert_true(progress_of(c->w, events).records > events_before);
     end(c);
 }
@@ -569,7 +569,7 @@ FIXTURE_TEST(stage_without_sinks_causes_no_additional_epochs)
     pause_events(c);
     (void)start_source(c, EVENTS_SOURCE, orders, 0);
     settle(c);
-    log = &world_node(c->w, LEADER)->commit.log;
+    log = &world_node(c->w, LEADER)->commit.decided.log;
     before = commit_log_head(log);
     watch(c, 5000);
     assert_in_range(commit_log_head(log) - before, 4, 6);
@@ -613,7 +613,7 @@ static bool has_missed_a_cut(struct world *w, uint64_t node)
     const struct commit *own = &world_node(w, node)->commit;
 
     return !own->startup.may_be_stale &&
-           world_node(w, LEADER)->commit.cut_epoch > commit_log_head(&own->log);
+           world_node(w, LEADER)->commit.decided.cut_epoch > commit_head(own);
 }
 
 /* The leader sends its state to the node, but no decisions until gossip shows the node as active.

@@ -74,7 +74,7 @@ TEST(mark_of_a_missed_cut_does_not_hold_up_a_stage)
 
 static uint64_t head(struct world *w, uint64_t node)
 {
-    return commit_log_head(&world_node(w, node)->commit.log);
+    return commit_head(&world_node(w, node)->commit);
 }
 
 static bool is_placed(struct world *w, uint64_t node)

@@ -274,11 +274,11 @@ TEST(source_that_has_returned_its_credit_can_send_long_records)
 static uint64_t count_bytes_per_commit(struct service *s)
 {
     const struct node *n = world_node(s->w, LEADER);
-    uint64_t epoch = commit_log_head(&n->commit.log);
+    uint64_t epoch = commit_head(&n->commit);
     uint64_t bytes = n->pool.count.bytes_out;
 
     world_run(s->w, 2000);
-    return (n->pool.count.bytes_out - bytes) / (commit_log_head(&n->commit.log) - epoch);
+    return (n->pool.count.bytes_out - bytes) / (commit_head(&n->commit) - epoch);
 }
 
 TEST(quiet_sources_and_idle_stages_add_no_traffic_to_a_commit)

@@ -146,10 +146,10 @@ FIXTURE_TEST(slow_voters_keep_their_votes_and_do_not_delay_an_election)
     begin(c, 5);
     world_slow_disk(c->w, 5, SYNC_MS);
     world_run(c->w, 30000);
-    assert_int_equal(commit_at(c->w, SOURCE)->roster.voters_count, 5);
+    assert_int_equal(commit_at(c->w, SOURCE)->decided.roster.voters_count, 5);
     world_slow_disk(c->w, 1, 1200);
     expect_commits(c, orders, 15, 9000);
-    assert_int_equal(commit_at(c->w, SOURCE)->roster.voters_count, 5);
+    assert_int_equal(commit_at(c->w, SOURCE)->decided.roster.voters_count, 5);
 }
 
 FIXTURE_TEST(sink_on_a_node_with_a_slow_disk_is_not_declared_lost)
@@ -186,7 +186,7 @@ FIXTURE_TEST(cluster_founds_its_history_on_slow_disks)
     slow_all_nodes(c);
     c->sink = start_stage(c, orders, SINK);
     expect_commits(c, orders, 2, SLOW_COMMIT_MS);
-    assert_int_equal(commit_at(c->w, SOURCE)->roster.voters_count, 3);
+    assert_int_equal(commit_at(c->w, SOURCE)->decided.roster.voters_count, 3);
 }
 
 /* --- the disks of sinks --- */

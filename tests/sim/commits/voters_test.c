@@ -332,13 +332,13 @@ TEST(forced_recovery_finishes_on_a_follower_of_an_idle_cluster)
 
 static bool has_history(struct world *w, uint64_t node)
 {
-    return commit_at(w, node)->roster.history != 0;
+    return commit_at(w, node)->decided.roster.history != 0;
 }
 
 static bool share_history(struct world *w, uint64_t unused)
 {
     (void)unused;
-    return commit_at(w, 1)->roster.history == commit_at(w, 2)->roster.history;
+    return commit_at(w, 1)->decided.roster.history == commit_at(w, 2)->decided.roster.history;
 }
 
 static bool is_active(struct world *w, uint64_t node)
@@ -359,7 +359,7 @@ static void found_two_histories(struct cluster *c, uint64_t with_cuts, uint64_t 
         await(c, is_active, node);
         (void)world_recv(c->w, node, stage_of[node]);
         await(c, has_history, node);
-        histories[node] = commit_at(c->w, node)->roster.history;
+        histories[node] = commit_at(c->w, node)->decided.roster.history;
         if (node + with_cuts > 2) {
             expect_commit(c, node, stage_of[node]);
         }
@@ -371,7 +371,7 @@ static void found_two_histories(struct cluster *c, uint64_t with_cuts, uint64_t 
 static void expect_one_cluster(struct cluster *c, uint64_t history)
 {
     await(c, share_history, 0);
-    assert_int_equal(commit_at(c->w, 1)->roster.history, history);
+    assert_int_equal(commit_at(c->w, 1)->decided.roster.history, history);
     expect_commit(c, 1, stage_of[2]);
     expect_commit(c, 2, stage_of[1]);
 }
@@ -410,7 +410,7 @@ TEST(histories_with_cuts_stay_separate_until_one_is_deleted)
     world_apply(c.w, 1, WORLD_KILL);
     world_restart(c.w, 1, false);
     await(&c, share_history, 0);
-    assert_int_equal(commit_at(c.w, 1)->roster.history, histories[2]);
+    assert_int_equal(commit_at(c.w, 1)->decided.roster.history, histories[2]);
     expect_commit(&c, 1, stage_of[2]);
     assert_int_equal(trouble_at(c.w, 2), COMMIT_TROUBLE_NONE);
     destroy(&c);

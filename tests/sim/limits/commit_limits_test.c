@@ -81,7 +81,7 @@ static void expect_commit(struct world *w, const char *stage)
 
 static uint64_t latest_epoch(struct world *w)
 {
-    return commit_log_head(&world_node(w, 1)->commit.log);
+    return commit_head(&world_node(w, 1)->commit);
 }
 
 /* Returns the epoch that placed the stage, or 0 if the node has no placement for it. */
@@ -89,9 +89,9 @@ static uint64_t placed_in(struct world *w, uint64_t node, const char *stage)
 {
     const struct commit *c = &world_node(w, node)->commit;
 
-    for (size_t i = 0; i < c->placements_count; i++) {
-        if (strcmp(c->placements[i].stage, stage) == 0) {
-            return c->placements[i].sinks.epoch;
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        if (strcmp(c->decided.placements[i].stage, stage) == 0) {
+            return c->decided.placements[i].sinks.epoch;
         }
     }
     return 0;
@@ -244,7 +244,7 @@ TEST(committing_sinks_beyond_the_limit_of_a_node_are_refused)
         assert_true(
                 world_program(w, i)->state != WORLD_FAILED || says(w, i, "256 exactly-once sinks"));
     }
-    assert_int_equal(world_node(w, 1)->commit.placements_count, running);
+    assert_int_equal(world_node(w, 1)->commit.decided.placements_count, running);
 
     /* The workers of a stage count as one sink, so a stage that has one may get more. */
     for (size_t i = 1; i <= EXTRA; i++) {
@@ -326,8 +326,8 @@ TEST(more_sinks_are_lost_at_once_than_there_are_stages)
     expect_commit(w, "orders");
     world_run(w, 15000);
     leader = &world_node(w, 1)->commit;
-    for (size_t i = 0; i < leader->placements_count; i++) {
-        assert_int_equal(shuffle_wire_sinks_count(&leader->placements[i].sinks), 1);
+    for (size_t i = 0; i < leader->decided.placements_count; i++) {
+        assert_int_equal(shuffle_wire_sinks_count(&leader->decided.placements[i].sinks), 1);
     }
     end(&all);
 }

@@ -59,7 +59,7 @@ static bool takes_part_in_commits(struct world *w, uint64_t node)
 
 static uint64_t history_of(struct world *w, uint64_t node)
 {
-    return world_node(w, node)->commit.roster.history;
+    return world_node(w, node)->commit.decided.roster.history;
 }
 
 static bool has_history(struct world *w, uint64_t node)
@@ -181,7 +181,7 @@ TEST(node_waits_if_a_stored_voter_is_missing)
 
     attach_committing_sink(w, 1);
     world_run(w, INTERVAL_MS);
-    assert_int_equal(world_node(w, 1)->commit.roster.voters_count, 5);
+    assert_int_equal(world_node(w, 1)->commit.decided.roster.voters_count, 5);
     for (uint64_t node = 1; node <= 5; node++) {
         world_apply(w, node, WORLD_KILL);
     }
@@ -250,7 +250,7 @@ TEST(expected_nodes_of_a_new_cluster_start_a_history_at_once)
     story_start(w, 1, 3);
     attach_committing_sink(w, 2);
     world_run(w, 2 * PROMPT_MS);
-    assert_int_equal(world_node(w, 3)->commit.roster.voters_count, 3);
+    assert_int_equal(world_node(w, 3)->commit.decided.roster.voters_count, 3);
     story_end(w);
 }
 

@@ -374,7 +374,7 @@ TEST(outcome_comes_with_the_latest_decided_epoch)
     struct shuffle_wire_result result;
     char json[128];
 
-    commit_log_add(&world_node(w, 1)->commit.log, 7, 1, 1, 1);
+    commit_log_add(&world_node(w, 1)->commit.decided.log, 7, 1, 1, 1);
     (void)snprintf(json, sizeof(json),
             "{\"cmd\":\"outcome\",\"epoch\":\"7\",\"checkpoint\":\"%" PRIu64 "\"}",
             commit_cut_id(1, 1, 1));

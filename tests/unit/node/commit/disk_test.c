@@ -94,7 +94,7 @@ static int crash_and_start(struct member *m)
 
 static uint64_t head_of(const struct member *m)
 {
-    return commit_log_head(&m->commit.log);
+    return commit_head(&m->commit);
 }
 
 static uint64_t disk_of(const struct member *m)
@@ -276,7 +276,7 @@ MEMBER_TEST(decision_that_may_change_the_voters_or_the_keeper_is_written_at_once
     end_write(m, NULL);
     assert_int_equal(crash_and_start(m), 0);
     assert_int_equal(head_of(m), 3);
-    assert_int_equal(m->commit.keeper, LEADER);
+    assert_int_equal(m->commit.decided.keeper, LEADER);
 }
 
 MEMBER_TEST(failed_write_is_retried_in_a_new_file)
@@ -312,7 +312,7 @@ MEMBER_TEST(bytes_per_commit_do_not_grow_with_names_stages_and_partitions)
         char name[40];
 
         (void)snprintf(name, sizeof(name), "export-%04zu.csv", i);
-        shuffle_names_set(&m->commit.named_sources,
+        shuffle_names_set(&m->commit.decided.named_sources,
                 &(struct shuffle_name){.stage = bytes_text("words"), .name = bytes_text(name)});
     }
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
@@ -322,7 +322,7 @@ MEMBER_TEST(bytes_per_commit_do_not_grow_with_names_stages_and_partitions)
         commit_placement_table_set(
                 &m->commit, &(struct shuffle_cut_placement){.stage = resting[i].stage}, 1);
         (void)strcpy(partition.stage, stages[i]);
-        (void)commit_partition_table_set(&m->commit.partitions, &partition);
+        (void)commit_partition_table_set(&m->commit.decided.partitions, &partition);
     }
     for (size_t i = 0; i <= COMMITS; i++) {
         struct epoch_value value = next_cut(m);
@@ -371,7 +371,7 @@ MEMBER_TEST(damage_before_a_later_entry_costs_the_disk_id)
     assert_int_equal(crash_and_start(m), 0);
     assert_int_not_equal(disk_of(m), disk);
     assert_true(m->commit.startup.has_lost_entries);
-    assert_int_equal(m->commit.roster.history, HISTORY);
+    assert_int_equal(m->commit.decided.roster.history, HISTORY);
     assert_int_equal(head_of(m), 1);
 }
 

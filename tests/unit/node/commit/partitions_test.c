@@ -185,11 +185,11 @@ static void receive(struct node *n, uint64_t from, const struct epoch_message *m
 static void claim_remotely(struct node *n, struct shuffle_partition claim, uint64_t release_epoch)
 {
     receive(n, claim.holder.node,
-            &(struct epoch_message){
-                    EPOCH_WANT_PARTITIONS, .want_partitions = {.history = n->commit.roster.history,
-                                                   .release_epoch = release_epoch,
-                                                   .partitions = &claim,
-                                                   .partitions_count = 1}});
+            &(struct epoch_message){EPOCH_WANT_PARTITIONS,
+                    .want_partitions = {.history = n->commit.decided.roster.history,
+                            .release_epoch = release_epoch,
+                            .partitions = &claim,
+                            .partitions_count = 1}});
 }
 
 static const struct shuffle_partition *orders(const struct node *n)
@@ -306,9 +306,9 @@ TEST_WITH(claim_that_predates_a_release_is_ignored, set_up, tear_down)
     set_member(n, member_of(2));
     attach(n, "orders", 0, 2, 4);
     detach_all(n);
-    claim_remotely(n, claim, n->commit.partitions.release_epoch - 1);
+    claim_remotely(n, claim, n->commit.decided.partitions.release_epoch - 1);
     assert_int_equal(orders(n)[1].holder.number, 0);
-    claim_remotely(n, claim, n->commit.partitions.release_epoch);
+    claim_remotely(n, claim, n->commit.decided.partitions.release_epoch);
     assert_int_equal(orders(n)[1].holder.number, 9);
 }
 
@@ -332,7 +332,7 @@ TEST_WITH(last_epoch_survives_release_and_restart, set_up, tear_down)
     attach(n, "orders", 0, 2, 4);
     attach(n, "orders", 1, 2, 4);
     cut(n, n->claims[1]);
-    epoch = n->commit.cut_epoch;
+    epoch = n->commit.decided.cut_epoch;
     assert_int_not_equal(epoch, 0);
 
     commit_close(&n->commit);
@@ -354,9 +354,9 @@ TEST_WITH(cut_with_records_of_a_sink_that_is_not_the_holder_is_aborted, set_up, 
     uint64_t cut_epoch;
 
     attach(n, "orders", 0, 1, 4);
-    cut_epoch = n->commit.cut_epoch;
+    cut_epoch = n->commit.decided.cut_epoch;
     cut(n, entry_of("orders", 0, 1, 1, 3));
-    assert_int_equal(n->commit.cut_epoch, cut_epoch);
+    assert_int_equal(n->commit.decided.cut_epoch, cut_epoch);
     assert_int_equal(orders(n)->holder.number, 4);
 }
 
@@ -411,7 +411,7 @@ static void forget_while_a_worker_returns(struct node *n, struct commit_partitio
     attach(n, "orders", 0, 1, 5);
     assert_int_equal(orders(n)->epoch, 0);
     cut(n, n->claims[0]);
-    epoch = n->commit.cut_epoch;
+    epoch = n->commit.decided.cut_epoch;
     detach_all(n);
 
     assert_int_equal(commit_forget_partitions(&n->commit, n->now_ms, &request, &is_done, NULL), 0);
@@ -450,7 +450,7 @@ TEST_WITH(forgetting_is_not_repeated_after_missed_epochs_but_can_be_run_again, s
     entry = *orders(n);
     newer.partitions = &entry;
     newer.partitions_count = 1;
-    newer.partitions_epoch = newer.release_epoch = commit_log_head(&n->commit.log);
+    newer.partitions_epoch = newer.release_epoch = commit_head(&n->commit);
     commit_partition_holders_replace(&n->commit, &newer);
     run(n, 50);
     assert_int_equal(
@@ -469,12 +469,12 @@ TEST_WITH(earlier_releases_cannot_lead_while_a_stage_is_partitioned, set_up, tea
 
     attach(n, "orders", 0, 1, 4);
     detach_all(n);
-    assert_int_equal(n->commit.keeper, COMMIT_KEEPER_FENCE);
+    assert_int_equal(n->commit.decided.keeper, COMMIT_KEEPER_FENCE);
     assert_int_equal(
             forget(n, (struct commit_partition_forget){.stage = "orders", .is_whole_stage = true},
                     NULL),
             0);
-    assert_int_equal(n->commit.keeper, 1);
+    assert_int_equal(n->commit.decided.keeper, 1);
 }
 
 TEST_WITH(claim_waits_for_a_node_of_an_earlier_release, set_up, tear_down)
@@ -520,12 +520,12 @@ TEST_WITH(full_table_refuses_another_stage_and_evicts_none, set_up, tear_down)
                 (uint32_t)(i % SHUFFLE_PARTITIONS_MAX), SHUFFLE_PARTITIONS_MAX, 1, 4);
     }
     report_claims(n);
-    assert_int_equal(n->commit.placements_count, 4);
+    assert_int_equal(n->commit.decided.placements_count, 4);
     detach_all(n);
     attach(n, "orders", 0, 1, 5);
     assert_non_null(strstr(n->refusal, "limit of 1024"));
     assert_null(orders(n));
-    assert_int_equal(n->commit.partitions.entries.count, CONTROL_PARTITIONS_MAX);
+    assert_int_equal(n->commit.decided.partitions.entries.count, CONTROL_PARTITIONS_MAX);
 }
 
 TEST(state_without_a_table_does_not_erase_it)

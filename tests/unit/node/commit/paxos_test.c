@@ -455,8 +455,8 @@ static void compare_logs(const struct cluster *c)
 {
     for (size_t a = 0; a < c->count; a++) {
         for (size_t b = a + 1; b < c->count; b++) {
-            const struct commit_log *x = &c->nodes[a].commit.log;
-            const struct commit_log *y = &c->nodes[b].commit.log;
+            const struct commit_log *x = &c->nodes[a].commit.decided.log;
+            const struct commit_log *y = &c->nodes[b].commit.decided.log;
 
             for (uint64_t epoch = 1; c->nodes[a].is_up && c->nodes[b].is_up && !c->was_forced &&
                                      epoch <= commit_log_head(x) && epoch <= commit_log_head(y);
@@ -589,7 +589,7 @@ static bool have_all(const struct cluster *c, uint64_t epoch)
     for (size_t i = 0; i < c->count; i++) {
         const struct commit *commit = &c->nodes[i].commit;
 
-        if (commit_log_head(&commit->log) < epoch || !commit_is_durable(commit)) {
+        if (commit_head(commit) < epoch || !commit_is_durable(commit)) {
             return false;
         }
     }
@@ -605,8 +605,8 @@ static void fail_as_stuck(const struct cluster *c)
         if (c->nodes[i].is_up) {
             printf("node %zu: epoch %" PRIu64 ", history %" PRIx64 ", %zu voters, keeper %" PRId64
                    ", leader state %d\n",
-                    i + 1, commit_log_head(&n->log), n->roster.history, n->roster.voters_count,
-                    (int64_t)n->keeper, n->lead.phase);
+                    i + 1, commit_head(n), n->decided.roster.history,
+                    n->decided.roster.voters_count, (int64_t)n->decided.keeper, n->lead.phase);
         }
     }
     fail_msg("commits do not resume by %" PRIu64 " ms", c->now_ms);
@@ -620,13 +620,13 @@ static void recover(struct cluster *c, size_t at)
     struct error why;
     bool is_done;
 
-    if (commit->roster.history == 0 ||
+    if (commit->decided.roster.history == 0 ||
             commit_find_trouble(commit, &why) != COMMIT_TROUBLE_MAJORITY) {
         return;
     }
-    for (size_t i = 0; i < commit->roster.voters_count; i++) {
-        if (!commit_voter_is_present(commit, &commit->roster.voters[i])) {
-            forget.ids[forget.count++] = commit->roster.voters[i].id;
+    for (size_t i = 0; i < commit->decided.roster.voters_count; i++) {
+        if (!commit_voter_is_present(commit, &commit->decided.roster.voters[i])) {
+            forget.ids[forget.count++] = commit->decided.roster.voters[i].id;
         }
     }
     c->was_forced = true;
@@ -657,8 +657,8 @@ static void resume(struct cluster *c, uint64_t more)
             c->links[i][k].is_deaf = false;
             set_view(c, i, k, true);
         }
-        if (commit_log_head(&c->nodes[i].commit.log) > head) {
-            head = commit_log_head(&c->nodes[i].commit.log);
+        if (commit_head(&c->nodes[i].commit) > head) {
+            head = commit_head(&c->nodes[i].commit);
         }
     }
     for (int step = 0; !have_all(c, head + more); step++) {
@@ -724,7 +724,7 @@ static void run_faults(struct cluster *c, int steps)
 /* Returns whether the leader has made the list as long as the policy demands. */
 static bool has_full_roster(const struct cluster *c)
 {
-    size_t voters = c->nodes[0].commit.roster.voters_count;
+    size_t voters = c->nodes[0].commit.decided.roster.voters_count;
     size_t most = c->count < c->voters_max ? c->count : c->voters_max;
 
     if (c->has_old_node) {
@@ -794,7 +794,7 @@ TEST(every_epoch_has_one_value_across_the_switch_to_voters)
 
 static uint64_t head_of(const struct cluster *c, size_t at)
 {
-    return commit_log_head(&c->nodes[at].commit.log);
+    return commit_head(&c->nodes[at].commit);
 }
 
 /* The node finishes its write and its cut, and receives one message from each node. There is no
@@ -842,7 +842,7 @@ TEST(leader_that_completes_a_handover_needs_the_promise_of_the_new_keeper)
         step_without_gossip(c, step % c->count);
     }
     handover = head_of(c, 0) + 1;
-    assert_int_equal(c->nodes[0].commit.keeper, 1);
+    assert_int_equal(c->nodes[0].commit.decided.keeper, 1);
 
     set_view(c, 1, 2, false);
     set_view(c, 2, 1, false);
@@ -879,7 +879,7 @@ static struct cluster *settled_cluster(size_t count)
     resume(c, 6);
     c->is_calm = true;
     run_without_gossip(c, 100);
-    assert_int_equal(c->nodes[0].commit.roster.voters_count, 3);
+    assert_int_equal(c->nodes[0].commit.decided.roster.voters_count, 3);
     return c;
 }
 
@@ -912,7 +912,7 @@ TEST(forced_recovery_founds_a_history_despite_an_accepted_list)
 {
     struct cluster *c = settled_cluster(4);
     const struct commit *leader = &c->nodes[0].commit;
-    uint64_t history = leader->roster.history;
+    uint64_t history = leader->decided.roster.history;
     uint64_t head = head_of(c, 0);
 
     stop(c, 2);
@@ -928,7 +928,7 @@ TEST(forced_recovery_founds_a_history_despite_an_accepted_list)
 
     recover(c, 0);
     run_until_epoch(c, 0, head + 1);
-    assert_int_equal(leader->roster.former_history, history);
+    assert_int_equal(leader->decided.roster.former_history, history);
     close_cluster(c);
 }
 
@@ -940,7 +940,7 @@ TEST(histories_that_share_all_their_cuts_become_one)
 
     c->expect = 1;
     resume(c, 6);
-    assert_int_not_equal(c->nodes[0].commit.cut_epoch, 0);
+    assert_int_not_equal(c->nodes[0].commit.decided.cut_epoch, 0);
     c->is_calm = true;
     run_without_gossip(c, 100);
     c->has_old_node = false;
@@ -950,13 +950,14 @@ TEST(histories_that_share_all_their_cuts_become_one)
         start(c, at);
         commit_set_sinks(&c->nodes[at].commit, c->now_ms, NULL, 0);
         run_without_gossip(c, 100);
-        histories[at] = c->nodes[at].commit.roster.history;
+        histories[at] = c->nodes[at].commit.decided.roster.history;
         stop(c, at);
         c->epochs[at].history = 0; /* The other node does not hear of it. */
         c->decided_count = 0;
     }
     assert_int_not_equal(histories[0], histories[1]);
     resume(c, 3);
-    assert_int_equal(c->nodes[0].commit.roster.history, c->nodes[1].commit.roster.history);
+    assert_int_equal(
+            c->nodes[0].commit.decided.roster.history, c->nodes[1].commit.decided.roster.history);
     close_cluster(c);
 }

@@ -87,7 +87,7 @@ TEST_WITH(stages_are_placed_until_the_cluster_has_too_many_sinks, set_up, tear_d
     settle(&l->commit);
     add_nodes(l, nodes, COMMIT_STAGES_MAX);
     settle(&l->commit);
-    assert_int_equal(l->commit.placements_count, admitted);
+    assert_int_equal(l->commit.decided.placements_count, admitted);
     assert_true(commit_messenger_encode_state(&l->commit));
     l->commit.startup.has_joined = true; /* All stages wait while the node is listening. */
     commit_waiting_update(&l->commit, 1);
