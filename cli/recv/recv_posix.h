@@ -14,7 +14,7 @@
  * clients/c/files/commit_files.h, and sink_dir_posix.h for the layout of the directory. */
 #pragma once
 
-#include "cli/formats/output.h"
+#include "cli/recv/output.h"
 #include "clients/c/committer_posix.h"
 
 enum {

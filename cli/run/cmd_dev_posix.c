@@ -22,7 +22,7 @@
 #include "base/text/format.h"
 #include "cli/common/show.h"
 #include "cli/run/dev_cluster_posix.h"
-#include "clients/c/find_posix.h"
+#include "clients/c/find_socket_posix.h"
 #include "node/api/client_posix.h"
 
 enum {

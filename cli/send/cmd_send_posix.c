@@ -12,8 +12,8 @@
 
 #include "cli/common/cmd.h"
 #include "cli/common/settings_posix.h"
+#include "cli/send/input/suggestion_posix.h"
 #include "cli/send/replay_posix.h"
-#include "cli/send/suggestion_posix.h"
 #include "clients/c/source_status_posix.h"
 #include "node/api/client_posix.h"
 #include "shuffle/wire/record.h"

@@ -6,7 +6,7 @@
  * has flags of that kind. */
 #pragma once
 
-#include "cli/send/send_input_options_posix.h"
+#include "cli/send/input/send_input_options_posix.h"
 
 #define REPLAY_DIRECTORY "failed"
 /* The files begin with a CSV header. */

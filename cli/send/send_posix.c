@@ -15,7 +15,7 @@
 #include "cli/common/cmd.h"
 #include "cli/common/progress_posix.h"
 #include "cli/common/show.h"
-#include "cli/send/send_follow_posix.h"
+#include "cli/send/follow/send_follow_posix.h"
 #include "clients/c/source_posix.h"
 #include "node/api/client_posix.h"
 

@@ -8,7 +8,7 @@
  * for records. So a slow sink slows the writer of our input too. */
 #pragma once
 
-#include "cli/send/send_input_posix.h"
+#include "cli/send/input/send_input_posix.h"
 
 enum {
     SEND_GIVE_UP_MS = 1000, /* How long to wait for the node to answer a FAIL frame. */

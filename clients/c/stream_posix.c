@@ -7,7 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "clients/c/find_posix.h"
+#include "clients/c/find_socket_posix.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/released_texts.h"
 

@@ -21,7 +21,7 @@
  *
  * A taken file may be changed or removed while no command runs. Recovery therefore trusts RECORDS
  * only for files with committed records, and numbers each later file again when it opens that file.
- * The caller verifies the committed part of a file by its position (cli/formats/resume.h). The
+ * The caller verifies the committed part of a file by its position (cli/send/input/resume.h). The
  * marker reveals that someone has removed a file after a part of it was committed. It only causes a
  * message, so it is not synced, and a failure to write it is ignored.
  *

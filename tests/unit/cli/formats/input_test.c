@@ -1,7 +1,7 @@
 #include "cli/formats/input.h"
 
 #include "base/macros.h"
-#include "cli/formats/output.h"
+#include "cli/recv/output.h"
 #include "clients/c/packer.h"
 #include "tests/cmocka.h"
 

@@ -1,4 +1,4 @@
-#include "cli/send/send_follow_posix.h"
+#include "cli/send/follow/send_follow_posix.h"
 
 #include <stdlib.h>
 #include <string.h>

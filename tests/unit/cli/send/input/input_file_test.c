@@ -1,5 +1,5 @@
 /* Reads compressed and uncompressed files through real pipes and files. */
-#include "cli/send/input_file_posix.h"
+#include "cli/send/input/input_file_posix.h"
 
 #define ZLIB_CONST
 

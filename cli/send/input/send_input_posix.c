@@ -1,4 +1,4 @@
-#include "cli/send/send_input_posix.h"
+#include "cli/send/input/send_input_posix.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -11,7 +11,7 @@
 #include "base/hash.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "cli/send/suggestion_posix.h"
+#include "cli/send/input/suggestion_posix.h"
 #include "clients/c/source_posix.h"
 #include "shuffle/wire/record.h"
 
@@ -27,7 +27,7 @@ static uint64_t records_in_file(const struct send_input *f)
     return f->committed_skipped + f->records - f->headers - f->records_before_file;
 }
 
-/* --- positions of a named source (cli/formats/resume.h) --- */
+/* --- positions of a named source (cli/send/input/resume.h) --- */
 
 static int refuse_input(const struct send_input *f, const char *reason, struct error *err)
 {

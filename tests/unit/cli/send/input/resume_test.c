@@ -1,5 +1,5 @@
 /* Positions of `weft send --name`: their encoding, and the verification of an input. */
-#include "cli/formats/resume.h"
+#include "cli/send/input/resume.h"
 #include "tests/cmocka.h"
 #include "tests/unit/hex.h"
 

@@ -3,10 +3,10 @@
 #pragma once
 
 #include "base/error.h"
-#include "cli/formats/resume.h"
 #include "cli/formats/text.h"
-#include "cli/send/input_file_posix.h"
-#include "cli/send/send_input_options_posix.h"
+#include "cli/send/input/input_file_posix.h"
+#include "cli/send/input/resume.h"
+#include "cli/send/input/send_input_options_posix.h"
 
 struct send_input {
     const struct send_input_options *options;

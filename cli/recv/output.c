@@ -1,4 +1,4 @@
-#include "cli/formats/output.h"
+#include "cli/recv/output.h"
 
 #include <assert.h>
 #include <stdlib.h>

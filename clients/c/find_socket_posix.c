@@ -1,4 +1,4 @@
-#include "clients/c/find_posix.h"
+#include "clients/c/find_socket_posix.h"
 
 #include <errno.h>
 #include <limits.h>

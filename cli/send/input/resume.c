@@ -1,4 +1,4 @@
-#include "cli/formats/resume.h"
+#include "cli/send/input/resume.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cli/send/follow/follow_files.h"
-#include "cli/send/send_input_options_posix.h"
+#include "cli/send/input/send_input_options_posix.h"
 #include "clients/c/source_status_posix.h"
 
 struct follow_directory {

@@ -4,8 +4,8 @@
 #pragma once
 
 #include "cli/send/follow/follow.h"
-#include "cli/send/follow_files_posix.h"
-#include "cli/send/send_input_posix.h"
+#include "cli/send/follow/follow_files_posix.h"
+#include "cli/send/input/send_input_posix.h"
 
 enum {
     /* A source has one CSV header, so a file with another header needs a new source. */

@@ -1,4 +1,4 @@
-#include "cli/send/follow_files_posix.h"
+#include "cli/send/follow/follow_files_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,7 +13,7 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "cli/send/input_file_posix.h"
+#include "cli/send/input/input_file_posix.h"
 
 enum {
     BLOCK_BYTES = 64 << 10,

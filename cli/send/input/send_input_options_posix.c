@@ -1,4 +1,4 @@
-#include "cli/send/send_input_options_posix.h"
+#include "cli/send/input/send_input_options_posix.h"
 
 #include <fcntl.h>
 #include <string.h>

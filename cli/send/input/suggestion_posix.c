@@ -1,4 +1,4 @@
-#include "cli/send/suggestion_posix.h"
+#include "cli/send/input/suggestion_posix.h"
 
 #include <fcntl.h>
 #include <limits.h>
@@ -10,7 +10,7 @@
 
 #include "base/xmalloc.h"
 #include "cli/common/cli.h"
-#include "cli/send/input_file_posix.h"
+#include "cli/send/input/input_file_posix.h"
 
 enum {
     BEGIN_BYTES = 4096, /* how much of each of the other files is examined */

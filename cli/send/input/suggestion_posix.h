@@ -4,7 +4,7 @@
 
 #include "cli/formats/decompress.h"
 #include "cli/formats/magic.h"
-#include "cli/send/send_input_options_posix.h"
+#include "cli/send/input/send_input_options_posix.h"
 
 /* Returns a message that continues the name of file number `index`, such as "is UTF-16; try
  * iconv … | weft send words". `compression` is that of the file, and `magic` describes its

@@ -1,5 +1,5 @@
 /* The output buffer of `weft recv`: raw records, full batches and records larger than a batch. */
-#include "cli/formats/output.h"
+#include "cli/recv/output.h"
 
 #include "tests/cmocka.h"
 

@@ -1,4 +1,4 @@
-#include "cli/send/input_file_posix.h"
+#include "cli/send/input/input_file_posix.h"
 
 #include <assert.h>
 #include <errno.h>
