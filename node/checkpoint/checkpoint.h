@@ -70,7 +70,7 @@
  * CHECKPOINT_CLIENTS_MAX. */
 #pragma once
 
-#include "node/checkpoint/state.h"
+#include "node/checkpoint/state/state.h"
 
 /* What the core asks its node to do. */
 enum checkpoint_action_type {

@@ -1,4 +1,4 @@
-#include "node/checkpoint/history.h"
+#include "node/checkpoint/state/history.h"
 
 #include <assert.h>
 #include <inttypes.h>

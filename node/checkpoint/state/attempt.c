@@ -1,4 +1,4 @@
-#include "node/checkpoint/attempt.h"
+#include "node/checkpoint/state/attempt.h"
 
 #include <stdlib.h>
 #include <string.h>

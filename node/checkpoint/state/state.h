@@ -2,8 +2,8 @@
 #pragma once
 
 #include "base/actions.h"
-#include "node/checkpoint/attempt.h"
-#include "node/checkpoint/history.h"
+#include "node/checkpoint/state/attempt.h"
+#include "node/checkpoint/state/history.h"
 
 enum {
     /* The number of programs that can wait for a checkpoint. Further requests are refused. */
