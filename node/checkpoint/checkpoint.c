@@ -1,10 +1,24 @@
-/* Life cycle of the checkpoint core, the events that the node reports, and its timers. */
-#include "node/checkpoint/internal.h"
+/* Life cycle of the checkpoint core, the events that the node reports, and its timers.
+ *
+ * An entry point, here or in receive.c, changes the state and ends with checkpoint_tick, which
+ * performs all work that is due. The layers below never call checkpoint_tick. */
+#include "node/checkpoint/checkpoint.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/macros.h"
+#include "node/checkpoint/leader/leader.h"
+#include "node/checkpoint/leader/rotation.h"
+#include "node/checkpoint/leader/suspension.h"
+#include "node/checkpoint/participant/inquiry.h"
+#include "node/checkpoint/participant/participant.h"
+#include "node/checkpoint/participant/requests.h"
+#include "node/checkpoint/state/outgoing.h"
+#include "node/checkpoint/state/peers.h"
+#include "node/checkpoint/vote/pause.h"
+#include "node/checkpoint/vote/reservation.h"
+#include "node/checkpoint/vote/vote.h"
 
 struct checkpoint_options checkpoint_defaults(void)
 {
@@ -83,7 +97,7 @@ void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *
         /* The decision may have been stored without a reservation that covers it. */
         c->highest_acked.epoch = decision->epoch;
     }
-    checkpoint_outcome_apply(c, 0, decision->leader, &outcome);
+    checkpoint_participant_apply_outcome(c, 0, decision->leader, &outcome);
 }
 
 void checkpoint_set_node_state(struct checkpoint *c, uint64_t now_us, bool active, bool draining)
@@ -116,7 +130,109 @@ void checkpoint_set_sinks(
     }
 }
 
+void checkpoint_report_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
+        enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes)
+{
+    checkpoint_vote_on_cut(c, now_us, cut_id, event, peer, text, parked_bytes);
+    checkpoint_tick(c, now_us);
+}
+
+void checkpoint_report_blockers(
+        struct checkpoint *c, uint64_t now_us, const struct shuffle_cut_blockers *blockers)
+{
+    checkpoint_vote_on_blockers(c, now_us, blockers);
+    checkpoint_tick(c, now_us);
+}
+
+void checkpoint_decision_stored(struct checkpoint *c, uint64_t now_us, const char *error)
+{
+    checkpoint_leader_on_stored(c, now_us, error);
+    checkpoint_tick(c, now_us);
+}
+
+void checkpoint_epochs_reserved(struct checkpoint *c, uint64_t now_us, const char *error)
+{
+    checkpoint_reservation_on_stored(c, now_us, error);
+    checkpoint_vote_cast(c, now_us);
+    checkpoint_tick(c, now_us);
+}
+
+void checkpoint_request(struct checkpoint *c, uint64_t now_us, uint32_t client)
+{
+    checkpoint_requests_add(c, now_us, client);
+    checkpoint_tick(c, now_us);
+}
+
+void checkpoint_cancel_request(struct checkpoint *c, uint32_t client)
+{
+    checkpoint_requests_cancel(c, client);
+}
+
+void checkpoint_drain(struct checkpoint *c, uint64_t now_us)
+{
+    checkpoint_drain_begin(c, now_us);
+    checkpoint_tick(c, now_us);
+}
+
+void checkpoint_rotate_soon(struct checkpoint *c, uint64_t now_us, uint64_t due)
+{
+    checkpoint_rotation_schedule(c, now_us, due);
+    checkpoint_tick(c, now_us);
+}
+
+void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms)
+{
+    checkpoint_pause_fence(c, now_us, paused_ms);
+    checkpoint_tick(c, now_us);
+}
+
 /* --- other members --- */
+
+/* Clears the state of a member that has restarted, because that state described its previous
+ * generation. */
+static void reset_peer(struct checkpoint *c, struct checkpoint_peer *peer)
+{
+    checkpoint_suspension_set(c, peer, false);
+    *peer = (struct checkpoint_peer){.facts.id = peer->facts.id};
+}
+
+void checkpoint_member_changed(
+        struct checkpoint *c, uint64_t now_us, const struct checkpoint_member *member)
+{
+    struct checkpoint_peer *peer = checkpoint_peers_find(c, member->id);
+
+    assert(member->id != c->options.id);
+    if (member->id == 0) {
+        return;
+    }
+    if (peer == NULL) {
+        peer = checkpoint_peers_add(c, member->id);
+    } else if (peer->facts.generation != member->generation) {
+        reset_peer(c, peer);
+    }
+    if (member->live && !peer->facts.live) {
+        /* A member that has returned may know an outcome that this node lacks. */
+        c->inquiry.due_us = now_us;
+    }
+    peer->facts = *member;
+    checkpoint_leader_member_changed(c, now_us, member->id);
+    checkpoint_participant_member_changed(c, now_us, member->id);
+    checkpoint_tick(c, now_us);
+}
+
+void checkpoint_member_gone(struct checkpoint *c, uint64_t now_us, uint64_t id)
+{
+    struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
+
+    if (peer == NULL) {
+        return;
+    }
+    reset_peer(c, peer);
+    checkpoint_leader_member_changed(c, now_us, id);
+    checkpoint_participant_member_changed(c, now_us, id);
+    checkpoint_peers_remove(c, peer);
+    checkpoint_tick(c, now_us);
+}
 
 void checkpoint_report_epoch_floor(
         struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t epoch)
@@ -125,58 +241,9 @@ void checkpoint_report_epoch_floor(
     checkpoint_tick(c, now_us);
 }
 
-void checkpoint_on_announcement(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        uint64_t version, const struct control_announcement *announcement)
-{
-    bool may_raise_partly = announcement->phase == CHECKPOINT_PREPARE && from == c->leader;
-
-    if (checkpoint_note_epoch(c, announcement->epoch, from, may_raise_partly) &&
-            from != c->options.id) {
-        checkpoint_receive(c, now_us, from, version, announcement);
-    }
-    checkpoint_tick(c, now_us);
-}
-
-static bool is_about_our_attempt(const struct checkpoint *c, const struct checkpoint_peer *peer,
-        uint64_t version, const struct control_ack *ack)
-{
-    const struct control_announcement *ours = &c->lead.attempt;
-    size_t at = checkpoint_attempt_find(ours, peer->facts.id);
-
-    if (c->lead.state != LEADER_WAITING || at == ours->members_count) {
-        return false;
-    }
-    if (!ack->is_weft) {
-        return checkpoint_laminar_acks(c, peer, version, ack);
-    }
-    return ack->leader == c->options.id && ack->epoch == ours->epoch &&
-           ack->attempt == ours->attempt && ack->checkpoint_id == ours->checkpoint_id;
-}
-
-void checkpoint_on_ack(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
-        const struct control_ack *ack)
-{
-    struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
-    const struct control_announcement *ours = &c->lead.attempt;
-    bool is_member = checkpoint_attempt_find(ours, from) < ours->members_count;
-
-    if (checkpoint_note_epoch(c, ack->epoch, from, is_member) && peer != NULL) {
-        if (is_about_our_attempt(c, peer, version, ack)) {
-            checkpoint_leader_on_reply(c, now_us, from, ack);
-        } else if (!ack->is_weft && ack->ok && ack->epoch == ours->epoch) {
-            /* A suspended LaminarDB member that acks our epoch has recovered. */
-            checkpoint_readmit(c, peer);
-        }
-        if (version > peer->ack_version) {
-            peer->ack_version = version;
-        }
-    }
-    checkpoint_tick(c, now_us);
-}
-
 void checkpoint_on_disconnected(struct checkpoint *c, uint64_t peer)
 {
-    struct checkpoint_peer *known = checkpoint_find_peer(c, peer);
+    struct checkpoint_peer *known = checkpoint_peers_find(c, peer);
 
     if (known != NULL) {
         known->is_disconnected = true;
@@ -185,7 +252,7 @@ void checkpoint_on_disconnected(struct checkpoint *c, uint64_t peer)
 
 void checkpoint_on_connected(struct checkpoint *c, uint64_t now_us, uint64_t peer)
 {
-    struct checkpoint_peer *known = checkpoint_find_peer(c, peer);
+    struct checkpoint_peer *known = checkpoint_peers_find(c, peer);
 
     if (peer == c->unreached.leader) {
         c->unreached.leader = 0;
@@ -215,6 +282,55 @@ void checkpoint_on_unreachable(
                 c, now_us, &peer, 1, "node %" PRIu64 " cannot be reached: %s", peer, text);
     }
     checkpoint_tick(c, now_us);
+}
+
+/* --- changes of the leader --- */
+
+static void stop_leading(struct checkpoint *c, uint64_t now_us)
+{
+    if (c->lead.state == LEADER_WAITING && c->leader != 0) {
+        checkpoint_leader_abort(
+                c, now_us, NULL, 0, "node %" PRIu64 " has become the leader", c->leader);
+    } else if (c->lead.state == LEADER_WAITING) {
+        checkpoint_leader_abort(
+                c, now_us, NULL, 0, "node %" PRIu64 " is no longer the leader", c->options.id);
+    }
+    /* This node no longer leads, and the next leader decides on suspensions itself. */
+    for (size_t i = 0; i < c->peers_count; i++) {
+        checkpoint_suspension_set(c, &c->peers[i], false);
+        checkpoint_suspension_reset_failures(c, c->peers[i].facts.id);
+    }
+}
+
+static void elect_leader(struct checkpoint *c, uint64_t now_us)
+{
+    uint64_t previous = c->leader;
+    const struct checkpoint_peer *peer;
+
+    c->leader = checkpoint_peers_find_leader(c, c->active);
+    if (c->leader == previous) {
+        return;
+    }
+    if (previous == c->options.id) {
+        stop_leading(c, now_us);
+    }
+    c->requests.due_us = now_us;
+    if (c->leader == c->options.id) {
+        return;
+    }
+    for (size_t i = 0; i < c->peers_count; i++) {
+        /* The members will repeat their requests to the new leader. */
+        c->peers[i].has_requested = false;
+    }
+    c->leaving.count = 0;
+    peer = checkpoint_peers_find(c, c->leader);
+    if (c->leader == 0) {
+        c->leaderless_us = now_us;
+    } else if (!peer->facts.speaks_weft) {
+        /* A LaminarDB leader would mistake our ack to the previous leader for an ack of its own
+         * epoch. */
+        checkpoint_participant_withdraw_ack(c);
+    }
 }
 
 /* --- time --- */
@@ -268,18 +384,18 @@ static void refuse_for_disk(struct checkpoint *c, uint64_t now_us)
 
 void checkpoint_tick(struct checkpoint *c, uint64_t now_us)
 {
-    checkpoint_elect_leader(c, now_us);
+    elect_leader(c, now_us);
     checkpoint_pause_tick(c, now_us);
     checkpoint_reservation_tick(c, now_us);
-    checkpoint_participant_tick(c, now_us);
+    checkpoint_vote_tick(c, now_us);
     checkpoint_leader_tick(c, now_us);
     checkpoint_drain_tick(c, now_us);
     checkpoint_requests_tick(c, now_us);
-    if (checkpoint_has_suspended(c) && now_us >= c->probe_due_us) {
-        checkpoint_probe(c, now_us);
+    if (checkpoint_suspension_exists(c) && now_us >= c->probe_due_us) {
+        checkpoint_suspension_probe(c, now_us);
     }
-    if (checkpoint_has_unknown_outcome(c) && now_us >= c->inquiry.due_us) {
-        checkpoint_request_unknown_outcomes(c, now_us);
+    if (checkpoint_inquiry_is_needed(c) && now_us >= c->inquiry.due_us) {
+        checkpoint_inquiry_send(c, now_us);
     }
     if (may_begin(c) && (checkpoint_is_wanted(c, now_us) || now_us >= checkpoint_rotation_due(c))) {
         checkpoint_leader_begin(c, now_us);
@@ -293,7 +409,7 @@ uint64_t checkpoint_deadline_us(const struct checkpoint *c)
 {
     bool has_interval = may_begin(c) && c->options.interval_ms > 0;
     const uint64_t due_us[] = {
-            checkpoint_participant_due(c),
+            checkpoint_vote_due(c),
             checkpoint_leader_due(c),
             checkpoint_requests_due(c),
             checkpoint_reservation_due(c),
@@ -301,8 +417,8 @@ uint64_t checkpoint_deadline_us(const struct checkpoint *c)
             checkpoint_is_requested(c) ? disk_refuse_us(c) : UINT64_MAX,
             has_interval ? c->begun_us + checkpoint_us(c->options.interval_ms) : UINT64_MAX,
             may_begin(c) ? checkpoint_rotation_due(c) : UINT64_MAX,
-            checkpoint_has_suspended(c) ? c->probe_due_us : UINT64_MAX,
-            checkpoint_has_unknown_outcome(c) ? c->inquiry.due_us : UINT64_MAX,
+            checkpoint_suspension_exists(c) ? c->probe_due_us : UINT64_MAX,
+            checkpoint_inquiry_is_needed(c) ? c->inquiry.due_us : UINT64_MAX,
             c->is_fenced ? c->pause.ask_due_us : UINT64_MAX,
     };
     uint64_t first_us = UINT64_MAX;
@@ -330,9 +446,29 @@ uint64_t checkpoint_leader(const struct checkpoint *c)
     return c->leader;
 }
 
+bool checkpoint_needs_blockers(const struct checkpoint *c)
+{
+    return c->participant.needs_blockers;
+}
+
 const struct checkpoint_history *checkpoint_history(const struct checkpoint *c)
 {
     return &c->history;
+}
+
+struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t id)
+{
+    const struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
+
+    if (peer == NULL) {
+        return (struct checkpoint_health){.id = id};
+    }
+    return (struct checkpoint_health){
+            .id = id,
+            .is_suspended = peer->is_suspended,
+            .epochs = peer->failed,
+            .epochs_count = peer->failed_count,
+    };
 }
 
 struct control_watermark checkpoint_cluster_watermark(const struct checkpoint *c)

@@ -72,53 +72,6 @@
 
 #include "node/checkpoint/state/state.h"
 
-/* What the core asks its node to do. */
-enum checkpoint_action_type {
-    /* Set the KV entry `control:barrier` to `text`. */
-    CHECKPOINT_PUBLISH,
-    /* Set the KV entry `control:barrier-ack` to `text`, or delete it if `text` is empty. */
-    CHECKPOINT_PUBLISH_ACK,
-    /* Send `text` to `peer` in a CONTROL frame of that `kind`. */
-    CHECKPOINT_CONTROL,
-    /* Have the streams begin the cut in `order`. */
-    CHECKPOINT_CUT,
-    /* Pass `outcome` to the streams. */
-    CHECKPOINT_OUTCOME,
-    /* Store `decision`, and then call checkpoint_decision_stored. */
-    CHECKPOINT_STORE_DECISION,
-    /* Store `epoch` as the new bound, and then call checkpoint_epochs_reserved. */
-    CHECKPOINT_RESERVE_EPOCHS,
-    /* Answer `client` with `entry`. If that is NULL, `text` explains why no checkpoint began. */
-    CHECKPOINT_ANSWER,
-    /* `peer` was suspended if `on` is set, and otherwise readmitted. */
-    CHECKPOINT_SUSPENDED,
-    /* The node may now publish that it is draining. */
-    CHECKPOINT_DRAINED,
-    /* The node is still a member after its pause, and may resume. */
-    CHECKPOINT_UNFENCED,
-    /* The node has to rejoin as a new generation. */
-    CHECKPOINT_DECLARED_DEAD,
-    /* Log `text`, as a warning if `is_warning` is set. */
-    CHECKPOINT_LOG,
-};
-
-/* Fields that the type's comment does not name are unset. Pointers are valid until
- * the next call that changes the core. */
-struct checkpoint_action {
-    enum checkpoint_action_type type;
-    uint64_t peer;
-    enum shuffle_control_kind kind;
-    const char *text;
-    struct shuffle_cut_order order;
-    struct shuffle_cut_outcome outcome;
-    struct checkpoint_decision decision;
-    uint64_t epoch;
-    uint32_t client;
-    bool on;
-    bool is_warning;
-    const struct checkpoint_entry *entry;
-};
-
 /* Returns the default options: checkpoints on request only, a timeout of 8 s and a patience of 2.
  * The caller sets `id` and `generation`. */
 struct checkpoint_options checkpoint_defaults(void);
@@ -219,9 +172,6 @@ uint64_t checkpoint_leader(const struct checkpoint *c);
 
 /* Returns the outcomes of the latest attempts. */
 const struct checkpoint_history *checkpoint_history(const struct checkpoint *c);
-
-/* Returns whether this node takes part in, or watches, an attempt that has no outcome yet. */
-bool checkpoint_is_running(const struct checkpoint *c);
 
 /* A member's record of failed checkpoints, as the leader sees it. */
 struct checkpoint_health {

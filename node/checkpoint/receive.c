@@ -1,62 +1,25 @@
-/* Handles the announcements of other leaders: Prepare, Commit and Abort.
+/* Handles the records of other members: announcements, acks and requests.
  *
  * For a Prepare, this file decides whether the node joins the attempt, refuses it or ignores it;
- * participant.c then runs the attempt. A Commit or Abort is checked and recorded in the history. A
- * node that has missed an outcome requests it from all other nodes, and any node that knows the
- * outcome answers. */
-#include "node/checkpoint/internal.h"
+ * participant.c then runs the attempt. A Commit or Abort is checked and recorded in the history.
+ *
+ * LaminarDB servers announce and ack only through KV entries, which identify an attempt by nothing
+ * but its epoch. The version of an entry distinguishes attempts with the same epoch. */
+#include "node/checkpoint/checkpoint.h"
 
-enum {
-    /* The number of older unknown outcomes that are requested in each round. */
-    OLDER_OUTCOMES_PER_ROUND = 3,
-};
+#include <stdlib.h>
 
-static enum shuffle_outcome_code outcome_code(const struct control_announcement *outcome)
-{
-    return outcome->phase == CHECKPOINT_COMMIT ? SHUFFLE_OUTCOME_COMMITTED
-                                               : SHUFFLE_OUTCOME_ABORTED;
-}
+#include "base/xmalloc.h"
+#include "node/checkpoint/leader/leader.h"
+#include "node/checkpoint/leader/suspension.h"
+#include "node/checkpoint/participant/inquiry.h"
+#include "node/checkpoint/participant/participant.h"
+#include "node/checkpoint/participant/requests.h"
+#include "node/checkpoint/state/outgoing.h"
+#include "node/checkpoint/state/peers.h"
+#include "node/checkpoint/vote/pause.h"
 
 /* --- outcomes from other nodes --- */
-
-/* Records the outcome of an attempt in which this node took no part. */
-static void add_outcome(struct checkpoint *c, const struct control_announcement *outcome)
-{
-    struct checkpoint_entry *entry = checkpoint_history_add(&c->history, false);
-
-    entry->leader = outcome->leader;
-    entry->generation = outcome->generation;
-    entry->epoch = outcome->epoch;
-    entry->is_running = false;
-    entry->outcome = outcome_code(outcome);
-    checkpoint_reason_copy(entry->reason, outcome->reason);
-}
-
-void checkpoint_outcome_apply(struct checkpoint *c, uint64_t now_us, uint64_t from,
-        const struct control_announcement *outcome)
-{
-    enum shuffle_outcome_code code = outcome_code(outcome);
-    struct checkpoint_entry *entry = checkpoint_history_find(
-            &c->history, outcome->leader, outcome->generation, outcome->epoch, 0);
-
-    if (entry == NULL) {
-        add_outcome(c, outcome);
-    } else if (entry->is_running) {
-        checkpoint_participant_end(c, now_us, code, outcome);
-    } else if (entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
-        checkpoint_participant_end_late(c, now_us, entry, entry->checkpoint_id, code, outcome);
-    } else if (entry->outcome != code) {
-        c->contradictions++;
-        checkpoint_log(c, true,
-                "ignored a message from node %" PRIu64 ": it reports that epoch %" PRIu64
-                " of leader %" PRIu64 " was %s, but it was %s",
-                from, outcome->epoch, outcome->leader, shuffle_outcome_name(code),
-                shuffle_outcome_name(entry->outcome));
-    } else if (from == outcome->leader && outcome->reason.size > 0) {
-        /* The leader's reason replaces the one that this node has recorded itself. */
-        checkpoint_entry_set_reason(entry, outcome);
-    }
-}
 
 /* Returns whether the outcome is for an attempt that this node has led and may still decide.
  * Another node cannot know the outcome of such an attempt, so its report must be ignored. */
@@ -112,124 +75,8 @@ static void receive_outcome(struct checkpoint *c, uint64_t now_us, uint64_t from
     if (is_invalid_outcome(c, is_running, outcome)) {
         c->contradictions++;
     } else {
-        checkpoint_outcome_apply(c, now_us, from, outcome);
+        checkpoint_participant_apply_outcome(c, now_us, from, outcome);
     }
-}
-
-/* --- requests for outcomes --- */
-
-/* Returns whether this node should request the attempt's outcome. Attempts of LaminarDB leaders are
- * never requested, because those leaders reuse epochs and an answer could be about another
- * attempt. */
-static bool is_unknown(const struct checkpoint_entry *entry)
-{
-    return !entry->is_running && !entry->is_laminar && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN;
-}
-
-bool checkpoint_has_unknown_outcome(const struct checkpoint *c)
-{
-    for (size_t i = 0; i < c->history.used; i++) {
-        if (is_unknown(&c->history.entries[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Each call requests the latest unknown outcome and a few older outcomes. The older outcomes are
- * selected in round-robin order, so that all of them are eventually requested. */
-void checkpoint_request_unknown_outcomes(struct checkpoint *c, uint64_t now_us)
-{
-    size_t unknown_count = 0;
-
-    for (size_t age = 0; age < c->history.count; age++) {
-        const struct checkpoint_entry *entry = checkpoint_history_at(&c->history, age);
-
-        if (!is_unknown(entry)) {
-            continue;
-        }
-        if (unknown_count == 0 ||
-                (unknown_count > c->inquiry.offset &&
-                        unknown_count <= c->inquiry.offset + OLDER_OUTCOMES_PER_ROUND)) {
-            checkpoint_send_all(c, &(struct control_request){.why = CONTROL_WHY_OUTCOME,
-                                           .leader = entry->leader,
-                                           .generation = entry->generation,
-                                           .epoch = entry->epoch});
-        }
-        unknown_count++;
-    }
-    c->inquiry.offset += OLDER_OUTCOMES_PER_ROUND;
-    if (c->inquiry.offset + 1 >= unknown_count) {
-        c->inquiry.offset = 0;
-    }
-    c->inquiry.due_us = now_us + checkpoint_us(CHECKPOINT_PROBE_MS);
-}
-
-/* Applies the "presumed abort" rule of two-phase commit. A *generation* is one run of a node.
- * Earlier generations of this node stored each Commit before they announced it, so an attempt of
- * theirs that is not on the disk was aborted. The rule holds only if that generation used this
- * disk, and if the attempt is too recent to have been dropped from a full history. */
-static bool is_presumed_aborted(const struct checkpoint *c, const struct control_request *request)
-{
-    if (!c->options.has_disk || c->store.is_running || request->leader != c->options.id ||
-            request->generation < c->options.first_generation ||
-            request->generation >= c->options.generation) {
-        return false;
-    }
-    for (size_t i = 0; i < c->history.used; i++) {
-        const struct checkpoint_entry *entry = &c->history.entries[i];
-
-        if (entry->leader == c->options.id && !entry->is_running && entry->epoch < request->epoch) {
-            return true;
-        }
-    }
-    return c->history.used < CHECKPOINT_HISTORY_MAX;
-}
-
-static bool record_answers_request(
-        const struct checkpoint_record *record, const struct control_request *request)
-{
-    return record->text != NULL && record->leader == request->leader &&
-           record->generation == request->generation && record->epoch == request->epoch;
-}
-
-/* The original record is sent if this node still has it, because only the original contains the
- * placements. Otherwise the answer is rebuilt from the history, or is a presumed abort. */
-void checkpoint_answer_outcome_request(
-        struct checkpoint *c, uint64_t from, const struct control_request *request)
-{
-    const struct checkpoint_entry *entry = checkpoint_history_find(
-            &c->history, request->leader, request->generation, request->epoch, 0);
-    const struct checkpoint_record *const kept[] = {&c->lead.outcome, &c->placement};
-    bool is_decided = checkpoint_entry_is_decided(entry);
-    struct control_announcement outcome = {
-            .epoch = request->epoch,
-            .checkpoint_id =
-                    checkpoint_attempt_id(request->leader, request->generation, request->epoch),
-            .phase = CHECKPOINT_ABORT,
-            .reason = bytes_text("its leader restarted before committing it"),
-            .is_weft = true,
-            .leader = request->leader,
-            .generation = request->generation,
-            .attempt = 1,
-    };
-
-    if (!is_decided && !is_presumed_aborted(c, request)) {
-        return;
-    }
-    for (size_t i = 0; i < 2; i++) {
-        if (record_answers_request(kept[i], request)) {
-            checkpoint_send(c, from, SHUFFLE_CONTROL_ANNOUNCEMENT, kept[i]->text);
-            return;
-        }
-    }
-    if (is_decided) {
-        outcome.phase =
-                entry->outcome == SHUFFLE_OUTCOME_COMMITTED ? CHECKPOINT_COMMIT : CHECKPOINT_ABORT;
-        outcome.reason = bytes_text(entry->reason);
-    }
-    checkpoint_encode_announcement(c, &outcome);
-    checkpoint_send(c, from, SHUFFLE_CONTROL_ANNOUNCEMENT, c->text);
 }
 
 /* --- refusing a Prepare --- */
@@ -393,7 +240,7 @@ static bool join_attempt(struct checkpoint *c, uint64_t now_us,
 static void receive_prepare(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_announcement *prepare)
 {
-    const struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
+    const struct checkpoint_peer *peer = checkpoint_peers_find(c, from);
     const struct control_announcement *last = &c->participant.attempt;
     bool is_same_leader = last->is_weft && last->leader == prepare->leader &&
                           last->generation == prepare->generation;
@@ -422,11 +269,87 @@ static void receive_prepare(struct checkpoint *c, uint64_t now_us, uint64_t from
     }
 }
 
-void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+/* --- a LaminarDB server as the leader --- */
+
+static bool is_active(const struct checkpoint_peer *peer)
+{
+    return peer->facts.live && peer->facts.active;
+}
+
+/* A LaminarDB Prepare lists no members, so this node assumes that every live, active node is a
+ * member. */
+static void begin_laminar_attempt(struct checkpoint *c, uint64_t now_us,
+        const struct checkpoint_peer *leader, uint64_t version,
         const struct control_announcement *announcement)
 {
+    size_t max = c->peers_count + 1;
+    uint64_t *ids = xcalloc(2 * max, sizeof(*ids));
+    struct control_announcement prepare = *announcement;
+
+    prepare.members = ids;
+    prepare.generations = ids + max;
+    prepare.members_count = checkpoint_peers_list(c, is_active, ids, ids + max);
+    prepare.leader = leader->facts.id;
+    prepare.generation = leader->facts.generation;
+    prepare.attempt = version;
+    prepare.left_ms = c->options.align_timeout_ms;
+    checkpoint_participant_begin(c, now_us, &prepare);
+    free(ids);
+}
+
+static void end_laminar_attempt(
+        struct checkpoint *c, uint64_t now_us, const struct control_announcement *announcement)
+{
+    const struct control_announcement *attempt = &c->participant.attempt;
+    bool is_commit = announcement->phase == CHECKPOINT_COMMIT;
+    enum shuffle_outcome_code code =
+            is_commit ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED;
+    struct control_announcement outcome = {.epoch = announcement->epoch,
+            .reason = bytes_text(is_commit ? "" : "its leader aborted it")};
+    struct checkpoint_entry *entry = checkpoint_entry_of(c, attempt);
+
+    if (checkpoint_is_running(c)) {
+        checkpoint_participant_end(c, now_us, code, &outcome);
+    } else if (entry != NULL && entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
+        checkpoint_participant_end_late(c, now_us, entry, c->participant.cut_id, code, &outcome);
+    }
+}
+
+/* Handles the KV entry `control:barrier` of a LaminarDB server. Only the current leader's KV entry is considered, and its version orders the records. */
+static void receive_laminar(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+        const struct control_announcement *announcement)
+{
+    const struct checkpoint_peer *peer = checkpoint_peers_find(c, from);
+    const struct control_announcement *last = &c->participant.attempt;
+    bool is_same_leader;
+
+    if (peer == NULL || peer->facts.speaks_weft || version == 0 || from != c->leader) {
+        return;
+    }
+    is_same_leader =
+            !last->is_weft && last->leader == from && last->generation == peer->facts.generation;
+    if (announcement->phase == CHECKPOINT_COMMIT) {
+        checkpoint_raise_watermark(c, &announcement->min_watermark);
+    }
+    if (announcement->phase != CHECKPOINT_PREPARE) {
+        if (is_same_leader && last->epoch == announcement->epoch && version > last->attempt) {
+            end_laminar_attempt(c, now_us, announcement);
+        }
+    } else if (checkpoint_takes_part(c) && c->lead.state == LEADER_IDLE &&
+               !(is_same_leader && version <= last->attempt)) {
+        checkpoint_participant_give_up(
+                c, now_us, 0, "node %" PRIu64 " has started another checkpoint", from);
+        begin_laminar_attempt(c, now_us, peer, version, announcement);
+    }
+}
+
+/* --- entry points --- */
+
+static void receive_announcement(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        uint64_t version, const struct control_announcement *announcement)
+{
     if (!announcement->is_weft) {
-        checkpoint_laminar_announced(c, now_us, from, version, announcement);
+        receive_laminar(c, now_us, from, version, announcement);
     } else if (announcement->phase == CHECKPOINT_PREPARE) {
         receive_prepare(c, now_us, from, version, announcement);
     } else {
@@ -435,4 +358,98 @@ void checkpoint_receive(struct checkpoint *c, uint64_t now_us, uint64_t from, ui
         }
         receive_outcome(c, now_us, from, announcement);
     }
+}
+
+void checkpoint_on_announcement(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        uint64_t version, const struct control_announcement *announcement)
+{
+    bool may_raise_partly = announcement->phase == CHECKPOINT_PREPARE && from == c->leader;
+
+    if (checkpoint_note_epoch(c, announcement->epoch, from, may_raise_partly) &&
+            from != c->options.id) {
+        receive_announcement(c, now_us, from, version, announcement);
+    }
+    checkpoint_tick(c, now_us);
+}
+
+/* Returns whether a LaminarDB ack, which names no leader, is for our attempt. The version shows that the ack was written after our attempt began. */
+static bool is_laminar_ack_for_us(const struct checkpoint *c, const struct checkpoint_peer *peer,
+        uint64_t version, const struct control_ack *ack)
+{
+    assert(!ack->is_weft && c->lead.state == LEADER_WAITING);
+    return ack->epoch == c->lead.attempt.epoch && !peer->facts.speaks_weft &&
+           version > peer->ack_version;
+}
+
+static bool is_about_our_attempt(const struct checkpoint *c, const struct checkpoint_peer *peer,
+        uint64_t version, const struct control_ack *ack)
+{
+    const struct control_announcement *ours = &c->lead.attempt;
+
+    if (c->lead.state != LEADER_WAITING || !checkpoint_attempt_has(ours, peer->facts.id)) {
+        return false;
+    }
+    if (!ack->is_weft) {
+        return is_laminar_ack_for_us(c, peer, version, ack);
+    }
+    return ack->leader == c->options.id && ack->epoch == ours->epoch &&
+           ack->attempt == ours->attempt && ack->checkpoint_id == ours->checkpoint_id;
+}
+
+void checkpoint_on_ack(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
+        const struct control_ack *ack)
+{
+    struct checkpoint_peer *peer = checkpoint_peers_find(c, from);
+    const struct control_announcement *ours = &c->lead.attempt;
+    bool is_member = checkpoint_attempt_has(ours, from);
+
+    if (checkpoint_note_epoch(c, ack->epoch, from, is_member) && peer != NULL) {
+        if (is_about_our_attempt(c, peer, version, ack)) {
+            checkpoint_leader_on_reply(c, now_us, from, ack);
+        } else if (!ack->is_weft && ack->ok && ack->epoch == ours->epoch) {
+            /* A suspended LaminarDB member that acks our epoch has recovered. */
+            checkpoint_suspension_readmit(c, peer);
+        }
+        if (version > peer->ack_version) {
+            peer->ack_version = version;
+        }
+    }
+    checkpoint_tick(c, now_us);
+}
+
+void checkpoint_on_request(
+        struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_request *request)
+{
+    const struct control_request well = {.why = CONTROL_WHY_WELL};
+    struct checkpoint_peer *peer = checkpoint_peers_find(c, from);
+
+    if (peer == NULL) {
+        checkpoint_tick(c, now_us);
+        return;
+    }
+    switch (request->why) {
+    case CONTROL_WHY_BARRIER:
+    case CONTROL_WHY_DRAIN:
+        checkpoint_requests_on_member(c, peer, request);
+        break;
+    case CONTROL_WHY_OUTCOME:
+        checkpoint_inquiry_answer(c, from, request);
+        break;
+    case CONTROL_WHY_PROBE:
+        if (checkpoint_takes_part(c) && !c->is_fenced) {
+            checkpoint_send_request(c, from, &well);
+        }
+        break;
+    case CONTROL_WHY_WELL:
+        checkpoint_suspension_readmit(c, peer);
+        break;
+    case CONTROL_WHY_AWAKE:
+        checkpoint_pause_on_question(c, now_us, peer, request);
+        break;
+    case CONTROL_WHY_ALIVE:
+    case CONTROL_WHY_DECLARED_DEAD:
+        checkpoint_pause_on_answer(c, now_us, request);
+        break;
+    }
+    checkpoint_tick(c, now_us);
 }

@@ -1,11 +1,16 @@
-/* The leader's side of a checkpoint: Prepare, the replies, and the decision. */
-#include "node/checkpoint/internal.h"
+#include "node/checkpoint/leader/leader.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
 
 #include "base/writer.h"
 #include "base/xmalloc.h"
+#include "node/checkpoint/leader/rotation.h"
+#include "node/checkpoint/leader/suspension.h"
+#include "node/checkpoint/participant/participant.h"
+#include "node/checkpoint/participant/requests.h"
+#include "node/checkpoint/state/outgoing.h"
+#include "node/checkpoint/state/peers.h"
 
 enum {
     /* The time that an automatic attempt allows after `left_ms` for refusals to arrive. */
@@ -67,7 +72,7 @@ static struct control_announcement draft_prepare(
     if (is_automatic) {
         prepare.left_ms = checkpoint_rotation_left_ms(c, prepare.left_ms);
     }
-    prepare.members_count = checkpoint_list_members(c, checkpoint_is_eligible, ids, ids + max);
+    prepare.members_count = checkpoint_peers_list(c, checkpoint_peers_is_eligible, ids, ids + max);
     d->ids = ids;
     d->asked = xcalloc(max, sizeof(*d->asked));
     for (size_t i = 0; i < c->peers_count; i++) {
@@ -97,7 +102,7 @@ static bool write_prepare(struct checkpoint *c, const struct control_announcemen
                 "epoch numbers are exhausted: %" PRIu64 " is the highest, and node %" PRIu64
                 " has used it",
                 c->epoch, c->epoch_from == 0 ? c->options.id : c->epoch_from);
-    } else if (!checkpoint_is_minority(c, reason) &&
+    } else if (!checkpoint_peers_is_minority(c, reason) &&
                control_write_announcement(prepare, c->text, CHECKPOINT_TEXT_BYTES) != 0) {
         checkpoint_reason_add(reason,
                 "%zu members and %zu stages exceed the %d KiB limit of a checkpoint announcement",
@@ -162,7 +167,8 @@ static void update_peers(struct checkpoint *c)
         if (peer->checkpoints_to_skip > 0) {
             peer->checkpoints_to_skip--;
         }
-        if (peer->is_disconnected && checkpoint_is_eligible(peer) && peer->facts.speaks_weft) {
+        if (peer->is_disconnected && checkpoint_peers_is_eligible(peer) &&
+                peer->facts.speaks_weft) {
             resend_outcomes(c, peer->facts.id);
         }
     }
@@ -176,7 +182,7 @@ void checkpoint_leader_begin(struct checkpoint *c, uint64_t now_us)
     struct control_announcement prepare;
     struct draft draft;
 
-    checkpoint_probe(c, now_us);
+    checkpoint_suspension_probe(c, now_us);
     prepare = draft_prepare(c, &draft, is_automatic);
     if (write_prepare(c, &prepare, reason)) {
         c->attempts++;
@@ -333,7 +339,7 @@ static void commit(struct checkpoint *c, uint64_t now_us)
     announce_outcome(c, &record);
     checkpoint_raise_watermark(c, &lead->watermark);
     for (size_t i = 0; i < lead->attempt.members_count; i++) {
-        checkpoint_reset_failures(c, lead->attempt.members[i]);
+        checkpoint_suspension_reset_failures(c, lead->attempt.members[i]);
     }
     checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_COMMITTED, &record);
     checkpoint_rotation_ended(c, now_us, true);
@@ -378,7 +384,7 @@ static void decide_commit(struct checkpoint *c, uint64_t now_us)
 static bool is_failure(const struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
-    const struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
+    const struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
     size_t at = checkpoint_attempt_find(attempt, id);
 
     if (peer == NULL || !peer->facts.live ||
@@ -397,7 +403,7 @@ static bool has_timed_out(const struct checkpoint *c, uint64_t now_us, uint64_t 
     const struct checkpoint_lead *lead = &c->lead;
     size_t at = checkpoint_attempt_find(&lead->attempt, id);
 
-    return checkpoint_find_peer(c, id)->facts.speaks_weft && lead->replies[at] == REPLY_NONE &&
+    return checkpoint_peers_find(c, id)->facts.speaks_weft && lead->replies[at] == REPLY_NONE &&
            (now_us >= lead->deadline_us || !has_id(lead->failed_members, lead->failed_count, id));
 }
 
@@ -411,14 +417,14 @@ static void count_failures(struct checkpoint *c, uint64_t now_us, const uint64_t
 
     for (size_t i = 0; i < attempt->members_count; i++) {
         if (c->lead.replies[i] == REPLY_ACK && !has_id(failed, failed_count, attempt->members[i])) {
-            checkpoint_reset_failures(c, attempt->members[i]);
+            checkpoint_suspension_reset_failures(c, attempt->members[i]);
         }
     }
     for (size_t i = 0; i < failed_count; i++) {
         uint64_t id = failed[i];
 
-        if (is_failure(c, now_us, id) && checkpoint_count_failure(c, now_us, id, attempt->epoch,
-                                                 has_timed_out(c, now_us, id))) {
+        if (is_failure(c, now_us, id) && checkpoint_suspension_count_failure(c, now_us, id,
+                                                 attempt->epoch, has_timed_out(c, now_us, id))) {
             checkpoint_reason_add(reason,
                     "%sthe next checkpoint excludes node %" PRIu64
                     ", and sources with unconfirmed records for it will fail",
@@ -489,8 +495,7 @@ static void note_refusal(struct checkpoint_lead *lead, uint64_t id, const struct
                 error[0] == '\0' ? "" : ": ", error);
     }
     for (size_t i = 0; i < ack->missing_count; i++) {
-        if (checkpoint_attempt_find(&lead->attempt, ack->missing[i]) <
-                lead->attempt.members_count) {
+        if (checkpoint_attempt_has(&lead->attempt, ack->missing[i])) {
             add_failed(lead, ack->missing[i]);
         }
     }
@@ -540,14 +545,14 @@ void checkpoint_leader_on_reply(
 void checkpoint_leader_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct control_announcement *attempt = &c->lead.attempt;
-    const struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
+    const struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
     size_t at = checkpoint_attempt_find(attempt, id);
     const char *change;
 
     if (c->lead.state != LEADER_WAITING || at == attempt->members_count) {
         return;
     }
-    change = checkpoint_describe_loss(c, id, attempt->generations[at]);
+    change = checkpoint_peers_describe_loss(c, id, attempt->generations[at]);
     if (change == NULL && !peer->facts.active && !peer->facts.draining) {
         change = "has left";
     }
@@ -623,11 +628,11 @@ static void end_late(struct checkpoint *c, uint64_t now_us, const char *error)
         record.reason = bytes_text("the decision could not be stored on disk");
     }
     announce_outcome(c, &record);
-    checkpoint_outcome_apply(c, now_us, record.leader, &record);
+    checkpoint_participant_apply_outcome(c, now_us, record.leader, &record);
     free_placements(&record);
 }
 
-void checkpoint_decision_stored(struct checkpoint *c, uint64_t now_us, const char *error)
+void checkpoint_leader_on_stored(struct checkpoint *c, uint64_t now_us, const char *error)
 {
     assert(c->store.is_running);
     c->store.is_running = false;
@@ -640,5 +645,4 @@ void checkpoint_decision_stored(struct checkpoint *c, uint64_t now_us, const cha
         checkpoint_leader_abort(c, now_us, &c->options.id, 1,
                 "the decision could not be stored on disk: %s", error);
     }
-    checkpoint_tick(c, now_us);
 }

@@ -1,5 +1,6 @@
-/* Checkpoints that the leader starts by itself, to give new sinks their share of the keys. */
-#include "node/checkpoint/internal.h"
+#include "node/checkpoint/leader/rotation.h"
+
+#include "node/checkpoint/state/peers.h"
 
 enum {
     /* How long the leader waits for further sinks after the first new one. */
@@ -17,7 +18,7 @@ enum {
     COMMITTED_TRIES = 3,
 };
 
-void checkpoint_rotate_soon(struct checkpoint *c, uint64_t now_us, uint64_t due)
+void checkpoint_rotation_schedule(struct checkpoint *c, uint64_t now_us, uint64_t due)
 {
     struct checkpoint_rotation *r = &c->rotation;
 
@@ -32,7 +33,6 @@ void checkpoint_rotate_soon(struct checkpoint *c, uint64_t now_us, uint64_t due)
             r->next_us = gap_end_us;
         }
     }
-    checkpoint_tick(c, now_us);
 }
 
 uint64_t checkpoint_rotation_due(const struct checkpoint *c)
@@ -47,7 +47,7 @@ uint64_t checkpoint_rotation_left_ms(const struct checkpoint *c, uint64_t usual_
     uint64_t left_ms = (uint64_t)FIRST_LEFT_MS << c->rotation.tries;
 
     for (size_t i = 0; i < c->peers_count; i++) {
-        if (checkpoint_is_eligible(&c->peers[i]) && !c->peers[i].facts.speaks_weft) {
+        if (checkpoint_peers_is_eligible(&c->peers[i]) && !c->peers[i].facts.speaks_weft) {
             return usual_ms;
         }
     }

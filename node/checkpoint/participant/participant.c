@@ -1,30 +1,26 @@
-/* This node's part in an attempt: the cut, the ack or refusal, and the outcome. */
-#include "node/checkpoint/internal.h"
+#include "node/checkpoint/participant/participant.h"
 
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/xmalloc.h"
+#include "node/checkpoint/participant/inquiry.h"
+#include "node/checkpoint/participant/requests.h"
+#include "node/checkpoint/state/outgoing.h"
+#include "node/checkpoint/state/peers.h"
 
 enum {
     /* A Prepare can give a member at most this multiple of the member's own `align_timeout`. */
     TIMEOUT_FACTOR_MAX = 8,
 };
 
-bool checkpoint_is_running(const struct checkpoint *c)
-{
-    return c->participant.state != PARTICIPANT_IDLE && c->participant.state != PARTICIPANT_ENDED;
-}
-
 static bool is_led_here(const struct checkpoint *c)
 {
     return c->participant.attempt.leader == c->options.id;
 }
 
-/* Returns the entry of the running attempt. It always exists, because the history never drops a
- * running entry. */
-static struct checkpoint_entry *entry_of(struct checkpoint *c)
+struct checkpoint_entry *checkpoint_participant_entry(struct checkpoint *c)
 {
     struct checkpoint_entry *entry = checkpoint_entry_of(c, &c->participant.attempt);
 
@@ -90,18 +86,11 @@ static void start_cut(
     add_entry(c, now_us);
 }
 
-static bool is_listed(const struct checkpoint *c, uint64_t peer)
-{
-    const struct control_announcement *attempt = &c->participant.attempt;
-
-    return checkpoint_attempt_find(attempt, peer) < attempt->members_count;
-}
-
 static void update_unlisted(struct checkpoint *c)
 {
-    const struct checkpoint_peer *peer = checkpoint_find_peer(c, c->unlisted.peer);
+    const struct checkpoint_peer *peer = checkpoint_peers_find(c, c->unlisted.peer);
 
-    if (is_listed(c, c->unlisted.peer) ||
+    if (checkpoint_attempt_has(&c->participant.attempt, c->unlisted.peer) ||
             (peer != NULL && peer->facts.declared_dead && !peer->facts.live)) {
         c->unlisted.since_us = 0;
     }
@@ -125,7 +114,7 @@ static void begin_cut(struct checkpoint *c, uint64_t now_us)
 
     for (size_t i = 0; i < attempt->members_count; i++) {
         uint64_t id = attempt->members[i];
-        const struct checkpoint_peer *peer = checkpoint_find_peer(c, id);
+        const struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
 
         if (id != c->options.id) {
             members[count++] = (struct shuffle_cut_member){
@@ -162,56 +151,11 @@ void checkpoint_participant_begin(
 
 /* --- acks and refusals --- */
 
-/* Records the attempt as the highest that this node has acked. Attempts of Weft leaders must be
- * acked in ascending order. LaminarDB leaders are exempt, because they reuse epochs. */
-static void note_highest_acked(struct checkpoint *c)
-{
-    const struct control_announcement *attempt = &c->participant.attempt;
-    struct control_announcement *highest_acked = &c->highest_acked;
-    bool is_above =
-            attempt->epoch > highest_acked->epoch ||
-            (attempt->epoch == highest_acked->epoch && attempt->leader == highest_acked->leader &&
-                    attempt->generation == highest_acked->generation &&
-                    attempt->attempt > highest_acked->attempt);
-
-    assert(is_above || !attempt->is_weft);
-    if (is_above) {
-        *highest_acked = (struct control_announcement){
-                .leader = attempt->leader,
-                .generation = attempt->generation,
-                .epoch = attempt->epoch,
-                .attempt = attempt->attempt,
-        };
-    }
-}
-
-/* Lists this node's sinks of the stages to rotate. A draining node lists none, so that its stages
- * move away. */
-static size_t list_sinks(
-        const struct checkpoint *c, struct shuffle_member_sink sinks[static CHECKPOINT_STAGES_MAX])
-{
-    const struct control_announcement *attempt = &c->participant.attempt;
-    size_t count = 0;
-
-    if (c->draining || c->drain.state != CHECKPOINT_DRAIN_NONE) {
-        return 0;
-    }
-    for (size_t i = 0; i < c->sinks.count; i++) {
-        for (size_t j = 0; j < attempt->rotate_count; j++) {
-            if (bytes_equal(c->sinks.items[i].stage, attempt->rotate[j])) {
-                sinks[count++] = c->sinks.items[i];
-                break;
-            }
-        }
-    }
-    return count;
-}
-
 /* Encodes the ack into `c->text` and publishes it. While a LaminarDB server leads, acks to other
  * leaders are not published, because it would mistake them for its own. */
 static void publish_ack(struct checkpoint *c, const struct control_ack *ack)
 {
-    const struct checkpoint_peer *leader = checkpoint_find_peer(c, c->leader);
+    const struct checkpoint_peer *leader = checkpoint_peers_find(c, c->leader);
 
     checkpoint_encode_ack(c, ack);
     if (!ack->is_weft || leader == NULL || leader->facts.speaks_weft) {
@@ -220,68 +164,20 @@ static void publish_ack(struct checkpoint *c, const struct control_ack *ack)
     }
 }
 
-/* If this node leads, the reply may end the attempt at once, so callers must do nothing
- * afterwards. */
-static void send_reply(struct checkpoint *c, uint64_t now_us, struct control_ack ack)
+void checkpoint_participant_send_ack(struct checkpoint *c, struct control_ack ack)
 {
     struct checkpoint_participant *p = &c->participant;
 
+    assert(!is_led_here(c));
     ack.epoch = p->attempt.epoch;
     ack.is_weft = p->attempt.is_weft;
     ack.checkpoint_id = p->attempt.checkpoint_id;
     ack.leader = p->attempt.leader;
     ack.attempt = p->attempt.attempt;
-    if (is_led_here(c)) {
-        checkpoint_leader_on_reply(c, now_us, c->options.id, &ack);
-        return;
-    }
     publish_ack(c, &ack);
     checkpoint_copy_text(&p->ack_text, c->text);
     if (p->attempt.is_weft) {
         checkpoint_send(c, p->attempt.leader, SHUFFLE_CONTROL_ACK, p->ack_text);
-    }
-}
-
-static void reject_attempt(struct checkpoint *c, uint64_t now_us, const char *error,
-        const uint64_t *missing, size_t missing_count)
-{
-    struct checkpoint_participant *p = &c->participant;
-
-    assert(p->state == PARTICIPANT_CUTTING || p->state == PARTICIPANT_READY);
-    p->state = PARTICIPANT_REFUSED;
-    p->needs_blockers = false;
-    send_reply(c, now_us,
-            (struct control_ack){.has_error = true,
-                    .error = bytes_text(error),
-                    .missing = missing,
-                    .missing_count = missing_count});
-}
-
-static void refuse_unreserved(struct checkpoint *c, uint64_t now_us)
-{
-    char error[CHECKPOINT_REASON_BYTES] = "";
-
-    checkpoint_reservation_explain(c, c->participant.attempt.epoch, error);
-    reject_attempt(c, now_us, error, NULL, 0);
-}
-
-void checkpoint_participant_reply(struct checkpoint *c, uint64_t now_us)
-{
-    struct checkpoint_participant *p = &c->participant;
-    struct shuffle_member_sink sinks[CHECKPOINT_STAGES_MAX];
-
-    if (p->state != PARTICIPANT_READY || c->is_fenced) {
-        return;
-    }
-    if (!p->attempt.is_weft || checkpoint_reservation_covers(c, p->attempt.epoch)) {
-        p->state = PARTICIPANT_ACKED;
-        note_highest_acked(c);
-        checkpoint_entry_record_step(entry_of(c), CHECKPOINT_ACKED, now_us);
-        send_reply(c, now_us,
-                (struct control_ack){
-                        .ok = true, .sinks = sinks, .sinks_count = list_sinks(c, sinks)});
-    } else if (c->reservation.error[0] != '\0') {
-        refuse_unreserved(c, now_us);
     }
 }
 
@@ -295,86 +191,18 @@ void checkpoint_participant_resend(struct checkpoint *c, uint64_t leader)
     }
 }
 
-/* --- the cut --- */
-
-static void cut_failed(struct checkpoint *c, uint64_t now_us, uint64_t peer, const char *text)
+/* A LaminarDB leader that reuses the epoch would mistake the old ack for an ack of its new attempt. */
+void checkpoint_participant_withdraw_ack(struct checkpoint *c)
 {
-    char error[CHECKPOINT_REASON_BYTES] = "";
-
-    checkpoint_reason_add(error, "node %" PRIu64 " could not complete the checkpoint: %s",
-            c->options.id, text == NULL ? "its records could not be aligned" : text);
-    if (peer != 0 && !is_listed(c, peer) && c->unlisted.since_us == 0) {
-        c->unlisted.since_us = now_us;
-        c->unlisted.peer = peer;
-    }
-    reject_attempt(c, now_us, error, &peer, peer == 0 ? 0 : 1);
-}
-
-static void take_event(struct checkpoint *c, uint64_t now_us, enum shuffle_cut_event event,
-        uint64_t peer, const char *text)
-{
-    struct checkpoint_participant *p = &c->participant;
-
-    switch (event) {
-    case SHUFFLE_CUT_MARKED:
-        c->unlisted.since_us = 0;
-        checkpoint_entry_record_step(entry_of(c), CHECKPOINT_MARKED, now_us);
-        break;
-    case SHUFFLE_CUT_ALIGNED:
-        checkpoint_entry_record_step(entry_of(c), CHECKPOINT_ALIGNED, now_us);
-        break;
-    case SHUFFLE_CUT_WRITTEN:
-        checkpoint_entry_record_step(entry_of(c), CHECKPOINT_WRITTEN, now_us);
-        if (p->state == PARTICIPANT_CUTTING) {
-            p->state = PARTICIPANT_READY;
-            p->needs_blockers = false;
-            checkpoint_participant_reply(c, now_us);
-        }
-        break;
-    case SHUFFLE_CUT_FAILED:
-        if (p->state == PARTICIPANT_CUTTING) {
-            cut_failed(c, now_us, peer, text);
-        }
-        break;
-    }
-}
-
-void checkpoint_report_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_id,
-        enum shuffle_cut_event event, uint64_t peer, const char *text, uint64_t parked_bytes)
-{
-    if (checkpoint_is_running(c) && c->participant.state != PARTICIPANT_WATCHING &&
-            c->participant.cut_id == cut_id) {
-        struct checkpoint_entry *entry = entry_of(c);
-
-        if (parked_bytes > entry->parked_bytes) {
-            entry->parked_bytes = parked_bytes;
-        }
-        take_event(c, now_us, event, peer, text);
-    }
-    checkpoint_tick(c, now_us);
-}
-
-bool checkpoint_needs_blockers(const struct checkpoint *c)
-{
-    return c->participant.needs_blockers;
-}
-
-void checkpoint_report_blockers(
-        struct checkpoint *c, uint64_t now_us, const struct shuffle_cut_blockers *blockers)
-{
-    char error[CHECKPOINT_REASON_BYTES] = "";
-
-    if (c->participant.needs_blockers) {
-        checkpoint_reason_add(error, "node %" PRIu64 " did not finish in time%s%s", c->options.id,
-                blockers->text[0] == '\0' ? "" : ": ", blockers->text);
-        reject_attempt(c, now_us, error, blockers->nodes, blockers->nodes_count);
-    }
-    checkpoint_tick(c, now_us);
+    free(c->participant.ack_text);
+    c->participant.ack_text = NULL;
+    checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_PUBLISH_ACK, .text = ""});
 }
 
 /* --- the end --- */
 
-void checkpoint_entry_set_reason(
+/* Copies the reason for an outcome, and the members that caused it, into the entry. */
+static void set_reason(
         struct checkpoint_entry *entry, const struct control_announcement *announcement)
 {
     checkpoint_reason_copy(entry->reason, announcement->reason);
@@ -390,7 +218,7 @@ static void end_entry(struct checkpoint_entry *entry, uint64_t now_us,
     if (code != SHUFFLE_OUTCOME_UNKNOWN) {
         checkpoint_entry_record_step(entry, CHECKPOINT_KNOWN, now_us);
     }
-    checkpoint_entry_set_reason(entry, announcement);
+    set_reason(entry, announcement);
 }
 
 static void notify_streams(struct checkpoint *c, uint64_t cut_id,
@@ -414,7 +242,7 @@ void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
         enum shuffle_outcome_code code, const struct control_announcement *announcement)
 {
     struct checkpoint_participant *p = &c->participant;
-    struct checkpoint_entry *entry = entry_of(c);
+    struct checkpoint_entry *entry = checkpoint_participant_entry(c);
     bool was_cut = p->state != PARTICIPANT_WATCHING;
 
     assert(checkpoint_is_running(c));
@@ -425,7 +253,7 @@ void checkpoint_participant_end(struct checkpoint *c, uint64_t now_us,
         notify_streams(c, p->cut_id, entry, announcement);
     }
     if (!p->attempt.is_weft && p->ack_text != NULL) {
-        checkpoint_laminar_withdraw(c);
+        checkpoint_participant_withdraw_ack(c);
     }
     checkpoint_requests_answer(c, now_us, entry, announcement);
 }
@@ -441,6 +269,51 @@ void checkpoint_participant_end_late(struct checkpoint *c, uint64_t now_us,
             ", whose outcome was unknown, was %s",
             entry->epoch, entry->leader, shuffle_outcome_name(code));
     notify_streams(c, cut_id, entry, announcement);
+}
+
+static enum shuffle_outcome_code outcome_code(const struct control_announcement *outcome)
+{
+    return outcome->phase == CHECKPOINT_COMMIT ? SHUFFLE_OUTCOME_COMMITTED
+                                               : SHUFFLE_OUTCOME_ABORTED;
+}
+
+/* Records the outcome of an attempt in which this node took no part. */
+static void add_outcome(struct checkpoint *c, const struct control_announcement *outcome)
+{
+    struct checkpoint_entry *entry = checkpoint_history_add(&c->history, false);
+
+    entry->leader = outcome->leader;
+    entry->generation = outcome->generation;
+    entry->epoch = outcome->epoch;
+    entry->is_running = false;
+    entry->outcome = outcome_code(outcome);
+    checkpoint_reason_copy(entry->reason, outcome->reason);
+}
+
+void checkpoint_participant_apply_outcome(struct checkpoint *c, uint64_t now_us, uint64_t from,
+        const struct control_announcement *outcome)
+{
+    enum shuffle_outcome_code code = outcome_code(outcome);
+    struct checkpoint_entry *entry = checkpoint_history_find(
+            &c->history, outcome->leader, outcome->generation, outcome->epoch, 0);
+
+    if (entry == NULL) {
+        add_outcome(c, outcome);
+    } else if (entry->is_running) {
+        checkpoint_participant_end(c, now_us, code, outcome);
+    } else if (entry->outcome == SHUFFLE_OUTCOME_UNKNOWN) {
+        checkpoint_participant_end_late(c, now_us, entry, entry->checkpoint_id, code, outcome);
+    } else if (entry->outcome != code) {
+        c->contradictions++;
+        checkpoint_log(c, true,
+                "ignored a message from node %" PRIu64 ": it reports that epoch %" PRIu64
+                " of leader %" PRIu64 " was %s, but it was %s",
+                from, outcome->epoch, outcome->leader, shuffle_outcome_name(code),
+                shuffle_outcome_name(entry->outcome));
+    } else if (from == outcome->leader && outcome->reason.size > 0) {
+        /* The leader's reason replaces the one that this node has recorded itself. */
+        set_reason(entry, outcome);
+    }
 }
 
 void checkpoint_participant_give_up(
@@ -462,7 +335,8 @@ void checkpoint_participant_give_up(
     end.reason = bytes_text(reason);
     if (!was_acked && p->state != PARTICIPANT_WATCHING) {
         if (p->state != PARTICIPANT_REFUSED) {
-            reject_attempt(c, now_us, reason, NULL, 0);
+            checkpoint_participant_send_ack(
+                    c, (struct control_ack){.has_error = true, .error = end.reason});
         }
         /* The attempt cannot commit without this node's ack, which will now never be sent. */
         checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_ABORTED, &end);
@@ -474,55 +348,16 @@ void checkpoint_participant_give_up(
             p->attempt.epoch, p->attempt.leader, reason);
     checkpoint_participant_end(c, now_us, SHUFFLE_OUTCOME_UNKNOWN, &end);
     if (was_acked) {
-        checkpoint_request_unknown_outcomes(c, now_us);
+        checkpoint_inquiry_send(c, now_us);
     }
 }
-
-/* --- the leader, and time --- */
 
 void checkpoint_participant_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id)
 {
     const struct control_announcement *attempt = &c->participant.attempt;
-    const char *change = checkpoint_describe_loss(c, id, attempt->generation);
+    const char *change = checkpoint_peers_describe_loss(c, id, attempt->generation);
 
     if (checkpoint_is_running(c) && attempt->leader == id && change != NULL) {
         checkpoint_participant_give_up(c, now_us, id, "node %" PRIu64 " %s", id, change);
     }
-}
-
-/* Returns whether the deadline of the cut applies. It does only while this node is waiting for the
- * cut or for its disk. */
-static bool has_deadline(const struct checkpoint *c)
-{
-    const struct checkpoint_participant *p = &c->participant;
-
-    return !c->is_fenced && !p->needs_blockers &&
-           (p->state == PARTICIPANT_CUTTING || p->state == PARTICIPANT_READY);
-}
-
-void checkpoint_participant_tick(struct checkpoint *c, uint64_t now_us)
-{
-    struct checkpoint_participant *p = &c->participant;
-
-    if (now_us < checkpoint_participant_due(c)) {
-        return;
-    }
-    if (now_us >= p->end_us) {
-        checkpoint_participant_give_up(c, now_us, p->attempt.leader,
-                "the leader, node %" PRIu64 ", has not announced the outcome", p->attempt.leader);
-    } else if (p->state == PARTICIPANT_READY) {
-        refuse_unreserved(c, now_us);
-    } else {
-        p->needs_blockers = true;
-    }
-}
-
-uint64_t checkpoint_participant_due(const struct checkpoint *c)
-{
-    const struct checkpoint_participant *p = &c->participant;
-
-    if (!checkpoint_is_running(c)) {
-        return UINT64_MAX;
-    }
-    return has_deadline(c) && p->deadline_us < p->end_us ? p->deadline_us : p->end_us;
 }

@@ -1,8 +1,9 @@
-/* Requests for a checkpoint from programs and members, and the moving of stages before a
- * shutdown. */
-#include "node/checkpoint/internal.h"
+#include "node/checkpoint/participant/requests.h"
 
 #include <string.h>
+
+#include "node/checkpoint/state/outgoing.h"
+#include "node/checkpoint/state/peers.h"
 
 enum {
     /* The most attempts that a draining leader makes to move its stages. */
@@ -48,7 +49,7 @@ static void add_client(struct checkpoint *c, uint64_t now_us, uint32_t client)
     c->requests.due_us = now_us;
 }
 
-void checkpoint_request(struct checkpoint *c, uint64_t now_us, uint32_t client)
+void checkpoint_requests_add(struct checkpoint *c, uint64_t now_us, uint32_t client)
 {
     bool is_new = find_client(c, client) == c->requests.clients_count;
 
@@ -57,10 +58,9 @@ void checkpoint_request(struct checkpoint *c, uint64_t now_us, uint32_t client)
     } else if (is_new) {
         add_client(c, now_us, client);
     }
-    checkpoint_tick(c, now_us);
 }
 
-void checkpoint_cancel_request(struct checkpoint *c, uint32_t client)
+void checkpoint_requests_cancel(struct checkpoint *c, uint32_t client)
 {
     size_t at = find_client(c, client);
 
@@ -130,7 +130,7 @@ void checkpoint_requests_refuse(struct checkpoint *c, const char *reason)
 /* A request with a known token is a retransmission. During an attempt it is ignored, because that
  * attempt serves it; later it means that the member has missed the answer. Requests are accepted
  * even before this node has noticed that it leads. */
-static void take_request(
+void checkpoint_requests_on_member(
         struct checkpoint *c, struct checkpoint_peer *peer, const struct control_request *request)
 {
     bool is_new = request->asked > peer->token;
@@ -214,13 +214,13 @@ static void send_request(struct checkpoint *c, uint64_t now_us)
     size_t drain = find_client(c, DRAIN_CLIENT);
     char reason[CHECKPOINT_REASON_BYTES] = "";
 
-    if (!checkpoint_find_peer(c, c->leader)->facts.speaks_weft) {
+    if (!checkpoint_peers_find(c, c->leader)->facts.speaks_weft) {
         checkpoint_reason_add(reason,
                 "the leader, node %" PRIu64
                 ", is a LaminarDB server, which does not accept checkpoint requests",
                 c->leader);
     } else {
-        (void)checkpoint_is_minority(c, reason);
+        (void)checkpoint_peers_is_minority(c, reason);
     }
     if (reason[0] != '\0') {
         refuse_clients(c, reason);
@@ -371,31 +371,35 @@ bool checkpoint_drain_next_batch(struct checkpoint *c, const struct control_anno
     return c->drain.stages.count > 0;
 }
 
+static bool has_successor(const struct checkpoint *c)
+{
+    return checkpoint_peers_find_leader(c, false) != 0;
+}
+
 static void finish_drain(struct checkpoint *c, uint64_t now_us)
 {
     struct checkpoint_drain *drain = &c->drain;
 
     drain->state = CHECKPOINT_DRAIN_DONE;
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_DRAINED});
-    if (drain->stages.count > 0 && !drain->is_moved && checkpoint_successor(c) != 0) {
+    if (drain->stages.count > 0 && !drain->is_moved && has_successor(c)) {
         add_client(c, now_us, DRAIN_CLIENT);
     }
 }
 
-void checkpoint_drain(struct checkpoint *c, uint64_t now_us)
+void checkpoint_drain_begin(struct checkpoint *c, uint64_t now_us)
 {
     struct checkpoint_drain *drain = &c->drain;
 
     if (drain->state == CHECKPOINT_DRAIN_NONE) {
         load_batch(c, bytes_text(""));
-        if (checkpoint_leads(c) && checkpoint_successor(c) != 0) {
+        if (checkpoint_leads(c) && has_successor(c)) {
             drain->state = CHECKPOINT_DRAIN_MOVING;
             drain->deadline_us = now_us + checkpoint_us(CHECKPOINT_DRAIN_MS);
         } else {
             finish_drain(c, now_us);
         }
     }
-    checkpoint_tick(c, now_us);
 }
 
 bool checkpoint_drain_is_wanted(const struct checkpoint *c)
@@ -417,43 +421,4 @@ void checkpoint_drain_tick(struct checkpoint *c, uint64_t now_us)
                     (c->lead.state == LEADER_IDLE && !checkpoint_drain_is_wanted(c)))) {
         finish_drain(c, now_us);
     }
-}
-
-/* --- requests of other members --- */
-
-void checkpoint_on_request(
-        struct checkpoint *c, uint64_t now_us, uint64_t from, const struct control_request *request)
-{
-    const struct control_request well = {.why = CONTROL_WHY_WELL};
-    struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
-
-    if (peer == NULL) {
-        checkpoint_tick(c, now_us);
-        return;
-    }
-    switch (request->why) {
-    case CONTROL_WHY_BARRIER:
-    case CONTROL_WHY_DRAIN:
-        take_request(c, peer, request);
-        break;
-    case CONTROL_WHY_OUTCOME:
-        checkpoint_answer_outcome_request(c, from, request);
-        break;
-    case CONTROL_WHY_PROBE:
-        if (checkpoint_takes_part(c) && !c->is_fenced) {
-            checkpoint_send_request(c, from, &well);
-        }
-        break;
-    case CONTROL_WHY_WELL:
-        checkpoint_readmit(c, peer);
-        break;
-    case CONTROL_WHY_AWAKE:
-        checkpoint_pause_on_question(c, now_us, peer, request);
-        break;
-    case CONTROL_WHY_ALIVE:
-    case CONTROL_WHY_DECLARED_DEAD:
-        checkpoint_pause_on_answer(c, now_us, request);
-        break;
-    }
-    checkpoint_tick(c, now_us);
 }

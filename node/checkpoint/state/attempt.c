@@ -89,6 +89,11 @@ size_t checkpoint_attempt_find(const struct control_announcement *announcement, 
                    : announcement->members_count;
 }
 
+bool checkpoint_attempt_has(const struct control_announcement *announcement, uint64_t id)
+{
+    return checkpoint_attempt_find(announcement, id) < announcement->members_count;
+}
+
 bool checkpoint_attempt_lists(
         const struct control_announcement *announcement, uint64_t id, uint64_t generation)
 {

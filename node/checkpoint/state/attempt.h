@@ -23,6 +23,9 @@ void checkpoint_attempt_close(struct control_announcement *announcement);
 
 /* Returns the member's index in the attempt, or `members_count` if it is not listed. */
 size_t checkpoint_attempt_find(const struct control_announcement *announcement, uint64_t id);
+
+/* These return whether the attempt lists the member in any generation, or in the given one. */
+bool checkpoint_attempt_has(const struct control_announcement *announcement, uint64_t id);
 bool checkpoint_attempt_lists(
         const struct control_announcement *announcement, uint64_t id, uint64_t generation);
 

@@ -1,5 +1,4 @@
-/* Actions, outgoing records, and the highest known epoch. */
-#include "node/checkpoint/internal.h"
+#include "node/checkpoint/state/outgoing.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -7,6 +6,7 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
+#include "node/checkpoint/state/peers.h"
 
 /* --- actions, which copy everything that they point to except an answer's entry --- */
 
@@ -200,7 +200,7 @@ static void raise_epoch(struct checkpoint *c, uint64_t epoch, uint64_t from)
 bool checkpoint_note_epoch(
         struct checkpoint *c, uint64_t epoch, uint64_t from, bool may_raise_partly)
 {
-    struct checkpoint_peer *peer = checkpoint_find_peer(c, from);
+    struct checkpoint_peer *peer = checkpoint_peers_find(c, from);
     uint64_t highest = highest_valid(c);
 
     if (may_raise_partly && epoch > highest) {

@@ -1,5 +1,7 @@
-/* The limits, options and state of the checkpoint core. checkpoint.h describes the protocol. */
+/* The limits, options, actions and state of the checkpoint core. checkpoint.h describes the protocol. */
 #pragma once
+
+#include <inttypes.h>
 
 #include "base/actions.h"
 #include "node/checkpoint/state/attempt.h"
@@ -60,6 +62,53 @@ struct checkpoint_options {
     bool has_disk;
     /* The first generation of this node that used this disk. */
     uint64_t first_generation;
+};
+
+/* What the core asks its node to do. */
+enum checkpoint_action_type {
+    /* Set the KV entry `control:barrier` to `text`. */
+    CHECKPOINT_PUBLISH,
+    /* Set the KV entry `control:barrier-ack` to `text`, or delete it if `text` is empty. */
+    CHECKPOINT_PUBLISH_ACK,
+    /* Send `text` to `peer` in a CONTROL frame of that `kind`. */
+    CHECKPOINT_CONTROL,
+    /* Have the streams begin the cut in `order`. */
+    CHECKPOINT_CUT,
+    /* Pass `outcome` to the streams. */
+    CHECKPOINT_OUTCOME,
+    /* Store `decision`, and then call checkpoint_decision_stored. */
+    CHECKPOINT_STORE_DECISION,
+    /* Store `epoch` as the new bound, and then call checkpoint_epochs_reserved. */
+    CHECKPOINT_RESERVE_EPOCHS,
+    /* Answer `client` with `entry`. If that is NULL, `text` explains why no checkpoint began. */
+    CHECKPOINT_ANSWER,
+    /* `peer` was suspended if `on` is set, and otherwise readmitted. */
+    CHECKPOINT_SUSPENDED,
+    /* The node may now publish that it is draining. */
+    CHECKPOINT_DRAINED,
+    /* The node is still a member after its pause, and may resume. */
+    CHECKPOINT_UNFENCED,
+    /* The node has to rejoin as a new generation. */
+    CHECKPOINT_DECLARED_DEAD,
+    /* Log `text`, as a warning if `is_warning` is set. */
+    CHECKPOINT_LOG,
+};
+
+/* Fields that the type's comment does not name are unset. Pointers are valid until
+ * the next call that changes the core. */
+struct checkpoint_action {
+    enum checkpoint_action_type type;
+    uint64_t peer;
+    enum shuffle_control_kind kind;
+    const char *text;
+    struct shuffle_cut_order order;
+    struct shuffle_cut_outcome outcome;
+    struct checkpoint_decision decision;
+    uint64_t epoch;
+    uint32_t client;
+    bool on;
+    bool is_warning;
+    const struct checkpoint_entry *entry;
 };
 
 /* What gossip reports about another member. */
@@ -142,7 +191,7 @@ struct checkpoint_record {
     uint64_t epoch;
 };
 
-/* The state of the attempt that this node leads, or has led most recently (checkpoint_leader.c). */
+/* The state of the attempt that this node leads, or has led most recently (leader.c). */
 struct checkpoint_lead {
     enum checkpoint_leader_state state;
     struct control_announcement attempt;
@@ -267,7 +316,7 @@ struct checkpoint_rotation {
     uint64_t begun_us;
 };
 
-/* The write of a decision to disk (checkpoint_leader.c). It can outlast its attempt if the disk is late. */
+/* The write of a decision to disk (leader.c). It can outlast its attempt if the disk is late. */
 struct checkpoint_store {
     bool is_running;
     uint64_t begun_us;
@@ -287,7 +336,7 @@ struct checkpoint_unlisted {
     uint64_t since_us;
 };
 
-/* The periodic requests for outcomes that this node does not know (receive.c). */
+/* The periodic requests for outcomes that this node does not know (inquiry.c). */
 struct checkpoint_inquiry {
     uint64_t due_us;
     /* The number of older unknown outcomes that the next round skips, so that each is eventually
@@ -398,3 +447,20 @@ struct checkpoint {
     /* The record that is being encoded. */
     char text[CHECKPOINT_TEXT_BYTES];
 };
+
+static inline uint64_t checkpoint_us(uint64_t ms)
+{
+    return ms * 1000;
+}
+
+/* Returns whether this node can be a member of an attempt. */
+static inline bool checkpoint_takes_part(const struct checkpoint *c)
+{
+    return c->active || c->draining;
+}
+
+/* Returns whether this node takes part in, or watches, an attempt that has no outcome yet. */
+static inline bool checkpoint_is_running(const struct checkpoint *c)
+{
+    return c->participant.state != PARTICIPANT_IDLE && c->participant.state != PARTICIPANT_ENDED;
+}

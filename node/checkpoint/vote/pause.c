@@ -1,7 +1,10 @@
-/* Fencing after a pause of the process, until it is clear whether the node was declared dead. */
-#include "node/checkpoint/internal.h"
+#include "node/checkpoint/vote/pause.h"
 
-void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms)
+#include "node/checkpoint/leader/leader.h"
+#include "node/checkpoint/state/outgoing.h"
+#include "node/checkpoint/vote/vote.h"
+
+void checkpoint_pause_fence(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms)
 {
     if (c->lead.state == LEADER_WAITING) {
         checkpoint_leader_abort(
@@ -16,7 +19,6 @@ void checkpoint_paused(struct checkpoint *c, uint64_t now_us, uint64_t paused_ms
     c->pause.running_since_us = now_us;
     c->is_fenced = true;
     c->pause.ask_due_us = now_us;
-    checkpoint_tick(c, now_us);
 }
 
 /* Returns whether a live member may have been running during the pause, and so may have declared
@@ -37,7 +39,7 @@ static void unfence(struct checkpoint *c, uint64_t now_us)
 {
     c->is_fenced = false;
     checkpoint_emit(c, (struct checkpoint_action){.type = CHECKPOINT_UNFENCED});
-    checkpoint_participant_reply(c, now_us);
+    checkpoint_vote_cast(c, now_us);
 }
 
 void checkpoint_pause_tick(struct checkpoint *c, uint64_t now_us)

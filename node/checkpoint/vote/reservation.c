@@ -1,5 +1,6 @@
-/* Reserves epochs on disk, so that a restarted node never acks or announces one twice. */
-#include "node/checkpoint/internal.h"
+#include "node/checkpoint/vote/reservation.h"
+
+#include "node/checkpoint/state/outgoing.h"
 
 bool checkpoint_reservation_covers(const struct checkpoint *c, uint64_t epoch)
 {
@@ -40,7 +41,7 @@ void checkpoint_reservation_tick(struct checkpoint *c, uint64_t now_us)
     }
 }
 
-void checkpoint_epochs_reserved(struct checkpoint *c, uint64_t now_us, const char *error)
+void checkpoint_reservation_on_stored(struct checkpoint *c, uint64_t now_us, const char *error)
 {
     struct checkpoint_reservation *r = &c->reservation;
 
@@ -54,8 +55,6 @@ void checkpoint_epochs_reserved(struct checkpoint *c, uint64_t now_us, const cha
     checkpoint_reason_copy(r->error, bytes_text(error == NULL ? "" : error));
     r->since_us = now_us;
     r->pending = 0;
-    checkpoint_participant_reply(c, now_us);
-    checkpoint_tick(c, now_us);
 }
 
 void checkpoint_reservation_explain(

@@ -1,7 +1,8 @@
 /* The history of outcomes, and the small types of the checkpoint core. */
 #include "tests/unit/node/checkpoint/fixture.h"
 
-#include "node/checkpoint/internal.h"
+#include "node/checkpoint/participant/inquiry.h"
+#include "node/checkpoint/participant/requests.h"
 
 static struct checkpoint_entry *add(struct checkpoint_history *h, uint64_t leader, uint64_t epoch)
 {
@@ -74,9 +75,9 @@ TEST(an_older_unknown_outcome_is_found)
 
     add(&c.history, 1, 1)->outcome = SHUFFLE_OUTCOME_UNKNOWN;
     add(&c.history, 1, 2)->outcome = SHUFFLE_OUTCOME_COMMITTED;
-    assert_true(checkpoint_has_unknown_outcome(&c));
+    assert_true(checkpoint_inquiry_is_needed(&c));
     checkpoint_history_find(&c.history, 1, 0, 1, 0)->outcome = SHUFFLE_OUTCOME_ABORTED;
-    assert_false(checkpoint_has_unknown_outcome(&c));
+    assert_false(checkpoint_inquiry_is_needed(&c));
 }
 
 TEST(a_laminar_entry_is_found_only_by_its_attempt)
@@ -197,7 +198,7 @@ F_TEST(the_latest_unknown_outcome_is_requested_each_time)
         add(&c->history, 2, epoch)->outcome = SHUFFLE_OUTCOME_UNKNOWN;
     }
     for (int round = 0; round < 3; round++) {
-        checkpoint_request_unknown_outcomes(c, f->now_us);
+        checkpoint_inquiry_send(c, f->now_us);
         while (checkpoint_next(c, &action)) {
             const char *epoch = strstr(action.text, "\"epoch\":\"");
 
@@ -230,7 +231,7 @@ F_TEST(nothing_is_presumed_of_epochs_before_a_full_history)
         const struct control_request request = {
                 .why = CONTROL_WHY_OUTCOME, .leader = 1, .generation = 2, .epoch = epoch};
 
-        checkpoint_answer_outcome_request(c, 2, &request);
+        checkpoint_inquiry_answer(c, 2, &request);
         assert_int_equal(checkpoint_next(c, &action), epoch == 2000);
     }
 }
