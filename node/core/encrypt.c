@@ -5,7 +5,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/state/output.h"
-#include "node/monitor/local/health.h"
+#include "node/monitor/health/health.h"
 
 /* Returns the member with the highest generation at this address, or NULL. */
 static const struct gossip_member *member_at(const struct node *n, const struct addr *addr)

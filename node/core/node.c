@@ -9,6 +9,7 @@
 
 #include "base/deadline.h"
 #include "base/xmalloc.h"
+#include "node/admission/destinations.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/joining.h"
@@ -19,18 +20,17 @@
 #include "node/core/encrypt.h"
 #include "node/core/node_internal.h"
 #include "node/core/requests/events.h"
-#include "node/core/requests/pipeline.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
-#include "node/core/requests/sampling.h"
 #include "node/core/requests/values.h"
 #include "node/core/state/output.h"
-#include "node/monitor/local/backlog.h"
-#include "node/monitor/local/destinations.h"
-#include "node/monitor/local/health.h"
-#include "node/monitor/local/sink_reports.h"
-#include "node/monitor/local/source_reports.h"
-#include "node/monitor/local/stall_log.h"
+#include "node/monitor/health/health.h"
+#include "node/monitor/health/stall_log.h"
+#include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/pipeline/gather.h"
+#include "node/monitor/programs/sink_reports.h"
+#include "node/monitor/programs/source_reports.h"
+#include "node/monitor/sampling/sampling.h"
 
 enum {
     BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* The most memory in free blocks that is cached. */

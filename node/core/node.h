@@ -56,7 +56,7 @@
 
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/state.h"
-#include "node/monitor/local/health.h"
+#include "node/monitor/health/health.h"
 
 /* Returns ERR_FULL if gossip or the keyring cannot get memory, and ERR_INVALID for contradictory
  * options or damaged files. After an error, do not call node_close. */

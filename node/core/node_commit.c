@@ -14,8 +14,8 @@
 #include "node/core/requests/request.h"
 #include "node/core/requests/source_names.h"
 #include "node/core/state/output.h"
-#include "node/monitor/local/source_reports.h"
-#include "node/monitor/local/trouble.h"
+#include "node/monitor/health/fault_log.h"
+#include "node/monitor/programs/source_reports.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/named.h"
 

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "node/admission/destinations.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/session.h"
@@ -11,11 +12,10 @@
 #include "node/core/requests/events.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
-#include "node/monitor/local/backlog.h"
-#include "node/monitor/local/destinations.h"
-#include "node/monitor/local/gone.h"
-#include "node/monitor/local/health.h"
-#include "node/monitor/report/metrics.h"
+#include "node/monitor/health/dead_members.h"
+#include "node/monitor/health/health.h"
+#include "node/monitor/metrics/metrics.h"
+#include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "shuffle/link/info.h"
 
 #define PLACE_PREFIX "weft:place:"

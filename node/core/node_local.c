@@ -4,11 +4,11 @@
 
 #include <assert.h>
 
+#include "node/admission/destinations.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/request.h"
 #include "node/core/requests/source_names.h"
-#include "node/monitor/local/destinations.h"
-#include "node/monitor/local/sink_reports.h"
+#include "node/monitor/programs/sink_reports.h"
 #include "shuffle/flow/send.h"
 
 int node_client_accepted(struct node *n, uint64_t now_ms)

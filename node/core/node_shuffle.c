@@ -12,8 +12,8 @@
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/requests/answer.h"
 #include "node/core/state/output.h"
-#include "node/monitor/local/health.h"
-#include "node/monitor/report/report_json.h"
+#include "node/monitor/answers/report_json.h"
+#include "node/monitor/health/health.h"
 #include "shuffle/endpoint/named.h"
 #include "shuffle/link/info.h"
 

@@ -10,7 +10,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/http/call_uv.h"
-#include "node/monitor/report/report_json.h"
+#include "node/monitor/answers/report_json.h"
 
 static uint64_t now_ms(const struct admin_call *call)
 {

@@ -9,8 +9,8 @@
 #include "base/text/read_json.h"
 #include "node/control/control_json.h"
 #include "node/control/epoch_message.h"
-#include "node/monitor/pipeline/sample_json.h"
 #include "node/monitor/pipeline/summary_json.h"
+#include "node/monitor/sampling/sample_json.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

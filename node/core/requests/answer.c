@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "node/core/state/output.h"
-#include "node/monitor/report/report_json.h"
+#include "node/monitor/answers/report_json.h"
 #include "shuffle/flow/send.h"
 
 enum {

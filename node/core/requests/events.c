@@ -8,8 +8,8 @@
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/requests/answer.h"
-#include "node/monitor/report/metrics.h"
-#include "node/monitor/report/report_json.h"
+#include "node/monitor/answers/report_json.h"
+#include "node/monitor/metrics/metrics.h"
 
 enum {
     BACKLOG_BYTES = 1024 * 1024, /* A client with more unread events than this is disconnected. */

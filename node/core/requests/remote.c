@@ -7,11 +7,12 @@
 
 #include "base/xmalloc.h"
 #include "node/core/requests/answer.h"
-#include "node/core/requests/pipeline.h"
-#include "node/core/requests/sampling.h"
-#include "node/monitor/local/health.h"
+#include "node/monitor/answers/report_json.h"
+#include "node/monitor/health/health.h"
+#include "node/monitor/pipeline/answer_json.h"
+#include "node/monitor/pipeline/gather.h"
 #include "node/monitor/pipeline/summary_json.h"
-#include "node/monitor/report/report_json.h"
+#include "node/monitor/sampling/sampling.h"
 
 enum {
     ANSWER_MS = 3000, /* A query needs a timeout, because earlier releases never answer. */
@@ -44,17 +45,6 @@ void node_query_member(struct node *n, uint32_t client, uint64_t peer)
         (void)error_prefix(&err, ERR_IO, "cannot query node %" PRIu64 ": ", peer);
         answer_error(n, client, &err);
     }
-}
-
-void node_send_answer(struct node *n, uint64_t peer, uint64_t number, const char *json)
-{
-    size_t size = strlen(json) + sizeof("18446744073709551615 ");
-    char *text = xmalloc(size);
-
-    (void)snprintf(text, size, "%" PRIu64 " %s", number, json);
-    (void)shuffle_pool_control(
-            &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_INFO, bytes_text(text), NULL);
-    free(text);
 }
 
 void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
@@ -131,4 +121,69 @@ void node_expire_queries(struct node *n)
             answer_error(n, i, &err);
         }
     }
+}
+
+/* --- the request `pipeline` --- */
+
+static char *report_unknown_stage(const struct pipeline_view *view, struct bytes name)
+{
+    bool is_complete = !view->is_truncated;
+    struct error err;
+
+    for (size_t i = 0; i < view->members_count; i++) {
+        is_complete &= view->members[i].has_answered;
+    }
+    (void)error_set(&err, ERR_NOT_FOUND, "there is no stage %.*s%s; weft stages lists the stages",
+            (int)name.size, (const char *)name.data,
+            is_complete ? "" : " in the part of the cluster that could be queried");
+    return report_error(err.text);
+}
+
+/* The answer about all stages can be large, so `all` keeps it for the next client. */
+static void answer_client(
+        struct node *n, const struct pipeline_view *view, uint32_t client, char **all)
+{
+    struct local_client *c = &n->local.clients[client];
+    struct bytes name = bytes_of(c->wait_text, c->wait_text_bytes);
+    const struct pipeline_stage *stage = pipeline_view_find(view, name);
+
+    if (name.size == 0) {
+        *all = *all != NULL ? *all : pipeline_answer(n, view, NULL);
+        c->wait = LOCAL_WAIT_NONE;
+        node_answer(n, client, c->wait_call, 0, true, *all);
+    } else if (stage == NULL) {
+        node_end_waiting(n, client, 1, report_unknown_stage(view, name));
+    } else {
+        node_end_waiting(n, client, 0, pipeline_answer(n, view, stage));
+    }
+}
+
+static void answer_clients(struct node *n, const struct pipeline_view *view)
+{
+    char *all = NULL;
+
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        if (node_is_waiting(n, i, LOCAL_WAIT_PIPELINE)) {
+            answer_client(n, view, i, &all);
+        }
+    }
+    free(all);
+}
+
+void node_request_pipeline(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct local_client *c = &n->local.clients[client];
+
+    if (r->stage.size > 0 && !shuffle_wire_is_stage(r->stage)) {
+        node_answer_report(n, client, call, 2,
+                report_error("the name of a stage must be 1 to 64 letters, digits, dots, dashes or "
+                             "underscores"));
+        return;
+    }
+    if (!node_begin_waiting(n, client, LOCAL_WAIT_PIPELINE, call)) {
+        return;
+    }
+    memcpy(c->wait_text, r->stage.data, r->stage.size);
+    c->wait_text_bytes = r->stage.size;
+    node_gather(n, NODE_GATHER_FOR_CLIENTS, answer_clients);
 }

@@ -4,7 +4,7 @@
 
 #include "node/core/requests/answer.h"
 #include "node/core/state/output.h"
-#include "node/monitor/report/report_json.h"
+#include "node/monitor/answers/report_json.h"
 #include "shuffle/endpoint/named.h"
 
 static bool is_forgetting(const struct local_client *c)

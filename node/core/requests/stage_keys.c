@@ -2,10 +2,10 @@
 
 #include <string.h>
 
+#include "node/admission/destinations.h"
 #include "node/core/requests/answer.h"
-#include "node/monitor/local/backlog.h"
-#include "node/monitor/local/destinations.h"
-#include "node/monitor/report/report_json.h"
+#include "node/monitor/answers/report_json.h"
+#include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/places.h"
 #include "shuffle/flow/stage.h"

@@ -6,10 +6,10 @@
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
 #include "base/xmalloc.h"
+#include "node/admission/destinations.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
-#include "node/monitor/local/destinations.h"
-#include "node/monitor/local/source_reports.h"
+#include "node/monitor/programs/source_reports.h"
 
 enum {
     RETRY_MS = 1000,

@@ -5,7 +5,7 @@
 #include "base/macros.h"
 #include "base/text/build_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/local/trouble.h"
+#include "node/monitor/health/fault_log.h"
 #include "node/monitor/pipeline/diagnose.h"
 #include "node/monitor/pipeline/sources_json.h"
 

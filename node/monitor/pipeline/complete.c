@@ -3,9 +3,9 @@
 #include <stdlib.h>
 
 #include "base/sort.h"
+#include "node/admission/destinations.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/local/backlog.h"
-#include "node/monitor/local/destinations.h"
+#include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/summary_json.h"
 
 enum pipeline_presence pipeline_presence_of(

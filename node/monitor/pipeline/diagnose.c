@@ -8,7 +8,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/local/slow_disks.h"
+#include "node/monitor/health/slow_disks.h"
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/sources_json.h"
 #include "shuffle/wire/released_texts.h"

@@ -6,12 +6,12 @@
 #include <json-c/json.h>
 
 #include "base/macros.h"
+#include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/local/backlog.h"
-#include "node/monitor/local/sink_reports.h"
+#include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/sources_json.h"
-#include "node/monitor/report/report_internal.h"
+#include "node/monitor/programs/sink_reports.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/wire/released_texts.h"
 
@@ -112,7 +112,7 @@ char *pipeline_summary_write(const struct node *n, size_t bytes_max)
     while (shuffle_streams_next_stage(&n->streams, &stage)) {
         add_stage(json_append_object(all_stages), n, &stage);
     }
-    report_add_programs(all, n);
+    node_add_sink_rows(all, n);
     node_add_source_rows(all_sources, n);
     has_all = copy_rows(stages, all_stages, true, &room);
     has_all &= copy_rows(programs, json_field(all, "programs"), true, &room);

@@ -8,7 +8,7 @@
 #include "base/macros.h"
 #include "base/sort.h"
 #include "base/xmalloc.h"
-#include "node/monitor/local/sink_reports.h"
+#include "node/monitor/programs/sink_reports.h"
 #include "shuffle/wire/reason.h"
 
 struct pipeline_view *pipeline_view_new(uint64_t now_ms)

@@ -13,7 +13,7 @@
 #pragma once
 
 #include "base/bytes.h"
-#include "node/monitor/local/source_reports.h"
+#include "node/monitor/programs/source_reports.h"
 #include "shuffle/wire/wire.h"
 
 enum {

@@ -1,7 +1,7 @@
 /* A stage with PostgreSQL workers admits only workers of the same tables. */
 #include "tests/sim/node/requests.h"
 
-#include "node/monitor/local/destinations.h"
+#include "node/admission/destinations.h"
 #include "shuffle/stream/report.h"
 
 #define REPORT(fields)                                                                             \

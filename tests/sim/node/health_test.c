@@ -2,8 +2,8 @@
  * on. */
 #include "base/macros.h"
 #include "node/core/node_internal.h"
-#include "node/monitor/local/gone.h"
-#include "node/monitor/report/metrics.h"
+#include "node/monitor/health/dead_members.h"
+#include "node/monitor/metrics/metrics.h"
 #include "tests/sim/node/requests.h"
 
 enum {

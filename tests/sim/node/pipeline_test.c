@@ -3,12 +3,12 @@
 
 #include "base/macros.h"
 #include "base/text/read_json.h"
-#include "node/core/requests/pipeline.h"
 #include "node/core/requests/remote.h"
+#include "node/monitor/answers/report_json.h"
 #include "node/monitor/pipeline/answer_json.h"
 #include "node/monitor/pipeline/complete.h"
+#include "node/monitor/pipeline/gather.h"
 #include "node/monitor/pipeline/summary_json.h"
-#include "node/monitor/report/report_json.h"
 
 #define PIPELINE "{\"cmd\":\"pipeline\"}"
 #define STAGE(name) "{\"cmd\":\"pipeline\",\"stage\":\"" name "\"}"

@@ -3,8 +3,8 @@
 
 #include "base/text/build_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/local/backlog.h"
-#include "node/monitor/local/sink_reports.h"
+#include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/programs/sink_reports.h"
 
 #define REPORT(fields) "{\"cmd\":\"status\",\"key\":\"words\",\"directory\":\"/w\"," fields "}"
 #define IDLE REPORT("\"batches\":0,\"bytes\":0,\"oldest_ms\":0")

@@ -3,9 +3,9 @@
 
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/requests/sampling.h"
-#include "node/monitor/report/metrics.h"
-#include "node/monitor/report/timeline.h"
+#include "node/monitor/metrics/metrics.h"
+#include "node/monitor/sampling/sampling.h"
+#include "node/monitor/sampling/timeline.h"
 
 #define STATE(state) "weft_stage_state{cluster=\"weft\",stage=\"s\",state=\"" state "\"} 1\n"
 

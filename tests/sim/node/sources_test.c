@@ -1,8 +1,8 @@
 /* The states of sources in the answer to `pipeline`, and their effect on the state of a stage. */
 #include "tests/sim/node/requests.h"
 
-#include "node/monitor/local/sink_reports.h"
-#include "node/monitor/local/source_reports.h"
+#include "node/monitor/programs/sink_reports.h"
+#include "node/monitor/programs/source_reports.h"
 #include "tests/sim/commits/commits.h"
 
 #define ORDERS "{\"cmd\":\"pipeline\",\"stage\":\"orders\"}"

@@ -3,7 +3,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "cli/common/show.h"
-#include "node/monitor/report/report_json.h"
+#include "node/monitor/answers/report_json.h"
 #include "tests/cmocka.h"
 
 enum {

@@ -1,0 +1,291 @@
+#include "node/monitor/answers/report_json.h"
+
+#include <stdio.h>
+
+#include <json-c/json.h>
+
+#include "node/core/cluster/member_view.h"
+#include "node/monitor/answers/report_internal.h"
+#include "node/monitor/metrics/counters.h"
+#include "node/monitor/programs/sink_reports.h"
+#include "shuffle/link/info.h"
+
+enum {
+    WAIT_MIN_MS = 1000, /* Shorter waits are not reported. */
+};
+
+static void add_counter(struct json_object *object, const struct node *n, enum counter_id id)
+{
+    struct counter c = counters_read(n, id);
+
+    json_add_number(object, c.field, c.value);
+}
+
+static void add_traffic(struct json_object *object, const struct node *n, const char *name,
+        enum counter_id messages, enum counter_id bytes)
+{
+    struct json_object *traffic = json_add_object(object, name);
+
+    add_counter(traffic, n, messages);
+    add_counter(traffic, n, bytes);
+}
+
+static void add_drops(struct json_object *object, const struct node *n, enum counters_layer layer)
+{
+    struct counters_drops drops = counters_drops(n, layer);
+    struct json_object *dropped = json_add_object(object, "dropped");
+
+    for (size_t i = 0; i < drops.count; i++) {
+        json_add_number(dropped, drops.rows[i].reason, drops.rows[i].count);
+    }
+}
+
+static void add_syns(
+        struct json_object *object, const char *name, const uint64_t counts[static GOSSIP_VERSIONS])
+{
+    struct json_object *syns = json_add_object(object, name);
+
+    json_add_number(syns, "v0", counts[GOSSIP_V0]);
+    json_add_number(syns, "v1", counts[GOSSIP_V1]);
+}
+
+static void add_encryption(struct json_object *object, const struct node *n)
+{
+    char key[KEYRING_ID_TEXT_BYTES] = "";
+
+    if (n->keys.count > 0) {
+        (void)keyring_id_text(n->keys.keys[0].id, key);
+    }
+    json_add_text_or_null(object, "key", key);
+    add_drops(object, n, COUNTERS_ENCRYPTION);
+}
+
+static void add_gossip(struct json_object *object, const struct node *n)
+{
+    const struct gossip_counters *c = &n->gossip.counters;
+
+    json_add_addr(object, "addr", &n->options.gossip_addr);
+    json_add_text(object, "dialect", n->keys.count > 0 ? "encrypted" : "plain");
+    json_add_text(object, "protocol", gossip_protocol_name(n->gossip.options.protocol));
+    add_counter(object, n, COUNTER_GOSSIP_ROUNDS);
+    json_add_number(object, "live", node_live_count(n));
+    json_add_number(object, "dead", node_dead_count(n));
+    json_add_number(object, "deaths", n->totals.detections);
+    json_add_number(object, "resets", c->resets);
+    add_traffic(object, n, "sent", COUNTER_GOSSIP_SENT_PACKETS, COUNTER_GOSSIP_SENT_BYTES);
+    add_traffic(
+            object, n, "received", COUNTER_GOSSIP_RECEIVED_PACKETS, COUNTER_GOSSIP_RECEIVED_BYTES);
+    add_syns(object, "syns_sent", c->sent_syns);
+    add_syns(object, "syns_received", c->received_syns);
+    add_drops(object, n, COUNTERS_GOSSIP);
+    add_encryption(json_add_object(object, "encryption"), n);
+}
+
+static void add_peer(
+        struct json_object *object, const struct node *n, const struct shuffle_info *peer)
+{
+    struct shuffle_flow flow = {0};
+
+    json_add_digits(object, "id", peer->id);
+    json_add_addr(object, "addr", &peer->address);
+    json_add_text(object, "dialect", peer->dialect == SHUFFLE_WEFT_DIALECT ? "weft" : "laminar");
+    json_add_flag(object, "encrypted", peer->is_encrypted);
+    json_add_text(object, "direction", peer->outgoing ? "out" : "in");
+    json_add_text(object, "state", peer->state);
+    json_add_number(object, "queued_bytes", peer->queued_bytes);
+    if (peer->outgoing) {
+        flow = shuffle_streams_count_flow(&n->streams, peer->id);
+    }
+    json_add_number(object, "records", flow.acked_records);
+    json_add_number(object, "unconfirmed_records", flow.unacked_records);
+    json_add_number(object, "frames", peer->frames);
+    json_add_number(object, "bytes", peer->bytes);
+    json_add_number(object, "reconnects", peer->reconnects);
+    json_add_text_or_null(object, "last_error", peer->last_error);
+}
+
+static void add_shuffle(struct json_object *object, const struct node *n)
+{
+    struct json_object *peers;
+    struct shuffle_info peer;
+
+    json_add_addr(object, "addr", &n->shuffle_addr);
+    add_counter(object, n, COUNTER_SHUFFLE_CONNECTIONS);
+    add_traffic(object, n, "sent", COUNTER_SHUFFLE_SENT_FRAMES, COUNTER_SHUFFLE_SENT_BYTES);
+    add_traffic(
+            object, n, "received", COUNTER_SHUFFLE_RECEIVED_FRAMES, COUNTER_SHUFFLE_RECEIVED_BYTES);
+    add_drops(object, n, COUNTERS_SHUFFLE);
+    peers = json_add_array(object, "peers");
+    for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
+        add_peer(json_append_object(peers), n, &peer);
+    }
+}
+
+/* Adds the reason why the stage is stalled. Exactly-once stages report theirs under `commits`. */
+static void add_wait(struct json_object *object, const struct node *n, struct bytes stage)
+{
+    const struct stage_reason *wait = stage_reasons_find(&n->streams.waits, stage);
+    bool is_reported = wait != NULL && n->now_ms >= wait->since_ms + WAIT_MIN_MS &&
+                       stage_reasons_find(&n->streams.without_epochs, stage) == NULL;
+
+    json_add_bytes(object, "obstacle", is_reported ? wait->text : bytes_of("", 0));
+}
+
+static void add_partitions(struct json_object *object, const struct shuffle_stage_info *stage)
+{
+    struct json_object *held;
+
+    json_add_number(object, "partitions", stage->partitions);
+    held = json_add_array(object, "held_partitions");
+    for (uint32_t i = 0; stage->is_held != NULL && i < stage->partitions; i++) {
+        if (stage->is_held[i]) {
+            json_object_array_add(held, json_object_new_int64(i));
+        }
+    }
+}
+
+static void add_stage(
+        struct json_object *object, const struct node *n, const struct shuffle_stage_info *stage)
+{
+    size_t count = shuffle_wire_sinks_count(&stage->placement);
+    struct json_object *placement;
+
+    json_add_bytes(object, "name", stage->name);
+    json_add_number(object, "sources", stage->sources);
+    json_add_number(object, "sinks", stage->sinks);
+    placement = json_add_array(object, "placement");
+    for (size_t i = 0; i < count; i++) {
+        json_append_id(placement, shuffle_wire_sink_at(&stage->placement, i).node);
+    }
+    if (stage->partitions > 0) {
+        add_partitions(object, stage);
+    }
+    json_add_number(object, "records_in", stage->records_in);
+    json_add_number(object, "records_out", stage->records_out);
+    json_add_number(object, "bytes_in", stage->bytes_in);
+    json_add_number(object, "bytes_out", stage->bytes_out);
+    json_add_number(object, "waiting_bytes", stage->waiting_bytes);
+    json_add_number(object, "longest_without_credit_ms", stage->longest_without_credit_ms);
+    json_add_digits_or_null(object, "waits_for", stage->waits_for);
+    add_wait(object, n, stage->name);
+    json_add_text_or_null(object, "mode", stage->mode);
+    json_add_digits_or_null(object, "last_commit_epoch", stage->last_commit_epoch);
+    json_add(object, "last_commit_ms",
+            stage->last_commit_epoch == 0
+                    ? NULL
+                    : json_object_new_uint64(n->now_ms - stage->last_commit_ms));
+}
+
+/* Adds the reasons why stages cannot commit as one text, such as "orders waits for node 3, which
+ * does not answer; lines …". */
+static void add_obstacle(struct json_object *object, const struct stage_reasons *waiting)
+{
+    char text[4 * STAGE_REASON_BYTES] = "";
+    size_t size = 0;
+
+    for (size_t i = 0; i < waiting->count && size < sizeof(text); i++) {
+        const struct stage_reason *reason = &waiting->items[i];
+
+        size += (size_t)snprintf(text + size, sizeof(text) - size, "%s%.*s %.*s",
+                i == 0 ? "" : "; ", (int)reason->stage.size, (const char *)reason->stage.data,
+                (int)reason->text.size, (const char *)reason->text.data);
+    }
+    json_add_text(object, "obstacle", text);
+}
+
+static void add_name(struct json_object *row, const struct shuffle_name *name)
+{
+    json_add_bytes(row, "stage", name->stage);
+    json_add_bytes(row, "name", name->name);
+    json_add_number(row, "records", name->records);
+    json_add_digits_or_null(row, "node", name->node);
+    json_add_digits_or_null(row, "ended", name->ended);
+}
+
+char *report_source_name(const struct shuffle_name *name)
+{
+    struct json_object *object = json_object_new_object();
+
+    add_name(object, name);
+    return json_finish(object);
+}
+
+/* Adds the table of source names, unless it is empty. */
+static void add_names(struct json_object *object, const struct shuffle_names *names)
+{
+    struct json_object *rows = names->count == 0 ? NULL : json_add_array(object, "names");
+
+    for (size_t i = 0; i < names->count; i++) {
+        add_name(json_append_object(rows), &names->items[i]);
+    }
+}
+
+/* Adds the `commits` object, but only if an epoch has been decided or a stage waits for one. */
+static void add_commits(struct json_object *object, const struct node *n)
+{
+    const struct stage_reasons *waiting = &n->streams.without_epochs;
+    uint64_t epoch = commit_head(&n->commit);
+    struct json_object *commits;
+
+    if (epoch > 0 || waiting->count > 0) {
+        commits = json_add_object(object, "commits");
+        json_add_digits(commits, "epoch", epoch);
+        add_obstacle(commits, waiting);
+        report_add_voters(commits, n);
+        add_names(commits, &n->commit.decided.named_sources);
+    }
+}
+
+static void add_resources(struct json_object *object, const struct node *n)
+{
+    struct json_object *memory = json_add_object(object, "memory");
+    struct json_object *loop = json_add_object(object, "loop");
+
+    add_counter(memory, n, COUNTER_RECORD_MEMORY);
+    add_counter(memory, n, COUNTER_MEMORY_BUDGET);
+    add_counter(memory, n, COUNTER_REMOTE_KV_MEMORY);
+    add_counter(memory, n, COUNTER_REMOTE_KV_MEMORY_LIMIT);
+    add_counter(loop, n, COUNTER_LOOP_LONGEST_TURN);
+    add_counter(loop, n, COUNTER_GOSSIP_ROUND_DELAY);
+}
+
+void report_add_stages(struct json_object *array, const struct node *n)
+{
+    struct shuffle_stage_info stage = {.stage = NULL};
+
+    while (shuffle_streams_next_stage(&n->streams, &stage)) {
+        add_stage(json_append_object(array), n, &stage);
+    }
+}
+
+char *report_stages(const struct node *n)
+{
+    struct json_object *array = json_object_new_array();
+
+    report_add_stages(array, n);
+    return json_finish(array);
+}
+
+char *report_info(const struct node *n)
+{
+    struct json_object *object = json_object_new_object();
+
+    json_add_digits(object, "id", n->options.id);
+    json_add_bytes(object, "gossip_id", n->gossip.self->id.node_id);
+    json_add_text(object, "name", n->options.name);
+    json_add_text(object, "cluster", n->options.cluster);
+    json_add_digits(object, "generation", n->options.generation);
+    json_add_text(object, "version", n->options.version);
+    json_add_text(object, "state", node_state_name(n->state));
+    report_add_health(json_add_object(object, "health"), n);
+    json_add_number(object, "uptime_ms", n->now_ms - n->life.started_ms);
+    json_add_digits_or_null(object, "leader", checkpoint_leader(&n->checkpoint));
+    add_gossip(json_add_object(object, "gossip"), n);
+    add_shuffle(json_add_object(object, "shuffle"), n);
+    report_add_stages(json_add_array(object, "stages"), n);
+    report_add_checkpoint(json_add_object(object, "checkpoint"), n);
+    add_commits(object, n);
+    node_add_sink_rows(object, n);
+    add_resources(object, n);
+    return json_finish(object);
+}

@@ -1,0 +1,237 @@
+#include "node/monitor/answers/report_json.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <json-c/json.h>
+
+#include "base/text/write_json.h"
+#include "base/xmalloc.h"
+#include "node/monitor/answers/report_internal.h"
+
+enum {
+    ENTRY_FIELDS_BYTES = 128, /* The room for an entry's JSON, apart from its name and value. */
+    JSON_BYTES_PER_BYTE = 6, /* The longest escape for one byte is of the form \u001f. */
+};
+
+/* --- members --- */
+
+/* Adds the value of one of the member's KV entries, or null if it has no such entry. */
+static void add_value(struct json_object *object, const char *name, const struct gossip_member *m,
+        const char *key)
+{
+    const struct kv_entry *entry = kv_state_get(&m->state, bytes_text(key));
+
+    if (entry == NULL) {
+        json_add(object, name, NULL);
+    } else {
+        json_add_bytes(object, name, entry->value);
+    }
+}
+
+static void add_shuffle_addr(struct json_object *object, const struct gossip_member *m)
+{
+    const struct kv_entry *entry = kv_state_get(&m->state, bytes_text("shuffle:addr"));
+    struct addr addr = {.family = ADDR_NONE};
+
+    if (entry != NULL) {
+        (void)addr_parse(entry->value, &addr);
+    }
+    json_add_addr(object, "shuffle_addr", &addr);
+}
+
+static void add_liveness(
+        struct json_object *object, const struct node *n, const struct gossip_member *m)
+{
+    struct json_object *silence = NULL;
+    struct json_object *suspicion = NULL;
+    uint64_t silence_ms;
+    char text[32];
+
+    if (gossip_phi_is_defined(&m->phi)) {
+        double phi = gossip_phi_at(&m->phi, n->now_ms);
+
+        (void)snprintf(text, sizeof(text), "%.2f", phi);
+        suspicion = json_object_new_double_s(phi, text);
+    }
+    if (gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
+        silence = json_object_new_uint64(silence_ms);
+    }
+    json_add_flag(object, "live", gossip_member_is_live(m));
+    json_add_flag(object, "self", m->is_self);
+    json_add(object, "phi", suspicion);
+    json_add(object, "last_heard_ms", silence);
+}
+
+static void add_member(
+        struct json_object *object, const struct node *n, const struct gossip_member *m)
+{
+    bool is_v1 = gossip_versions_peek(&n->gossip.versions, &m->id.addr, n->now_ms) == GOSSIP_V1;
+    struct checkpoint_health health = {.is_suspended = false};
+    uint64_t id = 0;
+
+    if (gossip_member_node_id(m, &id)) {
+        health = checkpoint_health(&n->checkpoint, id);
+    }
+    json_add_digits_or_null(object, "id", id);
+    json_add_bytes(object, "gossip_id", m->id.node_id);
+    json_add_digits(object, "generation", m->id.generation);
+    json_add_addr(object, "gossip_addr", &m->id.addr);
+    json_add_text_or_null(object, "protocol", m->is_self ? "" : (is_v1 ? "v1" : "v0"));
+    add_value(object, "name", m, "node:name");
+    add_value(object, "state", m, "node:state");
+    add_value(object, "version", m, "node:version");
+    add_shuffle_addr(object, m);
+    add_liveness(object, n, m);
+    json_add_number(object, "keys", m->state.visible);
+    json_add_digits(object, "max_version", m->state.max_version);
+    json_add_flag(object, "suspended", health.is_suspended);
+    json_add_ids(object, "failed_epochs", health.epochs, health.epochs_count);
+}
+
+char *report_member(const struct node *n, const struct gossip_member *m)
+{
+    struct json_object *object = json_object_new_object();
+
+    add_member(object, n, m);
+    return json_finish(object);
+}
+
+/* Orders members by node id. Members without a node id come last, in order of their names. */
+static int by_node_id(const void *a, const void *b)
+{
+    const struct gossip_member *ma = *(const struct gossip_member *const *)a;
+    const struct gossip_member *mb = *(const struct gossip_member *const *)b;
+    uint64_t ia = UINT64_MAX;
+    uint64_t ib = UINT64_MAX;
+    bool has_a = gossip_member_node_id(ma, &ia);
+    bool has_b = gossip_member_node_id(mb, &ib);
+
+    if (has_a != has_b) {
+        return has_a ? -1 : 1;
+    }
+    if (ia != ib) {
+        return ia < ib ? -1 : 1;
+    }
+    return bytes_compare(ma->id.node_id, mb->id.node_id);
+}
+
+/* Returns a sorted array with the newest generation of each node. The caller frees it. */
+static const struct gossip_member **current_members(const struct node *n, size_t *count)
+{
+    size_t all = n->gossip.members.count;
+    const struct gossip_member **members = xcalloc(all, sizeof(*members));
+
+    *count = 0;
+    for (size_t i = 0; i < all; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (gossip_members_newest(&n->gossip.members, m->id.node_id) == m) {
+            members[(*count)++] = m;
+        }
+    }
+    qsort(members, *count, sizeof(*members), by_node_id);
+    return members;
+}
+
+char *report_members(const struct node *n)
+{
+    struct json_object *array = json_object_new_array();
+    size_t count;
+    const struct gossip_member **members = current_members(n, &count);
+
+    for (size_t i = 0; i < count; i++) {
+        add_member(json_append_object(array), n, members[i]);
+    }
+    free(members);
+    return json_finish(array);
+}
+
+/* --- KV entries --- */
+
+static void reserve_text(struct writer *w, size_t bytes)
+{
+    if (bytes > w->capacity - w->size) {
+        w->capacity = 2 * w->capacity + bytes;
+        w->data = xrealloc(w->data, w->capacity);
+    }
+}
+
+static void write_digits_or_null(struct writer *w, uint64_t number)
+{
+    if (number == 0) {
+        json_write(w, "null");
+    } else {
+        json_write_digits(w, number);
+    }
+}
+
+/* Writes the JSON text directly instead of building an object, because a cluster can have very
+ * many KV entries. */
+static void write_entry(struct writer *w, const struct report_kv_entry *key)
+{
+    reserve_text(w, ENTRY_FIELDS_BYTES + JSON_BYTES_PER_BYTE * (key->key.size + key->value.size));
+    json_write(w, "{\"node\":");
+    write_digits_or_null(w, key->node);
+    json_write(w, ",\"key\":");
+    json_write_text(w, bytes_trim_partial_utf8(key->key));
+    json_write(w, ",\"value\":");
+    if (key->has_value) {
+        json_write_text(w, bytes_trim_partial_utf8(key->value));
+    } else {
+        json_write(w, "null");
+    }
+    json_write(w, ",\"version\":");
+    write_digits_or_null(w, key->version);
+    json_write(w, "}");
+}
+
+static char *terminate_text(struct writer *w)
+{
+    reserve_text(w, 1);
+    writer_u8(w, '\0');
+    assert(!w->failed);
+    return (char *)w->data;
+}
+
+char *report_kv_entry(const struct report_kv_entry *key)
+{
+    struct writer w = {.data = NULL};
+
+    write_entry(&w, key);
+    return terminate_text(&w);
+}
+
+static void list_entries(struct writer *w, const struct gossip_member *m, struct bytes prefix)
+{
+    for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
+            e = kv_state_next(&m->state, e, prefix)) {
+        struct report_kv_entry key = {
+                .key = e->node.key, .has_value = true, .value = e->value, .version = e->version};
+
+        (void)gossip_member_node_id(m, &key.node);
+        reserve_text(w, 1);
+        json_write(w, w->size == 0 ? "[" : ",");
+        write_entry(w, &key);
+    }
+}
+
+char *report_kv_entries(const struct node *n, const struct report_kv_filter *filter)
+{
+    struct writer w = {.data = NULL};
+    size_t count;
+    const struct gossip_member **members = current_members(n, &count);
+
+    for (size_t i = 0; i < count; i++) {
+        const struct gossip_member *m = members[i];
+
+        if (filter->owner == NULL ? filter->dead || gossip_member_is_live(m) : filter->owner == m) {
+            list_entries(&w, m, filter->prefix);
+        }
+    }
+    free(members);
+    reserve_text(&w, 2);
+    json_write(&w, w.size == 0 ? "[]" : "]");
+    return terminate_text(&w);
+}

@@ -1,0 +1,217 @@
+#include "node/monitor/health/dead_members.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "base/text/format.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/state/output.h"
+
+#define FORGET_PREFIX "weft:forget:"
+
+enum {
+    REMEMBERED_MS = 7 * 24 * 3600 * 1000,
+};
+
+static void drop(struct node *n, uint64_t id)
+{
+    for (size_t i = 0; i < n->gone.count; i++) {
+        if (n->gone.members[i].id == id) {
+            n->gone.count--;
+            memmove(&n->gone.members[i], &n->gone.members[i + 1],
+                    (n->gone.count - i) * sizeof(n->gone.members[0]));
+            return;
+        }
+    }
+}
+
+/* --- dismissals --- */
+
+static bool has_dismissal(const struct node *n, const struct gossip_member *m)
+{
+    uint64_t id;
+
+    if (!gossip_member_node_id(m, &id)) {
+        return false;
+    }
+    for (size_t i = 0; i < MIN(n->gone.dismissals_count, NODE_GONE_MAX); i++) {
+        const struct node_dismissal *d = &n->gone.dismissals[i];
+
+        if (d->id == id && d->generation == m->id.generation && d->heartbeat == m->heartbeat) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void dismiss(struct node *n, uint64_t id)
+{
+    const struct gossip_member *m = node_member(n, id);
+
+    drop(n, id);
+    if (m != NULL) {
+        n->gone.dismissals[n->gone.dismissals_count++ % NODE_GONE_MAX] = (struct node_dismissal){
+                .id = id, .generation = m->id.generation, .heartbeat = m->heartbeat};
+    }
+}
+
+static bool has_name(const struct gossip_member *m, struct bytes name)
+{
+    return name.size > 0 && bytes_equal(node_member_value(m, "node:name"), name);
+}
+
+static bool has_live_namesake(const struct node *n, const struct gossip_member *m)
+{
+    struct bytes name = node_member_value(m, "node:name");
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *other = n->gossip.members.list[i];
+
+        if (gossip_member_is_live(other) && has_name(other, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A node that never saw the member alive cannot tell whether a namesake came later. It leaves the
+ * report to the nodes that saw the member die. */
+bool node_is_dismissed(const struct node *n, const struct gossip_member *m)
+{
+    return has_dismissal(n, m) || (!m->was_declared_dead && has_live_namesake(n, m));
+}
+
+static bool has_new_id(const struct node *n, const struct gossip_member *m, uint64_t id)
+{
+    for (size_t i = 0; i < n->gone.count; i++) {
+        if (n->gone.members[i].id == id) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *other = n->gossip.members.list[i];
+
+        if (other != m && bytes_equal(other->id.node_id, m->id.node_id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns the id of the namesake that had been silent the longest when `newcomer` appeared, or 0.
+ * That member need not be dead yet, because a replacement can start before the failure detector
+ * decides. */
+static uint64_t find_replaced(const struct node *n, const struct gossip_member *newcomer)
+{
+    struct bytes name = node_member_value(newcomer, "node:name");
+    uint64_t heard_ms = newcomer->added_ms;
+    const struct node_gone *gone;
+    uint64_t found = 0;
+    size_t next = 0;
+    uint64_t id;
+
+    while ((gone = node_next_gone(n, &next)) != NULL) {
+        if (name.size > 0 && bytes_equal_text(name, gone->name)) {
+            return gone->id;
+        }
+    }
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if ((m->is_live || m->was_declared_dead) && m->phi.last_heartbeat_ms < heard_ms &&
+                has_name(m, name) && !node_member_has_left(m) && !has_dismissal(n, m) &&
+                gossip_member_node_id(m, &id) && node_member(n, id) == m) {
+            heard_ms = m->phi.last_heartbeat_ms;
+            found = id;
+        }
+    }
+    return found;
+}
+
+void node_gone_read_entry(
+        struct node *n, const struct gossip_member *m, const struct kv_entry *entry)
+{
+    struct bytes key = entry->node.key;
+    uint64_t id;
+
+    if (!kv_entry_is_visible(entry)) {
+        return;
+    }
+    if (bytes_starts_with(key, bytes_text(FORGET_PREFIX)) &&
+            bytes_to_u64(bytes_skip(key, strlen(FORGET_PREFIX)), &id)) {
+        dismiss(n, id);
+    } else if (bytes_equal_text(key, "node:name") && gossip_member_node_id(m, &id) &&
+               has_new_id(n, m, id)) {
+        uint64_t replaced = find_replaced(n, m);
+
+        if (replaced != 0) {
+            dismiss(n, replaced);
+        }
+    }
+}
+
+void node_forget_member(struct node *n, uint64_t id)
+{
+    char key[sizeof(FORGET_PREFIX) + FORMAT_TEXT_BYTES];
+    char value[FORMAT_TEXT_BYTES];
+    struct error err;
+
+    dismiss(n, id);
+    (void)snprintf(key, sizeof(key), FORGET_PREFIX "%" PRIu64, id);
+    /* The value differs each time, so that a repeated order is gossiped again. */
+    (void)snprintf(value, sizeof(value), "%" PRIu64, n->now_ms);
+    if (gossip_kv_set_with_ttl(&n->gossip, n->now_ms, bytes_text(key), bytes_text(value), &err) !=
+            0) {
+        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
+    }
+}
+
+/* --- removed members --- */
+
+void node_note_removed(struct node *n, const struct gossip_member *m)
+{
+    struct bytes name = node_member_value(m, "node:name");
+    struct node_gone *gone;
+    uint64_t id;
+
+    if (!gossip_member_node_id(m, &id) || node_member(n, id) != NULL) {
+        return; /* Another generation of the node is still known. */
+    }
+    drop(n, id);
+    if (!m->was_declared_dead || node_member_has_left(m) || has_dismissal(n, m)) {
+        return;
+    }
+    if (n->gone.count == NODE_GONE_MAX) {
+        drop(n, n->gone.members[0].id);
+    }
+    gone = &n->gone.members[n->gone.count++];
+    *gone = (struct node_gone){.id = id, .removed_ms = n->now_ms};
+    if (name.size < sizeof(gone->name)) {
+        (void)snprintf(
+                gone->name, sizeof(gone->name), "%.*s", (int)name.size, (const char *)name.data);
+    }
+}
+
+/* An unconfirmed member does not count as having returned, because any datagram can mention a
+ * member. */
+static bool is_still_missing(const struct node *n, const struct node_gone *gone)
+{
+    const struct gossip_member *m = node_member(n, gone->id);
+
+    return n->now_ms - gone->removed_ms < REMEMBERED_MS &&
+           (m == NULL || gossip_member_is_unconfirmed(m));
+}
+
+const struct node_gone *node_next_gone(const struct node *n, size_t *next)
+{
+    while (*next < n->gone.count) {
+        const struct node_gone *gone = &n->gone.members[(*next)++];
+
+        if (is_still_missing(n, gone)) {
+            return gone;
+        }
+    }
+    return NULL;
+}

@@ -1,0 +1,96 @@
+#include "node/monitor/health/fault_log.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/text/format.h"
+#include "node/core/state/output.h"
+
+enum {
+    /* Shorter faults are normal while the nodes of a cluster start, and are not logged. */
+    QUIET_MS = 5000,
+    VOTERS_BYTES = CONTROL_VOTERS_MAX * sizeof(", 18446744073709551615"),
+};
+
+enum commit_trouble node_find_trouble(const struct node *n, struct error *why)
+{
+    enum commit_trouble trouble = commit_find_trouble(&n->commit, why);
+
+    if (trouble != COMMIT_TROUBLE_NONE && trouble != COMMIT_TROUBLE_HISTORY) {
+        (void)error_prefix(why, 0, "cannot commit: ");
+    }
+    return trouble;
+}
+
+static void log_end(struct node *n)
+{
+    static const char *const ends[] = {
+            [COMMIT_TROUBLE_DISK] = "this node can write to its data directory again",
+            [COMMIT_TROUBLE_MAJORITY] = "enough nodes are present to commit again",
+            [COMMIT_TROUBLE_HISTORY] = "no live node has another commit history any more",
+            [COMMIT_TROUBLE_LINK] = "no broken link keeps this node from committing any more",
+    };
+    char took[FORMAT_TEXT_BYTES];
+
+    node_log(n, NODE_NOTICE, "%s (after %s)", ends[n->commit_watch.trouble.cause],
+            format_ms(n->now_ms - n->commit_watch.trouble.since_ms, took));
+}
+
+static void check_trouble(struct node *n)
+{
+    struct error why;
+    enum commit_trouble cause = node_find_trouble(n, &why);
+
+    if (cause != n->commit_watch.trouble.cause) {
+        /* A new fault may merely hide the previous fault, so it does not prove a repair. */
+        if (n->commit_watch.trouble.is_logged && cause == COMMIT_TROUBLE_NONE) {
+            log_end(n);
+        }
+        n->commit_watch.trouble = (struct node_trouble){.cause = cause, .since_ms = n->now_ms};
+    } else if (cause != COMMIT_TROUBLE_NONE && !n->commit_watch.trouble.is_logged &&
+               n->now_ms - n->commit_watch.trouble.since_ms >= QUIET_MS) {
+        node_log(n, NODE_WARNING, "%s", why.text);
+        n->commit_watch.trouble.is_logged = true;
+    }
+}
+
+static void log_voters(struct node *n, const struct commit_roster *roster)
+{
+    char ids[VOTERS_BYTES] = "";
+    size_t size = 0;
+
+    for (size_t i = 0; i < roster->voters_count; i++) {
+        size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64, i == 0 ? "" : ", ",
+                roster->voters[i].id);
+    }
+    node_log(n, NODE_NOTICE,
+            roster->voters_count == 1 ? "the only voter is now node %s"
+                                      : "the voters are now nodes %s",
+            ids);
+}
+
+static void check_voters(struct node *n)
+{
+    const struct commit_roster *roster = &n->commit.decided.roster;
+    const struct commit_roster *logged = &n->commit_watch.roster;
+
+    if (roster->former_history != 0 && roster->former_history == logged->history) {
+        node_log(n, NODE_WARNING,
+                "the cluster was recovered by force; commits that only the absent voters knew are "
+                "lost");
+    }
+    if (roster->voters_count > 0 && !commit_roster_has_same_voters(roster, logged)) {
+        log_voters(n, roster);
+    }
+    n->commit_watch.roster = *roster;
+}
+
+void node_log_commit_changes(struct node *n)
+{
+    check_voters(n);
+    /* An inactive node does not look for faults. It is skipped, because its lack of a fault would
+     * otherwise be logged as a repair. */
+    if (commit_self(&n->commit)->active) {
+        check_trouble(n);
+    }
+}

@@ -1,0 +1,457 @@
+#include "node/monitor/health/health.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "node/core/cluster/cluster_keys.h"
+#include "node/core/cluster/duplicate.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/state/output.h"
+#include "node/monitor/health/dead_members.h"
+#include "node/monitor/health/slow_disks.h"
+#include "shuffle/link/info.h"
+
+enum {
+    /* A refusal stays relevant for REFUSED_MS plus REFUSED_INTERVALS gossip intervals. */
+    REFUSED_MS = 30000,
+    REFUSED_INTERVALS = 20,
+    /* For this long after the start, a sender with an unknown key may be the node's own cluster. */
+    CHALLENGE_WINDOW_MS = 60000,
+    LOST_TEXT_BYTES = 400, /* The room for the names of lost members. */
+    CONNECTED_MS = 10000, /* No probe is sent for this long after a peer has connected. */
+    PROBE_INTERVAL_MS = 3000, /* The time between unanswered probes. */
+    PROBES_MAX = 6, /* With more unanswered probes than this, the node is unhealthy. */
+    PROBES_LOSSY_MAX = 25, /* The limit on a network that loses packets. */
+};
+
+/* --- peers that refuse this node --- */
+
+static struct node_refusal *refusal_row(struct node *n, const struct addr *from)
+{
+    struct node_refusal *oldest = &n->health.refusals[0];
+
+    for (size_t i = 0; i < NODE_REFUSALS_MAX; i++) {
+        struct node_refusal *r = &n->health.refusals[i];
+
+        if (addr_equal(&r->from, from)) {
+            return r;
+        }
+        oldest = r->at_ms < oldest->at_ms ? r : oldest;
+    }
+    return oldest;
+}
+
+/* Any host can send a refusal, so it is recorded only if this node sends gossip to that address.
+ * A refusal from another cluster is recorded only for a seed, because any other address may have
+ * been reassigned. */
+void node_note_refusal(struct node *n, const struct addr *from, uint64_t key)
+{
+    const struct gossip_versions *known = &n->gossip.versions;
+
+    if (key == 0 ? gossip_versions_is_seed(known, from)
+                 : gossip_versions_has(known, from) ||
+                            addr_equal(from, &n->health.unknown_key_sender)) {
+        *refusal_row(n, from) =
+                (struct node_refusal){.from = *from, .key = key, .at_ms = n->now_ms};
+    }
+}
+
+/* Returns the time before which answers and refusals are too old to matter. */
+static uint64_t recent_ms(const struct node *n)
+{
+    uint64_t recent_ms = REFUSED_MS + REFUSED_INTERVALS * n->options.gossip.interval_ms;
+
+    return n->now_ms > recent_ms ? n->now_ms - recent_ms : 0;
+}
+
+static bool still_refuses(const struct node *n, const struct node_refusal *r)
+{
+    const struct gossip_member *there = gossip_versions_member(&n->gossip.versions, &r->from);
+
+    return r->at_ms != 0 && r->at_ms >= recent_ms(n) && (there == NULL || !there->is_live) &&
+           keyring_find(&n->keys, r->key) == NULL && !node_has_removed_key(n, r->key);
+}
+
+/* One peer may appear among the seeds under several addresses, and refusals are counted by
+ * address. Peers that accept this node are therefore counted by address too. */
+static size_t count_accepting_peers(const struct node *n)
+{
+    struct addr addrs[GOSSIP_REACH_PEERS];
+    size_t answering = gossip_reach_peers(&n->gossip.reach, recent_ms(n), addrs);
+    size_t live = gossip_live_count(&n->gossip);
+
+    return live == 0 || live > answering ? live : answering;
+}
+
+/* Returns the latest refusal if more peers refuse this node than accept it, and otherwise NULL.
+ * The larger group is taken to be the cluster. */
+static const struct node_refusal *find_refusal(const struct node *n)
+{
+    const struct node_refusal *latest = NULL;
+    size_t count = 0;
+
+    for (size_t i = 0; i < NODE_REFUSALS_MAX; i++) {
+        const struct node_refusal *r = &n->health.refusals[i];
+
+        if (still_refuses(n, r)) {
+            latest = latest == NULL || r->at_ms > latest->at_ms ? r : latest;
+            count++;
+        }
+    }
+    return count > 0 && count > count_accepting_peers(n) ? latest : NULL;
+}
+
+/* A first node without seeds sends gossip to no other node, so none can refuse its key. If the
+ * cluster has changed the key while this node was away, the others send gossip to it soon after
+ * its start. Gossip that comes later is from unknown senders, and does not make it unhealthy. */
+bool node_should_challenge_sender(struct node *n, const struct addr *from, uint64_t key)
+{
+    if (!node_is_alone(n)) {
+        return false;
+    }
+    n->health.unknown_key = key;
+    n->health.unknown_key_ms = n->now_ms;
+    if (n->now_ms - n->life.started_ms > CHALLENGE_WINDOW_MS && find_refusal(n) == NULL) {
+        return false;
+    }
+    n->health.unknown_key_sender = *from;
+    n->health.was_challenged = !n->health.was_challenged;
+    return n->health.was_challenged;
+}
+
+static void explain_refusal(
+        const struct node *n, const struct node_refusal *r, const char *state, struct error *reason)
+{
+    char key[KEYRING_ID_TEXT_BYTES];
+    char from[ADDR_TEXT_BYTES];
+
+    if (r->key != 0) {
+        (void)error_set(reason, 0,
+                "%s: other nodes use cluster key %s, which this node does not have", state,
+                keyring_id_text(r->key, key));
+    } else {
+        (void)error_set(reason, 0, "%s: the seed %s is not a member of cluster \"%s\"", state,
+                addr_format(&r->from, from), n->options.cluster);
+    }
+}
+
+/* --- connections from others --- */
+
+/* Others connect to this node when they have records for it. When no such connection has been
+ * used for a while, this node sends a probe: a query (requests/remote.h) that the peer can answer
+ * only by connecting. */
+
+void node_reset_probes(struct node *n)
+{
+    n->health.probes_unanswered = 0;
+    n->health.probe_ms = n->now_ms + PROBE_INTERVAL_MS;
+}
+
+void node_note_connected(struct node *n)
+{
+    n->health.probes_unanswered = 0;
+    n->health.probe_ms = n->now_ms + CONNECTED_MS;
+}
+
+/* Release 0.1, which publishes no session, does not answer probes. */
+static bool can_probe(const struct node *n, const struct gossip_member *m)
+{
+    return m->is_live && node_member_value(m, NODE_SESSION_KEY).size > 0 &&
+           bytes_equal_text(node_member_value(m, "node:state"), "active") &&
+           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+}
+
+/* Returns the id of the member to probe, or 0. As long as it answers, this is the member after
+ * this node in the list, so each node has probe connections with only two others, however large
+ * the cluster is. */
+static uint64_t next_member_to_probe(const struct node *n)
+{
+    const struct gossip_members *members = &n->gossip.members;
+    size_t first =
+            gossip_members_index(members, &n->gossip.self->id) + n->health.probes_unanswered + 1;
+    uint64_t id;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const struct gossip_member *m = members->list[(first + i) % members->count];
+
+        if (can_probe(n, m) && gossip_member_node_id(m, &id)) {
+            return id;
+        }
+    }
+    return 0;
+}
+
+static void send_probe(struct node *n)
+{
+    uint64_t id;
+
+    if (n->now_ms < n->health.probe_ms) {
+        return;
+    }
+    n->health.probe_ms = n->now_ms + PROBE_INTERVAL_MS;
+    id = next_member_to_probe(n);
+    if (id == 0) {
+        n->health.probes_unanswered = 0;
+        return;
+    }
+    n->health.probes_unanswered++;
+    (void)shuffle_pool_control(
+            &n->pool, n->now_ms, id, SHUFFLE_CONTROL_ASK_INFO, bytes_text("0"), NULL);
+}
+
+static bool are_probes_failing(const struct node *n)
+{
+    unsigned asked_max = gossip_reach_is_lossy(&n->gossip.reach) ? PROBES_LOSSY_MAX : PROBES_MAX;
+
+    return n->health.probes_unanswered > asked_max && !node_is_alone(n);
+}
+
+/* Returns the error message of a peer that refused this node because shuffle.vnodes differs, or
+ * NULL. */
+static const char *find_vnodes_mismatch(const struct node *n)
+{
+    struct shuffle_info row;
+    const char *found = NULL;
+
+    for (size_t i = 0; found == NULL && shuffle_info_at(&n->pool, i, &row); i++) {
+        found = row.vnodes_mismatch;
+    }
+    return found;
+}
+
+static void explain_unconnected(const struct node *n, struct error *reason)
+{
+    const char *mismatch = find_vnodes_mismatch(n);
+    char text[ADDR_TEXT_BYTES];
+
+    if (mismatch != NULL) {
+        (void)error_set(reason, 0,
+                "other nodes cannot connect to this node: %s; set the same number on all nodes",
+                mismatch);
+    } else {
+        (void)error_set(reason, 0,
+                "other nodes cannot connect to this node at its advertised address %s; set "
+                "shuffle.advertise to an address that they can reach, or open this TCP port in the "
+                "firewall",
+                addr_format(&n->shuffle_addr, text));
+    }
+}
+
+/* --- a node that is alone --- */
+
+struct lost {
+    char text[LOST_TEXT_BYTES]; /* For example, "node 2 (weaver), node 3". */
+    size_t size;
+    size_t count;
+    size_t unnamed; /* The number of members whose names did not fit. */
+};
+
+static void add_lost(struct lost *lost, const char *name)
+{
+    size_t room = sizeof(lost->text) - lost->size;
+    const char *comma = lost->count > 0 ? ", " : "";
+
+    lost->count++;
+    if (lost->unnamed > 0 || strlen(comma) + strlen(name) >= room) {
+        lost->unnamed++;
+        return;
+    }
+    lost->size += (size_t)snprintf(lost->text + lost->size, room, "%s%s", comma, name);
+}
+
+static bool is_lost(const struct node *n, const struct gossip_member *m)
+{
+    return m->is_dead && !gossip_member_is_unconfirmed(m) &&
+           !bytes_equal_text(node_member_value(m, "node:state"), "left") &&
+           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
+}
+
+/* A member that is not a Weft node may have any name in gossip, and no node id. */
+static void add_lost_member(const struct node *n, struct lost *lost, const struct gossip_member *m)
+{
+    char name[NODE_PEER_BYTES];
+    uint64_t id;
+
+    if (gossip_member_node_id(m, &id)) {
+        (void)node_peer_text(n, id, name);
+    } else {
+        (void)snprintf(name, sizeof(name), "%.*s", (int)m->id.node_id.size,
+                (const char *)m->id.node_id.data);
+    }
+    add_lost(lost, name);
+}
+
+/* Lists the members that have died, including any that gossip has since removed. */
+static struct lost find_lost(const struct node *n)
+{
+    struct lost lost = {.size = 0};
+    const struct node_gone *gone;
+    size_t next = 0;
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        if (is_lost(n, n->gossip.members.list[i])) {
+            add_lost_member(n, &lost, n->gossip.members.list[i]);
+        }
+    }
+    while ((gone = node_next_gone(n, &next)) != NULL) {
+        char name[NODE_NAME_BYTES + 32];
+
+        (void)snprintf(name, sizeof(name),
+                gone->name[0] == '\0' ? "node %" PRIu64 : "node %" PRIu64 " (%s)", gone->id,
+                gone->name);
+        add_lost(&lost, name);
+    }
+    return lost;
+}
+
+bool node_seeds_never_answered(const struct node *n)
+{
+    return n->options.has_seeds && node_is_alone(n) && n->gossip.counters.exchanges == 0;
+}
+
+static void explain_alone(const struct node *n, const char *more, struct error *reason)
+{
+    struct lost lost = find_lost(n);
+    char key[KEYRING_ID_TEXT_BYTES];
+    char key_hint[96] = "";
+    char unnamed[32] = "";
+
+    if (lost.unnamed > 0) {
+        (void)snprintf(unnamed, sizeof(unnamed), " and %zu more", lost.unnamed);
+    }
+    if (n->health.unknown_key_ms != 0 && n->health.unknown_key_ms >= recent_ms(n)) {
+        (void)snprintf(key_hint, sizeof(key_hint),
+                "; other nodes use cluster key %s, which this node does not have",
+                keyring_id_text(n->health.unknown_key, key));
+    }
+    if (lost.count > 0) {
+        (void)error_set(
+                reason, 0, "active alone: lost contact with %s%s%s", lost.text, unnamed, more);
+    } else {
+        (void)error_set(reason, 0, "active alone: %s%s%s",
+                node_seeds_never_answered(n) ? "no seed has answered yet" : "no other node is live",
+                key_hint, more);
+    }
+}
+
+/* --- more nodes than expected --- */
+
+static bool exceeds_expect(const struct node *n)
+{
+    return n->options.checkpoint.expect > 0 && node_active_count(n) > n->options.checkpoint.expect;
+}
+
+/* This is not a fault, but if `expect` is too low, its majority may be a minority of the nodes. */
+static void log_excess(struct node *n)
+{
+    bool was_exceeded = n->health.exceeds_expect;
+
+    n->health.exceeds_expect = exceeds_expect(n);
+    if (n->health.exceeds_expect && !was_exceeded) {
+        node_log(n, NODE_NOTICE,
+                "%zu nodes are active, but checkpoint.expect is %" PRIu32
+                "; if the cluster has grown, raise that setting on every node",
+                node_active_count(n), n->options.checkpoint.expect);
+    }
+}
+
+/* --- the verdict --- */
+
+/* Returns false, and sets the reason, if the node is not active. */
+static bool is_active(const struct node *n, struct error *reason)
+{
+    const struct node_refusal *refusal = find_refusal(n);
+
+    if (n->state == NODE_JOINING && refusal != NULL) {
+        explain_refusal(n, refusal, "still looking for the cluster", reason);
+    } else if (n->state == NODE_JOINING) {
+        (void)error_set(reason, 0, "still looking for the cluster");
+    } else if (n->state != NODE_ACTIVE) {
+        (void)error_set(reason, 0, "leaving");
+    }
+    return n->state == NODE_ACTIVE;
+}
+
+/* Returns false, and sets the reason, if other nodes refuse this node or cannot reach it. */
+static bool is_accepted_by_peers(const struct node *n, struct error *reason)
+{
+    const struct node_refusal *refusal = find_refusal(n);
+    char text[ADDR_TEXT_BYTES];
+
+    if (refusal != NULL) {
+        explain_refusal(
+                n, refusal, node_is_alone(n) ? "active alone" : "outside the cluster", reason);
+        return false;
+    }
+    if (gossip_is_unreachable(&n->gossip)) {
+        (void)error_set(reason, 0,
+                "other nodes cannot reach this node at its advertised address %s; set "
+                "gossip.advertise to an address that they can reach",
+                addr_format(&n->options.gossip_addr, text));
+        return false;
+    }
+    if (are_probes_failing(n)) {
+        explain_unconnected(n, reason);
+        return false;
+    }
+    return true;
+}
+
+bool node_is_healthy(const struct node *n, struct error *reason)
+{
+    const struct gossip_member *duplicate = node_duplicate(n);
+    const char *more = n->keys.count > 0 && n->options.is_insecure
+                               ? "; unencrypted traffic is also accepted (security.insecure)"
+                               : "";
+    char text[ADDR_TEXT_BYTES];
+
+    if (!is_active(n, reason)) {
+        return false;
+    }
+    if (duplicate != NULL) {
+        (void)error_set(reason, 0, "the node at %s has the same node.id as this node",
+                addr_format(&duplicate->id.addr, text));
+        return false;
+    }
+    if (n->checkpoint.is_fenced) {
+        (void)error_set(reason, 0,
+                "this node was paused, and is checking whether the others declared it dead");
+        return false;
+    }
+    if (!is_accepted_by_peers(n, reason)) {
+        return false;
+    }
+    if (node_is_alone(n)) {
+        explain_alone(n, more, reason);
+    } else if (exceeds_expect(n)) {
+        (void)error_set(reason, 0,
+                "active with %zu live members, although checkpoint.expect is %" PRIu32 "%s",
+                node_live_count(n) + 1, n->options.checkpoint.expect, more);
+    } else {
+        (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
+    }
+    node_mention_slow_disks(n, reason);
+    return true;
+}
+
+void node_check_health(struct node *n)
+{
+    bool had_others = n->health.has_others;
+    struct error reason;
+
+    n->health.has_others = !node_is_alone(n);
+    if (n->state != NODE_ACTIVE) {
+        return;
+    }
+    send_probe(n);
+    log_excess(n);
+    if ((gossip_is_unreachable(&n->gossip) || are_probes_failing(n)) &&
+            !node_is_healthy(n, &reason) && node_may_log_again(n, &n->health.unreached_logged_ms)) {
+        node_log(n, NODE_WARNING, "%s", reason.text);
+    }
+    if (had_others && !n->health.has_others && find_lost(n).count > 0) {
+        explain_alone(n, "", &reason);
+        node_log(n, NODE_WARNING, "%s", reason.text);
+    }
+}

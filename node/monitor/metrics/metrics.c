@@ -1,0 +1,656 @@
+#include "node/monitor/metrics/metrics.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "node/core/cluster/member_view.h"
+#include "node/monitor/health/dead_members.h"
+#include "node/monitor/health/fault_log.h"
+#include "node/monitor/health/health.h"
+#include "node/monitor/metrics/counters.h"
+#include "node/monitor/programs/sink_reports.h"
+#include "shuffle/link/info.h"
+
+enum {
+    FIRST_BYTES = 64 * 1024,
+    NAME_BYTES = 128, /* A label value that is longer than this is left empty. */
+    LABEL_BYTES = 2 * NAME_BYTES + 1, /* Every byte of a label value may need an escape. */
+};
+
+static const double bucket_bounds[NODE_DURATION_BUCKETS] = {
+        0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30};
+
+/* --- text --- */
+
+static void put(struct writer *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+static void put(struct writer *w, const char *format, ...)
+{
+    size_t room = w->capacity - w->size;
+    va_list arguments;
+    int size;
+
+    va_start(arguments, format);
+    size = vsnprintf((char *)w->data + w->size, room, format, arguments);
+    va_end(arguments);
+    if (size < 0 || (size_t)size >= room) {
+        w->failed = true;
+    } else {
+        w->size += (size_t)size;
+    }
+}
+
+/* Escapes text for use as a label value, and returns `out`. It does not add the quotes. */
+static const char *label(struct bytes text, char out[static LABEL_BYTES])
+{
+    size_t size = 0;
+
+    for (size_t i = 0; i < text.size && text.size <= NAME_BYTES; i++) {
+        char c = (char)text.data[i];
+
+        if (c == '\\' || c == '"' || c == '\n') {
+            out[size++] = '\\';
+        }
+        out[size++] = c == '\n' ? 'n' : c;
+    }
+    out[size] = '\0';
+    return out;
+}
+
+static void put_family(struct writer *w, const char *name, const char *type, const char *help)
+{
+    put(w, "# HELP weft_%s %s\n# TYPE weft_%s %s\n", name, help, name, type);
+}
+
+/* These metrics have the standard names that Prometheus client libraries use. */
+static void put_process(struct writer *w, const struct node_process_stats *p)
+{
+    put(w,
+            "# HELP process_start_time_seconds Start time of the process, in seconds since 1970.\n"
+            "# TYPE process_start_time_seconds gauge\n"
+            "process_start_time_seconds %.3f\n"
+            "# HELP process_cpu_seconds_total Processor time, user and system.\n"
+            "# TYPE process_cpu_seconds_total counter\n"
+            "process_cpu_seconds_total %.6f\n"
+            "# HELP process_resident_memory_bytes Resident memory.\n"
+            "# TYPE process_resident_memory_bytes gauge\n"
+            "process_resident_memory_bytes %" PRIu64 "\n"
+            "# HELP process_open_fds Open file descriptors.\n"
+            "# TYPE process_open_fds gauge\n"
+            "process_open_fds %" PRIu64 "\n"
+            "# HELP process_max_fds Limit on open file descriptors.\n"
+            "# TYPE process_max_fds gauge\n"
+            "process_max_fds %" PRIu64 "\n",
+            p->start_s, p->cpu_s, p->resident_bytes, p->descriptors, p->descriptors_max);
+}
+
+static const char *type_of(const char *metric)
+{
+    const char *suffix = strrchr(metric, '_');
+
+    return suffix != NULL && strcmp(suffix, "_total") == 0 ? "counter" : "gauge";
+}
+
+/* Writes the counters from `first` to `last` that have a metric. */
+static void put_counters(
+        struct writer *w, const struct node *n, enum counter_id first, enum counter_id last)
+{
+    for (enum counter_id id = first; id <= last; id++) {
+        struct counter c = counters_read(n, id);
+
+        if (c.metric != NULL) {
+            put_family(w, c.metric, type_of(c.metric), c.help);
+            put(w, "weft_%s %.15g\n", c.metric, (double)c.value / c.divisor);
+        }
+    }
+}
+
+static void put_drops(struct writer *w, const struct node *n, enum counters_layer layer,
+        const char *name, const char *help)
+{
+    struct counters_drops drops = counters_drops(n, layer);
+
+    put_family(w, name, "counter", help);
+    for (size_t i = 0; i < drops.count; i++) {
+        put(w, "weft_%s{reason=\"%s\"} %" PRIu64 "\n", name, drops.rows[i].reason,
+                drops.rows[i].count);
+    }
+}
+
+/* --- node and members --- */
+
+static void put_node(struct writer *w, const struct node *n)
+{
+    char name[LABEL_BYTES];
+    char cluster[LABEL_BYTES];
+
+    put_family(w, "node_info", "gauge",
+            "Identity of this node, in the labels; the value is always 1.");
+    put(w, "weft_node_info{id=\"%" PRIu64 "\",name=\"%s\",cluster=\"%s\",version=\"%s\"} 1\n",
+            n->options.id, label(bytes_text(n->options.name), name),
+            label(bytes_text(n->options.cluster), cluster), n->options.version);
+    put_family(w, "node_state", "gauge", "1 for the state that the node is in.");
+    for (enum node_state s = NODE_JOINING; s <= NODE_LEFT; s++) {
+        put(w, "weft_node_state{state=\"%s\"} %d\n", node_state_name(s), n->state == s);
+    }
+    put_family(w, "node_healthy", "gauge",
+            "1 if the node is healthy; otherwise weft health shows why not.");
+    put(w, "weft_node_healthy %d\n", node_is_healthy(n, NULL));
+    put_family(w, "node_alone", "gauge",
+            "1 if this node sees no other live node. It may still be healthy.");
+    put(w, "weft_node_alone %d\n", node_is_alone(n));
+}
+
+static const char *const member_states[] = {
+        "joining", "active", "draining", "left", "suspended", "dead", "unknown"};
+
+enum {
+    MEMBER_SUSPENDED = NODE_LEFT + 1,
+    MEMBER_DEAD,
+    MEMBER_UNKNOWN, /* The member is not a Weft node, and publishes no known state. */
+    MEMBER_STATES,
+};
+
+static size_t state_of(const struct node *n, const struct gossip_member *m)
+{
+    struct bytes value = node_member_value(m, "node:state");
+    size_t state = NODE_JOINING;
+    uint64_t id;
+
+    while (state <= NODE_LEFT &&
+            !bytes_equal_text(value, node_state_name((enum node_state)state))) {
+        state++;
+    }
+    if (state == NODE_LEFT) {
+        return state;
+    }
+    if (!gossip_member_is_live(m)) {
+        return MEMBER_DEAD;
+    }
+    if (gossip_member_node_id(m, &id) && checkpoint_health(&n->checkpoint, id).is_suspended) {
+        return MEMBER_SUSPENDED;
+    }
+    return state <= NODE_LEFT ? state : MEMBER_UNKNOWN;
+}
+
+static void put_member_state(
+        struct writer *w, const struct node *n, struct bytes id, struct bytes name, size_t state)
+{
+    char labels[3][LABEL_BYTES];
+
+    put(w,
+            "weft_member_state{cluster=\"%s\",id=\"%s\",name=\"%s\","
+            "state=\"%s\"} 1\n",
+            label(bytes_text(n->options.cluster), labels[0]), label(id, labels[1]),
+            label(name, labels[2]), member_states[state]);
+}
+
+/* Labels the member with its node id, as `weft members` does. A member that has no node id is
+ * labelled with its name in gossip. */
+static void put_member(struct writer *w, const struct node *n, const struct gossip_member *m)
+{
+    struct bytes id = m->id.node_id;
+    char number[24];
+    uint64_t value;
+
+    if (gossip_member_node_id(m, &value)) {
+        (void)snprintf(number, sizeof(number), "%" PRIu64, value);
+        id = bytes_text(number);
+    }
+    put_member_state(w, n, id, node_member_value(m, "node:name"), state_of(n, m));
+}
+
+/* Writes a series for each dead or suspended member. Unconfirmed members are omitted, because any
+ * datagram can mention a member. Returns the number of dead members that gossip has already
+ * removed. */
+static size_t put_member_states(struct writer *w, const struct node *n)
+{
+    const struct node_gone *gone;
+    size_t next = 0;
+    size_t count = 0;
+    char id[24];
+
+    put_family(w, "member_state", "gauge",
+            "1 for each member that is dead or suspended. A dead member is listed until it "
+            "returns, is replaced or is forgotten, for at most a week.");
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        size_t state = state_of(n, m);
+
+        if (((state == MEMBER_DEAD && !node_is_dismissed(n, m)) || state == MEMBER_SUSPENDED) &&
+                !gossip_member_is_unconfirmed(m) &&
+                gossip_members_newest(&n->gossip.members, m->id.node_id) == m) {
+            put_member(w, n, m);
+        }
+    }
+    while ((gone = node_next_gone(n, &next)) != NULL) {
+        (void)snprintf(id, sizeof(id), "%" PRIu64, gone->id);
+        put_member_state(w, n, bytes_text(id), bytes_text(gone->name), MEMBER_DEAD);
+        count++;
+    }
+    return count;
+}
+
+static void put_members(struct writer *w, const struct node *n)
+{
+    size_t counts[MEMBER_STATES] = {0};
+    double phi = 0;
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (gossip_members_newest(&n->gossip.members, m->id.node_id) != m) {
+            continue;
+        }
+        counts[state_of(n, m)]++;
+        if (!m->is_self && gossip_member_is_live(m) && gossip_phi_is_defined(&m->phi) &&
+                gossip_phi_at(&m->phi, n->now_ms) > phi) {
+            phi = gossip_phi_at(&m->phi, n->now_ms);
+        }
+    }
+    counts[MEMBER_DEAD] += put_member_states(w, n);
+    put_family(w, "members", "gauge", "Members of the cluster, by state.");
+    for (size_t s = 0; s < MEMBER_STATES; s++) {
+        put(w, "weft_members{state=\"%s\"} %zu\n", member_states[s], counts[s]);
+    }
+    put_family(w, "gossip_phi_max", "gauge",
+            "The highest suspicion level (phi) of a live member; a member is declared dead when it "
+            "reaches gossip.phi.");
+    put(w, "weft_gossip_phi_max %.2f\n", phi);
+    put_family(w, "gossip_detection_seconds", "summary",
+            "How long members had been silent when they were declared dead.");
+    put(w,
+            "weft_gossip_detection_seconds_sum %.15g\n"
+            "weft_gossip_detection_seconds_count %" PRIu64 "\n",
+            (double)n->totals.detection_ms / 1e3, n->totals.detections);
+}
+
+/* --- gossip --- */
+
+static void put_gossip(struct writer *w, const struct node *n)
+{
+    put_counters(w, n, COUNTER_GOSSIP_ROUNDS, COUNTER_GOSSIP_ROUND_DELAY);
+    put_drops(w, n, COUNTERS_GOSSIP, "gossip_dropped_total",
+            "Datagrams, or parts of them, that were dropped, by reason.");
+    put_drops(w, n, COUNTERS_ENCRYPTION, "encryption_dropped_total",
+            "Datagrams that were dropped before they were decrypted, by reason.");
+}
+
+/* --- shuffle --- */
+
+static void put_shuffle(struct writer *w, const struct node *n)
+{
+    put_counters(w, n, COUNTER_SHUFFLE_CONNECTIONS, COUNTER_SHUFFLE_RECEIVED_BYTES);
+    put_drops(w, n, COUNTERS_SHUFFLE, "shuffle_dropped_total",
+            "Frames and connections that were dropped, by reason.");
+}
+
+/* A metric with one series for each peer that this node sends to. */
+struct peer_metric {
+    const char *name;
+    const char *type;
+    const char *help;
+    uint64_t (*value)(const struct node *n, const struct shuffle_info *peer);
+};
+
+static uint64_t queued_bytes(const struct node *n, const struct shuffle_info *peer)
+{
+    (void)n;
+    return peer->queued_bytes;
+}
+
+static uint64_t unacked_records(const struct node *n, const struct shuffle_info *peer)
+{
+    return shuffle_streams_count_flow(&n->streams, peer->id).unacked_records;
+}
+
+static uint64_t reconnects(const struct node *n, const struct shuffle_info *peer)
+{
+    (void)n;
+    return peer->reconnects;
+}
+
+static void put_peers(struct writer *w, const struct node *n)
+{
+    static const struct peer_metric metrics[] = {
+            {"peer_queued_bytes", "gauge", "Bytes queued for sending.", queued_bytes},
+            {"peer_unacked_records", "gauge", "Records that the peer has not acknowledged.",
+                    unacked_records},
+            {"peer_reconnects_total", "counter", "Connections that replaced a broken one.",
+                    reconnects},
+    };
+    struct shuffle_info peer;
+
+    for (size_t m = 0; m < COUNT_OF(metrics); m++) {
+        put_family(w, metrics[m].name, metrics[m].type, metrics[m].help);
+        for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
+            if (peer.outgoing) {
+                put(w, "weft_%s{peer=\"%" PRIu64 "\"} %" PRIu64 "\n", metrics[m].name, peer.id,
+                        metrics[m].value(n, &peer));
+            }
+        }
+    }
+}
+
+/* --- stages --- */
+
+/* A metric with one series for each stage. A metric that distinguishes two directions takes two
+ * rows of the table, and the second row has no help text. */
+struct stage_metric {
+    const char *name;
+    const char *type;
+    const char *help;
+    const char *direction; /* An additional label, or an empty string. */
+    size_t at; /* The offset of a uint64_t in the struct that describes the stage. */
+    double unit;
+};
+
+#define AT(field) offsetof(struct shuffle_stage_info, field)
+
+static const struct stage_metric stage_metrics[] = {
+        {"stage_records_total", "counter",
+                "Records from local sources (in) and to the local sink (out).", ",direction=\"in\"",
+                AT(records_in), 1},
+        {"stage_records_total", NULL, NULL, ",direction=\"out\"", AT(records_out), 1},
+        {"stage_bytes_total", "counter",
+                "Bytes of records from local sources (in) and to the local sink (out).",
+                ",direction=\"in\"", AT(bytes_in), 1},
+        {"stage_bytes_total", NULL, NULL, ",direction=\"out\"", AT(bytes_out), 1},
+        {"stage_waiting_bytes", "gauge", "Bytes of records buffered in this node.", "",
+                AT(waiting_bytes), 1},
+        {"stage_credit_wait_seconds_total", "counter",
+                "Time that local sources spent waiting for a sink to accept more records.", "",
+                AT(without_credit_ms), 1e3},
+        {"stage_lost_records_total", "counter",
+                "Records of failed local sources that no sink had acknowledged.", "",
+                AT(lost_records), 1},
+};
+
+static bool has_stage(const struct bytes names[], size_t count, struct bytes name)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal(names[i], name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Writes a zero for each stage that has sinks elsewhere but no client here yet. A source may
+ * start and fail between two scrapes, and Prometheus only sees an increase if the counter
+ * existed before. */
+static void put_unused_stages(struct writer *w, const struct node *n)
+{
+    const struct shuffle_members *members = &n->streams.members;
+    struct bytes names[SHUFFLE_STAGES_MAX];
+    size_t count = 0;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const struct shuffle_member *m = &members->items[i].facts;
+
+        for (size_t s = 0; s < m->sinks_count && count < SHUFFLE_STAGES_MAX; s++) {
+            struct bytes name = m->sinks[s].stage;
+
+            if (shuffle_stage_find(&n->streams, name) == NULL && !has_stage(names, count, name)) {
+                names[count++] = name;
+                put(w, "weft_stage_lost_records_total{stage=\"%.*s\"} 0\n", (int)name.size,
+                        (const char *)name.data);
+            }
+        }
+    }
+}
+
+/* Stage names contain no characters that need escaping in a label. */
+static void put_stages(struct writer *w, const struct node *n)
+{
+    struct shuffle_stage_info stage;
+    uint64_t value;
+
+    for (size_t m = 0; m < COUNT_OF(stage_metrics); m++) {
+        const struct stage_metric *metric = &stage_metrics[m];
+
+        if (metric->help != NULL) {
+            put_family(w, metric->name, metric->type, metric->help);
+        }
+        stage.stage = NULL;
+        while (shuffle_streams_next_stage(&n->streams, &stage)) {
+            memcpy(&value, (const char *)&stage + metric->at, sizeof(value));
+            put(w, "weft_%s{stage=\"%.*s\"%s} %.15g\n", metric->name, (int)stage.name.size,
+                    (const char *)stage.name.data, metric->direction, (double)value / metric->unit);
+        }
+    }
+    put_unused_stages(w, n); /* These series belong to the last metric in the table. */
+}
+
+#define SUM_AT(field) offsetof(struct node_stage_backlog, field)
+
+static const struct stage_metric backlog_metrics[] = {
+        {"stage_backlog_batches", "gauge",
+                "Committed batches that local programs have not finished.", "", SUM_AT(batches), 1},
+        {"stage_backlog_bytes", "gauge",
+                "Size of the batches that local programs have not finished.", "", SUM_AT(bytes), 1},
+        {"stage_backlog_age_seconds", "gauge", "Age of the oldest unfinished batch.", "",
+                SUM_AT(oldest_ms), 1000},
+        {"stage_failures_total", "counter", "Failures that local programs have reported.", "",
+                SUM_AT(failures), 1},
+        {"stage_failing", "gauge", "1 while a local program reports an error.", "", SUM_AT(failing),
+                1},
+        {"stage_failed_records", "gauge", "Records that local pipes have set aside.", "",
+                SUM_AT(failed_records), 1},
+        {"database_backlog_batches", "gauge",
+                "Unprocessed batches in the stage's database. All nodes report the same ones.", "",
+                SUM_AT(database.batches), 1},
+        {"database_backlog_bytes", "gauge", "Size of the unprocessed batches in the database.", "",
+                SUM_AT(database.bytes), 1},
+        {"database_backlog_age_seconds", "gauge", "Age of the oldest batch in the database.", "",
+                SUM_AT(database.oldest_ms), 1000},
+        {"database_failed_records", "gauge", "Records of the stage in the table weft_failed.", "",
+                SUM_AT(database.failed_records), 1},
+};
+
+/* A stage whose programs have never reported has no series, because its backlog is unknown. */
+static void put_backlogs(struct writer *w, const struct node *n)
+{
+    size_t count = n->programs.stages_count;
+    struct node_stage_backlog *sums = xcalloc(count, sizeof(*sums));
+    uint64_t value;
+
+    for (size_t i = 0; i < count; i++) {
+        sums[i] = node_sum_reports(n, &n->programs.stages[i]);
+    }
+    for (size_t m = 0; m < COUNT_OF(backlog_metrics); m++) {
+        const struct stage_metric *metric = &backlog_metrics[m];
+
+        put_family(w, metric->name, metric->type, metric->help);
+        for (size_t i = 0; i < count; i++) {
+            memcpy(&value, (const char *)&sums[i] + metric->at, sizeof(value));
+            if (value != REQUEST_UNKNOWN) {
+                put(w, "weft_%s{stage=\"%s\"} %.15g\n", metric->name, n->programs.stages[i].name,
+                        (double)value / metric->unit);
+            }
+        }
+    }
+    free(sums);
+}
+
+/* An expired sample is not exported, because its states may have ended long ago. */
+static void put_stage_states(struct writer *w, const struct node *n)
+{
+    const struct sample *sample = n->sampling.latest;
+    size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+    char cluster[LABEL_BYTES];
+
+    put_family(w, "stage_state", "gauge",
+            "1 for the state that weft stages shows for the stage. All nodes report the same one.");
+    for (size_t i = 0; i < count; i++) {
+        for (enum pipeline_state s = PIPELINE_IDLE; s <= PIPELINE_STALLED; s++) {
+            put(w, "weft_stage_state{cluster=\"%s\",stage=\"%s\",state=\"%s\"} %d\n",
+                    label(bytes_text(n->options.cluster), cluster), sample->stages[i].name,
+                    pipeline_state_name(s), sample->stages[i].state == s);
+        }
+    }
+}
+
+/* --- commits --- */
+
+static void put_trouble(struct writer *w, const struct node *n)
+{
+    static const char *const causes[] = {
+            [COMMIT_TROUBLE_DISK] = "disk",
+            [COMMIT_TROUBLE_MAJORITY] = "majority",
+            [COMMIT_TROUBLE_HISTORY] = "history",
+            [COMMIT_TROUBLE_LINK] = "link",
+    };
+    enum commit_trouble trouble = node_find_trouble(n, NULL);
+
+    put_family(w, "commit_trouble", "gauge",
+            "1 if this node cannot write to its disk, lacks a majority of the voters, sees a "
+            "second commit history, or cannot commit because of a broken link; weft health has the "
+            "details.");
+    for (enum commit_trouble i = COMMIT_TROUBLE_DISK; i <= COMMIT_TROUBLE_LINK; i++) {
+        put(w, "weft_commit_trouble{cause=\"%s\"} %d\n", causes[i], trouble == i);
+    }
+}
+
+static void put_disks(struct writer *w, const struct node *n)
+{
+    const struct commit_disk_speed *speed = &n->commit.disk_speed;
+    struct shuffle_stage_info stage = {.stage = NULL};
+
+    put_family(w, "disk_sync_duration_seconds", "summary",
+            "Time to write and sync a change of the commit state in node.data_dir.");
+    put(w,
+            "weft_disk_sync_duration_seconds_sum %.3f\n"
+            "weft_disk_sync_duration_seconds_count %" PRIu64 "\n",
+            (double)speed->total_ms / 1e3, speed->writes);
+    put_family(w, "disk_slow", "gauge", "1 while the disk of node.data_dir counts as slow.");
+    put(w, "weft_disk_slow %d\n", speed->is_slow);
+    put_family(w, "stage_sink_slow", "gauge",
+            "1 for each stage whose local sink needs seconds to write its records to disk.");
+    while (shuffle_streams_next_stage(&n->streams, &stage)) {
+        if (stage.has_slow_sink) {
+            put(w, "weft_stage_sink_slow{stage=\"%.*s\"} 1\n", (int)stage.name.size,
+                    (const char *)stage.name.data);
+        }
+    }
+}
+
+static void put_commits(struct writer *w, const struct node *n)
+{
+    const struct stage_reasons *waiting = &n->streams.without_epochs;
+    char cluster[LABEL_BYTES];
+
+    put_family(w, "commits_waiting", "gauge",
+            "1 for each exactly-once stage that cannot commit; weft info shows why.");
+    for (size_t i = 0; i < waiting->count; i++) {
+        struct bytes stage = waiting->items[i].stage;
+
+        put(w, "weft_commits_waiting{cluster=\"%s\",stage=\"%.*s\"} 1\n",
+                label(bytes_text(n->options.cluster), cluster), (int)stage.size,
+                (const char *)stage.data);
+    }
+}
+
+/* --- checkpoints --- */
+
+void node_count_checkpoint(struct node *n, const struct checkpoint_entry *entry)
+{
+    struct node_totals *t = &n->totals;
+    uint64_t us = entry->step_us[CHECKPOINT_KNOWN];
+
+    t->outcomes[entry->outcome]++;
+    t->duration_us += us;
+    for (size_t i = 0; i < NODE_DURATION_BUCKETS; i++) {
+        t->durations[i] += (double)us / 1e6 <= bucket_bounds[i] ? 1 : 0;
+    }
+}
+
+/* Counts the checkpoints that were aborted since the last committed one. */
+static size_t aborted_in_a_row(const struct node *n)
+{
+    const struct checkpoint_history *log = checkpoint_history(&n->checkpoint);
+    size_t count = 0;
+
+    for (size_t age = 0; age < log->count; age++) {
+        enum shuffle_outcome_code outcome = checkpoint_history_at(log, age)->outcome;
+
+        if (outcome == SHUFFLE_OUTCOME_COMMITTED) {
+            return count;
+        }
+        count += outcome == SHUFFLE_OUTCOME_ABORTED ? 1 : 0;
+    }
+    return count;
+}
+
+static void put_checkpoints(struct writer *w, const struct node *n)
+{
+    const struct node_totals *t = &n->totals;
+    uint64_t count = 0;
+
+    put_family(w, "checkpoints_total", "counter",
+            "Checkpoints that this node took part in, by outcome.");
+    for (size_t i = SHUFFLE_OUTCOME_COMMITTED; i < NODE_OUTCOMES; i++) {
+        put(w, "weft_checkpoints_total{outcome=\"%s\"} %" PRIu64 "\n",
+                shuffle_outcome_name((enum shuffle_outcome_code)i), t->outcomes[i]);
+        count += t->outcomes[i];
+    }
+    put_family(w, "checkpoints_aborted_in_a_row", "gauge",
+            "Checkpoints aborted since the last committed checkpoint. Only the leader reports "
+            "this.");
+    if (checkpoint_leader(&n->checkpoint) == n->options.id) {
+        put(w, "weft_checkpoints_aborted_in_a_row %zu\n", aborted_in_a_row(n));
+    }
+    put_family(w, "checkpoint_duration_seconds", "histogram",
+            "Time from the start of a checkpoint until this node knew its outcome.");
+    for (size_t i = 0; i < NODE_DURATION_BUCKETS; i++) {
+        put(w, "weft_checkpoint_duration_seconds_bucket{le=\"%g\"} %" PRIu64 "\n", bucket_bounds[i],
+                t->durations[i]);
+    }
+    put(w,
+            "weft_checkpoint_duration_seconds_bucket{le=\"+Inf\"} %" PRIu64
+            "\nweft_checkpoint_duration_seconds_sum %.15g\n"
+            "weft_checkpoint_duration_seconds_count %" PRIu64 "\n",
+            count, (double)t->duration_us / 1e6, count);
+}
+
+/* --- the whole text --- */
+
+char *node_metrics(const struct node *n)
+{
+    struct writer w = {.failed = true};
+    size_t capacity = FIRST_BYTES;
+
+    do {
+        w = writer_of(realloc(w.data, capacity), capacity);
+        assert(w.data != NULL);
+        put_process(&w, &n->process);
+        put_node(&w, n);
+        put_members(&w, n);
+        put_gossip(&w, n);
+        put_shuffle(&w, n);
+        put_peers(&w, n);
+        put_stages(&w, n);
+        put_backlogs(&w, n);
+        put_stage_states(&w, n);
+        put_commits(&w, n);
+        put_trouble(&w, n);
+        put_disks(&w, n);
+        put_checkpoints(&w, n);
+        put_counters(&w, n, COUNTER_RECORD_MEMORY, COUNTER_LOOP_LONGEST_TURN);
+        capacity *= 2;
+    } while (w.failed);
+    return (char *)w.data;
+}
+
+void node_count_detection(struct node *n, uint64_t silence_ms)
+{
+    n->totals.detections++;
+    n->totals.detection_ms += silence_ms;
+}

@@ -1,0 +1,395 @@
+#include "node/monitor/pipeline/backlog_gossip_json.h"
+
+#include <inttypes.h>
+#include <json-c/json.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/macros.h"
+#include "base/text/build_json.h"
+#include "base/text/format.h"
+#include "base/text/read_json.h"
+#include "base/text/write_json.h"
+#include "node/admission/destinations.h"
+#include "node/api/request_json.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/state/output.h"
+#include "node/monitor/programs/sink_reports.h"
+#include "shuffle/stream/stalled.h"
+#include "shuffle/wire/released_texts.h"
+
+/* An order to forget reports is an entry named "load:forget:STAGE" or "load:forget:STAGE/INDEX". */
+#define FORGET_PREFIX "load:forget:"
+
+enum {
+    CHECK_MS = 1000,
+    CHANGE_MS = 5000, /* The shortest interval between updates that add or remove reports. */
+    /* The most bytes that a published path or error may take as JSON, so that a report always fits
+     * into an entry. */
+    QUOTED_BYTES = 200,
+};
+
+/* --- publishing --- */
+
+/* Returns as much of the text as takes at most QUOTED_BYTES as a JSON string. */
+static struct bytes shorten(struct bytes text)
+{
+    for (;;) {
+        char quoted[QUOTED_BYTES];
+        struct writer trial = writer_of(quoted, sizeof(quoted));
+
+        json_write_text(&trial, text);
+        if (!trial.failed) {
+            return text;
+        }
+        text = bytes_trim_partial_utf8(bytes_of(text.data, text.size * 7 / 8));
+    }
+}
+
+static void write_report(struct writer *w, const struct node *n, const struct node_report *report)
+{
+    struct request_report now = node_report_now(n, report);
+
+    now.directory = shorten(now.directory);
+    now.kind = shorten(now.kind);
+    now.error = shorten(now.error);
+    if (!report->is_disk_error) {
+        now.error_kind = bytes_text(""); /* This saves room, and readers assume "program". */
+    }
+    json_write(w, "{\"stage\":");
+    json_write_text(w, bytes_text(report->stage));
+    request_report_write(w, now, REQUEST_REPORT_GOSSIP);
+    json_write(w, node_report_is_stale(n, report) ? ",\"is_stale\":true}" : "}");
+}
+
+/* A rank function returns 0 for a report that an entry leaves out. Higher ranks are listed first. */
+typedef uint64_t rank_function(const struct node *n, const struct node_report *report);
+
+static uint64_t backlog_rank(const struct node *n, const struct node_report *report)
+{
+    struct request_progress now = node_report_now(n, report).progress;
+
+    return node_report_has_backlog(&now) && now.oldest_ms != REQUEST_UNKNOWN &&
+                           now.oldest_ms > NODE_BACKLOG_OLD_MS
+                   ? now.oldest_ms
+                   : 0;
+}
+
+static uint64_t fault_rank(const struct node *n, const struct node_report *report)
+{
+    if (report->is_disk_error) {
+        return 2;
+    }
+    return report->error[0] != '\0' && node_report_is_stale(n, report) ? 1 : 0;
+}
+
+/* Returns the index of the report with the highest rank, or `count` if all ranks are 0. */
+static size_t find_highest(const uint64_t *ranks, size_t count)
+{
+    size_t highest = count;
+
+    for (size_t i = 0; i < count; i++) {
+        if (ranks[i] > (highest == count ? 0 : ranks[highest])) {
+            highest = i;
+        }
+    }
+    return highest;
+}
+
+/* Writes the reports with the highest ranks as an array. Returns their checksum, or 0 if there are
+ * none. */
+static uint64_t write_entry(
+        const struct node *n, rank_function *rank, char text[static NODE_REPORT_ENTRY_BYTES + 1])
+{
+    struct writer w = writer_of(text, NODE_REPORT_ENTRY_BYTES - 1); /* Leave room for "]". */
+    size_t count = n->programs.count;
+    uint64_t ranks[NODE_REPORTS_MAX];
+    uint64_t checksum = 0;
+    size_t size = 0;
+    size_t at;
+
+    for (size_t i = 0; i < count; i++) {
+        const struct node_report *report = &n->programs.reports[i];
+
+        ranks[i] = node_report_is_of_database(report) ? 0 : rank(n, report);
+    }
+    while ((at = find_highest(ranks, count)) < count) {
+        const struct node_report *report = &n->programs.reports[at];
+        const uint64_t parts[] = {report->key, report->error[0] != '\0', report->is_disk_error,
+                node_report_is_stale(n, report)};
+
+        json_write(&w, size == 0 ? "[" : ",");
+        write_report(&w, n, report);
+        if (w.failed) {
+            break;
+        }
+        size = w.size;
+        checksum += hash_words(parts, COUNT_OF(parts));
+        ranks[at] = 0;
+    }
+    memcpy(text + size, "]", sizeof("]"));
+    return size == 0 ? 0 : checksum | 1;
+}
+
+/* An entry is created and deleted at once. Only its updates are rate-limited. */
+static void update_entry(
+        struct node *n, const char *key, rank_function *rank, struct node_report_entry *entry)
+{
+    char text[NODE_REPORT_ENTRY_BYTES + 1];
+    uint64_t checksum = write_entry(n, rank, text);
+    bool exists = node_member_value(n->gossip.self, key).size > 0;
+    uint64_t interval_ms = checksum == entry->checksum ? NODE_BACKLOG_REFRESH_MS : CHANGE_MS;
+
+    if (checksum == 0 && exists) {
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+    } else if (checksum != 0 && (!exists || n->now_ms >= entry->published_ms + interval_ms)) {
+        node_publish(n, key, text);
+        *entry = (struct node_report_entry){.published_ms = n->now_ms, .checksum = checksum};
+    }
+}
+
+/* --- reading --- */
+
+static uint64_t silence_of(const struct node *n, const struct gossip_member *m)
+{
+    uint64_t silence_ms;
+
+    if (gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
+        return silence_ms;
+    }
+    return m->is_self ? 0 : n->now_ms - m->added_ms;
+}
+
+/* A dead member cannot withdraw its reports, so an order to forget them hides what the member
+ * published before that order. */
+static bool is_forgotten(
+        const struct node *n, struct bytes stage, uint64_t partition, uint64_t silence_ms)
+{
+    for (size_t i = 0; i < n->backlog.forgotten_count && i < NODE_FORGOTTEN_MAX; i++) {
+        const struct node_forgotten *order = &n->backlog.forgotten[i];
+
+        if (bytes_equal_text(stage, order->stage) && order->at_ms + silence_ms >= n->now_ms &&
+                (order->partition == REQUEST_UNKNOWN || order->partition == partition)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool node_has_forgotten_stage(
+        const struct node *n, const struct gossip_member *m, struct bytes stage)
+{
+    return is_forgotten(n, stage, REQUEST_UNKNOWN, silence_of(n, m));
+}
+
+static bool is_listed(struct json_object *rows, struct bytes stage, struct bytes directory)
+{
+    for (size_t i = 0; i < json_count(rows); i++) {
+        if (bytes_equal(json_text(json_item(rows, i), "stage"), stage) &&
+                bytes_equal(json_text(json_item(rows, i), "directory"), directory)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Appends the valid reports in one of the member's entries to `rows`. */
+static void read_entry(const struct node *n, const struct gossip_member *m, const char *key,
+        struct json_object *rows)
+{
+    struct bytes value = node_member_value(m, key);
+    bool is_running = gossip_member_is_live(m) && !node_member_has_left(m);
+    struct json_object *published;
+    uint64_t silence_ms;
+
+    if (value.size == 0 || value.size > NODE_REPORT_ENTRY_BYTES) {
+        return;
+    }
+    silence_ms = silence_of(n, m);
+    published = json_parse(value);
+    for (size_t i = 0; i < json_count(published); i++) {
+        struct json_object *item = json_item(published, i);
+        struct bytes stage = json_text(item, "stage");
+        struct request_report report;
+        struct json_object *row;
+
+        if (!shuffle_wire_is_stage(stage) || request_read_report(&report, item, NULL) != 0 ||
+                is_listed(rows, stage, report.directory) ||
+                (!is_running && is_forgotten(n, stage, report.progress.partition, silence_ms))) {
+            continue;
+        }
+        report.progress = node_age_progress(report.progress, silence_ms);
+        row = json_append_object(rows);
+        json_add_bytes(row, "stage", stage);
+        node_add_report_fields(row, report);
+        json_add_flag(row, "is_stale", !is_running || json_flag(item, "is_stale"));
+    }
+    json_close(published);
+}
+
+struct json_object *node_read_backlog(const struct node *n, const struct gossip_member *m)
+{
+    struct json_object *rows = json_object_new_array();
+
+    read_entry(n, m, NODE_FAULTS_KEY, rows);
+    read_entry(n, m, NODE_BACKLOG_KEY, rows);
+    return rows;
+}
+
+/* A source that waits for PostgreSQL workers must not suggest starting another kind of sink. */
+static void add_absent_workers(const struct node *n, struct stage_reasons *faults)
+{
+    static const struct shuffle_reason why = {.code = SHUFFLE_WAIT_SINK_CANNOT_STORE,
+            .text = "the stage is read by PostgreSQL workers, and weft stages shows their state"};
+
+    for (size_t i = 0; i < n->destinations.count; i++) {
+        stage_reasons_add(faults, bytes_text(n->destinations.items[i].stage), &why);
+    }
+}
+
+/* Tells the streams why a stage may lack sinks: a sink on a live node cannot write to its disk, or
+ * the stage's PostgreSQL workers are away. */
+static void pass_on_sink_faults(struct node *n)
+{
+    struct stage_reasons faults = {.items = NULL};
+    struct gossip_kv_cursor cursor = {.index = 0};
+    struct gossip_kv_found found;
+
+    while (n->streams.sources != NULL &&
+            gossip_kv_scan(&n->gossip, bytes_text(NODE_FAULTS_KEY), &cursor, &found)) {
+        struct json_object *rows = json_object_new_array();
+
+        read_entry(n, node_member(n, found.node_id), NODE_FAULTS_KEY, rows);
+        for (size_t i = 0; i < json_count(rows); i++) {
+            struct json_object *row = json_item(rows, i);
+            char error[STAGE_REASON_BYTES -
+                       sizeof("the sink on node 18446744073709551615 cannot store records: ")];
+
+            if (bytes_equal_text(json_text(row, "error_kind"), "disk")) {
+                struct bytes text = bytes_trim_partial_utf8(bytes_text(
+                        format_printable(json_text(row, "error"), error, sizeof(error))));
+                struct shuffle_reason why;
+
+                (void)shuffle_reason_set(&why, SHUFFLE_WAIT_SINK_CANNOT_STORE, found.node_id,
+                        "the sink on node %" PRIu64 " " SHUFFLE_RELEASED_CANNOT_STORE ": %.*s",
+                        found.node_id, (int)text.size, (const char *)text.data);
+                stage_reasons_add(&faults, json_text(row, "stage"), &why);
+            }
+        }
+        json_close(rows);
+    }
+    add_absent_workers(n, &faults);
+    shuffle_streams_set_sink_faults(&n->streams, &faults);
+    stage_reasons_clear(&faults);
+}
+
+void node_check_backlog(struct node *n)
+{
+    if (n->now_ms < n->backlog.check_ms) {
+        return;
+    }
+    n->backlog.check_ms = n->now_ms + CHECK_MS;
+    node_drop_outdated_reports(n);
+    update_entry(n, NODE_BACKLOG_KEY, backlog_rank, &n->backlog.backlogs);
+    update_entry(n, NODE_FAULTS_KEY, fault_rank, &n->backlog.faults);
+    pass_on_sink_faults(n);
+}
+
+/* --- forgetting --- */
+
+static bool has_published_stale_report(
+        const struct node *n, const struct gossip_member *m, struct bytes stage)
+{
+    struct json_object *rows = node_read_backlog(n, m);
+    bool is_found = false;
+
+    for (size_t i = 0; i < json_count(rows) && !is_found; i++) {
+        is_found = bytes_equal(json_text(json_item(rows, i), "stage"), stage) &&
+                   json_flag(json_item(rows, i), "is_stale");
+    }
+    json_close(rows);
+    return is_found;
+}
+
+bool node_knows_stale_report(const struct node *n, struct bytes stage)
+{
+    const struct node_report *report;
+    size_t next = 0;
+
+    while ((report = node_next_report(n, &next)) != NULL) {
+        if (bytes_equal_text(stage, report->stage) && node_report_is_stale(n, report)) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (!m->is_self && gossip_members_newest(&n->gossip.members, m->id.node_id) == m &&
+                has_published_stale_report(n, m, stage)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void forget_locally(struct node *n, struct bytes stage, uint64_t partition)
+{
+    struct node_forgotten *order =
+            &n->backlog.forgotten[n->backlog.forgotten_count++ % NODE_FORGOTTEN_MAX];
+
+    assert(shuffle_wire_is_stage(stage));
+    *order = (struct node_forgotten){.partition = partition, .at_ms = n->now_ms};
+    memcpy(order->stage, stage.data, stage.size);
+    if (partition == REQUEST_UNKNOWN) {
+        node_log(n, NODE_NOTICE, "stage %s was forgotten on request", order->stage);
+        node_forget_destination(n, stage);
+    } else {
+        node_log(n, NODE_NOTICE, "partition %" PRIu64 " of stage %s was forgotten on request",
+                partition, order->stage);
+    }
+    node_drop_stale_reports(n, stage, partition);
+}
+
+void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition)
+{
+    char key[sizeof(FORGET_PREFIX) + SHUFFLE_STAGE_MAX + FORMAT_TEXT_BYTES];
+    char number[FORMAT_TEXT_BYTES] = "";
+    struct error err;
+
+    forget_locally(n, stage, partition);
+    if (partition != REQUEST_UNKNOWN) {
+        (void)snprintf(number, sizeof(number), "/%" PRIu64, partition);
+    }
+    (void)snprintf(key, sizeof(key), FORGET_PREFIX "%.*s%s", (int)stage.size,
+            (const char *)stage.data, number);
+    /* The value differs each time, so that a repeated order is gossiped again. */
+    (void)snprintf(number, sizeof(number), "%zu", n->backlog.forgotten_count);
+    if (gossip_kv_set_with_ttl(&n->gossip, n->now_ms, bytes_text(key), bytes_text(number), &err) !=
+            0) {
+        node_log(n, NODE_ERROR, "cannot publish %s: %s", key, err.text);
+    }
+}
+
+void node_backlog_read_entry(struct node *n, const struct kv_entry *entry)
+{
+    uint64_t partition = REQUEST_UNKNOWN;
+    struct bytes rest;
+    struct bytes stage;
+
+    if (!kv_entry_is_visible(entry) ||
+            !bytes_starts_with(entry->node.key, bytes_text(FORGET_PREFIX))) {
+        return;
+    }
+    rest = bytes_skip(entry->node.key, strlen(FORGET_PREFIX));
+    stage = bytes_cut(&rest, '/');
+    if (stage.size == 0) {
+        stage = rest;
+    } else if (!bytes_to_u64(rest, &partition)) {
+        return;
+    }
+    if (shuffle_wire_is_stage(stage)) {
+        forget_locally(n, stage, partition);
+    }
+}

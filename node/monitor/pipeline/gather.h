@@ -1,0 +1,50 @@
+/* A scatter-gather query that collects the summaries of all live members.
+ *
+ * One gathering runs at a time, and answers all clients that asked before it ended, so the cost does
+ * not grow with the number of clients. It has at most NODE_GATHER_QUERIES_MAX queries outstanding,
+ * gives up on a member after NODE_GATHER_QUERY_MS, and ends after NODE_GATHER_MS at the latest. Each
+ * summary is merged into the view (pipeline/view.h) as it arrives, and is not kept. */
+#pragma once
+
+#include "node/core/state/state.h"
+#include "node/monitor/pipeline/view.h"
+
+/* A query whose number has this bit asks for the node's summary (pipeline/summary_json.h). Earlier
+ * releases see an ordinary number, and answer with their whole `info`. */
+#define NODE_QUERY_SUMMARY (UINT64_C(1) << 63)
+
+/* No query has this number. An answer with it contains a sample (sampling.h). */
+#define NODE_QUERY_SAMPLE NODE_QUERY_SUMMARY
+
+enum {
+    /* The limit on an answer's size, which is low because it uses the memory for urgent frames. */
+    NODE_QUERY_ANSWER_BYTES = 256 * 1024,
+    NODE_GATHER_QUERIES_MAX = 32,
+    NODE_GATHER_QUERY_MS = 1000,
+    NODE_GATHER_MS = 2000,
+};
+
+enum node_gather_purpose {
+    NODE_GATHER_FOR_CLIENTS,
+    NODE_GATHER_FOR_SAMPLE,
+    NODE_GATHER_PURPOSES,
+};
+
+/* Receives the completed view, which is valid for the duration of the call. */
+typedef void node_gathered(struct node *n, const struct pipeline_view *view);
+
+/* Begins a gathering or joins the running one, and calls `done` when it ends, which may be before
+ * this function returns. A gathering remembers one such function for each purpose. */
+void node_gather(struct node *n, enum node_gather_purpose purpose, node_gathered *done);
+
+/* Handles a peer's answer to the query with that number. An unexpected answer is ignored. */
+void node_receive_summary(struct node *n, uint64_t peer, uint64_t number, struct bytes text);
+
+/* Handles timeouts. Call it at the time that node_gathering_deadline_ms returns. */
+void node_continue_gathering(struct node *n);
+uint64_t node_gathering_deadline_ms(const struct node *n);
+
+void node_gathering_close(struct node *n);
+
+/* Sends the answer with that number. It is lost if the peer cannot be reached. */
+void node_send_answer(struct node *n, uint64_t peer, uint64_t number, const char *json);

@@ -1,0 +1,102 @@
+/* The table of reports: the backlog and the errors of the sinks on this node.
+ *
+ * A sink reports with the request `status` (docs/reference/requests.md), and the node keeps the
+ * latest report for each stage and directory. A report is stale once its program has disconnected,
+ * or has been silent for NODE_REPORT_STALE_MS. A stale report disappears unless it has a backlog,
+ * an error or records that were set aside. Then it stays until it is replaced or forgotten, or its
+ * partition moves to another node.
+ *
+ * The backlog of a worker with a database belongs to its stage, and any other worker can process
+ * it. A stale report therefore stays until a worker of the same tables reports a newer backlog, on
+ * any node. That also holds for an empty backlog, which overrides older reports on other nodes. An
+ * error stays for at least NODE_REPORT_EXPIRY_MS, so that an operator can see why the worker exited.
+ *
+ * A standby reports only so that it can be shown. It replaces no other report.
+ *
+ * The table holds NODE_REPORTS_MAX reports. When it is full, a new report replaces the stale report
+ * that was received first, and is rejected if none is stale. The table is not stored on disk. */
+#pragma once
+
+#include "node/core/state/state.h"
+
+/* The kind of a program that waits for a directory or partition which another program holds. */
+#define NODE_REPORT_STANDBY "standby"
+
+enum {
+    NODE_REPORT_STALE_MS = 15000,
+    NODE_REPORT_EXPIRY_MS = 60000,
+};
+
+/* Stores the report in a `status` request, or drops it if it is final. Returns ERR_FULL if there is
+ * no room. */
+int node_store_report(struct node *n, uint32_t client, const struct request *r, struct error *err);
+
+/* Removes the backlog from the stale reports about these tables that are at least `age_min_ms` old,
+ * because a running worker reports it. */
+void node_supersede_reports(
+        struct node *n, const char *stage, uint64_t tables, uint64_t age_min_ms);
+
+/* Compares the ids of two workers' tables. The id 0 is unknown, and matches every id. */
+bool node_may_be_same_tables(uint64_t a, uint64_t b);
+
+/* Returns true if any live node has a sink of the stage. */
+bool node_stage_has_sink(const struct node *n, const char *stage);
+
+/* Adds to the stage's count of failures, which its sources and sinks share. */
+void node_count_failures(struct node *n, const char *stage, uint64_t failures);
+
+/* Marks the reports of a client that has disconnected as stale. */
+void node_release_reports(struct node *n, uint32_t client);
+
+/* Drops the stale reports of one partition, or of the whole stage if `partition` is
+ * REQUEST_UNKNOWN. */
+void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partition);
+
+/* Returns the node whose sink holds the partition in the decided table, or 0 if there is none. */
+uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_t partition);
+
+/* Drops the stale reports that no longer describe a fault:
+ *   - Another node now holds the partition. A partition moves together with its directory, so the
+ *     new holder reports whatever backlog is left.
+ *   - The program failed more than NODE_REPORT_EXPIRY_MS ago without having stored anything, for
+ *     example because it was refused, and other sinks are doing its work. */
+void node_drop_outdated_reports(struct node *n);
+
+void node_programs_close(struct node *n);
+
+/* Iterates over the reports. Start with `*next` set to 0. Returns NULL after the last report. */
+const struct node_report *node_next_report(const struct node *n, size_t *next);
+
+bool node_report_is_stale(const struct node *n, const struct node_report *report);
+bool node_report_is_of_database(const struct node_report *report);
+bool node_report_has_backlog(const struct request_progress *progress);
+
+/* Returns the numbers of a report as they are `elapsed_ms` later, if nothing else has changed. */
+struct request_progress node_age_progress(struct request_progress progress, uint64_t elapsed_ms);
+
+/* Returns the report with its current ages. The texts are borrowed from `report`. */
+struct request_report node_report_now(const struct node *n, const struct node_report *report);
+
+/* The sum of a stage's reports. Numbers that a report leaves out add nothing. */
+struct node_stage_backlog {
+    uint64_t batches;
+    uint64_t bytes;
+    uint64_t oldest_ms;
+    uint64_t failed_records; /* Records that pipes have set aside. */
+    uint64_t failures; /* Since the node started. */
+    uint64_t failing; /* 1 if any report has an error, and otherwise 0. */
+    /* The newest known backlog of the stage's database, which the sums above do not include. Its
+     * numbers are REQUEST_UNKNOWN if there is none. */
+    struct request_progress database;
+};
+
+struct node_stage_backlog node_sum_reports(
+        const struct node *n, const struct node_reported_stage *stage);
+
+struct json_object;
+
+/* Adds the fields of a report to a JSON object. Unknown values are null. */
+void node_add_report_fields(struct json_object *row, struct request_report report);
+
+/* Adds the field `programs`, unless no program has sent a status or a report. */
+void node_add_sink_rows(struct json_object *object, const struct node *n);

@@ -1,0 +1,165 @@
+#include "node/monitor/sampling/sample_json.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <json-c/json.h>
+
+#include "base/macros.h"
+#include "base/text/build_json.h"
+#include "base/text/read_json.h"
+#include "base/xmalloc.h"
+#include "node/monitor/pipeline/diagnose.h"
+
+enum {
+    ENVELOPE_BYTES = 128, /* This is enough for everything in a sample except its stages. */
+};
+
+static struct bytes cut_cause(struct bytes cause)
+{
+    cause = bytes_trim_partial_utf8(bytes_of(cause.data, MIN(cause.size, PIPELINE_CAUSE_BYTES)));
+    return bytes_is_utf8(cause) ? cause : bytes_text("");
+}
+
+/* --- writing --- */
+
+static struct json_object *write_stage(
+        const struct pipeline_stage *stage, const struct pipeline_diagnosis *diagnosis)
+{
+    struct json_object *row = json_object_new_object();
+
+    json_add_text(row, "name", stage->name);
+    json_add_text(row, "state", pipeline_state_name(diagnosis->state));
+    if (pipeline_state_is_fault(diagnosis->state)) {
+        json_add_bytes(row, "cause", cut_cause(bytes_text(diagnosis->cause)));
+    }
+    json_add_digits(row, "counters_id", stage->counters_id);
+    json_add_number(row, "records_in", stage->total.records_in);
+    json_add_number(row, "records_out", stage->total.records_out);
+    if (stage->is_exactly_once && (!stage->has_unknown_backlog || stage->backlog.batches > 0)) {
+        json_add_number(row, "batches", stage->backlog.batches);
+        json_add_number(row, "bytes", stage->backlog.bytes);
+    }
+    return row;
+}
+
+/* Appends the row if it fits into `room`, and otherwise frees it. */
+static void append_row(struct json_object *rows, struct json_object *row, size_t *room)
+{
+    size_t size = strlen(json_object_to_json_string_ext(
+            row, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
+
+    if (size < *room) {
+        *room -= size + 1;
+        (void)json_object_array_add(rows, row);
+    } else {
+        json_close(row);
+    }
+}
+
+/* Appends the stages that have a fault, or those that have none, as far as they fit. */
+static void append_stages(struct json_object *rows, const struct node *n,
+        const struct pipeline_view *view, bool faults, size_t *room)
+{
+    struct pipeline_diagnosis diagnosis;
+
+    for (size_t i = 0; i < view->stages_count; i++) {
+        pipeline_diagnose(n, view, view->stages[i], &diagnosis);
+        if (pipeline_state_is_fault(diagnosis.state) == faults) {
+            append_row(rows, write_stage(view->stages[i], &diagnosis), room);
+        }
+    }
+}
+
+char *pipeline_sample_write(
+        const struct node *n, const struct pipeline_view *view, size_t bytes_max)
+{
+    struct json_object *sample = json_object_new_object();
+    struct json_object *rows = json_add_array(sample, "stages");
+    size_t room = bytes_max - ENVELOPE_BYTES;
+
+    assert(bytes_max >= ENVELOPE_BYTES);
+    append_stages(rows, n, view, true, &room);
+    append_stages(rows, n, view, false, &room);
+    json_add_number(sample, "age_ms", n->now_ms - view->began_ms);
+    json_add_flag(
+            sample, "is_truncated", view->is_truncated || json_count(rows) < view->stages_count);
+    return json_finish(sample);
+}
+
+/* --- reading --- */
+
+static bool read_state(struct bytes name, enum pipeline_state *state)
+{
+    for (enum pipeline_state s = PIPELINE_IDLE; s <= PIPELINE_STALLED; s++) {
+        if (bytes_equal_text(name, pipeline_state_name(s))) {
+            *state = s;
+            return true;
+        }
+    }
+    return false;
+}
+
+static uint64_t read_optional(struct json_object *row, const char *name)
+{
+    return json_field(row, name) == NULL ? SAMPLE_UNKNOWN : json_number(row, name);
+}
+
+static bool read_stage(struct json_object *row, struct sample_stage *stage)
+{
+    struct bytes name = json_text(row, "name");
+    struct bytes cause = cut_cause(json_text(row, "cause"));
+
+    *stage = (struct sample_stage){.records_in = json_number(row, "records_in"),
+            .records_out = json_number(row, "records_out"),
+            .backlog_batches = read_optional(row, "batches"),
+            .backlog_bytes = read_optional(row, "bytes")};
+    if (!shuffle_wire_is_stage(name) || !read_state(json_text(row, "state"), &stage->state) ||
+            !bytes_to_u64(json_text(row, "counters_id"), &stage->counters_id)) {
+        return false;
+    }
+    memcpy(stage->name, name.data, name.size);
+    if (cause.size > 0 && pipeline_state_is_fault(stage->state)) {
+        stage->cause = memcpy(xcalloc(1, cause.size + 1), cause.data, cause.size);
+    }
+    return true;
+}
+
+static int compare_stages(const void *a, const void *b)
+{
+    return strcmp(((const struct sample_stage *)a)->name, ((const struct sample_stage *)b)->name);
+}
+
+/* Prometheus rejects a page that contains a series twice. */
+static bool has_duplicate(const struct sample *sample)
+{
+    for (size_t i = 1; i < sample->stages_count; i++) {
+        if (compare_stages(&sample->stages[i - 1], &sample->stages[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct sample *pipeline_sample_read(struct bytes text, uint64_t now_ms)
+{
+    struct json_object *document = json_parse(text);
+    struct json_object *rows = json_field(document, "stages");
+    size_t count = MIN(json_count(rows), PIPELINE_STAGES_MAX);
+    struct sample *sample = xcalloc(1, sizeof(*sample) + count * sizeof(sample->stages[0]));
+
+    sample->taken_ms = now_ms - MIN(json_number(document, "age_ms"), now_ms);
+    sample->is_truncated = json_flag(document, "is_truncated");
+    for (size_t i = 0; i < count; i++) {
+        if (read_stage(json_item(rows, i), &sample->stages[sample->stages_count])) {
+            sample->stages_count++;
+        }
+    }
+    qsort(sample->stages, sample->stages_count, sizeof(sample->stages[0]), compare_stages);
+    if (!json_object_is_type(rows, json_type_array) || has_duplicate(sample)) {
+        sample_free(sample);
+        sample = NULL;
+    }
+    json_close(document);
+    return sample;
+}

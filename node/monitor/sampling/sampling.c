@@ -1,0 +1,128 @@
+#include "node/monitor/sampling/sampling.h"
+
+#include <stdlib.h>
+
+#include "base/macros.h"
+#include "node/control/leader_choice.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/state/output.h"
+#include "node/monitor/health/health.h"
+#include "node/monitor/pipeline/gather.h"
+#include "node/monitor/sampling/sample_json.h"
+#include "node/monitor/sampling/timeline.h"
+
+enum {
+    CHECK_MS = 1000,
+};
+
+/* --- choosing the sampler --- */
+
+static bool knows_stage(const struct node *n)
+{
+    struct shuffle_stage_info stage = {.stage = NULL};
+
+    for (size_t i = 0; i < n->streams.members.count; i++) {
+        if (n->streams.members.items[i].facts.sinks_count > 0) {
+            return true;
+        }
+    }
+    return shuffle_streams_next_stage(&n->streams, &stage) || n->programs.count > 0 ||
+           n->commit.decided.placements_count > 0 || n->commit.decided.partitions.entries.count > 0;
+}
+
+/* A new candidate waits for one interval, in which it learns of the other new candidates. */
+static void update_candidacy(struct node *n)
+{
+    struct node_sampling *s = &n->sampling;
+    bool is_candidate = knows_stage(n) && node_live_count(n) < NODE_SAMPLING_MEMBERS_MAX &&
+                        node_is_healthy(n, NULL);
+
+    if (is_candidate && !s->is_candidate) {
+        node_publish(n, NODE_SAMPLING_KEY, "1");
+        s->due_ms = n->now_ms + SAMPLE_INTERVAL_MS;
+    } else if (!is_candidate && s->is_candidate) {
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(NODE_SAMPLING_KEY), NULL);
+    }
+    s->is_candidate = is_candidate;
+}
+
+static bool is_live_candidate(const void *entry, const void *node)
+{
+    const struct shuffle_member *m = &((const struct shuffle_member_entry *)entry)->facts;
+
+    return m->live && m->active && node_value_of(node, m->id, NODE_SAMPLING_KEY).size > 0;
+}
+
+static bool is_sampler(const struct node *n)
+{
+    const struct shuffle_members *members = &n->streams.members;
+    struct control_members table = {members->items, members->count, sizeof(members->items[0])};
+
+    return n->sampling.is_candidate &&
+           control_leader(table, n->options.id, is_live_candidate, n) == n->options.id;
+}
+
+/* --- samples --- */
+
+void node_receive_sample(struct node *n, struct bytes text)
+{
+    struct node_sampling *s = &n->sampling;
+    struct sample *sample = pipeline_sample_read(text, n->now_ms);
+
+    if (sample == NULL) {
+        node_count_invalid_control(n);
+        return;
+    }
+    if (s->latest != NULL && sample->taken_ms < s->latest->taken_ms + SAMPLE_INTERVAL_MS / 2) {
+        sample_free(sample);
+        return;
+    }
+    s->timeline = s->timeline != NULL ? s->timeline : timeline_new();
+    timeline_add(s->timeline, s->latest, sample);
+    sample_free(s->latest);
+    s->latest = sample;
+    s->due_ms = MAX(s->due_ms, sample->taken_ms + SAMPLE_INTERVAL_MS);
+}
+
+static void distribute(struct node *n, const struct pipeline_view *view)
+{
+    size_t share = NODE_SAMPLING_TOTAL_BYTES / MAX(view->members_count, 1);
+    char *text = pipeline_sample_write(n, view, MIN(share, NODE_QUERY_ANSWER_BYTES));
+
+    for (size_t i = 0; i < view->members_count; i++) {
+        if (view->members[i].has_answered) {
+            node_send_answer(n, view->members[i].id, NODE_QUERY_SAMPLE, text);
+        }
+    }
+    node_receive_sample(n, bytes_text(text));
+    free(text);
+}
+
+void node_check_sampling(struct node *n)
+{
+    struct node_sampling *s = &n->sampling;
+
+    if (n->now_ms < s->check_ms) {
+        return;
+    }
+    s->check_ms = n->now_ms + CHECK_MS;
+    update_candidacy(n);
+    if (n->now_ms >= s->due_ms && is_sampler(n)) {
+        s->due_ms = n->now_ms + SAMPLE_INTERVAL_MS;
+        node_gather(n, NODE_GATHER_FOR_SAMPLE, distribute);
+    }
+}
+
+/* A node that knows of no stage is not woken for the check, which its other timers are enough
+ * for. */
+uint64_t node_sampling_deadline_ms(const struct node *n)
+{
+    return n->sampling.is_candidate ? n->sampling.check_ms : UINT64_MAX;
+}
+
+void node_sampling_close(struct node *n)
+{
+    sample_free(n->sampling.latest);
+    timeline_free(n->sampling.timeline);
+    n->sampling = (struct node_sampling){.latest = NULL};
+}
