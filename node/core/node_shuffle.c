@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "node/commit/state/name_table.h"
@@ -255,7 +256,7 @@ static void answer_summary(struct node *n, const struct shuffle_streams_action *
     char *json = report_source_summary(action->rows, action->rows_count);
 
     node_answer(n, node_client_of(action->client), 0, 0, true, json);
-    report_free(json);
+    free(json);
 }
 
 static void report_lost_sink(struct node *n, const struct shuffle_streams_action *action)

@@ -131,7 +131,7 @@ static void try_summary(struct bytes json)
 
 static void try_sample(struct bytes json)
 {
-    struct sample *sample = pipeline_sample_read(json, UINT32_MAX);
+    struct sample *sample = sample_read(json, UINT32_MAX);
 
     for (size_t i = 0; sample != NULL && i < sample->stages_count; i++) {
         const char *name = sample->stages[i].name;

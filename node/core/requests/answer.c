@@ -1,6 +1,7 @@
 #include "node/core/requests/answer.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "node/core/state/output.h"
@@ -53,12 +54,12 @@ void node_answer_report(struct node *n, uint32_t client, uint32_t call, int exit
         (void)error_set(&err, ERR_FULL,
                 "the answer would be %zu MiB, and the limit is %d MiB; request less at a time",
                 strlen(report) >> 20, ANSWER_BYTES >> 20);
-        report_free(report);
+        free(report);
         report = report_error(err.text);
         exit_code = 1;
     }
     node_answer(n, client, call, exit_code, true, report);
-    report_free(report);
+    free(report);
 }
 
 void node_answer_error(

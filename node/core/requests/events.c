@@ -37,7 +37,7 @@ static void send_event(struct node *n, const char *kind, char *report)
     char *event = xmalloc(size);
 
     (void)snprintf(event, size, "{\"%s\":%s}", kind, report);
-    report_free(report);
+    free(report);
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
 

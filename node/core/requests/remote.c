@@ -27,7 +27,7 @@ static void answer_error(struct node *n, uint32_t client, const struct error *er
 
     c->wait = LOCAL_WAIT_NONE;
     node_answer(n, client, c->wait_call, 1, true, report);
-    report_free(report);
+    free(report);
 }
 
 void node_query_member(struct node *n, uint32_t client, uint64_t peer)
@@ -61,11 +61,11 @@ void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
            : number >= NODE_QUERY_SUMMARY ? pipeline_summary_write(n, NODE_QUERY_ANSWER_BYTES)
                                           : report_info(n);
     if (strlen(info) > NODE_QUERY_ANSWER_BYTES) {
-        report_free(info);
+        free(info);
         info = report_error("the answer is too large to forward; query that node directly");
     }
     node_send_answer(n, peer, number, info);
-    report_free(info);
+    free(info);
 }
 
 void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/macros.h"
@@ -23,7 +24,7 @@
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports.h"
-#include "node/monitor/sampling/timeline.h"
+#include "node/monitor/sampling/timeline_json.h"
 
 enum {
     FORGET_REPEAT_MS = 100, /* The interval at which a request to the leader is repeated. */
@@ -333,7 +334,7 @@ static void send_entry(struct node *n, uint32_t client, const struct report_kv_e
     char *report = report_kv_entry(key);
 
     node_answer(n, client, n->local.clients[client].wait_call, 0, false, report);
-    report_free(report);
+    free(report);
 }
 
 /* Sends a changed KV entry to the clients that watch it or subscribe to events. */

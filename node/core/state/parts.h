@@ -11,7 +11,6 @@
 #include "node/api/request.h"
 #include "node/checkpoint/checkpoint.h"
 #include "node/commit/commit.h"
-#include "node/core/state/sample.h"
 #include "shuffle/stream/streams.h"
 
 enum {

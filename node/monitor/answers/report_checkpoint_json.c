@@ -4,7 +4,7 @@
 
 #include <json-c/json.h>
 
-#include "node/monitor/answers/report_internal.h"
+#include "base/text/build_json.h"
 
 /* Adds the checkpoint's outcome, or null if it is still running. */
 static void add_outcome(

@@ -4,8 +4,10 @@
 
 #include <json-c/json.h>
 
+#include "base/text/build_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/answers/report_internal.h"
+#include "node/monitor/health/fault_log.h"
+#include "node/monitor/health/health.h"
 #include "node/monitor/metrics/counters.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/link/info.h"
@@ -220,6 +222,58 @@ static void add_names(struct json_object *object, const struct shuffle_names *na
     }
 }
 
+/* Two sides that have diverged under one history id have different leaders. */
+static void add_proposer(struct json_object *object, const struct commit_log *log)
+{
+    const struct commit_range none = {.leader = 0};
+    const struct commit_range *latest = log->count > 0 ? &log->ranges[log->count - 1] : &none;
+
+    json_add_digits_or_null(object, "proposer", latest->leader);
+    json_add_digits_or_null(object, "proposer_generation", latest->generation);
+}
+
+static void add_voters(struct json_object *object, const struct node *n)
+{
+    const struct commit_roster *roster = &n->commit.decided.roster;
+    struct json_object *rows;
+    struct error why;
+
+    json_add_digits_or_null(object, "history", roster->history);
+    add_proposer(object, &n->commit.decided.log);
+    rows = json_add_array(object, "voters");
+    for (size_t i = 0; i < roster->voters_count; i++) {
+        struct json_object *row = json_append_object(rows);
+
+        json_add_digits(row, "id", roster->voters[i].id);
+        json_add_flag(row, "present", commit_voter_is_present(&n->commit, &roster->voters[i]));
+    }
+    json_add_text_or_null(object, "voters_obstacle",
+            commit_keeper_rule_is_required(&n->commit, &why) ? why.text : "");
+}
+
+/* Returns true if the request led to a forced recovery. The request alone does not show that,
+ * because the majority may have returned or been lost while the request was waiting. */
+static bool has_recovered(const struct commit_roster *roster, const struct commit_forget *command)
+{
+    return command->is_forced && roster->history != command->history &&
+           (command->is_recovery || roster->former_history != 0);
+}
+
+char *report_forgotten_nodes(const struct node *n, const struct local_forget *forget)
+{
+    struct json_object *object = json_object_new_object();
+    struct json_object *removed = json_add_array(object, "removed");
+    struct json_object *not_voters = json_add_array(object, "not_voters");
+
+    for (size_t i = 0; i < forget->command.count; i++) {
+        json_append_id(forget->was_voter[i] ? removed : not_voters, forget->command.ids[i]);
+    }
+    json_add_flag(object, "recovered", has_recovered(&n->commit.decided.roster, &forget->command));
+    json_add_digits(object, "epoch", commit_head(&n->commit));
+    add_voters(object, n);
+    return json_finish(object);
+}
+
 /* Adds the `commits` object, but only if an epoch has been decided or a stage waits for one. */
 static void add_commits(struct json_object *object, const struct node *n)
 {
@@ -231,7 +285,7 @@ static void add_commits(struct json_object *object, const struct node *n)
         commits = json_add_object(object, "commits");
         json_add_digits(commits, "epoch", epoch);
         add_obstacle(commits, waiting);
-        report_add_voters(commits, n);
+        add_voters(commits, n);
         add_names(commits, &n->commit.decided.named_sources);
     }
 }
@@ -249,7 +303,8 @@ static void add_resources(struct json_object *object, const struct node *n)
     add_counter(loop, n, COUNTER_GOSSIP_ROUND_DELAY);
 }
 
-void report_add_stages(struct json_object *array, const struct node *n)
+/* Appends a row for each stage that a local program has used. */
+static void add_stages(struct json_object *array, const struct node *n)
 {
     struct shuffle_stage_info stage = {.stage = NULL};
 
@@ -262,8 +317,28 @@ char *report_stages(const struct node *n)
 {
     struct json_object *array = json_object_new_array();
 
-    report_add_stages(array, n);
+    add_stages(array, n);
     return json_finish(array);
+}
+
+static void add_health(struct json_object *object, const struct node *n)
+{
+    struct error reason;
+
+    json_add_flag(object, "healthy", node_is_healthy(n, &reason));
+    json_add_flag(object, "alone", node_is_alone(n));
+    json_add_text(object, "reason", reason.text);
+    json_add_text_or_null(object, "commit_trouble",
+            node_find_trouble(n, &reason) == COMMIT_TROUBLE_NONE ? "" : reason.text);
+}
+
+char *report_health(const struct node *n)
+{
+    struct json_object *object = json_object_new_object();
+
+    add_health(object, n);
+    json_add_text(object, "state", node_state_name(n->state));
+    return json_finish(object);
 }
 
 char *report_info(const struct node *n)
@@ -277,12 +352,12 @@ char *report_info(const struct node *n)
     json_add_digits(object, "generation", n->options.generation);
     json_add_text(object, "version", n->options.version);
     json_add_text(object, "state", node_state_name(n->state));
-    report_add_health(json_add_object(object, "health"), n);
+    add_health(json_add_object(object, "health"), n);
     json_add_number(object, "uptime_ms", n->now_ms - n->life.started_ms);
     json_add_digits_or_null(object, "leader", checkpoint_leader(&n->checkpoint));
     add_gossip(json_add_object(object, "gossip"), n);
     add_shuffle(json_add_object(object, "shuffle"), n);
-    report_add_stages(json_add_array(object, "stages"), n);
+    add_stages(json_add_array(object, "stages"), n);
     report_add_checkpoint(json_add_object(object, "checkpoint"), n);
     add_commits(object, n);
     node_add_sink_rows(object, n);

@@ -1,38 +1,9 @@
 #include "node/monitor/answers/report_json.h"
 
-#include <stdlib.h>
-
 #include <json-c/json.h>
 
+#include "base/text/build_json.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/answers/report_internal.h"
-#include "node/monitor/health/fault_log.h"
-#include "node/monitor/health/health.h"
-
-void report_free(char *report)
-{
-    free(report);
-}
-
-void report_add_health(struct json_object *object, const struct node *n)
-{
-    struct error reason;
-
-    json_add_flag(object, "healthy", node_is_healthy(n, &reason));
-    json_add_flag(object, "alone", node_is_alone(n));
-    json_add_text(object, "reason", reason.text);
-    json_add_text_or_null(object, "commit_trouble",
-            node_find_trouble(n, &reason) == COMMIT_TROUBLE_NONE ? "" : reason.text);
-}
-
-char *report_health(const struct node *n)
-{
-    struct json_object *object = json_object_new_object();
-
-    report_add_health(object, n);
-    json_add_text(object, "state", node_state_name(n->state));
-    return json_finish(object);
-}
 
 char *report_error(const char *sentence)
 {

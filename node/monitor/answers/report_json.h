@@ -2,8 +2,7 @@
  *
  * The names and types of the fields are stable, and are documented in docs/reference/requests.md.
  * Ids, generations and versions are written as strings of digits, because they use all 64 bits. An
- * absent value is written as null. Each function returns a string that the caller frees with
- * report_free. */
+ * absent value is written as null. Each function returns a string that the caller frees. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -32,6 +31,11 @@ char *report_checkpoints(const struct node *n);
 
 /* Describes one checkpoint, in the same form as report_checkpoints. */
 char *report_checkpoint(const struct node *n, const struct checkpoint_entry *entry);
+
+struct json_object;
+
+/* Adds the fields that `weft info` shows about checkpoints. */
+void report_add_checkpoint(struct json_object *object, const struct node *n);
 
 /* Describes a named source, in the same form as report_info. */
 char *report_source_name(const struct shuffle_name *name);
@@ -91,8 +95,6 @@ char *report_kv_entries(const struct node *n, const struct report_kv_filter *fil
 
 /* Lists how many records a source has sent to each node, and how many were acknowledged. */
 char *report_source_summary(const struct shuffle_summary_row *rows, size_t count);
-
-void report_free(char *report);
 
 /* Describes the leader, for an event. `id` is 0 if there is none. */
 char *report_leader(uint64_t id);

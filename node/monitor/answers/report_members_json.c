@@ -6,9 +6,9 @@
 
 #include <json-c/json.h>
 
+#include "base/text/build_json.h"
 #include "base/text/write_json.h"
 #include "base/xmalloc.h"
-#include "node/monitor/answers/report_internal.h"
 
 enum {
     ENTRY_FIELDS_BYTES = 128, /* The room for an entry's JSON, apart from its name and value. */

@@ -1,4 +1,4 @@
-/* Tells the operator about faults that stop commits, and about changes of the voters. */
+/* Tells the operator about faults that stop commits, changes of the voters, and stalled stages. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -9,3 +9,6 @@ enum commit_trouble node_find_trouble(const struct node *n, struct error *why);
 
 /* Logs changes of the voters, a fault that has lasted for some seconds, and its end. */
 void node_log_commit_changes(struct node *n);
+
+/* Logs a warning when a stage has been stalled for ten seconds, and a notice when the stall ends. */
+void node_check_waits(struct node *n);

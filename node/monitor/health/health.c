@@ -4,13 +4,14 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/commit/state/participants.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"
-#include "node/monitor/health/slow_disks.h"
 #include "shuffle/link/info.h"
+#include "shuffle/stream/report.h"
 
 enum {
     /* A refusal stays relevant for REFUSED_MS plus REFUSED_INTERVALS gossip intervals. */
@@ -23,6 +24,8 @@ enum {
     PROBE_INTERVAL_MS = 3000, /* The time between unanswered probes. */
     PROBES_MAX = 6, /* With more unanswered probes than this, the node is unhealthy. */
     PROBES_LOSSY_MAX = 25, /* The limit on a network that loses packets. */
+    NAMED_MAX = 5, /* At most this many nodes with slow disks are named. */
+    IDS_BYTES = NAMED_MAX * sizeof(", 18446744073709551615"),
 };
 
 /* --- peers that refuse this node --- */
@@ -356,6 +359,63 @@ static void log_excess(struct node *n)
     }
 }
 
+/* --- slow disks --- */
+
+uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SLOW_DISKS_BYTES])
+{
+    char ids[IDS_BYTES] = "";
+    size_t size = 0;
+    size_t count = 0;
+    uint64_t first = 0;
+
+    for (size_t i = 0; i <= n->commit.members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_participants_node_at(&n->commit, i);
+
+        if (entry->is_member && entry->facts.live && entry->facts.epochs.has_slow_disk &&
+                ++count <= NAMED_MAX) {
+            first = first == 0 ? entry->facts.id : first;
+            size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64,
+                    size == 0 ? "" : ", ", entry->facts.id);
+        }
+    }
+    (void)snprintf(text, NODE_SLOW_DISKS_BYTES,
+            count == 1 ? "the disk of node %s%s is slow" : "the disks of nodes %s%s are slow", ids,
+            count > NAMED_MAX ? " and others" : "");
+    return first;
+}
+
+static bool find_slow_sink(const struct node *n, struct shuffle_stage_info *stage)
+{
+    while (shuffle_streams_next_stage(&n->streams, stage)) {
+        if (stage->has_slow_sink) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Appends clauses about slow disks and a slow local sink to the reason of a healthy node. `reason` may be NULL. */
+static void mention_slow_disks(const struct node *n, struct error *reason)
+{
+    struct shuffle_stage_info stage = {.stage = NULL};
+    char disks[NODE_SLOW_DISKS_BYTES];
+    size_t size;
+
+    if (reason == NULL) {
+        return;
+    }
+    if (node_describe_slow_disks(n, disks) != 0) {
+        size = strlen(reason->text);
+        (void)snprintf(reason->text + size, sizeof(reason->text) - size, "; %s", disks);
+    }
+    if (find_slow_sink(n, &stage)) {
+        size = strlen(reason->text);
+        (void)snprintf(reason->text + size, sizeof(reason->text) - size,
+                "; the sink of stage %.*s is slow to write to its disk", (int)stage.name.size,
+                (const char *)stage.name.data);
+    }
+}
+
 /* --- the verdict --- */
 
 /* Returns false, and sets the reason, if the node is not active. */
@@ -431,7 +491,7 @@ bool node_is_healthy(const struct node *n, struct error *reason)
     } else {
         (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
     }
-    node_mention_slow_disks(n, reason);
+    mention_slow_disks(n, reason);
     return true;
 }
 

@@ -8,6 +8,10 @@
 
 #include "node/core/state/state.h"
 
+enum {
+    NODE_SLOW_DISKS_BYTES = 192,
+};
+
 /* Returns false if the node is not active, or is not part of its cluster. `reason`, which may be
  * NULL, receives a description of the node's condition in either case. */
 bool node_is_healthy(const struct node *n, struct error *reason);
@@ -35,3 +39,7 @@ void node_note_connected(struct node *n);
  * cannot reach this node, or if it has lost contact with all of them, and a notice if more nodes
  * are active than `checkpoint.expect`. */
 void node_check_health(struct node *n);
+
+/* Writes a clause that names the live nodes whose data_dir is on a slow disk. Returns the first of
+ * these nodes, or 0 if there is none. A slow disk delays commits but does not stop them, so it does not make a node unhealthy. */
+uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SLOW_DISKS_BYTES]);

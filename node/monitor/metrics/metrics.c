@@ -16,6 +16,7 @@
 #include "node/monitor/health/health.h"
 #include "node/monitor/metrics/counters.h"
 #include "node/monitor/programs/sink_reports.h"
+#include "node/monitor/sampling/sample_json.h"
 #include "shuffle/link/info.h"
 
 enum {

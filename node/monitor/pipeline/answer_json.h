@@ -10,7 +10,6 @@ enum {
     PIPELINE_ANSWER_ROWS_MAX = 2 * PIPELINE_STAGES_MAX,
 };
 
-/* Describes the stage `only`, or all stages if it is NULL. The caller frees the text with
- * report_free. */
+/* Describes the stage `only`, or all stages if it is NULL. The caller frees the text. */
 char *pipeline_answer(
         const struct node *n, const struct pipeline_view *view, const struct pipeline_stage *only);

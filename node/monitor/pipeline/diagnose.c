@@ -8,7 +8,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/health/slow_disks.h"
+#include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/sources_json.h"
 #include "shuffle/wire/released_texts.h"
@@ -41,6 +41,22 @@ struct finding {
     enum fault fault;
     const struct pipeline_sink *sink; /* NULL for FAULT_NONE, FAULT_SOURCE and FAULT_WAIT. */
 };
+
+const char *pipeline_state_name(enum pipeline_state state)
+{
+    static const char *const names[] = {[PIPELINE_IDLE] = "idle",
+            [PIPELINE_OK] = "ok",
+            [PIPELINE_BEHIND] = "behind",
+            [PIPELINE_FAILING] = "failing",
+            [PIPELINE_STALLED] = "stalled"};
+
+    return names[state];
+}
+
+bool pipeline_state_is_fault(enum pipeline_state state)
+{
+    return state >= PIPELINE_BEHIND;
+}
 
 /* --- finding the fault --- */
 

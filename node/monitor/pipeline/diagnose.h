@@ -20,13 +20,25 @@
  * its state but has a cause, which says that the backlog is unknown. */
 #pragma once
 
-#include "node/core/state/pipeline_state.h"
 #include "node/core/state/state.h"
 #include "node/monitor/pipeline/view.h"
 
 enum {
     PIPELINE_BEHIND_MS = 10000,
 };
+
+enum pipeline_state {
+    PIPELINE_IDLE,
+    PIPELINE_OK,
+    PIPELINE_BEHIND,
+    PIPELINE_FAILING,
+    PIPELINE_STALLED,
+};
+
+const char *pipeline_state_name(enum pipeline_state state);
+
+/* Returns true for the states behind, failing and stalled. */
+bool pipeline_state_is_fault(enum pipeline_state state);
 
 struct pipeline_diagnosis {
     enum pipeline_state state;

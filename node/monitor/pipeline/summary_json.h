@@ -8,7 +8,7 @@
 #include "node/core/state/state.h"
 #include "node/monitor/pipeline/view.h"
 
-/* Returns this node's summary, which the caller frees with report_free. If it would be longer than
+/* Returns this node's summary, which the caller frees. If it would be longer than
  * `bytes_max`, rows are left out, beginning with those that show no fault, and it says so. */
 char *pipeline_summary_write(const struct node *n, size_t bytes_max);
 

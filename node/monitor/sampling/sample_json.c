@@ -15,6 +15,31 @@ enum {
     ENVELOPE_BYTES = 128, /* This is enough for everything in a sample except its stages. */
 };
 
+void sample_free(struct sample *sample)
+{
+    for (size_t i = 0; sample != NULL && i < sample->stages_count; i++) {
+        free(sample->stages[i].cause);
+    }
+    free(sample);
+}
+
+static int compare_name(const void *name, const void *stage)
+{
+    return strcmp(name, ((const struct sample_stage *)stage)->name);
+}
+
+const struct sample_stage *sample_find(const struct sample *sample, const char *name)
+{
+    return sample == NULL ? NULL
+                          : bsearch(name, sample->stages, sample->stages_count,
+                                    sizeof(sample->stages[0]), compare_name);
+}
+
+bool sample_is_current(const struct sample *sample, uint64_t now_ms)
+{
+    return sample != NULL && now_ms - sample->taken_ms <= SAMPLE_EXPIRY_MS;
+}
+
 static struct bytes cut_cause(struct bytes cause)
 {
     cause = bytes_trim_partial_utf8(bytes_of(cause.data, MIN(cause.size, PIPELINE_CAUSE_BYTES)));
@@ -71,8 +96,7 @@ static void append_stages(struct json_object *rows, const struct node *n,
     }
 }
 
-char *pipeline_sample_write(
-        const struct node *n, const struct pipeline_view *view, size_t bytes_max)
+char *sample_write(const struct node *n, const struct pipeline_view *view, size_t bytes_max)
 {
     struct json_object *sample = json_object_new_object();
     struct json_object *rows = json_add_array(sample, "stages");
@@ -141,7 +165,7 @@ static bool has_duplicate(const struct sample *sample)
     return false;
 }
 
-struct sample *pipeline_sample_read(struct bytes text, uint64_t now_ms)
+struct sample *sample_read(struct bytes text, uint64_t now_ms)
 {
     struct json_object *document = json_parse(text);
     struct json_object *rows = json_field(document, "stages");

@@ -1,16 +1,56 @@
-/* The text form of a sample (state/sample.h), in which the sampler sends it to the other nodes. The
- * format is in docs/internals/wire.md, "Samples". */
+/* A sample: the state, counters and backlog of the cluster's stages at one moment.
+ *
+ * It is the compact result of a gathering, and every node holds the latest one (sampling.h). The
+ * metrics and the timeline are made from it. The sampler sends it to the other nodes in the format
+ * of docs/internals/wire.md, "Samples". */
 #pragma once
 
 #include "node/core/state/state.h"
+#include "node/monitor/pipeline/diagnose.h"
 #include "node/monitor/pipeline/view.h"
+#include "shuffle/wire/wire.h"
+
+enum {
+    SAMPLE_INTERVAL_MS = 5000,
+    /* An older sample is not exported. This is enough time to replace a sampler that has died. */
+    SAMPLE_EXPIRY_MS = 20000,
+};
+
+/* The value of a number that is not known. */
+#define SAMPLE_UNKNOWN UINT64_MAX
+
+struct sample_stage {
+    char name[SHUFFLE_STAGE_MAX + 1];
+    enum pipeline_state state;
+    char *cause; /* NULL unless the state is a fault. */
+    uint64_t counters_id; /* Counters can be compared only between samples with the same id. */
+    uint64_t records_in;
+    uint64_t records_out;
+    uint64_t backlog_batches; /* This number and the next may be SAMPLE_UNKNOWN. */
+    uint64_t backlog_bytes;
+};
+
+struct sample {
+    uint64_t taken_ms;
+    bool is_truncated; /* Stages were left out, beginning with those that have no fault. */
+    size_t stages_count;
+    struct sample_stage stages[]; /* Sorted by name. */
+};
+
+/* Frees the sample and its causes. `sample` may be NULL. */
+void sample_free(struct sample *sample);
+
+/* Returns the stage, or NULL if the sample does not contain it or is NULL. */
+const struct sample_stage *sample_find(const struct sample *sample, const char *name);
+
+/* Returns false if the sample is NULL or has expired. */
+bool sample_is_current(const struct sample *sample, uint64_t now_ms);
 
 /* Diagnoses the stages of a completed view, and returns the text of their sample, which the caller
  * frees. If it would be longer than `bytes_max`, stages are left out, beginning with those that
  * have no fault, and the sample says so. */
-char *pipeline_sample_write(
-        const struct node *n, const struct pipeline_view *view, size_t bytes_max);
+char *sample_write(const struct node *n, const struct pipeline_view *view, size_t bytes_max);
 
 /* Returns the sample in a text that has arrived at `now_ms`, or NULL if the text is not a sample.
  * The text is not trusted, and invalid stages are skipped. Free the result with sample_free. */
-struct sample *pipeline_sample_read(struct bytes text, uint64_t now_ms);
+struct sample *sample_read(struct bytes text, uint64_t now_ms);

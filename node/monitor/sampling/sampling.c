@@ -9,7 +9,7 @@
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/sampling/sample_json.h"
-#include "node/monitor/sampling/timeline.h"
+#include "node/monitor/sampling/timeline_json.h"
 
 enum {
     CHECK_MS = 1000,
@@ -67,7 +67,7 @@ static bool is_sampler(const struct node *n)
 void node_receive_sample(struct node *n, struct bytes text)
 {
     struct node_sampling *s = &n->sampling;
-    struct sample *sample = pipeline_sample_read(text, n->now_ms);
+    struct sample *sample = sample_read(text, n->now_ms);
 
     if (sample == NULL) {
         node_count_invalid_control(n);
@@ -87,7 +87,7 @@ void node_receive_sample(struct node *n, struct bytes text)
 static void distribute(struct node *n, const struct pipeline_view *view)
 {
     size_t share = NODE_SAMPLING_TOTAL_BYTES / MAX(view->members_count, 1);
-    char *text = pipeline_sample_write(n, view, MIN(share, NODE_QUERY_ANSWER_BYTES));
+    char *text = sample_write(n, view, MIN(share, NODE_QUERY_ANSWER_BYTES));
 
     for (size_t i = 0; i < view->members_count; i++) {
         if (view->members[i].has_answered) {

@@ -46,7 +46,7 @@ static void expect_from_summary(struct world *w, const char *summary, const char
     pipeline_complete(view, world_node(w, 1));
     answer = pipeline_answer(world_node(w, 1), view, NULL);
     assert_contains(answer, part);
-    report_free(answer);
+    free(answer);
     pipeline_view_free(view);
 }
 
@@ -525,7 +525,7 @@ TEST(pipeline_finds_one_fault_among_512_stages_on_many_nodes)
             json_text(json_item(json_field(first, "sink_rows"), 7), "error"), "exit 1"));
     assert_int_equal(json_number(first, "rows_left_out"), 2 * (NODES - 8));
     json_close(answer);
-    report_free(text);
+    free(text);
     pipeline_view_free(view);
     story_end(w);
 }
@@ -546,11 +546,11 @@ TEST(summary_of_512_stages_fits_and_a_cut_one_keeps_its_faults)
     }
     summary = pipeline_summary_write(world_node(w, 1), NODE_QUERY_ANSWER_BYTES);
     assert_contains(summary, "\"is_truncated\":false");
-    report_free(summary);
+    free(summary);
     summary = pipeline_summary_write(world_node(w, 1), 2048);
     assert_true(strlen(summary) <= 2048);
     expect_from_summary(w, summary, "\"is_truncated\":true");
     expect_from_summary(w, summary, "\"state\":\"failing\"");
-    report_free(summary);
+    free(summary);
     story_end(w);
 }

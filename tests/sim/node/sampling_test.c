@@ -5,7 +5,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/metrics/metrics.h"
 #include "node/monitor/sampling/sampling.h"
-#include "node/monitor/sampling/timeline.h"
+#include "node/monitor/sampling/timeline_json.h"
 
 #define STATE(state) "weft_stage_state{cluster=\"weft\",stage=\"s\",state=\"" state "\"} 1\n"
 

@@ -357,7 +357,7 @@ TEST(an_error_cut_inside_a_character_is_valid_json)
     char *report = report_error("there is no key \"caf\xC3");
 
     assert_string_equal(report, "{\"error\":\"there is no key \\\"caf\"}");
-    report_free(report);
+    free(report);
 }
 
 #define MEMBER(id, state, live, more)                                                              \

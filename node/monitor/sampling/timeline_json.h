@@ -6,7 +6,7 @@
  * cover all stages, and a new event replaces the oldest one. */
 #pragma once
 
-#include "node/core/state/sample.h"
+#include "node/monitor/sampling/sample_json.h"
 
 enum {
     TIMELINE_MS = 15 * 60 * 1000,
