@@ -4,9 +4,9 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/text/json_walk.h"
 #include "base/xmalloc.h"
 #include "cli/formats/input.h"
-#include "cli/formats/record_key_json.h"
 
 enum {
     FIRST_BYTES = 4096,
@@ -139,6 +139,99 @@ int record_key_take_header(
                    : error_set(err, ERR_INVALID,
                              "has different columns from the previous file; send it to another "
                              "stage");
+}
+
+/* --- JSON members ---
+ *
+ * This section finds the text of one member of an object.
+ *
+ * `name` is looked up as a member of the object first, and then as a path, in which a.b means
+ * the member b of a. */
+
+/* Decodes a JSON string. Returns false if it contains an unpaired surrogate. */
+static bool decode(struct bytes string, uint8_t *scratch, size_t capacity, struct bytes *text)
+{
+    struct writer w = writer_of(scratch, capacity);
+
+    if (memchr(string.data, '\\', string.size) == NULL) {
+        *text = bytes_of(string.data + 1, string.size - 2);
+        return true;
+    }
+    if (!json_walk_text(string, &w)) {
+        return false;
+    }
+    *text = writer_bytes(&w);
+    return true;
+}
+
+/* Finds the last member with this name, and leaves `value` empty if there is none. Returns false
+ * if the text is not an object. */
+static bool find_member(
+        struct bytes object, struct bytes wanted, uint8_t *scratch, struct bytes *value)
+{
+    struct json_walk walk;
+    struct bytes name;
+    struct bytes found;
+
+    *value = bytes_of(NULL, 0);
+    if (!json_walk_enter(object, '{', &walk)) {
+        return false;
+    }
+    while (json_walk_next(&walk, &name, &found)) {
+        if (decode(name, scratch, object.size, &name) && bytes_equal(name, wanted)) {
+            *value = found;
+        }
+    }
+    return json_walk_is_complete(&walk);
+}
+
+/* Descends into nested objects until the rest of the path is the name of a member. */
+static bool find_value(
+        struct bytes object, struct bytes path, uint8_t *scratch, struct bytes *value)
+{
+    bool is_object = find_member(object, path, scratch, value);
+
+    while (is_object && value->size == 0) {
+        struct bytes first = bytes_cut(&path, '.');
+
+        if (first.size == 0 || !find_member(object, first, scratch, &object) || object.size == 0 ||
+                object.data[0] != '{') {
+            break;
+        }
+        (void)find_member(object, path, scratch, value);
+    }
+    return is_object;
+}
+
+/* `text` is borrowed from the record, or written to `scratch`, which has at least the record's
+ * size. */
+static enum record_key_status find_json_member(
+        struct bytes record, struct bytes name, uint8_t *scratch, struct bytes *text)
+{
+    struct bytes object = bytes_line(record);
+    struct bytes value;
+
+    *text = bytes_of(NULL, 0);
+    while (object.size > 0 && (object.data[0] == ' ' || object.data[0] == '\t')) {
+        object = bytes_skip(object, 1);
+    }
+    if (object.size == 0) {
+        return RECORD_KEY_MISSING;
+    }
+    if (!find_value(object, name, scratch, &value)) {
+        return RECORD_KEY_NOT_OBJECT;
+    }
+    if (value.size == 0 || bytes_equal_text(value, "null")) {
+        return RECORD_KEY_MISSING;
+    }
+    if (value.data[0] == '{' || value.data[0] == '[') {
+        return RECORD_KEY_NOT_SCALAR;
+    }
+    if (value.data[0] == '"' && !decode(value, scratch, record.size, &value)) {
+        return RECORD_KEY_SURROGATE;
+    }
+    *text = value;
+    return RECORD_KEY_FOUND;
 }
 
 /* --- one key --- */
@@ -279,14 +372,14 @@ static enum record_key_status find_json(
         struct record_key_finder *k, struct bytes record, struct bytes *key)
 {
     struct bytes list = bytes_text(k->options.name);
-    enum record_key_status status = record_key_json_find(record, list, k->scratch, key);
+    enum record_key_status status = find_json_member(record, list, k->scratch, key);
 
     if (status != RECORD_KEY_MISSING || memchr(list.data, ',', list.size) == NULL) {
         return status;
     }
     k->joined.size = 0;
     do {
-        status = record_key_json_find(record, take_part(&list), k->scratch, key);
+        status = find_json_member(record, take_part(&list), k->scratch, key);
         append_key_part(k, *key);
     } while (status == RECORD_KEY_FOUND && list.size > 0);
     *key = status == RECORD_KEY_FOUND ? joined(k) : bytes_of(NULL, 0);

@@ -11,7 +11,6 @@
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
 #include "cli/common/settings_posix.h"
-#include "cli/pipe/dead_letters_posix.h"
 #include "cli/pipe/outdated_posix.h"
 #include "cli/pipe/pipe_directory_posix.h"
 #include "cli/pipe/runner_posix.h"
@@ -42,7 +41,6 @@ struct pipe {
     uint64_t part_bytes; /* size limit for each of `in` and `out` */
     char **command; /* the program, with its arguments and NULL */
     struct supervisor supervisor;
-    struct output_check check;
     struct runner runner;
     bool is_finished; /* the input has ended, and all output is committed */
     int signal_fd; /* a signalfd, which only the main thread reads */
@@ -62,7 +60,7 @@ static struct status_subject subject_of(struct pipe *p)
             .batches = p->dir.in,
             .to = p->cli->arguments[1],
             .partition = standby_partition(p->cli),
-            .count_failed = dead_letters_count,
+            .count_failed = pipe_directory_count_failed,
             .context = &p->dead_letters};
 }
 
@@ -187,7 +185,6 @@ static struct runner runner_of(struct pipe *p)
             .files = &p->dir.files,
             .reporter = batches_reporter(p->dir.batches),
             .spool = &p->dir.spool,
-            .check = &p->check,
             .part_bytes = p->part_bytes,
             .signal_fd = p->signal_fd};
 }
@@ -272,13 +269,14 @@ static int await_partition(struct pipe *p)
     return code;
 }
 
-static int start_thread(struct pipe *p)
+static int start_thread(struct pipe *p, const struct rows_options *rows)
 {
     if (p->dir.batches == NULL) {
         open_batches(p);
     }
     p->stop_fd = eventfd(0, EFD_CLOEXEC);
     p->runner = runner_of(p);
+    runner_init(&p->runner, rows);
     return p->stop_fd >= 0 && pthread_create(&p->thread, NULL, run_batches, p) == 0
                    ? CLI_EXIT_DONE
                    : cmd_fail(CLI_EXIT_FAILURE,
@@ -343,7 +341,6 @@ static int send_output(struct pipe *p)
     options.files.spool = &p->dir.spool;
     options.files.hooks = &hooks;
     options.files.name = p->dir.spool.source;
-    output_check_init(&p->check, &options.files.rows, &p->dir.spool);
     p->deadline_ms = options.deadline_ms;
     code = has_partition(p) && !p->dir.has_ended ? await_partition(p) : CLI_EXIT_DONE;
     if (code == CLI_EXIT_DONE) {
@@ -353,7 +350,7 @@ static int send_output(struct pipe *p)
         options.stop_fd = cmd_catch_signals();
         options.socket = p->socket;
         p->signal_fd = options.stop_fd;
-        code = p->dir.has_ended ? CLI_EXIT_DONE : start_thread(p);
+        code = p->dir.has_ended ? CLI_EXIT_DONE : start_thread(p, &options.files.rows);
     }
     if (code == CLI_EXIT_DONE) {
         code = send_run(client_release(&client), &options);
@@ -364,7 +361,7 @@ static int send_output(struct pipe *p)
     }
     weft_batches_close(p->dir.batches);
     p->dir.batches = NULL;
-    output_check_close(&p->check);
+    runner_close(&p->runner);
     if (code == CLI_EXIT_DONE) {
         code = pipe_directory_exit_code(pipe_files_finish_job(&p->dir.files, &err), &err);
     }

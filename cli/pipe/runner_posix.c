@@ -1,9 +1,11 @@
 #include "cli/pipe/runner_posix.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/wait.h>
@@ -12,9 +14,12 @@
 #include "base/files/descriptor_posix.h"
 #include "base/hash.h"
 #include "base/text/format.h"
+#include "base/xmalloc.h"
 #include "cli/common/cmd.h"
+#include "cli/pipe/filter_posix.h"
 #include "cli/recv/standby_posix.h"
 #include "cli/send/replay_posix.h"
+#include "shuffle/wire/record.h"
 
 enum {
     FILE_MODE = 0666,
@@ -47,6 +52,132 @@ bool runner_is_interrupted(const struct runner *r)
 static const char *program_of(const struct runner *r)
 {
     return r->filter.command[0];
+}
+
+/* --- checking the output ---
+ *
+ * Validates the output of a run by parsing it as the sender will.
+ *
+ * Once an output is complete its input is gone, so a line that the sender refuses can only make the
+ * run fail before that. The sender takes the CSV columns from its first file, and requires them of
+ * all later files. This check therefore remembers the row that has defined the columns, and parses
+ * it before each output. */
+
+/* Returns the file's next row as rows_next does, but ROWS_MORE only at the end of the file.
+ * `offset` is the number of bytes that have been read, or -1 after the end. */
+static int next_row(struct rows *rows, int fd, off_t *offset, struct row *row, struct error *err)
+{
+    int rc;
+
+    while ((rc = rows_next(rows, row, err)) == ROWS_MORE && *offset >= 0) {
+        size_t room;
+        uint8_t *to = input_room(&rows->input, &room);
+        ssize_t size = pread(fd, to, room, *offset);
+
+        if (size < 0) {
+            return error_set(err, ERR_IO, "cannot read %s: %s", rows->name, strerror(errno));
+        }
+        if (size == 0) {
+            rows_end(rows);
+        }
+        rows_filled(rows, (size_t)size);
+        *offset = size == 0 ? -1 : *offset + size;
+    }
+    return rc;
+}
+
+/* Parses the row that has defined the columns, as a file of its own. */
+static void define_columns(const struct output_check *c, struct rows *rows)
+{
+    struct bytes rest = bytes_of(c->columns, c->columns_bytes);
+    struct row row;
+
+    rows_begin(rows, "an earlier output");
+    while (rest.size > 0) {
+        size_t size;
+        uint8_t *to = input_room(&rows->input, &size);
+
+        size = size < rest.size ? size : rest.size;
+        memcpy(to, rest.data, size);
+        rows_filled(rows, size);
+        rest = bytes_skip(rest, size);
+        (void)rows_next(rows, &row, NULL);
+    }
+}
+
+/* Returns FILTER_DONE, FILTER_FAILED if the sender would refuse the file, or ERR_IO. `name` is used
+ * in the message. */
+static int check_rows(const struct output_check *c, int fd, const char *name, struct error *err)
+{
+    struct rows rows;
+    struct row row;
+    off_t offset = 0;
+    int rc;
+
+    rows_init(&rows, &c->options, SHUFFLE_BODY_MAX);
+    if (c->columns != NULL) {
+        define_columns(c, &rows);
+    }
+    rows_begin(&rows, name);
+    while ((rc = next_row(&rows, fd, &offset, &row, err)) > ROWS_MORE) {
+    }
+    rows_close(&rows);
+    return rc == ROWS_MORE ? FILTER_DONE : rc == ERR_IO ? ERR_IO : FILTER_FAILED;
+}
+
+/* Reports that the file will be sent, so that it defines the columns if none are known yet. */
+static void remember_columns(struct output_check *c, int fd)
+{
+    struct error ignored;
+    struct rows rows;
+    struct row row;
+    off_t offset = 0;
+
+    if (c->columns != NULL || c->options.keys.kind != RECORD_KEY_CSV) {
+        return;
+    }
+    rows_init(&rows, &c->options, SHUFFLE_BODY_MAX);
+    rows_begin(&rows, "the output");
+    while (c->columns == NULL && next_row(&rows, fd, &offset, &row, &ignored) > ROWS_MORE) {
+        if (rows.keys.columns != 0) {
+            c->columns_bytes = row.record.body.size + 1;
+            c->columns = xmalloc(c->columns_bytes);
+            memcpy(c->columns, row.record.body.data, row.record.body.size);
+            c->columns[row.record.body.size] = rows.input.terminator;
+        }
+    }
+    rows_close(&rows);
+}
+
+static int is_output(const struct dirent *entry)
+{
+    return entry->d_name[0] != '.' ||
+           bytes_starts_with(bytes_text(entry->d_name), bytes_text(SPOOL_TAKEN_PREFIX));
+}
+
+/* The files are sent in the order of their names. */
+void runner_init(struct runner *r, const struct rows_options *options)
+{
+    struct dirent **entries = NULL;
+    int count = scandir(r->spool->path, &entries, is_output, alphasort);
+
+    r->check = (struct output_check){.options = *options};
+    for (int i = 0; i < count; i++) {
+        int fd = openat(r->spool->fd, entries[i]->d_name, O_RDONLY | O_CLOEXEC);
+
+        if (fd >= 0) {
+            remember_columns(&r->check, fd);
+            (void)close(fd);
+        }
+        free(entries[i]);
+    }
+    free((void *)entries);
+}
+
+void runner_close(struct runner *r)
+{
+    free(r->check.columns);
+    r->check.columns = NULL;
 }
 
 /* --- the output file --- */
@@ -115,7 +246,7 @@ static int check_output(const struct runner *r, struct error *err)
     char name[ROWS_NAME_BYTES];
 
     (void)snprintf(name, sizeof(name), "the output of %.200s", program_of(r));
-    return output_check_file(r->check, r->filter.out_fd, name, err);
+    return check_rows(&r->check, r->filter.out_fd, name, err);
 }
 
 /* --- one run --- */
@@ -134,7 +265,7 @@ static int run_once(struct runner *r, struct error *err)
     }
     rc = sync_output(r, rc, err);
     if (rc == FILTER_DONE) {
-        output_check_accept(r->check, r->filter.out_fd);
+        remember_columns(&r->check, r->filter.out_fd);
     }
     (void)close(r->filter.out_fd);
     if (rc == FILTER_DONE) {

@@ -9,8 +9,8 @@
  * Either way the result is the synced file DIR/output-TOKEN (fence.h), which the caller renames. */
 #pragma once
 
+#include "cli/formats/rows.h"
 #include "cli/pipe/filter_posix.h"
-#include "cli/pipe/output_check_posix.h"
 #include "cli/pipe/pipe_files.h"
 #include "cli/send/spool/spool_posix.h"
 #include "clients/c/status_posix.h"
@@ -28,18 +28,32 @@ struct runner_unread {
     uint64_t due_ms; /* earliest time of the next report */
 };
 
+/* How the sender will parse the output. */
+struct output_check {
+    struct rows_options options;
+    /* The row that has defined the columns, or NULL. It is the header if there is one. */
+    uint8_t *columns;
+    size_t columns_bytes;
+};
+
 /* The caller sets the fields up to `signal_fd`; all pointers and descriptors are borrowed. */
 struct runner {
     struct filter filter; /* the runner sets its `out_fd` */
     struct pipe_files *files;
     struct status_reporter *reporter; /* Tells the node what the program is doing. */
     const struct spool *spool;
-    struct output_check *check;
     uint64_t part_bytes; /* a third of --max-bytes */
     int signal_fd; /* a signalfd, which only the main thread reads */
     struct filter_outcome outcome; /* the outcome of the latest run */
     struct runner_unread unread;
+    struct output_check check;
 };
+
+/* Takes the columns from the output that is waiting in the spool, if there is any. */
+void runner_init(struct runner *r, const struct rows_options *options);
+
+/* Also accepts a runner that is all zeros. */
+void runner_close(struct runner *r);
 
 enum runner_result runner_run(struct runner *r);
 
