@@ -8,7 +8,7 @@
 #include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/recv/standby_posix.h"
-#include "clients/c/outcome_posix.h"
+#include "clients/c/stream_posix.h"
 
 enum {
     ANSWER_MS = 2000,
@@ -88,7 +88,8 @@ static int ask_node(void *context, struct client *client)
     if (rc != CLI_EXIT_DONE) {
         return rc;
     }
-    rc = outcome_request(client, &(struct commit_file){0}, d->request_deadline_ms, &answer, &err);
+    rc = stream_ask(client, &(struct request){.command = REQUEST_OUTCOME}, d->request_deadline_ms,
+            &answer, &err);
     if (rc != 0) {
         return rc == CLIENT_TIMED_OUT ? cmd_timed_out(d->cli)
                                       : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
-#include "clients/c/outcome_posix.h"
+#include "clients/c/stream_posix.h"
 
 enum {
     HISTORY_ANSWER_MS = 2000,
@@ -20,6 +20,27 @@ void committer_init(struct committer *c, struct lifecycle_options options, const
     commit_files_bind(&c->earlier_files, own_files->dir);
     own_files->dir->partition = options.partition;
     run_file_init(&c->run, own_files->dir);
+}
+
+/* Requests the outcome of the file's checkpoint on a new connection. The result is OUTCOME_PENDING
+ * if the node does not answer in time. */
+static enum outcome ask_outcome(
+        const char *socket, const struct commit_file *file, uint64_t timeout_ms)
+{
+    const struct request request = {
+            .command = REQUEST_OUTCOME, .epoch = file->epoch, .checkpoint = file->cut_id};
+    enum outcome outcome = OUTCOME_PENDING;
+    struct client_answer answer;
+    struct client client;
+
+    if (stream_connect(&client, socket, NULL) != 0) {
+        return outcome;
+    }
+    if (stream_ask(&client, &request, client_now_ms() + timeout_ms, &answer, NULL) == 0) {
+        outcome = outcome_read(answer.json, file->epoch);
+    }
+    client_close(&client);
+    return outcome;
 }
 
 /* --- before the sink attaches --- */
@@ -52,7 +73,7 @@ static int read_directory(struct committer *c, struct error *err)
 
 static void ask_about_history(struct committer *c)
 {
-    enum outcome outcome = outcome_ask(c->socket, &c->lifecycle.question, HISTORY_ANSWER_MS);
+    enum outcome outcome = ask_outcome(c->socket, &c->lifecycle.question, HISTORY_ANSWER_MS);
 
     lifecycle_outcome_answered(&c->lifecycle, client_now_ms(), outcome);
 }
@@ -164,7 +185,7 @@ static int perform_settle_step(struct committer *c, struct error *err)
     case SETTLE_LOCK:
         return lock_file(c, err);
     case SETTLE_ASK:
-        return settle_answered(s, outcome_ask(c->socket, &s->file, SETTLE_ANSWER_MS), err);
+        return settle_answered(s, ask_outcome(c->socket, &s->file, SETTLE_ANSWER_MS), err);
     case SETTLE_PUBLISH:
         return finish_file(c, SHUFFLE_OUTCOME_COMMITTED, err);
     case SETTLE_REMOVE_READ:

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/text/json_walk.h"
@@ -52,20 +51,10 @@ struct weft_node *weft_node_open(const char *path)
     return n;
 }
 
-/* Closes the connection. The socket is also shut down, because a watch would otherwise stay open if
- * a child process had inherited it. */
-static void end_request(struct weft_node *n)
-{
-    if (n->client.fd >= 0 && n->process == getpid()) {
-        (void)shutdown(n->client.fd, SHUT_RDWR);
-    }
-    client_close(&n->client);
-}
-
 void weft_node_close(struct weft_node *n)
 {
     if (n != NULL) {
-        end_request(n);
+        stream_disconnect(&n->client, n->process);
         free(n->path);
         free(n->text);
         free(n->key_text);
@@ -95,7 +84,7 @@ static int fail_request(struct weft_node *n, const char *reason)
 /* Closes the previous request, and prepares for a new one. */
 static int prepare_request(struct weft_node *n, bool is_endless)
 {
-    end_request(n);
+    stream_disconnect(&n->client, n->process);
     n->process = getpid();
     n->is_endless = is_endless;
     n->is_answered = false;
@@ -190,12 +179,19 @@ int weft_node_answer(struct weft_node *n, const char **json)
     return rc;
 }
 
+static int perform_request(struct weft_node *n, const struct request *request)
+{
+    const char *json;
+    int rc = begin_request(n, request, false);
+
+    return rc == WEFT_OK ? weft_node_answer(n, &json) : rc;
+}
+
 int weft_node_wait(struct weft_node *n)
 {
     const struct request request = {.command = REQUEST_HEALTH};
     uint64_t deadline_ms = stream_deadline_ms(n == NULL ? 0 : n->timeout_ms);
     struct client client;
-    const char *json;
     int rc;
 
     if (n == NULL) {
@@ -211,8 +207,7 @@ int weft_node_wait(struct weft_node *n)
         (void)poll(NULL, 0, CONNECT_PAUSE_MS);
     }
     client_close(&client);
-    rc = begin_request(n, &request, false);
-    return rc == WEFT_OK ? weft_node_answer(n, &json) : rc;
+    return perform_request(n, &request);
 }
 
 /* --- requests with one answer --- */
@@ -241,14 +236,6 @@ const char *weft_node_checkpoint(struct weft_node *n)
     const struct request request = {.command = REQUEST_BARRIER};
 
     return answer_of(n, begin_request(n, &request, false));
-}
-
-static int perform_request(struct weft_node *n, const struct request *request)
-{
-    const char *json;
-    int rc = begin_request(n, request, false);
-
-    return rc == WEFT_OK ? weft_node_answer(n, &json) : rc;
 }
 
 /* Returns 0 for a field that is null. */

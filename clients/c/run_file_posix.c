@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "clients/c/outcome_posix.h"
+#include "clients/c/stream_posix.h"
 #include "clients/c/weft.h"
 #include "node/api/fields.h"
 
@@ -121,7 +121,7 @@ static bool knows_latest(struct run_file *r, struct client *client, uint64_t *de
         r->next = *decided + 1;
         r->deadline_ms = client_now_ms() + RUN_LATEST_MS;
     }
-    return outcome_request(client, &(struct commit_file){.epoch = r->next},
+    return stream_ask(client, &(struct request){.command = REQUEST_OUTCOME, .epoch = r->next},
                    client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
            fields_digits(answer.json, "decided", decided) && *decided >= r->next;
 }

@@ -49,17 +49,13 @@ struct weft_sink {
 
 static void queue_grant(struct weft_sink *s)
 {
-    uint8_t payload[SHUFFLE_GRANT_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT,
+    stream_queue(&s->stream, SHUFFLE_TAG_GRANT,
             &(struct shuffle_wire_grant){
                     .taken = s->acked_records,
                     .limit = s->acked_bytes + SINK_WINDOW_BYTES,
                     .record_max = SHUFFLE_RECORD_MAX,
                     .interval_ms = s->interval_ms,
             });
-    client_queue_payload(&s->stream.client, SHUFFLE_TAG_GRANT, &w);
     s->granted_records = s->acked_records;
     s->granted_bytes = s->acked_bytes;
 }
@@ -79,12 +75,8 @@ static void echo_marks(struct weft_sink *s)
     struct mark *due;
 
     while ((due = marks_next_to_echo(&s->stream.marks, s->acked_records)) != NULL) {
-        uint8_t payload[SHUFFLE_MARK_BYTES];
-        struct writer w = writer_of(payload, sizeof(payload));
-
         grant_if_pending(s);
-        shuffle_wire_encode(&w, SHUFFLE_TAG_MARK, &due->wire);
-        client_queue_payload(&s->stream.client, SHUFFLE_TAG_MARK, &w);
+        stream_queue(&s->stream, SHUFFLE_TAG_MARK, &due->wire);
         due->is_echoed = true;
     }
 }
@@ -92,16 +84,12 @@ static void echo_marks(struct weft_sink *s)
 /* Queues DONE and ends the sink, if the input has ended and all records are acknowledged. */
 static void end_if_acked(struct weft_sink *s)
 {
-    uint8_t payload[SHUFFLE_DONE_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
     if (!s->is_drained || s->acked_records < s->records || stream_result(&s->stream) != WEFT_OK) {
         return;
     }
     grant_if_pending(s);
-    shuffle_wire_encode(
-            &w, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = s->acked_records});
-    client_queue_payload(&s->stream.client, SHUFFLE_TAG_DONE, &w);
+    stream_queue(
+            &s->stream, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = s->acked_records});
     s->stream.state = STREAM_ENDED;
 }
 
@@ -297,7 +285,7 @@ void weft_sink_close(struct weft_sink *s)
             weft_sink_acknowledge(s, s->read_records, s->read_bytes);
         }
         weft_sink_flush(s);
-        stream_close(&s->stream);
+        stream_disconnect(&s->stream.client, s->stream.process);
         free(s);
     }
 }

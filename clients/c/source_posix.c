@@ -366,15 +366,11 @@ static void receive(struct weft_source *s)
 
 static void queue_position(struct weft_source *s)
 {
-    uint8_t payload[SHUFFLE_POSITION_HEAD_BYTES + SHUFFLE_POSITION_MAX];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, SHUFFLE_TAG_POSITION,
+    stream_queue(&s->stream, SHUFFLE_TAG_POSITION,
             &(struct shuffle_wire_position){
                     .records = s->unsent.records,
                     .position = bytes_of(s->unsent.data, s->unsent.size),
             });
-    client_queue_payload(&s->stream.client, SHUFFLE_TAG_POSITION, &w);
     s->unsent.size = 0;
 }
 
@@ -384,14 +380,11 @@ static void queue_flags_if_changed(struct weft_source *s)
     uint32_t flags = s->stream.on_event == NULL || s->wants_own_marks
                              ? s->node_flags & SHUFFLE_GRANT_OWN_MARKS
                              : 0;
-    uint8_t payload[SHUFFLE_GRANT_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
 
     flags |= s->is_hurried ? s->node_flags & SHUFFLE_GRANT_HURRY : 0;
     if (flags != s->sent_flags && s->input == SOURCE_INPUT_OPEN) {
         s->sent_flags = flags;
-        shuffle_wire_encode(&w, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.flags = flags});
-        client_queue_payload(&s->stream.client, SHUFFLE_TAG_GRANT, &w);
+        stream_queue(&s->stream, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.flags = flags});
     }
 }
 
@@ -738,16 +731,12 @@ static int set_position(struct weft_source *s, struct bytes position)
 /* Queues the MARK frame that announces the end of the input. */
 static void queue_drain(struct weft_source *s)
 {
-    uint8_t payload[SHUFFLE_MARK_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
     close_frame(s);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_MARK,
+    stream_queue(&s->stream, SHUFFLE_TAG_MARK,
             &(struct shuffle_wire_mark){
                     .records_before = s->packer.records,
                     .flags = SHUFFLE_FLAG_DRAIN,
             });
-    client_queue_payload(&s->stream.client, SHUFFLE_TAG_MARK, &w);
     s->input = SOURCE_INPUT_DRAINING;
 }
 
@@ -772,22 +761,18 @@ static int finish_source(struct weft_source *s)
 /* Queues a FAIL frame. `reason` becomes the source's error once the node has answered. */
 static void queue_failure(struct weft_source *s, const char *reason)
 {
-    uint8_t payload[SHUFFLE_FAIL_HEAD_BYTES + sizeof(s->stream.waiting.text)];
-    struct writer w = writer_of(payload, sizeof(payload));
-
     if (stream_result(&s->stream) != WEFT_OK) {
         return;
     }
     source_status_end(&s->status, reason);
     close_frame(s);
     (void)error_set(&s->stream.waiting, 0, "%s", reason);
-    shuffle_wire_encode(&w, SHUFFLE_TAG_FAIL,
+    stream_queue(&s->stream, SHUFFLE_TAG_FAIL,
             &(struct shuffle_wire_fail){
                     .taken = s->packer.records,
                     .code = SHUFFLE_FAIL_SOURCE_LOST,
                     .text = bytes_text(s->stream.waiting.text),
             });
-    client_queue_payload(&s->stream.client, SHUFFLE_TAG_FAIL, &w);
     s->input = SOURCE_INPUT_FAILING;
 }
 
@@ -1127,7 +1112,7 @@ void weft_source_close(struct weft_source *s)
             report_end(s);
         }
         sharing_close(&s->sharing, is_inherited);
-        stream_close(&s->stream);
+        stream_disconnect(&s->stream.client, s->stream.process);
         free(s);
     }
 }

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -43,10 +42,7 @@ void status_report(struct client *c, const char *socket, const char *stage, cons
 
 void status_close(struct client *c)
 {
-    if (c->fd >= 0) {
-        (void)shutdown(c->fd, SHUT_RDWR);
-    }
-    client_close(c);
+    stream_disconnect(c, getpid());
 }
 
 /* --- facts --- */

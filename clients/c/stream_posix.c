@@ -40,6 +40,21 @@ int stream_connect(struct client *c, const char *path, struct error *err)
                              : rc;
 }
 
+int stream_ask(struct client *c, const struct request *request, uint64_t deadline_ms,
+        struct client_answer *answer, struct error *err)
+{
+    client_call(c, request);
+    return client_wait_answer(c, deadline_ms, answer, err);
+}
+
+void stream_disconnect(struct client *c, pid_t owner)
+{
+    if (c->fd >= 0 && owner == getpid()) {
+        (void)shutdown(c->fd, SHUT_RDWR);
+    }
+    client_close(c);
+}
+
 void stream_open(struct stream *st, const char *path, int fd, const char *stage,
         const struct shuffle_wire_attach *attach)
 {
@@ -72,12 +87,13 @@ void stream_open(struct stream *st, const char *path, int fd, const char *stage,
     (void)error_set(&st->waiting, 0, "the node has not answered yet");
 }
 
-void stream_close(struct stream *st)
+void stream_queue(struct stream *st, uint8_t tag, const void *frame)
 {
-    if (st->client.fd >= 0 && st->process == getpid()) {
-        (void)shutdown(st->client.fd, SHUT_RDWR);
-    }
-    client_close(&st->client);
+    uint8_t payload[SHUFFLE_FAIL_HEAD_BYTES + sizeof(st->error.text)];
+    struct writer w = writer_of(payload, sizeof(payload));
+
+    shuffle_wire_encode(&w, tag, frame);
+    client_queue_payload(&st->client, tag, &w);
 }
 
 int stream_check_process(struct stream *st)

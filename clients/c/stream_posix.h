@@ -35,10 +35,6 @@ struct stream {
     bool node_sends_codes; /* A REASON frame has arrived, so one precedes every such STATE. */
 };
 
-/* Shuts the connection down, even if other processes have inherited the socket. In a forked child,
- * it only closes the child's descriptor. */
-void stream_close(struct stream *st);
-
 /* Call this before sending or receiving. It fails the stream in a forked child, and otherwise
  * returns WEFT_OK. */
 int stream_check_process(struct stream *st);
@@ -50,6 +46,17 @@ void stream_open(struct stream *st, const char *path, int fd, const char *stage,
 
 /* Connects to the node at `path`, or at the default path if that is NULL. */
 int stream_connect(struct client *c, const char *path, struct error *err);
+
+/* Sends a request, and waits for its answer. Returns the same as client_wait_answer. */
+int stream_ask(struct client *c, const struct request *request, uint64_t deadline_ms,
+        struct client_answer *answer, struct error *err);
+
+/* Closes a connection. The socket is also shut down, because it would otherwise stay open if a child
+ * process had inherited it. A process other than `owner` only closes its own descriptor. */
+void stream_disconnect(struct client *c, pid_t owner);
+
+/* Encodes and queues a frame without records. Its text, if any, must fit into a struct error. */
+void stream_queue(struct stream *st, uint8_t tag, const void *frame);
 
 /* Fails the stream, and returns WEFT_ERROR. */
 int stream_fail(struct stream *st, const char *format, ...) __attribute__((format(printf, 2, 3)));

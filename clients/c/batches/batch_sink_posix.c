@@ -10,7 +10,6 @@
 #include "base/text/format.h"
 #include "clients/c/batches/batch_sink_internal_posix.h"
 #include "clients/c/files/thread_posix.h"
-#include "clients/c/outcome_posix.h"
 #include "clients/c/sink_posix.h"
 #include "clients/c/status_posix.h"
 #include "clients/c/stream_posix.h"
@@ -481,8 +480,8 @@ static int ask_node(void *context, struct client *client)
         client_close(client);
         return batch_sink_regain_directory(s);
     }
-    if (outcome_request(client, &(struct commit_file){0}, client_now_ms() + ANSWER_MS, &answer,
-                NULL) != 0) {
+    if (stream_ask(client, &(struct request){.command = REQUEST_OUTCOME},
+                client_now_ms() + ANSWER_MS, &answer, NULL) != 0) {
         lifecycle_refused(l, client_now_ms(), "the node is not responding");
     } else if (!committer_accept_node(&s->committer, &answer)) {
         lifecycle_refused(
