@@ -4,22 +4,11 @@
 
 #include "clients/c/files/thread_posix.h"
 
-enum {
-    NS_PER_MS = 1000000,
-    NS_PER_S = 1000000000,
-};
-
 /* The lock is released during the pause. */
 static void pause_thread(struct linger *l)
 {
-    struct timespec until;
+    const struct timespec until = thread_deadline(LINGER_MS);
 
-    (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += LINGER_MS * NS_PER_MS;
-    if (until.tv_nsec >= NS_PER_S) {
-        until.tv_nsec -= NS_PER_S;
-        until.tv_sec++;
-    }
     (void)pthread_cond_timedwait(&l->changed, &l->mutex, &until);
 }
 
@@ -45,16 +34,12 @@ static void *run_linger_thread(void *context)
 static bool start_linger_thread(struct linger *l)
 {
     pthread_mutexattr_t recursive;
-    pthread_condattr_t monotonic;
 
     (void)pthread_mutexattr_init(&recursive);
     (void)pthread_mutexattr_settype(&recursive, PTHREAD_MUTEX_RECURSIVE);
     (void)pthread_mutex_init(&l->mutex, &recursive);
     (void)pthread_mutexattr_destroy(&recursive);
-    (void)pthread_condattr_init(&monotonic);
-    (void)pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&l->changed, &monotonic);
-    (void)pthread_condattr_destroy(&monotonic);
+    thread_init_condition(&l->changed);
 
     (void)pthread_mutex_lock(&l->mutex); /* the caller will unlock it */
     l->is_running = thread_start(&l->thread, run_linger_thread, l);

@@ -6,25 +6,15 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "clients/c/files/thread_posix.h"
 #include "node/api/client_posix.h"
-
-enum {
-    MS_PER_S = 1000,
-    NS_PER_MS = 1000000,
-    NS_PER_S = 1000000000,
-};
 
 bool sharing_init(struct sharing *sh, pthread_mutex_t *mutex)
 {
-    pthread_condattr_t monotonic;
-
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, sh->wake_fds) != 0) {
         return false;
     }
-    (void)pthread_condattr_init(&monotonic);
-    (void)pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&sh->leader_returned, &monotonic);
-    (void)pthread_condattr_destroy(&monotonic);
+    thread_init_condition(&sh->leader_returned);
     sh->mutex = mutex;
     return true;
 }
@@ -77,10 +67,7 @@ static enum sharing_result follow(struct sharing *sh, int timeout_ms)
         (void)pthread_cond_wait(&sh->leader_returned, sh->mutex);
         return SHARING_FOLLOWED;
     }
-    (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += (long)(timeout_ms % MS_PER_S) * NS_PER_MS;
-    until.tv_sec += timeout_ms / MS_PER_S + until.tv_nsec / NS_PER_S;
-    until.tv_nsec %= NS_PER_S;
+    until = thread_deadline(timeout_ms);
     return pthread_cond_timedwait(&sh->leader_returned, sh->mutex, &until) == ETIMEDOUT
                    ? SHARING_TIMED_OUT
                    : SHARING_FOLLOWED;

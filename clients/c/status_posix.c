@@ -460,11 +460,9 @@ static void find_absolute_path(struct status_reporter *r)
 /* Returns false if the reporter has been stopped. */
 static bool await_tick(struct status_reporter *r)
 {
-    struct timespec until;
+    const struct timespec until = thread_deadline(TICK_MS);
     bool is_running;
 
-    (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += TICK_MS / 1000;
     (void)pthread_mutex_lock(&r->mutex);
     while (!r->is_stopped && pthread_cond_timedwait(&r->stopping, &r->mutex, &until) == 0) {
     }
@@ -517,14 +515,9 @@ static void *run_reporter(void *context)
 
 void status_reporter_init(struct status_reporter *r, const struct status_subject *subject)
 {
-    pthread_condattr_t monotonic;
-
     *r = (struct status_reporter){.subject = *subject, .node = {.fd = -1}, .old_node = {.fd = -1}};
     (void)pthread_mutex_init(&r->mutex, NULL);
-    (void)pthread_condattr_init(&monotonic);
-    (void)pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&r->stopping, &monotonic);
-    (void)pthread_condattr_destroy(&monotonic);
+    thread_init_condition(&r->stopping);
 }
 
 /* The caller holds the mutex. */

@@ -3,7 +3,14 @@
 
 #include <pthread.h>
 #include <stdbool.h>
+#include <time.h>
 
 /* Starts a thread with all signals blocked, because signals are meant for the program's own
  * threads. */
 bool thread_start(pthread_t *thread, void *(*run)(void *), void *context);
+
+/* Initializes a condition variable whose timed waits use the monotonic clock. */
+void thread_init_condition(pthread_cond_t *condition);
+
+/* Returns the deadline for such a wait, if it begins now. */
+struct timespec thread_deadline(int timeout_ms);
