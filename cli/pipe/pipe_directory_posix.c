@@ -39,11 +39,6 @@ int pipe_directory_exit_code(int rc, const struct error *err)
     return rc == 0 ? CLI_EXIT_DONE : cmd_fail(CLI_EXIT_FAILURE, "%s", err->text);
 }
 
-static bool is_same_file(const struct stat *a, const struct stat *b)
-{
-    return a->st_dev == b->st_dev && a->st_ino == b->st_ino;
-}
-
 /* --- what the cores call --- */
 
 static bool is_lock_lost(const struct directory *directory)
@@ -94,7 +89,7 @@ int pipe_directory_commit_output(struct pipe_directory *d, uint64_t epoch)
     struct stat named;
 
     if (rc == 0 && fstat(d->spool.fd, &opened) == 0 && fstatat(d->fd, PIPE_OUT, &named, 0) == 0 &&
-            !is_same_file(&opened, &named)) {
+            (opened.st_dev != named.st_dev || opened.st_ino != named.st_ino)) {
         rc = error_set(&err, ERR_IO, "%.300s was replaced; start the pipe again", d->out);
     }
     spool_wake(&d->spool);
@@ -234,15 +229,6 @@ static int check_partition(const struct pipe_directory *d)
     return pipe_directory_exit_code(rc, &err);
 }
 
-static bool is_directory_at_its_path(const struct pipe_directory *d)
-{
-    struct stat opened;
-    struct stat named;
-
-    return fstat(d->fd, &opened) == 0 && stat(d->path, &named) == 0 &&
-           is_same_file(&opened, &named);
-}
-
 /* The pipe of a partition waits here, as a standby, while another pipe uses the directory. */
 static int lock_directory(struct pipe_directory *d, struct status_reporter *reporter)
 {
@@ -263,7 +249,7 @@ static int lock_directory(struct pipe_directory *d, struct status_reporter *repo
         }
     }
     standby_end(&standby);
-    if (!is_directory_at_its_path(d)) {
+    if (!descriptor_has_name(d->fd, AT_FDCWD, d->path, 0)) {
         return cmd_fail(CLI_EXIT_FAILURE,
                 "%s was moved or replaced while this pipe waited for its lock; start it again",
                 d->path);

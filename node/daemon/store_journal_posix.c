@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "base/files/owner_posix.h"
 #include "base/macros.h"
 
@@ -90,12 +91,8 @@ static bool write_entry(int fd, const struct commit_write *write)
  * count cannot show that, because some FUSE file systems do not even lower it for a deletion. */
 static bool has_name(int dir_fd, int fd)
 {
-    struct stat file;
-    struct stat named;
-
     errno = ENOENT;
-    return fstat(fd, &file) == 0 && fstatat(dir_fd, STORE_COMMITS, &named, 0) == 0 &&
-           file.st_dev == named.st_dev && file.st_ino == named.st_ino;
+    return descriptor_has_name(fd, dir_fd, STORE_COMMITS, 0);
 }
 
 bool store_journal_write(struct store_journal *j, int dir_fd, const struct commit_write *write)

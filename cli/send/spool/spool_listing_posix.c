@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "base/files/descriptor_posix.h"
 #include "base/files/directory_posix.h"
 #include "base/files/entries_posix.h"
 #include "base/macros.h"
@@ -340,9 +341,7 @@ bool spool_listing_has_writer(int directory, const char *name)
     bool has_writer =
             fd >= 0 && try_lease(fd) == EAGAIN && spool_listing_leases(fd) != SPOOL_LEASES_USELESS;
 
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    descriptor_close(&fd);
     return has_writer;
 }
 
@@ -388,8 +387,6 @@ int spool_listing_open(const struct spool_listing *l, int directory, struct spoo
     if (entry->state == SPOOL_READY) {
         return fd;
     }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    descriptor_close(&fd);
     return -1;
 }

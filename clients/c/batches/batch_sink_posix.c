@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "clients/c/batches/batch_sink_internal_posix.h"
@@ -588,13 +589,10 @@ static char *copy(const char *text, bool *is_copied)
 
 static void close_files(struct batch_sink *s)
 {
-    const int fds[] = {s->progress_fd, s->close_fd, s->resume_fd, s->status.fd};
-
-    for (size_t i = 0; i < COUNT_OF(fds); i++) {
-        if (fds[i] >= 0) {
-            (void)close(fds[i]);
-        }
-    }
+    descriptor_close(&s->progress_fd);
+    descriptor_close(&s->close_fd);
+    descriptor_close(&s->resume_fd);
+    descriptor_close(&s->status.fd);
     sink_dir_close(&s->dir);
 }
 
@@ -666,9 +664,7 @@ struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_
 void batch_sink_close(struct batch_sink *s, bool is_child)
 {
     if (is_child) {
-        if (s->node_fd >= 0) {
-            (void)close(s->node_fd);
-        }
+        descriptor_close(&s->node_fd);
         status_reporter_close(&s->reporter, true);
         close_files(s);
         return;

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "base/files/entries_posix.h"
 #include "base/writer.h"
 #include "clients/c/files/epoch_marker_posix.h"
@@ -63,10 +64,7 @@ int batch_files_open(struct batch_files *f, const char *path, const char *stage,
 
 static void close_file(struct batch_files *f)
 {
-    if (f->file_fd >= 0) {
-        (void)close(f->file_fd);
-    }
-    f->file_fd = -1;
+    descriptor_close(&f->file_fd);
     f->offset = 0;
     f->start = 0;
     f->end = 0;
@@ -75,9 +73,7 @@ static void close_file(struct batch_files *f)
 void batch_files_close(struct batch_files *f)
 {
     close_file(f);
-    if (f->fd >= 0) {
-        (void)close(f->fd);
-    }
+    descriptor_close(&f->fd);
     free(f->names);
     free(f->data);
     free(f->header);
@@ -440,9 +436,7 @@ static int has_same_header(
         int rc = fail_batch_file(f, "open", text, err);
 
         free(found);
-        if (fd >= 0) {
-            (void)close(fd);
-        }
+        descriptor_close(&fd);
         return rc;
     }
     batch_files_head(strlen(f->header), head);

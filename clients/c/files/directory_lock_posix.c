@@ -32,12 +32,7 @@ static int open_file(int parent_fd)
 
 static bool is_lock_file(int parent_fd, int fd)
 {
-    struct stat opened;
-    struct stat named;
-
-    return fd >= 0 && fstat(fd, &opened) == 0 &&
-           fstatat(parent_fd, DIRECTORY_LOCK_FILE, &named, AT_SYMLINK_NOFOLLOW) == 0 &&
-           opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+    return fd >= 0 && descriptor_has_name(fd, parent_fd, DIRECTORY_LOCK_FILE, AT_SYMLINK_NOFOLLOW);
 }
 
 static bool lock_file(int parent_fd, int *lock_fd)

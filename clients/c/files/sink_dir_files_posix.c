@@ -130,7 +130,7 @@ static int find_link(void *context, const char *name, bool is_legacy)
 
     (void)is_legacy;
     return commit_files_parse_output(&parsed, search->dir->stage, name) &&
-           refers_to(search->dir->fd, name, AT_SYMLINK_NOFOLLOW, search->file->fd);
+           descriptor_has_name(search->file->fd, search->dir->fd, name, AT_SYMLINK_NOFOLLOW);
 }
 
 /* On a file system without a journal, a power failure between the syncs of the two directories

@@ -41,19 +41,9 @@ static inline bool is_missing(int reason)
     return reason == ENOENT || reason == ESTALE;
 }
 
-/* True if `name` in the directory `parent` refers to the open file `fd`. */
-static inline bool refers_to(int parent, const char *name, int flags, int fd)
-{
-    struct stat entry;
-    struct stat file;
-
-    return fstatat(parent, name, &entry, flags) == 0 && fstat(fd, &file) == 0 &&
-           file.st_ino == entry.st_ino && file.st_dev == entry.st_dev;
-}
-
 static inline bool contains_file(int parent, const struct sink_file *file)
 {
-    return refers_to(parent, file->name, AT_SYMLINK_NOFOLLOW, file->fd);
+    return descriptor_has_name(file->fd, parent, file->name, AT_SYMLINK_NOFOLLOW);
 }
 
 /* Some file systems, such as CIFS, cannot sync a directory and return EINVAL. */

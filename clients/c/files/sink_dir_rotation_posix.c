@@ -62,7 +62,7 @@ static int store_copy(struct sink_dir *dir, const struct sink_file *file, struct
 static int remove_original(
         const struct sink_dir *dir, int from, const struct sink_file *file, struct error *err)
 {
-    if (contains_file(from, file) && !refers_to(from, ".", 0, dir->hidden_fd) &&
+    if (contains_file(from, file) && !descriptor_has_name(dir->hidden_fd, from, ".", 0) &&
             (unlinkat(from, file->name, 0) != 0 || sync_directory(from) != 0) &&
             !is_missing(errno)) {
         return sink_dir_fail_file(dir, "remove the original of", file, err);
@@ -226,7 +226,7 @@ static int rotate(struct sink_dir *dir, struct error *err)
     int rc;
 
     wait_while_vacant(dir->path);
-    if (refers_to(AT_FDCWD, dir->path, 0, dir->fd)) {
+    if (descriptor_has_name(dir->fd, AT_FDCWD, dir->path, 0)) {
         return 0;
     }
     /* Sync the old directory now, because later syncs reach only the new directory. Errors are
@@ -254,10 +254,10 @@ int sink_dir_follow(struct sink_dir *dir, struct error *err)
         return 0;
     }
     for (int i = 0; i < ATTEMPTS_MAX; i++) {
-        if (!refers_to(AT_FDCWD, dir->path, 0, dir->fd) && rotate(dir, err) != 0) {
+        if (!descriptor_has_name(dir->fd, AT_FDCWD, dir->path, 0) && rotate(dir, err) != 0) {
             return ERR_IO;
         }
-        if (refers_to(dir->fd, SINK_DIR_HIDDEN, AT_SYMLINK_NOFOLLOW, dir->hidden_fd) ||
+        if (descriptor_has_name(dir->hidden_fd, dir->fd, SINK_DIR_HIDDEN, AT_SYMLINK_NOFOLLOW) ||
                 (sink_dir_open_hidden(dir, err) == 0 &&
                         sink_dir_restore_partition(dir, err) == 0)) {
             return 0;
