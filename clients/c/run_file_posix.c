@@ -103,7 +103,7 @@ static int create_marker(struct run_file *r, uint64_t node, uint64_t epoch, stru
             return sink_dir_fail(r->dir, "name a file in", "", err);
         }
         commit_files_unfinished_name(&r->file, name);
-        (void)strcat(name, RUN_FILE_SUFFIX);
+        (void)strcat(name, COMMIT_MARKER_SUFFIX);
         rc = sink_dir_create(r->dir, &r->marker, name, false, err);
     }
     return rc == SINK_LOCKED ? sink_dir_sync(r->dir, err) : rc;

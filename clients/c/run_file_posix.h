@@ -29,8 +29,6 @@ enum {
     RUN_LATEST_MS = 10000,
 };
 
-#define RUN_FILE_SUFFIX COMMIT_MARKER_SUFFIX
-
 /* The format of the message that a run is being resumed. Its argument is the directory. */
 #define RUN_FILE_RESUMING "resuming an unfinished job in %s"
 

@@ -18,9 +18,6 @@ enum {
 
 /* --- progress and waiting --- */
 
-/* Makes an eventfd readable. */
-void batch_sink_notify(int fd);
-
 void batch_sink_set_reason(struct batch_sink *s, const char *reason);
 void batch_sink_set_state(struct batch_sink *s, enum batch_sink_state state);
 void batch_sink_add_loss(struct batch_sink *s, const char *text);

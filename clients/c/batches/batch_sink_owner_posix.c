@@ -1,6 +1,7 @@
 /* How the thread of batches obtains, keeps and gives up its directory and its partition. */
 #include <assert.h>
 #include <errno.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "clients/c/batches/batch_sink_internal_posix.h"
@@ -66,7 +67,7 @@ void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored)
     s->progress.ready = after;
     s->progress.state = BATCH_SINK_RUNNING;
     (void)pthread_mutex_unlock(&s->mutex);
-    batch_sink_notify(s->resume_fd);
+    (void)eventfd_write(s->resume_fd, 1);
 }
 
 /* Removes the batches that were already processed, and finds the batches that are ready. */
@@ -148,7 +149,7 @@ bool batch_sink_admit(struct batch_sink *s, uint64_t gaps)
     bool is_admitted = lease_admit(&s->lease, gaps);
 
     if (!is_admitted) {
-        batch_sink_notify(s->resume_fd);
+        (void)eventfd_write(s->resume_fd, 1);
     }
     return is_admitted;
 }
@@ -158,7 +159,7 @@ void batch_sink_announce_lease(struct batch_sink *s)
     (void)pthread_mutex_lock(&s->mutex);
     s->progress.is_accepted = true;
     (void)pthread_mutex_unlock(&s->mutex);
-    batch_sink_notify(s->progress_fd);
+    (void)eventfd_write(s->progress_fd, 1);
 }
 
 enum lease_verdict batch_sink_renew_lease(struct batch_sink *s)

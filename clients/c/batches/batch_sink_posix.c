@@ -33,7 +33,7 @@ enum {
 void batch_sink_note_taken(struct batch_sink *s, uint64_t number)
 {
     atomic_store(&s->taken, number);
-    batch_sink_notify(s->resume_fd);
+    (void)eventfd_write(s->resume_fd, 1);
 }
 
 /* Returns the commit interval that the sink requests from its node. It is at least one second while
@@ -93,13 +93,10 @@ static int write_records(struct batch_sink *s, struct bytes frame)
 }
 
 /* Files get an empty header until a source sends one. */
-static int clear_header(struct batch_sink *s)
+static void clear_header(struct batch_sink *s)
 {
-    free(s->header);
-    s->header = NULL;
     batch_files_head(0, s->empty_head);
     s->files.header = bytes_of(s->empty_head, sizeof(s->empty_head));
-    return 0;
 }
 
 /* Each file begins with the header of its first records. */
@@ -107,33 +104,26 @@ static int set_header(struct batch_sink *s, const char *text)
 {
     size_t size = strlen(text);
     uint8_t *head = malloc(BATCH_HEAD_BYTES + size);
-    char *header = strdup(text);
 
-    if (head == NULL || header == NULL || size > BATCH_HEADER_MAX) {
+    if (head == NULL || size > BATCH_HEADER_MAX) {
         free(head);
-        free(header);
         return error_set(
                 &s->error, ERR_FULL, "not enough memory for a CSV header of %zu bytes", size);
     }
     batch_files_head(size, head);
     memcpy(head + BATCH_HEAD_BYTES, text, size);
     free(s->head);
-    free(s->header);
     s->head = head;
-    s->header = header;
     s->files.header = bytes_of(head, BATCH_HEAD_BYTES + size);
     return 0;
 }
 
 static int on_header(struct batch_sink *s, const char *text)
 {
-    struct bytes previous = bytes_text(s->header != NULL ? s->header : "");
+    struct bytes previous = bytes_skip(s->files.header, BATCH_HEAD_BYTES);
     int rc = commit_files_check_header(&s->files.files, previous, bytes_text(text), &s->error);
 
-    if (rc != 0) {
-        return rc;
-    }
-    return *text == '\0' ? clear_header(s) : set_header(s, text);
+    return rc == 0 ? set_header(s, text) : rc;
 }
 
 /* --- the sink --- */
@@ -519,7 +509,7 @@ static int attach_batch_sink(void *context)
     s->files.files.defers_sync = batch_sink_is_number_stored(s) && !s->is_pipe;
     s->records = 0;
     s->bytes = 0;
-    (void)clear_header(s);
+    clear_header(s);
     if (s->dir.partition.count != 0) {
         batch_sink_set_reason(s, "waiting for the cluster to grant the partition");
     }
@@ -601,7 +591,6 @@ static void free_sink(struct batch_sink *s)
     status_reporter_close(&s->reporter, false);
     close_files(s);
     lease_close(&s->lease);
-    free(s->header);
     free(s->head);
     free(s->socket);
     free(s->stage);
@@ -669,14 +658,9 @@ void batch_sink_close(struct batch_sink *s, bool is_child)
         close_files(s);
         return;
     }
-    batch_sink_notify(s->close_fd);
+    (void)eventfd_write(s->close_fd, 1);
     (void)pthread_join(s->thread, NULL);
     status_reporter_stop(&s->reporter, false);
     (void)pthread_mutex_destroy(&s->mutex);
     free_sink(s);
-}
-
-int batch_sink_end(struct batch_sink *s, struct error *err)
-{
-    return run_file_end(&s->committer.run, err);
 }

@@ -83,8 +83,7 @@ struct batch_sink {
     uint64_t bytes;
     uint64_t highest_epoch; /* The highest epoch of a file that has its final name. */
     uint64_t previous_ready; /* The value of `progress.ready` before its latest increase. */
-    char *header; /* The latest CSV header, or NULL. */
-    uint8_t *head; /* The bytes that begin each file while `header` is set. */
+    uint8_t *head; /* The bytes that begin a file with a CSV header. */
     uint8_t empty_head[BATCH_HEAD_BYTES]; /* The bytes that begin a file without a CSV header. */
     /* The latest measurement of the directory, plus the bytes written since. */
     struct batch_usage usage;
@@ -130,10 +129,6 @@ void batch_sink_resume(struct batch_sink *s, uint64_t after, bool is_stored);
 /* Stops the thread and closes its sink. In a forked child, it only closes the inherited
  * descriptors, because the thread may have left the memory in an inconsistent state. */
 void batch_sink_close(struct batch_sink *s, bool is_child);
-
-/* Call this when the program has processed the last batch, so that the next program with this
- * directory begins a new run. Returns 0 or an error. */
-int batch_sink_end(struct batch_sink *s, struct error *err);
 
 /* Copies the thread's progress, and makes `progress_fd` unreadable until the next change. */
 void batch_sink_read_progress(struct batch_sink *s, struct batch_progress *progress);

@@ -1,5 +1,4 @@
 /* How the thread of batches reports to the program, and waits for it. */
-#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <sys/eventfd.h>
@@ -10,20 +9,11 @@
 
 /* --- progress reports for the program --- */
 
-void batch_sink_notify(int fd)
-{
-    const uint64_t one = 1;
-
-    while (write(fd, &one, sizeof(one)) < 0 && errno == EINTR) {
-    }
-}
-
 void batch_sink_read_progress(struct batch_sink *s, struct batch_progress *progress)
 {
-    uint64_t count;
+    eventfd_t count;
 
-    while (read(s->progress_fd, &count, sizeof(count)) < 0 && errno == EINTR) {
-    }
+    (void)eventfd_read(s->progress_fd, &count);
     (void)pthread_mutex_lock(&s->mutex);
     *progress = s->progress;
     (void)pthread_mutex_unlock(&s->mutex);
@@ -41,7 +31,7 @@ void batch_sink_set_state(struct batch_sink *s, enum batch_sink_state state)
     (void)pthread_mutex_lock(&s->mutex);
     s->progress.state = state;
     (void)pthread_mutex_unlock(&s->mutex);
-    batch_sink_notify(s->progress_fd);
+    (void)eventfd_write(s->progress_fd, 1);
 }
 
 void batch_sink_add_loss(struct batch_sink *s, const char *text)
@@ -72,7 +62,7 @@ void batch_sink_update_ready(struct batch_sink *s)
         (void)pthread_mutex_lock(&s->mutex);
         s->progress.ready = ready;
         (void)pthread_mutex_unlock(&s->mutex);
-        batch_sink_notify(s->progress_fd);
+        (void)eventfd_write(s->progress_fd, 1);
     }
 }
 

@@ -21,7 +21,6 @@ struct weft_batches {
     uint64_t lost; /* the number of lost sources */
     uint64_t gaps; /* The gaps of the lease that the program has caught up with. */
     bool has_partition;
-    bool keeps_run; /* See batches_open_for_pipe. */
     bool is_over; /* The program has seen the end of the input. */
     struct error error; /* The reason why the latest call failed. */
 };
@@ -149,13 +148,7 @@ uint64_t weft_batches_lost(const struct weft_batches *b)
 struct weft_batches *batches_open_for_pipe(
         const struct status_subject *subject, uint32_t sources, uint32_t interval_ms)
 {
-    struct weft_batches *b =
-            open_batches(subject, subject->partition.count != 0, sources, 0, interval_ms);
-
-    if (b != NULL) {
-        b->keeps_run = true;
-    }
-    return b;
+    return open_batches(subject, subject->partition.count != 0, sources, 0, interval_ms);
 }
 
 struct status_reporter *batches_reporter(const struct weft_batches *b)
@@ -255,11 +248,12 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
     case BATCH_SINK_ENDED:
         break;
     }
-    if (!b->keeps_run && batch_sink_end(b->sink, &b->error) != 0) {
-        return WEFT_ERROR;
-    }
-    /* The program may exit without closing the batches, so the last report is sent now. */
-    if (!b->keeps_run) {
+    if (!b->sink->is_pipe) {
+        /* The last batch is processed, so the next program with this directory begins a new run. */
+        if (run_file_end(&b->sink->committer.run, &b->error) != 0) {
+            return WEFT_ERROR;
+        }
+        /* The program may exit without closing the batches, so the last report is sent now. */
         status_reporter_stop(&b->sink->reporter, true);
     }
     b->is_over = true;

@@ -79,8 +79,5 @@ bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *mar
 /* Recreates the lock and the markers of a claimed partition in a subdirectory that has been replaced. */
 int sink_dir_restore_partition(struct sink_dir *dir, struct error *err);
 
-/* Checks the directory that has replaced a rotated one, and claims it like its predecessor. */
-int sink_dir_move_claim(struct sink_dir *dir, struct error *err);
-
 /* Follows a rotation, and restores the file if it has been deleted. */
 int sink_dir_refresh(struct sink_dir *dir, struct sink_file *file, struct error *err);

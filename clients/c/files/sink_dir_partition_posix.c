@@ -209,13 +209,6 @@ int sink_dir_restore_partition(struct sink_dir *dir, struct error *err)
     return sink_dir_sync(dir, err);
 }
 
-int sink_dir_move_claim(struct sink_dir *dir, struct error *err)
-{
-    int rc = sink_dir_check_partition(dir, err);
-
-    return rc == 0 ? sink_dir_restore_partition(dir, err) : rc;
-}
-
 bool sink_dir_unclaim_unused(struct sink_dir *dir)
 {
     char name[COMMIT_NAME_BYTES];

@@ -235,7 +235,9 @@ static int rotate(struct sink_dir *dir, struct error *err)
     dir->fd = -1;
     dir->hidden_fd = -1;
     rc = sink_dir_open(dir, &cause);
-    rc = rc == 0 ? sink_dir_move_claim(dir, &cause) : rc;
+    /* The new directory is checked, and claimed like its predecessor. */
+    rc = rc == 0 ? sink_dir_check_partition(dir, &cause) : rc;
+    rc = rc == 0 ? sink_dir_restore_partition(dir, &cause) : rc;
     rc = rc == 0 ? move_unfinished(dir, &old, &cause) : rc;
     if (rc == 0) {
         note_rotation(dir, old.fd);
