@@ -53,9 +53,8 @@ static void warn_of_directory(struct json_object *sink)
     char size[FORMAT_TEXT_BYTES];
 
     if (batches > 0) {
-        (void)cmd_fail(CLI_EXIT_DONE,
-                "warning: %.*s on node %.*s was left with %" PRIu64 " unprocessed batch%s (%s); "
-                "those records exist nowhere else, and will not be sent again",
+        cmd_notice("warning: %.*s on node %.*s was left with %" PRIu64 " unprocessed batch%s (%s); "
+                   "those records exist nowhere else, and will not be sent again",
                 (int)directory.size, (const char *)directory.data, (int)node.size,
                 (const char *)node.data, batches, batches == 1 ? "" : "es",
                 format_bytes(json_number(sink, "bytes"), size));

@@ -145,7 +145,7 @@ static void warn_of_recovery(const struct client_answer *answer)
 
     if (json_flag(json, "recovered")) {
         (void)fflush(stdout);
-        (void)cmd_fail(CLI_EXIT_DONE,
+        cmd_notice(
                 "warning: commits that only the absent nodes knew are lost, so recent records may "
                 "be missing or duplicated. Those nodes must return with an empty node.data_dir");
     }

@@ -165,7 +165,7 @@ struct cli_verb {
 
 struct cli_value {
     bool given;
-    uint64_t number; /* the parsed value, unless the kind is CLI_NOTHING or CLI_TEXT */
+    uint64_t number; /* The parsed value. It is 0 for an absent flag, CLI_NOTHING and CLI_TEXT. */
     const char *text; /* The value as the user wrote it. */
 };
 
@@ -200,8 +200,8 @@ bool cli_waits_for_cluster(const struct cli *cli);
 /* Returns the value of --timeout, or the verb's default. */
 uint64_t cli_timeout_ms(const struct cli *cli);
 
-/* Returns the value of --commit-interval, or 0 if the flag is absent. */
-uint32_t cli_commit_interval_ms(const struct cli *cli);
+/* Returns the number of sources after which the input ends, or 0 if it never ends. */
+uint32_t cli_sources(const struct cli *cli);
 
 bool cli_is_json(const struct cli *cli);
 

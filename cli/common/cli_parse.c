@@ -399,6 +399,17 @@ static int check_rules(const struct cli *cli, struct error *err)
     return 0;
 }
 
+/* `kind` is "stage" or "source". */
+static int check_name(const char *name, const char *kind, struct error *err)
+{
+    if (!shuffle_wire_is_stage(bytes_text(name))) {
+        return error_set(err, ERR_INVALID,
+                "\"%s\" is not a valid %s name; use 1 to 64 of the characters A-Z a-z 0-9 . _ -",
+                name, kind);
+    }
+    return 0;
+}
+
 /* The stage laminar carries LaminarDB's binary records, and other stages carry lines. */
 static int check_names(const struct cli *cli, struct error *err)
 {
@@ -416,21 +427,10 @@ static int check_names(const struct cli *cli, struct error *err)
                 "columns have names only with --csv",
                 key->text);
     }
-    if (!shuffle_wire_is_stage(bytes_text(stage))) {
-        return error_set(err, ERR_INVALID,
-                "\"%s\" is not a valid stage name; use 1 to 64 of the characters A-Z a-z 0-9 . _ -",
-                stage);
-    }
-    if (name->given && !shuffle_wire_is_stage(bytes_text(name->text))) {
-        return error_set(err, ERR_INVALID,
-                "\"%s\" is not a valid source name; use 1 to 64 of the characters A-Z a-z 0-9 . _ "
-                "-",
-                name->text);
-    }
-    if (cli->verb == CLI_PIPE && !shuffle_wire_is_stage(bytes_text(cli->arguments[1]))) {
-        return error_set(err, ERR_INVALID,
-                "\"%s\" is not a valid stage name; use 1 to 64 of the characters A-Z a-z 0-9 . _ -",
-                cli->arguments[1]);
+    if (check_name(stage, "stage", err) != 0 ||
+            (name->given && check_name(name->text, "source", err) != 0) ||
+            (cli->verb == CLI_PIPE && check_name(cli->arguments[1], "stage", err) != 0)) {
+        return ERR_INVALID;
     }
     if (cli->flag[CLI_RAW].given && strcmp(stage, "laminar") != 0) {
         return error_set(err, ERR_INVALID,
@@ -568,8 +568,7 @@ static int check_values(const struct cli *cli, struct error *err)
             {is_empty(&flag[CLI_COMMIT_TO]), "--commit-to needs a path, but its value is empty"},
             {flag[CLI_COMMIT_INTERVAL].given && cli->verb == CLI_RECV && !flag[CLI_COMMIT_TO].given,
                     "--commit-interval can only be used together with --commit-to"},
-            {flag[CLI_COMMIT_INTERVAL].given &&
-                            flag[CLI_COMMIT_INTERVAL].number > SHUFFLE_COMMIT_MAX_MS,
+            {flag[CLI_COMMIT_INTERVAL].number > SHUFFLE_COMMIT_MAX_MS,
                     "--commit-interval must be between 1ms and 1h"},
             {is_empty(&flag[CLI_FROM]), "--from needs a path, but its value is empty"},
             {is_empty(&flag[CLI_DIR]), "--dir needs a path, but its value is empty"},
@@ -678,11 +677,11 @@ bool cli_is_ok_exit(const struct cli *cli, uint8_t code)
     return is_listed[code];
 }
 
-uint32_t cli_commit_interval_ms(const struct cli *cli)
+uint32_t cli_sources(const struct cli *cli)
 {
-    const struct cli_value *interval = &cli->flag[CLI_COMMIT_INTERVAL];
+    const struct cli_value *sources = &cli->flag[CLI_SOURCES];
 
-    return interval->given ? (uint32_t)interval->number : 0;
+    return cli->flag[CLI_FOLLOW].given ? 0 : sources->given ? (uint32_t)sources->number : 1;
 }
 
 bool cli_waits_for_cluster(const struct cli *cli)
@@ -700,5 +699,5 @@ uint64_t cli_timeout_ms(const struct cli *cli)
 
 bool cli_is_json(const struct cli *cli)
 {
-    return cli->flag[CLI_OUTPUT].given && cli->flag[CLI_OUTPUT].number == 1;
+    return cli->flag[CLI_OUTPUT].number == 1;
 }

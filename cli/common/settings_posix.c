@@ -148,9 +148,8 @@ void settings_warn_of_overridden_socket(const struct cli *cli)
     if (s->conf.node.socket[0] != '\0' && socket_path(s->conf.node.socket, own, NULL) == 0) {
         conf_read_env(&s->conf, environ, &s->report);
         if (socket_path(s->conf.node.socket, used, NULL) == 0 && strcmp(own, used) != 0) {
-            (void)cmd_fail(CLI_EXIT_DONE,
-                    "warning: using the socket %s from WEFT_NODE_SOCKET instead of %s from %s; "
-                    "unset the variable to use the node of that file",
+            cmd_notice("warning: using the socket %s from WEFT_NODE_SOCKET instead of %s from %s; "
+                       "unset the variable to use the node of that file",
                     used, own, file);
         }
     }

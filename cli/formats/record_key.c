@@ -63,9 +63,9 @@ void record_key_close(struct record_key_finder *k)
     *k = (struct record_key_finder){0};
 }
 
-bool record_key_has_header(const struct record_key_finder *k)
+bool record_key_has_header(const struct record_key_options *options)
 {
-    return k->options.kind == RECORD_KEY_CSV && (k->options.name != NULL || k->options.has_header);
+    return options->kind == RECORD_KEY_CSV && (options->name != NULL || options->has_header);
 }
 
 bool record_key_is_whole(const struct record_key_options *options)

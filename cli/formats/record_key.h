@@ -90,7 +90,7 @@ void record_key_init(struct record_key_finder *k, const struct record_key_option
 void record_key_close(struct record_key_finder *k);
 
 /* Returns true if the first record of every file is a header with the names of its columns. */
-bool record_key_has_header(const struct record_key_finder *k);
+bool record_key_has_header(const struct record_key_options *options);
 
 /* Reads a file's header, and sets `is_first` if this is the first file. Returns ERR_INVALID if
  * the key's column does not exist or the files have different columns. The message is meant to

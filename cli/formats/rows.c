@@ -143,7 +143,7 @@ __attribute__((noinline)) static int refuse_key(const struct rows *r, enum recor
     if (status == RECORD_KEY_SHIFTED) {
         return error_set(err, ERR_INVALID, "line %llu of %s has %llu fields, but %s %llu; %s", line,
                 r->name, (unsigned long long)record->fields,
-                record_key_has_header(k) ? "the header has" : "the earlier lines have",
+                record_key_has_header(&k->options) ? "the header has" : "the earlier lines have",
                 (unsigned long long)k->columns, advice(r, record->body));
     }
     if (status == RECORD_KEY_NOT_OBJECT) {
@@ -194,7 +194,7 @@ static enum input_status next_record(struct rows *r, struct input_record *record
     enum input_status status = input_next(&r->input, record);
 
     while (status == INPUT_TOO_LONG && r->options->skips_long &&
-            (r->input.count > 0 || !record_key_has_header(&r->keys))) {
+            (r->input.count > 0 || !record_key_has_header(&r->keys.options))) {
         input_skip(&r->input);
         r->skipped++;
         status = input_next(&r->input, record);
@@ -284,16 +284,6 @@ static int reject_excel_sep_line(const struct rows *r, struct bytes record, stru
     return error_set(err, ERR_INVALID,
             "%s begins with Excel's delimiter line \"%.5s\"; to read this file, add%s", r->name,
             (const char *)line.data, flags);
-}
-
-static int take_header(struct rows *r, const struct row *row, bool *is_first, struct error *err)
-{
-    struct error why;
-
-    if (record_key_take_header(&r->keys, row->record.body, is_first, &why) != 0) {
-        return refuse_header(r, row->record.body, why.text, err);
-    }
-    return 0;
 }
 
 static void note_warning(const struct rows *r, struct rows_warning *d)
@@ -454,6 +444,7 @@ __attribute__((noinline)) static int take_first(
         struct rows *r, const struct row *row, struct error *err)
 {
     bool is_first = false;
+    struct error why;
 
     if (r->input.kind != INPUT_CSV) {
         return ROWS_RECORD;
@@ -461,12 +452,12 @@ __attribute__((noinline)) static int take_first(
     if (reject_excel_sep_line(r, row->record.body, err) != 0) {
         return ERR_INVALID;
     }
-    if (!record_key_has_header(&r->keys)) {
+    if (!record_key_has_header(&r->keys.options)) {
         check_column_order(r, row->record.body);
         return ROWS_RECORD;
     }
-    if (take_header(r, row, &is_first, err) != 0) {
-        return ERR_INVALID;
+    if (record_key_take_header(&r->keys, row->record.body, &is_first, &why) != 0) {
+        return refuse_header(r, row->record.body, why.text, err);
     }
     return is_first ? ROWS_HEADER : REPEATED_HEADER;
 }
@@ -487,7 +478,7 @@ static bool is_first_record(const struct rows *r)
 /* A blank line is never a header. An export without rows often consists of just such a line. */
 static bool skip_leading_blank(struct rows *r, const struct row *row)
 {
-    bool is_skipped = r->input.kind == INPUT_CSV && record_key_has_header(&r->keys) &&
+    bool is_skipped = r->input.kind == INPUT_CSV && record_key_has_header(&r->keys.options) &&
                       bytes_line(row->record.body).size == 0;
 
     r->leading_blanks += is_skipped ? 1 : 0;
@@ -519,7 +510,7 @@ int rows_next(struct rows *r, struct row *row, struct error *err)
         return ROWS_MORE;
     }
     if (status != INPUT_RECORD) {
-        r->error = r->input.count == r->leading_blanks && record_key_has_header(&r->keys)
+        r->error = r->input.count == r->leading_blanks && record_key_has_header(&r->keys.options)
                            ? ROWS_BAD_HEADER
                            : ROWS_BAD_RECORD;
         return refuse_input(r, status, err);

@@ -72,9 +72,8 @@ static void on_set_aside(void *context, const char *name, uint64_t records)
     char count[FORMAT_TEXT_BYTES];
 
     d->records_set_aside += records;
-    (void)cmd_fail(CLI_EXIT_DONE,
-            "set aside %s unprocessed record%s in %s/%s; continuing with the next records; when "
-            "you send that file again, repeat the flags of its first send",
+    cmd_notice("set aside %s unprocessed record%s in %s/%s; continuing with the next records; when "
+               "you send that file again, repeat the flags of its first send",
             format_count(records, count), records == 1 ? "" : "s", d->path, name);
 }
 

@@ -191,15 +191,11 @@ static struct runner runner_of(struct pipe *p)
 
 static void open_batches(struct pipe *p)
 {
-    const struct cli_value *flag = p->cli->flag;
-    uint32_t sources = flag[CLI_FOLLOW].given    ? 0
-                       : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
-                                                 : 1;
-    uint32_t interval_ms = cli_commit_interval_ms(p->cli);
+    uint32_t interval_ms = (uint32_t)p->cli->flag[CLI_COMMIT_INTERVAL].number;
     struct status_subject subject = subject_of(p);
 
-    p->dir.batches =
-            batches_open_for_pipe(&subject, sources, interval_ms != 0 ? interval_ms : INTERVAL_MS);
+    p->dir.batches = batches_open_for_pipe(
+            &subject, cli_sources(p->cli), interval_ms != 0 ? interval_ms : INTERVAL_MS);
     weft_batches_set_timeout(p->dir.batches, 0);
     weft_batches_set_max_bytes(p->dir.batches, p->part_bytes);
 }
@@ -285,10 +281,8 @@ static int start_thread(struct pipe *p, const struct rows_options *rows)
 
 static void stop_thread(struct pipe *p)
 {
-    const uint64_t one = 1;
-
     if (!p->dir.has_ended) {
-        (void)!write(p->stop_fd, &one, sizeof(one));
+        (void)eventfd_write(p->stop_fd, 1);
         (void)pthread_join(p->thread, NULL);
     }
 }

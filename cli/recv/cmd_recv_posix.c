@@ -252,14 +252,12 @@ int cmd_recv(const struct cli *cli)
     bool commits = flag[CLI_COMMIT_TO].given;
     struct recv_options options = {
             .stage = cli->arguments[0],
-            .sources = flag[CLI_FOLLOW].given    ? 0
-                       : flag[CLI_SOURCES].given ? (uint32_t)flag[CLI_SOURCES].number
-                                                 : 1,
-            .workers = flag[CLI_WORKERS].given ? (uint32_t)flag[CLI_WORKERS].number : 0,
+            .sources = cli_sources(cli),
+            .workers = (uint32_t)flag[CLI_WORKERS].number,
             .mode = flag[CLI_RAW].given    ? OUTPUT_RAW
                     : flag[CLI_NULL].given ? OUTPUT_NULS
                                            : OUTPUT_LINES,
-            .interval_ms = cli_commit_interval_ms(cli),
+            .interval_ms = (uint32_t)flag[CLI_COMMIT_INTERVAL].number,
             .deadline_ms = cmd_deadline_ms(cli),
             .shows_progress = !flag[CLI_QUIET].given,
             .shows_count = commits || isatty(STDOUT_FILENO) == 0,

@@ -48,20 +48,6 @@ static bool reserve_output(struct output *o, size_t size)
     return true;
 }
 
-/* Reserves room for a raw record, or returns NULL if it must wait for the next batch. */
-static uint8_t *reserve_raw(struct output *o, size_t size)
-{
-    uint8_t *at;
-
-    if (!reserve_output(o, size)) {
-        return NULL;
-    }
-    at = o->batch + o->end;
-    o->end += size;
-    o->ends[o->ends_count++] = o->end;
-    return at;
-}
-
 /* This is the hot path, so it works on local copies of the fields of `o`, which can stay in
  * registers. */
 static void copy_lines(struct output *o)
@@ -96,23 +82,23 @@ static bool copy_raw(struct output *o)
     const uint8_t *at = o->records.at;
     struct shuffle_record record;
     struct writer w;
-    uint8_t *to;
     size_t size;
 
     if (!shuffle_records_next(&o->records, &record)) {
         return false;
     }
     size = OUTPUT_RAW_HEAD_BYTES + record.body.size;
-    to = reserve_raw(o, size);
-    if (to == NULL) {
+    if (!reserve_output(o, size)) {
         o->records.at = at;
         return false;
     }
-    w = writer_of(to, size);
+    w = writer_of(o->batch + o->end, size);
     writer_u64le(&w, record.peer);
     writer_u32le(&w, record.vnode);
     writer_u32le(&w, (uint32_t)record.body.size);
     writer_put(&w, record.body);
+    o->end += size;
+    o->ends[o->ends_count++] = o->end;
     return true;
 }
 
@@ -133,11 +119,6 @@ void output_fill(struct output *o)
 uint64_t output_records(const struct output *o)
 {
     return o->written_records + (o->ends_count - o->ends_first);
-}
-
-bool output_has_records(const struct output *o)
-{
-    return o->ends_count > o->ends_first;
 }
 
 struct bytes output_pending(const struct output *o)

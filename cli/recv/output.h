@@ -59,9 +59,6 @@ uint64_t output_records(const struct output *o);
 /* Copies as many records as fit. */
 void output_fill(struct output *o);
 
-/* Returns true if records have been copied but not yet written, even if they have no bytes. */
-bool output_has_records(const struct output *o);
-
 /* Returns the bytes to write next, which may be empty. */
 struct bytes output_pending(const struct output *o);
 /* Reports that the first `size` pending bytes have been written. */

@@ -56,27 +56,24 @@ struct recv {
 /* --- messages --- */
 
 /* Keeps an error message until all output is written. */
-static void defer_error(struct recv *r, struct bytes text)
+static void defer_error(struct recv *r, const char *text)
 {
     if (r->messages_count < RECV_MESSAGES_MAX) {
-        char *copy = xcalloc(1, text.size + 1);
-
-        (void)snprintf(copy, text.size + 1, "%.*s", (int)text.size, (const char *)text.data);
-        r->messages[r->messages_count] = copy;
+        r->messages[r->messages_count] = xmalloc_check(strdup(text));
     }
     r->messages_count++;
     r->exit = CLI_EXIT_FAILURE;
 }
 
 /* Keeps an error message, and writes the remaining records. */
-static void fail_after_output(struct recv *r, struct bytes text)
+static void fail_after_output(struct recv *r, const char *text)
 {
     defer_error(r, text);
     r->state = FINISHING;
 }
 
 /* Keeps an error message, and stops without writing the remaining records. */
-static void fail_now(struct recv *r, struct bytes text)
+static void fail_now(struct recv *r, const char *text)
 {
     defer_error(r, text);
     r->state = ENDED;
@@ -89,7 +86,7 @@ static void report_loss(struct recv *r, const char *text)
         progress_clear(&r->progress);
         r->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", text);
     } else {
-        defer_error(r, bytes_text(text));
+        defer_error(r, text);
     }
 }
 
@@ -105,7 +102,7 @@ static void fail_files(struct recv *r, const struct error *err)
     if (status_is_disk_full(err)) {
         committer_report_full_disk(r->options->committer);
     }
-    fail_now(r, bytes_text(err->text));
+    fail_now(r, err->text);
 }
 
 /* Files accept a write of any size, so no record waits. */
@@ -114,9 +111,8 @@ static void write_files(struct recv *r)
     struct error err;
     struct bytes b;
 
-    while (output_fill(&r->output),
-            (b = output_pending(&r->output)).size > 0 || output_has_records(&r->output)) {
-        if (b.size > 0 && commit_files_write(r->files, b, &err) != 0) {
+    while (output_fill(&r->output), (b = output_pending(&r->output)).size > 0) {
+        if (commit_files_write(r->files, b, &err) != 0) {
             fail_files(r, &err);
             return;
         }
@@ -235,7 +231,7 @@ static void apply_header(struct recv *r, struct bytes frame)
     r->is_header_new = false;
     if (r->files != NULL && commit_files_check_header(&r->files->files, text_of(&r->previous),
                                     text_of(&r->header), &err) != 0) {
-        fail_now(r, bytes_text(err.text));
+        fail_now(r, err.text);
         return;
     }
     if (is_other && !r->has_other_columns) {
@@ -408,7 +404,7 @@ static int on_sink_event(void *context, const struct weft_event *event)
 static void on_end_of_input(struct recv *r)
 {
     if (r->files != NULL && !commit_files_is_settled(&r->files->files)) {
-        fail_now(r, bytes_text("the node ended the input before the last records were committed"));
+        fail_now(r, "the node ended the input before the last records were committed");
         return;
     }
     r->flags |= r->files != NULL ? RECV_INPUT_ENDED : 0;
@@ -420,7 +416,7 @@ static void on_sink_failed(struct recv *r)
     if (r->files != NULL && sink_loss(r->sink) == LIFECYCLE_REJECTED) {
         status_report_refusal(r->options->committer->reporter, weft_sink_error(r->sink));
     }
-    fail_after_output(r, bytes_text(weft_sink_error(r->sink)));
+    fail_after_output(r, weft_sink_error(r->sink));
 }
 
 /* Returns true if more records can be taken, which requires that the previous frame has been
@@ -438,9 +434,8 @@ static void fill_output(struct recv *r)
         output_fill(&r->output);
     }
     if (r->output.is_malformed && r->state == RUNNING) {
-        fail_after_output(
-                r, bytes_text("the node sent a truncated record; are the node and this command "
-                              "of the same version?"));
+        fail_after_output(r, "the node sent a truncated record; are the node and this command "
+                             "of the same version?");
     }
 }
 
@@ -505,7 +500,7 @@ static void on_write_failed(struct recv *r, int reason)
         return;
     }
     (void)error_set(&err, ERR_IO, "cannot write to standard output: %s", strerror(reason));
-    fail_now(r, bytes_text(err.text));
+    fail_now(r, err.text);
 }
 
 /* Writes some output. Call this when poll reports that the output is writable. */
@@ -538,7 +533,7 @@ static void on_deadline(struct recv *r)
         (void)error_set(&err, ERR_NOT_FOUND, "timed out before any source of %s started%s%s",
                 r->options->stage, r->waiting.text[0] == '\0' ? "" : ": ", r->waiting.text);
     }
-    fail_now(r, bytes_text(err.text));
+    fail_now(r, err.text);
     r->exit = CLI_EXIT_TIMED_OUT;
 }
 

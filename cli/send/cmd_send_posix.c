@@ -139,11 +139,8 @@ static int check_input(const struct send_input_options *options, struct error *e
     struct rows rows;
     int rc = 0;
 
-    if (options->spool != NULL) {
-        return CLI_EXIT_DONE;
-    }
     rows_init(&rows, &options->rows, SHUFFLE_BODY_MAX);
-    for (size_t i = 0; rc == 0 && i < files_count(options); i++) {
+    for (size_t i = 0; rc == 0 && i < send_input_count(options); i++) {
         const char *path = send_input_path_at(options, i);
         int reason = check_readable(path);
 

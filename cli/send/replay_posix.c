@@ -19,7 +19,6 @@ static bool has_marker(const char *directory, const char *marker)
 
 static int check_path(const struct record_key_options *keys, const char *path, bool is_directory)
 {
-    bool reads_header = keys->kind == RECORD_KEY_CSV && (keys->name != NULL || keys->has_header);
     char resolved[PATH_MAX];
     const char *directory;
     const char *name;
@@ -32,7 +31,7 @@ static int check_path(const struct record_key_options *keys, const char *path, b
     if (name == NULL || strcmp(name + 1, REPLAY_DIRECTORY) != 0) {
         return CLI_EXIT_DONE;
     }
-    if (!reads_header && has_marker(directory, REPLAY_HAS_HEADER)) {
+    if (!record_key_has_header(keys) && has_marker(directory, REPLAY_HAS_HEADER)) {
         return cmd_fail(CLI_EXIT_FAILURE,
                 "%s holds input that a pipe has set aside, and its CSV header would be sent as a "
                 "record; repeat the flags of the first send, such as --csv --key-field NAME, or "

@@ -212,9 +212,9 @@ static void on_start(struct send *s, const char *sinks)
         s->deadline_ms = UINT64_MAX;
         s->started_ms = client_now_ms();
         progress_report_resumed(&s->progress, s->options->files.stage);
-        s->has_event_error = (s->follower != NULL ? send_follow_begin(s->follower, &s->failure)
-                                                  : send_input_begin(&s->files, bytes_text(sinks),
-                                                            &s->failure)) != 0;
+        s->has_event_error =
+                (s->follower != NULL ? send_follow_begin(s->follower, &s->failure)
+                                     : send_input_begin(&s->files, sinks, &s->failure)) != 0;
     }
 }
 
@@ -222,8 +222,7 @@ static void on_report(struct send *s, const char *json)
 {
     if (answer_has_field(bytes_text(json), "node")) {
         free(s->summary);
-        s->summary = xcalloc(1, strlen(json) + 1);
-        (void)strcpy(s->summary, json);
+        s->summary = xmalloc_check(strdup(json));
     } else if (s->failure.text[0] == '\0') {
         s->exit = CLI_EXIT_FAILURE;
         (void)error_set(&s->failure, ERR_INVALID, "cannot parse the node's report of the sinks");

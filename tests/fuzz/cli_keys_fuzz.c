@@ -72,7 +72,7 @@ static void take(struct input *in, struct record_key_finder *keys, struct result
     struct input_record record;
 
     while ((result->last = input_next(in, &record)) == INPUT_RECORD) {
-        if (in->count == 1 && record_key_has_header(keys)) {
+        if (in->count == 1 && record_key_has_header(&keys->options)) {
             take_header(keys, record.body);
         } else {
             add_record(result, keys, &record);

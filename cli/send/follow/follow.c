@@ -529,7 +529,7 @@ static bool adopt_columns(struct follow *f, struct row *row)
     struct record_key_finder *keys = &f->rows->keys;
 
     if (f->reading.samples != 1 || f->rows->error != ROWS_BAD_KEY ||
-            keys->options.kind != RECORD_KEY_CSV || record_key_has_header(keys) ||
+            keys->options.kind != RECORD_KEY_CSV || record_key_has_header(&keys->options) ||
             !(f->options.skips_bad || f->state == FOLLOW_PRIMING || f->skip > 0)) {
         return false;
     }

@@ -58,18 +58,13 @@ static void add_bytes(struct head *h, struct bytes next)
     hash_stream_add(h->hash, bytes_of(next.data, used));
 }
 
-static bool has_header(const struct record_key_options *keys)
-{
-    return keys->kind == RECORD_KEY_CSV && (keys->has_header || keys->name != NULL);
-}
-
 /* Sets the fields `begin` and `head`. */
 static int read_head(const struct follow_log *log, struct follow_file *file, struct error *err)
 {
     struct head h = {.hash = hash_stream_open(),
             .terminator = log->rows->ends_with_nul ? '\0' : '\n',
             .lines_to_skip = log->rows->lines_to_skip,
-            .lines_wanted = has_header(&log->rows->keys) ? 2 : 1};
+            .lines_wanted = record_key_has_header(&log->rows->keys) ? 2 : 1};
     uint8_t buffer[READ_BYTES];
     size_t size = sizeof(buffer);
     int rc = 0;

@@ -118,7 +118,7 @@ static int list_files(void *context, follow_add_function *add, void *listing, st
 /* A path is a pattern if it has a wildcard after its longest part that exists. */
 static bool is_pattern(const char *path)
 {
-    char *part = memcpy(xmalloc(strlen(path) + 1), path, strlen(path) + 1);
+    char *part = xmalloc_check(strdup(path));
     struct stat st;
     size_t size;
 

@@ -15,7 +15,7 @@ const char *send_input_shown_name(const char *path)
     return send_input_is_stdin(path) ? "standard input" : path;
 }
 
-size_t files_count(const struct send_input_options *options)
+size_t send_input_count(const struct send_input_options *options)
 {
     return options->paths_count == 0 ? 1 : options->paths_count;
 }
@@ -78,7 +78,7 @@ static bool is_terminal(const char *path)
 
 bool send_input_include_terminal(const struct send_input_options *options)
 {
-    for (size_t i = 0; options->spool == NULL && i < files_count(options); i++) {
+    for (size_t i = 0; options->spool == NULL && i < send_input_count(options); i++) {
         if (is_terminal(send_input_path_at(options, i))) {
             return true;
         }

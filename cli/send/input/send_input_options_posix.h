@@ -42,7 +42,7 @@ struct send_input_options {
 
 /* These two return the number of files and the path of each. Without paths, standard input is the
  * only file. */
-size_t files_count(const struct send_input_options *options);
+size_t send_input_count(const struct send_input_options *options);
 const char *send_input_path_at(const struct send_input_options *options, size_t i);
 
 bool send_input_is_stdin(const char *path);

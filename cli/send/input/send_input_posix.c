@@ -348,14 +348,13 @@ int send_input_committed(struct send_input *f, uint64_t records, struct error *e
                    : spool_queue_committed(&spool->queue, before + records, err);
 }
 
-int send_input_begin(struct send_input *f, struct bytes sinks, struct error *err)
+int send_input_begin(struct send_input *f, const char *sinks, struct error *err)
 {
     uint64_t committed = 0;
     int rc;
 
     (void)weft_source_committed(f->source, &committed);
-    f->sinks = xcalloc(1, sinks.size + 1);
-    (void)snprintf(f->sinks, sinks.size + 1, "%.*s", (int)sinks.size, (const char *)sinks.data);
+    f->sinks = xmalloc_check(strdup(sinks));
     rc = open_first(f, committed, err);
     set_line_limit(f);
     return rc;
@@ -614,7 +613,7 @@ static int next_input(struct send_input *f, struct error *err)
     if (f->options->spool != NULL) {
         return next_spooled(f, err);
     }
-    return f->next < files_count(f->options) ? open_next(f, err) : end_of_input(f, err);
+    return f->next < send_input_count(f->options) ? open_next(f, err) : end_of_input(f, err);
 }
 
 /* Committed records are only skipped, so reading them does not have to wait for a sink. */

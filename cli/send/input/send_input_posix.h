@@ -61,7 +61,7 @@ void send_input_init(struct send_input *f, const struct send_input_options *opti
 void send_input_close(struct send_input *f);
 
 /* Opens the first file. `sinks` is the text of the node's STATE frame, which lists the sinks. */
-int send_input_begin(struct send_input *f, struct bytes sinks, struct error *err);
+int send_input_begin(struct send_input *f, const char *sinks, struct error *err);
 
 /* Skips the records that are already committed under the source's name. Call this before
  * send_input_begin. Returns 1 if the input has no other records, 0 if it may have, or an error. */

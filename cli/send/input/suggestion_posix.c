@@ -112,7 +112,7 @@ static void print_command(const struct send_input_options *options, size_t index
     bool is_alone = options->paths_count <= 1;
 
     if (is_alone) {
-        print_converter(options->paths_count == 0 ? "-" : options->paths[index], rejection, out);
+        print_converter(send_input_path_at(options, index), rejection, out);
         (void)fputs(" | ", out);
     }
     (void)fputs("weft send", out);

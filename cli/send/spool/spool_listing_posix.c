@@ -137,11 +137,9 @@ static const struct dirent *next_entry(DIR *list)
 
 static void append(struct spool_listing *l, const char *name, enum spool_state state)
 {
-    size_t size = strlen(name) + 1;
-
     l->entries = array_grow(l->entries, l->count, sizeof(*l->entries));
     l->entries[l->count++] =
-            (struct spool_entry){.name = memcpy(xmalloc(size), name, size), .state = state};
+            (struct spool_entry){.name = xmalloc_check(strdup(name)), .state = state};
 }
 
 /* readdir may miss a file that arrives while it runs, and yet return one that arrives later. To

@@ -145,7 +145,7 @@ TEST(files_with_different_columns_are_rejected)
     bool is_first;
 
     record_key_init(&keys, &options);
-    assert_true(record_key_has_header(&keys));
+    assert_true(record_key_has_header(&keys.options));
     assert_int_equal(record_key_take_header(&keys, bytes_text("id,city"), &is_first, &err), 0);
     assert_true(is_first);
     assert_int_equal(

@@ -31,9 +31,9 @@ TEST(a_raw_record_is_acknowledged_after_its_last_byte)
     output_written(&o, 1);
     assert_int_equal(o.written_records, 1);
     assert_int_equal(output_records(&o), 2);
-    assert_true(output_has_records(&o));
+    assert_int_equal(output_pending(&o).size, 16);
     output_written(&o, 16);
-    assert_false(output_has_records(&o));
+    assert_int_equal(output_pending(&o).size, 0);
     assert_int_equal(o.written_bytes, w.size);
     output_close(&o);
 }
