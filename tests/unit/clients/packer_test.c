@@ -13,6 +13,7 @@ static struct bytes body_of(size_t size)
     return bytes_of(body, size);
 }
 
+/* docs/internals/wire.md has the first frame, with stream 1. */
 TEST(the_head_is_written_when_the_frame_is_closed)
 {
     struct packer p = {0};
@@ -112,4 +113,17 @@ TEST(a_record_that_does_not_fit_leaves_the_frame_empty)
     assert_false(packer_add_hashed(&p, 1, large));
     assert_false(packer_add_laminar(&p, 1, 1, large));
     assert_int_equal(packer_close(&p), 0);
+}
+
+TEST(a_frame_is_filled_up_to_its_limit)
+{
+    size_t room = PACKER_ROOM_BYTES - PACKER_HEAD_BYTES;
+    struct packer p = {0};
+
+    packer_begin(&p, memory, PACKER_ROOM_BYTES);
+    assert_false(packer_add_whole(&p, bytes_of(body, room - 3)));
+    assert_true(packer_add_whole(&p, bytes_of(body, room - 4)));
+    assert_false(packer_add_whole(&p, bytes_of(body, 0)));
+    assert_int_equal(packer_close(&p), PACKER_ROOM_BYTES);
+    assert_true(p.records == 1);
 }

@@ -75,3 +75,81 @@ TEST(a_truncated_raw_record_is_not_written)
     assert_int_equal(output_pending(&o).size, OUTPUT_RAW_HEAD_BYTES + 1);
     output_close(&o);
 }
+
+/* Writes the output in portions, and counts the records that are written whole. */
+TEST(written_records_are_counted_whole)
+{
+    struct writer w = writer_of(frame, sizeof(frame));
+    static const uint64_t taken[] = {0, 0, 0, 1, 2, 2, 2, 2, 3};
+
+    shuffle_record_put_whole(&w, bytes_text("ab"));
+    shuffle_record_put_whole(&w, bytes_text(""));
+    shuffle_record_put_whole(&w, bytes_text("cde"));
+    for (size_t portion = 1; portion <= 8; portion++) {
+        struct output o;
+        size_t written = 0;
+
+        output_init(&o, OUTPUT_LINES);
+        output_take(&o, writer_bytes(&w));
+        output_fill(&o);
+        assert_false(output_has_frame(&o));
+        while (output_pending(&o).size > 0) {
+            size_t left = output_pending(&o).size;
+            size_t size = left < portion ? left : portion;
+
+            assert_memory_equal(output_pending(&o).data, &"ab\n\ncde\n"[written], size);
+            output_written(&o, size);
+            written += size;
+            assert_true(o.written_records == taken[written]);
+        }
+        assert_int_equal(written, 8);
+        assert_true(o.written_bytes == w.size);
+        output_close(&o);
+    }
+}
+
+TEST(a_record_without_room_waits_for_the_next_batch)
+{
+    size_t size = 3 * (size_t)OUTPUT_BATCH_BYTES / 4;
+    struct writer w = writer_of(frame, sizeof(frame));
+    size_t written = 0;
+    struct output o;
+
+    memset(large, 'x', size);
+    shuffle_record_put_whole(&w, bytes_of(large, size));
+    shuffle_record_put_whole(&w, bytes_of(large, size));
+    output_init(&o, OUTPUT_LINES);
+    output_take(&o, writer_bytes(&w));
+    while (output_fill(&o), output_pending(&o).size > 0) {
+        assert_true(output_pending(&o).size <= OUTPUT_BATCH_BYTES);
+        written += output_pending(&o).size;
+        output_written(&o, output_pending(&o).size);
+    }
+    assert_false(output_has_frame(&o));
+    assert_int_equal(written, 2 * (size + 1));
+    assert_true(o.written_records == 2 && o.written_bytes == w.size);
+    output_close(&o);
+}
+
+TEST(truncated_records_are_malformed)
+{
+    struct writer w = writer_of(frame, sizeof(frame));
+
+    shuffle_record_put_whole(&w, bytes_text("abc"));
+    shuffle_record_put_whole(&w, bytes_text("de"));
+    for (size_t size = 0; size <= w.size; size++) {
+        uint8_t *cut = malloc(size == 0 ? 1 : size); /* its end is guarded */
+        struct output o;
+
+        assert_non_null(cut);
+        memcpy(cut, frame, size);
+        output_init(&o, OUTPUT_LINES);
+        output_take(&o, bytes_of(cut, size));
+        output_fill(&o);
+        assert_int_equal(o.is_malformed,
+                size != 0 && size != SHUFFLE_WHOLE_HEAD_BYTES + 3 && size != w.size);
+        assert_false(output_has_frame(&o));
+        output_close(&o);
+        free(cut);
+    }
+}
