@@ -48,6 +48,7 @@ static inline void peer_start(struct peer *p, peer_program *program, const void 
     assert_int_equal(pipe(in), 0);
     assert_int_equal(pipe(out), 0);
     assert_int_equal(pipe(err), 0);
+    (void)signal(SIGPIPE, SIG_IGN); /* Either process may write after the other has closed. */
     (void)fflush(NULL);
     p->pid = fork();
     assert_true(p->pid >= 0);
@@ -55,7 +56,6 @@ static inline void peer_start(struct peer *p, peer_program *program, const void 
         struct client client;
         int code;
 
-        (void)signal(SIGPIPE, SIG_IGN);
         (void)dup2(in[0], STDIN_FILENO);
         (void)dup2(out[1], STDOUT_FILENO);
         (void)dup2(err[1], STDERR_FILENO);
@@ -169,7 +169,7 @@ static inline void peer_expect_end(struct peer *p, int code, const char *errors)
 static inline void peer_expect_error(struct peer *p, int code, const char *error)
 {
     assert_int_equal(peer_end(p), code);
-    assert_non_null(strstr(p->errors, error));
+    assert_contains(p->errors, error);
 }
 
 /* --- frames from the program --- */

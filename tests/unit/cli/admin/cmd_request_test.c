@@ -121,96 +121,76 @@ static const struct question questions[] = {
                 "{\"value\":\"Z\u00fcrich \U0001f600\"}", 0, "Z\u00fcrich \U0001f600\n", ""},
 };
 
-/* Starts a node, and the command with an empty standard input. */
-static void ask(struct fake_node *f, const char *line)
+static struct fake_node fake;
+
+static int set_up_without_node(void **state)
 {
-    open_fake(f);
-    listen_here(f);
-    start(f, line, "");
+    open_fake(&fake);
+    return 0;
 }
 
-/* The same without a node. */
-static void ask_nobody(struct fake_node *f, const char *line)
+static int set_up(void **state)
 {
-    open_fake(f);
-    start(f, line, "");
+    open_fake(&fake);
+    listen_here(&fake);
+    return 0;
 }
 
-static int end(struct fake_node *f)
+static int tear_down(void **state)
 {
-    int code = peer_end(&f->p);
-
-    close_fake(f);
-    return code;
+    close_fake(&fake);
+    return 0;
 }
 
-static void expect_end(struct fake_node *f, int code, const char *errors)
-{
-    peer_expect_end(&f->p, code, errors);
-    close_fake(f);
-}
-
-static void expect_error(struct fake_node *f, int code, const char *error)
-{
-    peer_expect_error(&f->p, code, error);
-    close_fake(f);
-}
-
-TEST(a_request_prints_its_answer)
+TEST_WITH(a_request_prints_its_answer, set_up, tear_down)
 {
     for (size_t i = 0; i < COUNT_OF(questions); i++) {
         const struct question *row = &questions[i];
-        struct fake_node f;
 
         print_message("  %s\n", row->line);
-        open_fake(&f);
-        listen_here(&f);
-        start(&f, row->line, "from\ninput\n");
-        expect_call(&f, row->call);
-        f.call++;
-        answer(&f, 0, "\"of another call\"");
-        f.call--;
-        answer(&f, row->answer_exit, row->answer);
-        (void)shutdown(f.p.node.fd, SHUT_RDWR);
-        expect_end(&f, row->exit, row->err);
-        assert_string_equal(f.p.output, row->out);
+        start(&fake, row->line, "from\ninput\n");
+        expect_call(&fake, row->call);
+        fake.call++;
+        answer(&fake, 0, "\"of another call\"");
+        fake.call--;
+        answer(&fake, row->answer_exit, row->answer);
+        (void)shutdown(fake.p.node.fd, SHUT_RDWR);
+        peer_expect_end(&fake.p, row->exit, row->err);
+        assert_string_equal(fake.p.output, row->out);
     }
 }
 
-TEST(an_answer_in_several_frames_is_joined)
+TEST_WITH(an_answer_in_several_frames_is_joined, set_up, tear_down)
 {
-    struct fake_node f;
-
-    ask(&f, "members -o json");
-    expect_call(&f, "{\"cmd\":\"members\"}");
-    answer_part(&f, 0, false, "[{\"gossip_id\":");
-    answer_part(&f, 0, false, "");
-    answer(&f, 0, "\"node-1\"}]");
-    expect_end(&f, 0, "");
-    assert_string_equal(f.p.output, "[{\"gossip_id\":\"node-1\"}]\n");
+    start(&fake, "members -o json", "");
+    expect_call(&fake, "{\"cmd\":\"members\"}");
+    answer_part(&fake, 0, false, "[{\"gossip_id\":");
+    answer_part(&fake, 0, false, "");
+    answer(&fake, 0, "\"node-1\"}]");
+    peer_expect_end(&fake.p, 0, "");
+    assert_string_equal(fake.p.output, "[{\"gossip_id\":\"node-1\"}]\n");
 }
 
 static void expect_unreadable(const char *line, const char *format, const char *json)
 {
     char words[PEER_TEXT_BYTES];
     struct shuffle_wire_call call;
-    struct fake_node f;
 
     (void)snprintf(words, sizeof(words), "%s -o %s", line, format);
     print_message("  %s: %s\n", words, json);
-    ask(&f, words);
-    peer_expect(&f.p, SHUFFLE_TAG_CALL, &call);
-    f.call = call.id;
-    answer(&f, 0, json);
-    (void)shutdown(f.p.node.fd, SHUT_RDWR);
-    expect_end(&f, CLI_EXIT_NO_NODE,
+    start(&fake, words, "");
+    peer_expect(&fake.p, SHUFFLE_TAG_CALL, &call);
+    fake.call = call.id;
+    answer(&fake, 0, json);
+    (void)shutdown(fake.p.node.fd, SHUT_RDWR);
+    peer_expect_end(&fake.p, CLI_EXIT_NO_NODE,
             "weft: cannot parse the answer: the program at this socket is not "
             "a compatible Weft node\n");
-    assert_string_equal(f.p.output, "");
+    assert_string_equal(fake.p.output, "");
 }
 
 /* Alternates between text and JSON, so that each command and each answer has both. */
-TEST(an_unreadable_answer_fails_every_command)
+TEST_WITH(an_unreadable_answer_fails_every_command, set_up, tear_down)
 {
     static const char *const lines[] = {"members", "info", "info --checkpoints", "kv get a",
             "kv set a b", "kv del a", "kv ls", "kv watch", "health", "barrier", "leave"};
@@ -236,41 +216,36 @@ TEST(an_unreadable_answer_fails_every_command)
     }
 }
 
-TEST(a_missing_node_gives_exit_code_3_and_the_path)
+TEST_WITH(a_missing_node_gives_exit_code_3_and_the_path, set_up_without_node, tear_down)
 {
     static const char *const lines[] = {
             "members", "info", "kv get a", "kv watch", "health", "barrier", "leave"};
 
     for (size_t i = 0; i < COUNT_OF(lines); i++) {
-        struct fake_node f;
-
-        ask_nobody(&f, lines[i]);
-        expect_error(&f, CLI_EXIT_NO_NODE, f.path);
-        assert_non_null(strstr(f.p.errors, "weft run"));
+        start(&fake, lines[i], "");
+        peer_expect_error(&fake.p, CLI_EXIT_NO_NODE, fake.path);
+        assert_contains(fake.p.errors, "weft run");
     }
 }
 
 /* A node that has just started has no socket yet. */
-TEST(a_command_with_timeout_waits_for_the_node_to_start)
+TEST_WITH(a_command_with_timeout_waits_for_the_node_to_start, set_up_without_node, tear_down)
 {
-    struct fake_node f;
-
-    ask_nobody(&f, "members -o json --wait 1");
-    peer_expect_silence(f.p.err, 200);
-    listen_here(&f);
-    take(&f);
-    expect_call(&f, "{\"cmd\":\"members\"}");
-    answer(&f, 0, "[" ACTIVE "]");
-    assert_int_equal(end(&f), CLI_EXIT_DONE);
+    start(&fake, "members -o json --wait 1", "");
+    peer_expect_silence(fake.p.err, 200);
+    listen_here(&fake);
+    take(&fake);
+    expect_call(&fake, "{\"cmd\":\"members\"}");
+    answer(&fake, 0, "[" ACTIVE "]");
+    assert_int_equal(peer_end(&fake.p), CLI_EXIT_DONE);
 }
 
-TEST(the_wait_for_a_missing_node_ends_at_the_timeout)
+TEST_WITH(the_wait_for_a_missing_node_ends_at_the_timeout, set_up_without_node, tear_down)
 {
     uint64_t began_ms = client_now_ms();
-    struct fake_node f;
 
-    ask_nobody(&f, "members --wait 1 --timeout 50ms");
-    assert_int_equal(end(&f), CLI_EXIT_NO_NODE);
+    start(&fake, "members --wait 1 --timeout 50ms", "");
+    assert_int_equal(peer_end(&fake.p), CLI_EXIT_NO_NODE);
     assert_true(client_now_ms() < began_ms + CMD_GRACE_MS);
 }
 
@@ -280,7 +255,7 @@ struct silence {
 };
 
 /* 3 for a plain request without an answer, 5 for a command that waits for an event. */
-TEST(a_silent_node_and_a_long_wait_have_different_exit_codes)
+TEST_WITH(a_silent_node_and_a_long_wait_have_different_exit_codes, set_up, tear_down)
 {
     static const struct silence silences[] = {
             {"members --timeout 50ms", CLI_EXIT_NO_NODE},
@@ -292,15 +267,13 @@ TEST(a_silent_node_and_a_long_wait_have_different_exit_codes)
     };
 
     for (size_t i = 0; i < COUNT_OF(silences); i++) {
-        struct fake_node f;
-
-        ask(&f, silences[i].line);
-        expect_error(&f, silences[i].exit, "50ms");
+        start(&fake, silences[i].line, "");
+        peer_expect_error(&fake.p, silences[i].exit, "50ms");
     }
 }
 
 /* The listen backlog of a stopped node is full. */
-TEST(the_wait_for_a_busy_node_ends_at_the_timeout)
+TEST_WITH(the_wait_for_a_busy_node_ends_at_the_timeout, set_up, tear_down)
 {
     static const struct silence silences[] = {
             {"health --timeout 50ms", CLI_EXIT_NO_NODE},
@@ -311,119 +284,91 @@ TEST(the_wait_for_a_busy_node_ends_at_the_timeout)
             {"send words --timeout 50ms", CLI_EXIT_TIMED_OUT},
             {"recv words --timeout 50ms", CLI_EXIT_TIMED_OUT},
     };
-    struct fake_node f;
 
-    open_fake(&f);
-    listen_here(&f);
-    fill_backlog(&f);
+    fill_backlog(&fake);
     for (size_t i = 0; i < COUNT_OF(silences); i++) {
         print_message("  %s\n", silences[i].line);
-        start_program(&f, program, silences[i].line);
-        peer_expect_error(&f.p, silences[i].exit, "50ms");
+        start_program(&fake, program, silences[i].line);
+        peer_expect_error(&fake.p, silences[i].exit, "50ms");
     }
-    close_fake(&f);
 }
 
-TEST(a_watch_prints_a_line_for_each_change_up_to_count)
+TEST_WITH(a_watch_prints_a_line_for_each_change_up_to_count, set_up, tear_down)
 {
-    struct fake_node f;
-
-    ask(&f, "kv watch p: --count 2");
-    expect_call(&f, "{\"cmd\":\"kv_watch\",\"prefix\":\"p:\"}");
-    answer_part(&f, 0, false, "{\"key\":\"p:a\"}");
-    answer_part(&f, 0, false, "{\"key\":\"p:b\"}");
-    assert_int_equal(end(&f), CLI_EXIT_DONE);
-    assert_string_equal(f.p.output, "{\"key\":\"p:a\"}\n{\"key\":\"p:b\"}\n");
+    start(&fake, "kv watch p: --count 2", "");
+    expect_call(&fake, "{\"cmd\":\"kv_watch\",\"prefix\":\"p:\"}");
+    answer_part(&fake, 0, false, "{\"key\":\"p:a\"}");
+    answer_part(&fake, 0, false, "{\"key\":\"p:b\"}");
+    assert_int_equal(peer_end(&fake.p), CLI_EXIT_DONE);
+    assert_string_equal(fake.p.output, "{\"key\":\"p:a\"}\n{\"key\":\"p:b\"}\n");
 }
 
 static void watch(struct fake_node *f)
 {
-    ask(f, "kv watch");
+    start(f, "kv watch", "");
     expect_call(f, "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}");
 }
 
-TEST(a_watch_fails_when_its_node_ends)
+TEST_WITH(a_watch_fails_when_its_node_ends, set_up, tear_down)
 {
-    struct fake_node f;
-
-    watch(&f);
-    answer_part(&f, 0, false, "{\"key\":\"p:a\"}");
-    (void)shutdown(f.p.node.fd, SHUT_RDWR);
-    expect_end(&f, CLI_EXIT_FAILURE,
+    watch(&fake);
+    answer_part(&fake, 0, false, "{\"key\":\"p:a\"}");
+    (void)shutdown(fake.p.node.fd, SHUT_RDWR);
+    peer_expect_end(&fake.p, CLI_EXIT_FAILURE,
             "weft: the watch was closed, because the node stopped or because "
             "the changes were read too slowly\n");
 }
 
-TEST(a_watch_without_an_answer_reports_that)
+TEST_WITH(a_watch_without_an_answer_reports_that, set_up, tear_down)
 {
-    struct fake_node f;
-
-    watch(&f);
-    (void)shutdown(f.p.node.fd, SHUT_RDWR);
-    expect_end(&f, CLI_EXIT_FAILURE, "weft: the node closed the connection before answering\n");
+    watch(&fake);
+    (void)shutdown(fake.p.node.fd, SHUT_RDWR);
+    peer_expect_end(
+            &fake.p, CLI_EXIT_FAILURE, "weft: the node closed the connection before answering\n");
 }
 
-TEST(a_watch_with_closed_output_ends_with_success)
+TEST_WITH(a_watch_with_closed_output_ends_with_success, set_up, tear_down)
 {
-    struct fake_node f;
-
-    watch(&f);
-    peer_close_out(&f.p);
-    expect_end(&f, CLI_EXIT_DONE, "");
+    watch(&fake);
+    peer_close_out(&fake.p);
+    peer_expect_end(&fake.p, CLI_EXIT_DONE, "");
 }
 
 /* Starts the command with a socket as standard output whose other end is closed. */
 static void ask_unread(struct fake_node *f, const char *line)
 {
-    open_fake(f);
-    listen_here(f);
     start_program(f, unread_program, line);
     take(f);
 }
 
 /* poll returns POLLERR for a pipe without a reader, and POLLHUP for a socket. */
-TEST(a_watch_that_writes_to_a_closed_socket_ends)
+TEST_WITH(a_watch_that_writes_to_a_closed_socket_ends, set_up, tear_down)
 {
-    struct fake_node f;
-
-    ask_unread(&f, "kv watch");
-    expect_end(&f, CLI_EXIT_DONE, "");
+    ask_unread(&fake, "kv watch");
+    peer_expect_end(&fake.p, CLI_EXIT_DONE, "");
 }
 
-TEST(closed_output_does_not_change_the_exit_code)
+TEST_WITH(closed_output_does_not_change_the_exit_code, set_up, tear_down)
 {
-    struct fake_node f;
-
-    ask_unread(&f, "barrier -o json");
-    expect_call(&f, "{\"cmd\":\"barrier\"}");
-    answer(&f, CLI_EXIT_FAILURE, "{\"outcome\":\"aborted\"}");
-    expect_end(&f, CLI_EXIT_FAILURE, "");
+    ask_unread(&fake, "barrier -o json");
+    expect_call(&fake, "{\"cmd\":\"barrier\"}");
+    answer(&fake, CLI_EXIT_FAILURE, "{\"outcome\":\"aborted\"}");
+    peer_expect_end(&fake.p, CLI_EXIT_FAILURE, "");
 }
 
 /* After the answer, the command waits until the node closes the connection. */
-TEST(leave_returns_when_the_node_has_ended)
+TEST_WITH(leave_returns_when_the_node_has_ended, set_up, tear_down)
 {
-    struct fake_node f;
-
-    ask(&f, "leave");
-    expect_call(&f, "{\"cmd\":\"leave\"}");
-    answer(&f, 0, "{\"state\":\"left\"}");
-    peer_expect_silence(f.p.err, 100);
-    (void)shutdown(f.p.node.fd, SHUT_RDWR);
-    assert_int_equal(end(&f), CLI_EXIT_DONE);
+    start(&fake, "leave", "");
+    expect_call(&fake, "{\"cmd\":\"leave\"}");
+    answer(&fake, 0, "{\"state\":\"left\"}");
+    peer_expect_silence(fake.p.err, 100);
+    (void)shutdown(fake.p.node.fd, SHUT_RDWR);
+    assert_int_equal(peer_end(&fake.p), CLI_EXIT_DONE);
 }
 
-TEST(a_value_that_is_not_utf8_is_rejected)
+TEST_WITH(a_value_that_is_not_utf8_is_rejected, set_up_without_node, tear_down)
 {
-    struct fake_node f;
-
-    open_fake(&f);
-    start(&f, "kv set a -", "\xff\n");
-    expect_error(&f, CLI_EXIT_FAILURE, "UTF-8");
-}
-
-int main(void)
-{
-    (void)signal(SIGPIPE, SIG_IGN);
-    return tests_run(NULL, NULL);
+    start(&fake, "kv set a -", "\xff\n");
+    peer_expect_error(&fake.p, CLI_EXIT_FAILURE, "UTF-8");
 }

@@ -206,7 +206,7 @@ TEST(wrong_usage_is_rejected_with_a_hint)
         print_message("  %s\n", refused[i].line);
         assert_int_equal(parse(&line, refused[i].line), ERR_INVALID);
         print_message("    %s\n", line.err.text);
-        assert_non_null(strstr(line.err.text, refused[i].part));
+        assert_contains(line.err.text, refused[i].part);
     }
 }
 
@@ -366,8 +366,8 @@ TEST(the_help_lists_every_verb)
 
     help_of("weft --help", help, sizeof(help));
     for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
-        assert_non_null(strstr(help, cli_verbs[id].name));
-        assert_non_null(strstr(help, cli_verbs[id].summary));
+        assert_contains(help, cli_verbs[id].name);
+        assert_contains(help, cli_verbs[id].summary);
     }
 }
 
@@ -381,7 +381,7 @@ TEST(the_help_fits_80_columns_except_for_examples)
         (void)snprintf(
                 text, sizeof(text), "weft help %s", id < CLI_VERBS ? cli_verbs[id].name : "--help");
         help_of(text, help, sizeof(help));
-        assert_non_null(strstr(help, "\nexample: "));
+        assert_contains(help, "\nexample: ");
         for (const char *c = help; strncmp(c, "\nexample: ", 10) != 0; c++) {
             column += ((unsigned char)*c & 0xC0) != 0x80;
             column = *c == '\n' ? 0 : column;
@@ -395,13 +395,13 @@ TEST(the_help_of_a_verb_lists_its_flags_only)
     char help[8192];
 
     help_of("weft members -h", help, sizeof(help));
-    assert_non_null(strstr(help, "usage: weft members [FLAG"));
-    assert_non_null(strstr(help, "--wait N"));
-    assert_non_null(strstr(help, "--socket PATH"));
-    assert_non_null(strstr(help, "example: weft members"));
+    assert_contains(help, "usage: weft members [FLAG");
+    assert_contains(help, "--wait N");
+    assert_contains(help, "--socket PATH");
+    assert_contains(help, "example: weft members");
     assert_null(strstr(help, "--ttl"));
     help_of("weft kv get -h", help, sizeof(help));
-    assert_non_null(strstr(help, "usage: weft kv get KEY [FLAG"));
+    assert_contains(help, "usage: weft kv get KEY [FLAG");
 }
 
 TEST(the_help_of_a_group_lists_its_verbs)
@@ -409,7 +409,7 @@ TEST(the_help_of_a_group_lists_its_verbs)
     char help[8192];
 
     help_of("weft kv --help", help, sizeof(help));
-    assert_non_null(strstr(help, "kv watch"));
+    assert_contains(help, "kv watch");
     assert_null(strstr(help, "members"));
 }
 
@@ -484,8 +484,8 @@ TEST(invalid_partition_is_a_usage_error)
     for (size_t i = 0; i < COUNT_OF(values); i++) {
         (void)snprintf(text, sizeof(text), "weft recv a --commit-to d --partition=%s", values[i]);
         assert_int_equal(parse(&line, text), ERR_INVALID);
-        assert_non_null(strstr(line.err.text, "three workers use 0/3, 1/3 and 2/3"));
+        assert_contains(line.err.text, "three workers use 0/3, 1/3 and 2/3");
     }
     assert_int_equal(parse(&line, "weft recv a --partition 0/3"), ERR_INVALID);
-    assert_non_null(strstr(line.err.text, "add --commit-to DIR"));
+    assert_contains(line.err.text, "add --commit-to DIR");
 }

@@ -32,7 +32,7 @@ static void expect(
 
     (void)snprintf(wanted, sizeof(wanted), "%s%s%s", start, name, end);
     print_message("%s\n", name);
-    assert_non_null(strstr(manual->text, wanted));
+    assert_contains(manual->text, wanted);
 }
 
 TEST(every_command_is_in_the_manual)

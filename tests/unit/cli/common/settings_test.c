@@ -99,7 +99,7 @@ TEST(a_missing_config_file_is_a_mistake)
     struct settings *s = settings_open(parse(&p, "weft run -c /nowhere/weft.ini"), NULL);
 
     assert_int_equal(s->report.mistakes, 1);
-    assert_non_null(strstr(conf_report_text(&s->report), "/nowhere/weft.ini"));
+    assert_contains(conf_report_text(&s->report), "/nowhere/weft.ini");
     settings_close(s);
 }
 
@@ -122,7 +122,7 @@ TEST(a_too_long_socket_path_is_rejected)
     memset(configured, 'x', sizeof(configured) - 1);
     configured[sizeof(configured) - 1] = '\0';
     assert_int_equal(socket_path(configured, path, &err), ERR_INVALID);
-    assert_non_null(strstr(err.text, "107 bytes"));
+    assert_contains(err.text, "107 bytes");
 }
 
 /* Runs `check` as a user other than root; -1 if that is not permitted. */

@@ -182,21 +182,21 @@ TEST(info_omits_empty_sections_and_counters)
     char text[TEXT_BYTES];
 
     show(show_info, info, &plain, text);
-    assert_non_null(strstr(text, "node       1 a, active for 1m 01s\n"));
-    assert_non_null(strstr(text, "members  2 live, 0 dead, 3 resets\n"));
-    assert_non_null(strstr(text, "127.0.0.1:7741, plain, protocol auto, "));
-    assert_non_null(strstr(text, "sent     1,204 packets, 2.0 KiB; Syns: 12 in "
-                                 "v0, 1,190 in v1\n"));
-    assert_non_null(strstr(text, "received 1 packets, 1 B; Syns: 1 in v0, 0 in "
-                                 "v1\n"));
-    assert_non_null(strstr(text, "dropped  3 foreign_cluster, 1,000 junk\n"));
-    assert_non_null(strstr(text, "memory     0 B queued of 128.0 MiB; keys of "
-                                 "others 0 B of 64.0 MiB\n"));
+    assert_contains(text, "node       1 a, active for 1m 01s\n");
+    assert_contains(text, "members  2 live, 0 dead, 3 resets\n");
+    assert_contains(text, "127.0.0.1:7741, plain, protocol auto, ");
+    assert_contains(text, "sent     1,204 packets, 2.0 KiB; Syns: 12 in "
+                          "v0, 1,190 in v1\n");
+    assert_contains(text, "received 1 packets, 1 B; Syns: 1 in v0, 0 in "
+                          "v1\n");
+    assert_contains(text, "dropped  3 foreign_cluster, 1,000 junk\n");
+    assert_contains(text, "memory     0 B queued of 128.0 MiB; keys of "
+                          "others 0 B of 64.0 MiB\n");
     assert_null(strstr(text, "truncated"));
     assert_null(strstr(text, "hello"));
     assert_null(strstr(text, "checkpoint"));
     assert_null(strstr(text, "PEER"));
-    assert_non_null(strstr(text, "250 ms  1 2\n"));
+    assert_contains(text, "250 ms  1 2\n");
 }
 
 TEST(info_shows_what_encryption_has_dropped)
@@ -209,9 +209,9 @@ TEST(info_shows_what_encryption_has_dropped)
             "\"dropped\":{\"unencrypted\":0,\"unknown_key\":7,"
             "\"forged\":1200}}}}",
             &plain, text);
-    assert_non_null(strstr(text, "           dropped  1 udp_full\n"
-                                 "encryption key 916cbd839ebdf384\n"
-                                 "           dropped  7 unknown_key, 1,200 forged\n"));
+    assert_contains(text, "           dropped  1 udp_full\n"
+                          "encryption key 916cbd839ebdf384\n"
+                          "           dropped  7 unknown_key, 1,200 forged\n");
 }
 
 static void show_checkpoint_of(const char *checkpoint, char text[TEXT_BYTES])
@@ -236,7 +236,7 @@ TEST(a_stage_lists_all_its_sink_nodes)
     }
     (void)snprintf(json + size, sizeof(json) - size, ",\"2\"]}]}");
     show(show_info, json, &plain, text);
-    assert_non_null(strstr(text, "18446744073709551615 2\n"));
+    assert_contains(text, "18446744073709551615 2\n");
 }
 
 TEST(info_shows_the_latest_checkpoint)
@@ -247,18 +247,18 @@ TEST(info_shows_the_latest_checkpoint)
                        "\"last_duration_us\":2100,\"running\":false,"
                        "\"suspended\":[]}",
             text);
-    assert_non_null(strstr(text, "checkpoint epoch 5 committed in 2.1 ms\n"));
+    assert_contains(text, "checkpoint epoch 5 committed in 2.1 ms\n");
     assert_null(strstr(text, "left out"));
     show_checkpoint_of("{\"epoch\":\"6\",\"last_outcome\":\"aborted\","
                        "\"last_duration_us\":2100,\"running\":true,"
                        "\"last_reason\":\"node 3 is dead\","
                        "\"suspended\":[\"3\",\"4\"]}",
             text);
-    assert_non_null(strstr(text, "checkpoint epoch 6 aborted in 2.1 ms, the next is running\n"
-                                 "           node 3 is dead\n"));
-    assert_non_null(strstr(text, "           left out: nodes 3, 4\n"));
+    assert_contains(text, "checkpoint epoch 6 aborted in 2.1 ms, the next is running\n"
+                          "           node 3 is dead\n");
+    assert_contains(text, "           left out: nodes 3, 4\n");
     show_checkpoint_of("{\"last_outcome\":null,\"running\":true}", text);
-    assert_non_null(strstr(text, "checkpoint the first one is running\n"));
+    assert_contains(text, "checkpoint the first one is running\n");
 }
 
 /* Names and list items are printed by other functions than values. */
@@ -273,8 +273,8 @@ TEST(names_and_items_are_printed_with_escapes)
             "\"stages\":[{\"placement\":[\"\\u001b[2J\",7]}]}",
             &plain, text);
     assert_null(strchr(text, '\x1b'));
-    assert_non_null(strstr(text, "dropped  3 \\x1b[2J\n"));
-    assert_non_null(strstr(text, "left out: nodes \\x1b[2J, , 4\n"));
+    assert_contains(text, "dropped  3 \\x1b[2J\n");
+    assert_contains(text, "left out: nodes \\x1b[2J, , 4\n");
 }
 
 TEST(members_drop_columns_to_fit_a_terminal)
@@ -304,7 +304,7 @@ TEST(a_suspended_member_is_shown)
             "\"state\":\"active\",\"suspended\":true,"
             "\"failed_epochs\":[\"4\",\"5\"]}]",
             &plain, text);
-    assert_non_null(strstr(text, " 3  c     suspended  yes"));
+    assert_contains(text, " 3  c     suspended  yes");
 }
 
 static const char ledger[] = "[{\"epoch\":\"6\",\"leader\":\"1\",\"outcome\":null,"

@@ -174,7 +174,7 @@ TEST(a_long_header_is_cut_in_the_message)
     memset(record + 5, ',', sizeof(record) - 6);
     csv_header_init(&header, bytes_text(record), COMMA);
     assert_int_equal(csv_header_find(&header, bytes_text("city"), &number, &err), ERR_INVALID);
-    assert_non_null(strstr(err.text, "its columns are \"first\", \"\", "));
+    assert_contains(err.text, "its columns are \"first\", \"\", ");
     assert_string_equal(err.text + strlen(err.text) - strlen(", …"), ", …");
     csv_header_close(&header);
 }

@@ -155,9 +155,9 @@ TEST(files_with_different_columns_are_rejected)
     assert_true(bytes_equal_text(key, "a"));
     assert_int_equal(
             record_key_take_header(&keys, bytes_text("city,id"), &is_first, &err), ERR_INVALID);
-    assert_non_null(strstr(err.text, "different columns"));
+    assert_contains(err.text, "different columns");
     assert_int_equal(
             record_key_take_header(&keys, bytes_of("i\0d\0,\0", 6), &is_first, &err), ERR_INVALID);
-    assert_non_null(strstr(err.text, "UTF-16"));
+    assert_contains(err.text, "UTF-16");
     record_key_close(&keys);
 }

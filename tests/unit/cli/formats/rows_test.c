@@ -12,6 +12,8 @@ enum {
     TEXT_BYTES = 1 << 16,
 };
 
+#define COMMA_CSV .kind = RECORD_KEY_CSV, .format = {',', 0}
+
 /* What was read: each key followed by a bar, or the error. */
 struct result {
     char keys[TEXT_BYTES];
@@ -21,18 +23,19 @@ struct result {
     uint64_t quoted_line; /* with a delimiter in quotes; 0 = none */
 };
 
-static void read_rows(
-        struct result *result, const struct rows_options *options, const char *text, size_t portion)
+static struct result result; /* The result of the latest read_rows. */
+
+static void read_rows(const struct rows_options *options, const char *text, size_t portion)
 {
     size_t left = strlen(text);
     size_t used = 0;
     struct rows rows;
     struct row row;
 
-    *result = (struct result){.rc = ROWS_MORE};
+    result = (struct result){.rc = ROWS_MORE};
     rows_init(&rows, options, RECORD_MAX);
     rows_begin(&rows, "t.csv");
-    while (!rows.input.ended && result->rc == ROWS_MORE) {
+    while (!rows.input.ended && result.rc == ROWS_MORE) {
         size_t size = left < portion ? left : portion;
         size_t room;
 
@@ -43,20 +46,20 @@ static void read_rows(
         if (left == 0) {
             input_end(&rows.input);
         }
-        while ((result->rc = rows_next(&rows, &row, &result->err)) > ROWS_MORE) {
-            if (result->rc == ROWS_RECORD) {
+        while ((result.rc = rows_next(&rows, &row, &result.err)) > ROWS_MORE) {
+            if (result.rc == ROWS_RECORD) {
                 if (record_key_is_whole(&options->keys)) {
                     row.key = row.record.body;
                 }
                 for (size_t i = 0; i < row.key.size; i++) {
-                    result->keys[used++] = (char)row.key.data[i];
+                    result.keys[used++] = (char)row.key.data[i];
                 }
-                result->keys[used++] = '|';
+                result.keys[used++] = '|';
             }
         }
     }
-    result->doubts = rows.keyless.count + rows.irregular.count;
-    result->quoted_line = rows.quoted.line;
+    result.doubts = rows.keyless.count + rows.irregular.count;
+    result.quoted_line = rows.quoted.line;
     rows_close(&rows);
 }
 
@@ -83,15 +86,13 @@ TEST(single_column_without_a_header_has_keys)
             {"Ulm;1\n\nBonn;2\nRom\t3\n", "||||", 4},
     };
     struct rows_options options = csv(NULL, ',', 0);
-    struct result *r = malloc(sizeof(*r));
 
     options.keys.field = 1;
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
-        read_rows(r, &options, rows[i].text, TEXT_BYTES);
-        assert_string_equal(r->keys, rows[i].keys);
-        assert_int_equal(r->doubts, rows[i].doubts);
+        read_rows(&options, rows[i].text, TEXT_BYTES);
+        assert_string_equal(result.keys, rows[i].keys);
+        assert_int_equal(result.doubts, rows[i].doubts);
     }
-    free(r);
 }
 
 TEST(byte_order_mark_is_removed_only_from_csv_and_json_records)
@@ -159,16 +160,11 @@ TEST(rows_that_do_not_fit_the_header_are_named)
         struct rows_options options = csv("city", ',', rows[i].escape);
 
         for (size_t portion = 1; portion < 90; portion += 11) {
-            struct result *r = malloc(sizeof(*r));
-
-            read_rows(r, &options, rows[i].text, portion);
-            assert_string_equal(r->keys, rows[i].keys);
-            assert_int_equal(r->doubts, rows[i].doubts);
-            assert_int_equal(r->rc < 0, rows[i].why != NULL);
-            if (rows[i].why != NULL && strstr(r->err.text, rows[i].why) == NULL) {
-                fail_msg("%s", r->err.text);
-            }
-            free(r);
+            read_rows(&options, rows[i].text, portion);
+            assert_string_equal(result.keys, rows[i].keys);
+            assert_int_equal(result.doubts, rows[i].doubts);
+            assert_int_equal(result.rc < 0, rows[i].why != NULL);
+            assert_contains(result.err.text, rows[i].why == NULL ? "" : rows[i].why);
         }
     }
 }
@@ -181,39 +177,30 @@ TEST(keys_of_other_shapes_are_found)
         const char *keys;
         const char *why; /* NULL = no error */
     } rows[] = {
-            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "c,a"}},
-                    "a,b,c\n1,x,\"Ulm\"\n1,,\n",
+            {{.keys = {COMMA_CSV, .name = "c,a"}}, "a,b,c\n1,x,\"Ulm\"\n1,,\n",
                     "Ulm\x1F"
                     "1|\x1F"
                     "1|",
                     NULL},
-            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "a,b"}},
-                    "c,\"a,b\"\n1,Ulm\n", "Ulm|", NULL},
-            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "c,d"}},
-                    "a,b,c\n1,x,\"Ulm\"\n", "", "no column \"d\""},
+            {{.keys = {COMMA_CSV, .name = "a,b"}}, "c,\"a,b\"\n1,Ulm\n", "Ulm|", NULL},
+            {{.keys = {COMMA_CSV, .name = "c,d"}}, "a,b,c\n1,x,\"Ulm\"\n", "", "no column \"d\""},
             {{.keys = {.kind = RECORD_KEY_FIELD, .format = {',', 0}, .numbers = "3,1"}},
                     "1,x,Ulm\n2\n",
                     "Ulm\x1F"
                     "1||",
                     NULL},
-            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .field = 2, .has_header = true}},
-                    "a,b\n1,Ulm\n", "Ulm|", NULL},
-            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .field = 3, .has_header = true}},
-                    "a,b\n1,Ulm\n", "", "has only 2 columns in its header"},
-            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "b"},
-                     .lines_to_skip = 2},
-                    "Sales\n\"\na,b\n1,Ulm\n", "Ulm|", NULL},
+            {{.keys = {COMMA_CSV, .field = 2, .has_header = true}}, "a,b\n1,Ulm\n", "Ulm|", NULL},
+            {{.keys = {COMMA_CSV, .field = 3, .has_header = true}}, "a,b\n1,Ulm\n", "",
+                    "has only 2 columns in its header"},
+            {{.keys = {COMMA_CSV, .name = "b"}, .lines_to_skip = 2}, "Sales\n\"\na,b\n1,Ulm\n",
+                    "Ulm|", NULL},
             {{.keys = {.kind = RECORD_KEY_LINE}, .lines_to_skip = 1}, "a\nb\n", "b|", NULL},
             {{.keys = {.kind = RECORD_KEY_LINE}, .lines_to_skip = 3}, "a\nb", "", NULL},
-            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "b"}},
-                    "sep=;\na;b\n1;Ulm\n", "",
+            {{.keys = {COMMA_CSV, .name = "b"}}, "sep=;\na;b\n1;Ulm\n", "",
                     "; to read this file, add --skip-lines 1 --delimiter ';'"},
-            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .field = 2}},
-                    "sep=;\r\n1;Ulm;10,5\r\n", "",
+            {{.keys = {COMMA_CSV, .field = 2}}, "sep=;\r\n1;Ulm;10,5\r\n", "",
                     "; to read this file, add --skip-lines 1 --delimiter ';'"},
-            {{.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = "b,a"},
-                     .lines_to_skip = 1},
-                    "x\ny\n\na\tb\n1\tUlm\n", "",
+            {{.keys = {COMMA_CSV, .name = "b,a"}, .lines_to_skip = 1}, "x\ny\n\na\tb\n1\tUlm\n", "",
                     "; to read this file, add --skip-lines 3 --delimiter "
                     "'\\t'"},
             {{.keys = {.kind = RECORD_KEY_JSON, .name = "u.n"}},
@@ -232,15 +219,10 @@ TEST(keys_of_other_shapes_are_found)
     };
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
-        struct result *r = malloc(sizeof(*r));
-
-        read_rows(r, &rows[i].options, rows[i].text, TEXT_BYTES);
-        assert_string_equal(r->keys, rows[i].keys);
-        assert_int_equal(r->rc < 0, rows[i].why != NULL);
-        if (rows[i].why != NULL && strstr(r->err.text, rows[i].why) == NULL) {
-            fail_msg("%s", r->err.text);
-        }
-        free(r);
+        read_rows(&rows[i].options, rows[i].text, TEXT_BYTES);
+        assert_string_equal(result.keys, rows[i].keys);
+        assert_int_equal(result.rc < 0, rows[i].why != NULL);
+        assert_contains(result.err.text, rows[i].why == NULL ? "" : rows[i].why);
     }
 }
 
@@ -255,9 +237,8 @@ TEST(key_has_all_of_its_fields_however_many_there_are)
     const struct rows_options options[] = {
             {.keys = {.kind = RECORD_KEY_FIELD, .format = {',', 0}, .numbers = list},
                     .lines_to_skip = 1},
-            {.keys = {.kind = RECORD_KEY_CSV, .format = {',', 0}, .name = list}},
+            {.keys = {COMMA_CSV, .name = list}},
     };
-    struct result *r = malloc(sizeof(*r));
 
     for (int i = 1; i <= FIELDS; i++) {
         (void)sprintf(list + strlen(list), "%d%s", i, i < FIELDS ? "," : "");
@@ -265,10 +246,9 @@ TEST(key_has_all_of_its_fields_however_many_there_are)
     }
     (void)snprintf(table, sizeof(table), "%s\n%s\n", list, list);
     for (size_t i = 0; i < COUNT_OF(options); i++) {
-        read_rows(r, &options[i], table, TEXT_BYTES);
-        assert_string_equal(r->keys, key);
+        read_rows(&options[i], table, TEXT_BYTES);
+        assert_string_equal(result.keys, key);
     }
-    free(r);
 }
 
 TEST(delimiter_in_quotes_is_noticed_only_if_it_affects_the_key)
@@ -300,7 +280,6 @@ TEST(delimiter_in_quotes_is_noticed_only_if_it_affects_the_key)
             {"::1 - - [now] \"GET / HTTP/1.1\" 200\n", "4", ' ', 0},
             {"::1 - - [now] \"GET / HTTP/1.1\" 200\n", "8", ' ', 1},
     };
-    struct result *r = malloc(sizeof(*r));
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
         const struct rows_options options = {.keys = {.kind = RECORD_KEY_FIELD,
@@ -308,13 +287,12 @@ TEST(delimiter_in_quotes_is_noticed_only_if_it_affects_the_key)
                                                      .numbers = rows[i].fields}};
 
         for (size_t portion = 1; portion < 90; portion += 11) {
-            read_rows(r, &options, rows[i].text, portion);
-            if (r->rc != ROWS_MORE || r->quoted_line != rows[i].line) {
+            read_rows(&options, rows[i].text, portion);
+            if (result.rc != ROWS_MORE || result.quoted_line != rows[i].line) {
                 fail_msg("wrong result for %s", rows[i].text);
             }
         }
     }
-    free(r);
 }
 
 TEST(invalid_json_is_rejected_with_its_cause_and_column)
@@ -348,21 +326,18 @@ TEST(invalid_json_is_rejected_with_its_cause_and_column)
             {"{\"k\":\"\\ud800\"}", "has an unpaired surrogate"},
     };
     const struct rows_options options = {.keys = {.kind = RECORD_KEY_JSON, .name = "k"}};
-    struct result *r = malloc(sizeof(*r));
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
-        read_rows(r, &options, rows[i].text, TEXT_BYTES);
-        if (r->rc != ERR_INVALID || strstr(r->err.text, rows[i].why) == NULL) {
-            fail_msg("%s: %s", rows[i].text, r->err.text);
+        read_rows(&options, rows[i].text, TEXT_BYTES);
+        if (result.rc != ERR_INVALID || strstr(result.err.text, rows[i].why) == NULL) {
+            fail_msg("%s: %s", rows[i].text, result.err.text);
         }
     }
-    free(r);
 }
 
 TEST(json_is_accepted_up_to_the_depth_that_the_message_states)
 {
     const struct rows_options options = {.keys = {.kind = RECORD_KEY_JSON, .name = "k"}};
-    struct result *r = malloc(sizeof(*r));
 
     for (size_t depth = 128; depth <= 129; depth++) {
         char text[512] = "{\"k\":1,\"x\":";
@@ -370,12 +345,11 @@ TEST(json_is_accepted_up_to_the_depth_that_the_message_states)
         memset(text + strlen(text), '[', depth);
         memset(text + strlen(text), ']', depth);
         text[strlen(text)] = '}';
-        read_rows(r, &options, text, TEXT_BYTES);
-        assert_int_equal(r->rc, depth == 128 ? ROWS_MORE : ERR_INVALID);
+        read_rows(&options, text, TEXT_BYTES);
+        assert_int_equal(result.rc, depth == 128 ? ROWS_MORE : ERR_INVALID);
     }
-    assert_non_null(strstr(r->err.text, "nested too deeply at column 140"));
-    assert_non_null(strstr(r->err.text, "at most 128 levels"));
-    free(r);
+    assert_contains(result.err.text, "nested too deeply at column 140");
+    assert_contains(result.err.text, "at most 128 levels");
 }
 
 /* --- random tables --- */
@@ -465,17 +439,15 @@ TEST(any_table_gives_its_keys)
         const struct writing *w = &writings[s.seed % (COUNT_OF(writings))];
         struct rows_options options = csv("k", w->delimiter, w->escape);
         struct table *t = calloc(1, sizeof(*t));
-        struct result *r = malloc(sizeof(*r));
 
         write_table(t, w, s.seed);
         for (size_t portion = 1; portion < t->size + 40; portion = portion * 3) {
-            read_rows(r, &options, t->text, portion);
-            assert_string_equal(r->keys, t->keys);
-            assert_int_equal(r->rc, ROWS_MORE);
-            assert_int_equal(r->doubts, 0);
+            read_rows(&options, t->text, portion);
+            assert_string_equal(result.keys, t->keys);
+            assert_int_equal(result.rc, ROWS_MORE);
+            assert_int_equal(result.doubts, 0);
         }
         free(t);
-        free(r);
     }
 }
 
@@ -494,18 +466,16 @@ TEST(a_wrong_key_is_never_silent)
         const struct writing *w = &writings[s.seed % (COUNT_OF(writings))];
         struct rows_options options = csv("k", ',', 0);
         struct table *t = calloc(1, sizeof(*t));
-        struct result *r = malloc(sizeof(*r));
 
         write_table(t, w, s.seed);
-        read_rows(r, &options, t->text, TEXT_BYTES);
-        if (r->rc == ROWS_MORE && r->doubts == 0) {
-            if (strcmp(r->keys, t->keys) != 0) {
-                fail_msg("got %s for\n%s", r->keys, t->text);
+        read_rows(&options, t->text, TEXT_BYTES);
+        if (result.rc == ROWS_MORE && result.doubts == 0) {
+            if (strcmp(result.keys, t->keys) != 0) {
+                fail_msg("got %s for\n%s", result.keys, t->text);
             }
             right++;
         }
         free(t);
-        free(r);
     }
     print_message("%u tables without a message\n", right);
 }

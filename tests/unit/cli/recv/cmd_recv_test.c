@@ -165,6 +165,20 @@ static void end_story(struct story *s)
     close_fake(&s->fake);
 }
 
+static struct story story;
+
+static int set_up(void **state)
+{
+    begin(&story);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    end_story(&story);
+    return 0;
+}
+
 /* --- the node's part --- */
 
 static void answer_outcome(
@@ -275,10 +289,9 @@ static void attach(struct story *s)
     s->p->sent = 0;
 }
 
-/* A new directory for files, and the sink attached. */
+/* Starts a new run, and attaches its sink. */
 static void begin_attached(struct story *s, const char *flags)
 {
-    begin(s);
     run(s, flags);
     attach(s);
 }
@@ -322,350 +335,303 @@ static void finish(struct story *s)
 
 /* --- tests --- */
 
-TEST(each_epoch_with_records_has_a_file)
+TEST_WITH(each_epoch_with_records_has_a_file, set_up, tear_down)
 {
-    struct story s;
-
-    begin_attached(&s, "");
-    send_record(&s, "a");
-    send_record(&s, "b");
-    mark(&s, 7);
-    expect_names(&s, ".weft/.words-000000000007-3.70 ");
-    send_record(&s, "c");
-    end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
-    mark(&s, 8);
-    expect_names(&s, ".weft/.words-000000000008-3.80 words-000000000007-3 ");
-    end_epoch(&s, 8, SHUFFLE_OUTCOME_COMMITTED);
-    commit(&s, 9);
-    finish(&s);
-    assert_string_equal(s.p->errors, "");
-    expect_names(&s, "words-000000000007-3 words-000000000008-3 ");
-    expect_file(&s, "words-000000000007-3", "a\nb\n");
-    expect_file(&s, "words-000000000008-3", "c\n");
-    end_story(&s);
+    begin_attached(&story, "");
+    send_record(&story, "a");
+    send_record(&story, "b");
+    mark(&story, 7);
+    expect_names(&story, ".weft/.words-000000000007-3.70 ");
+    send_record(&story, "c");
+    end_epoch(&story, 7, SHUFFLE_OUTCOME_COMMITTED);
+    mark(&story, 8);
+    expect_names(&story, ".weft/.words-000000000008-3.80 words-000000000007-3 ");
+    end_epoch(&story, 8, SHUFFLE_OUTCOME_COMMITTED);
+    commit(&story, 9);
+    finish(&story);
+    assert_string_equal(story.p->errors, "");
+    expect_names(&story, "words-000000000007-3 words-000000000008-3 ");
+    expect_file(&story, "words-000000000007-3", "a\nb\n");
+    expect_file(&story, "words-000000000008-3", "c\n");
 }
 
-TEST(records_of_an_aborted_epoch_are_in_the_next_file)
+TEST_WITH(records_of_an_aborted_epoch_are_in_the_next_file, set_up, tear_down)
 {
-    struct story s;
-
-    begin_attached(&s, "--marks");
-    send_record(&s, "a");
-    mark(&s, 7);
-    send_record(&s, "b");
-    end_epoch(&s, 7, SHUFFLE_OUTCOME_ABORTED);
-    send_record(&s, "c");
-    mark(&s, 8);
-    end_epoch(&s, 8, SHUFFLE_OUTCOME_UNKNOWN);
-    end_epoch(&s, 8, SHUFFLE_OUTCOME_ABORTED);
-    commit(&s, 9);
-    finish(&s);
-    assert_string_equal(s.p->errors, "weft: epoch 7 aborted, 1 record before it\n"
-                                     "weft: epoch 8 unknown, 3 records before it\n"
-                                     "weft: epoch 8 aborted, 3 records before it\n"
-                                     "weft: epoch 9 committed, 3 records before it\n");
-    expect_names(&s, "words-000000000009-3 ");
-    expect_file(&s, "words-000000000009-3", "a\nb\nc\n");
-    end_story(&s);
+    begin_attached(&story, "--marks");
+    send_record(&story, "a");
+    mark(&story, 7);
+    send_record(&story, "b");
+    end_epoch(&story, 7, SHUFFLE_OUTCOME_ABORTED);
+    send_record(&story, "c");
+    mark(&story, 8);
+    end_epoch(&story, 8, SHUFFLE_OUTCOME_UNKNOWN);
+    end_epoch(&story, 8, SHUFFLE_OUTCOME_ABORTED);
+    commit(&story, 9);
+    finish(&story);
+    assert_string_equal(story.p->errors, "weft: epoch 7 aborted, 1 record before it\n"
+                                         "weft: epoch 8 unknown, 3 records before it\n"
+                                         "weft: epoch 8 aborted, 3 records before it\n"
+                                         "weft: epoch 9 committed, 3 records before it\n");
+    expect_names(&story, "words-000000000009-3 ");
+    expect_file(&story, "words-000000000009-3", "a\nb\nc\n");
 }
 
-TEST(files_of_earlier_runs_are_settled_first)
+TEST_WITH(files_of_earlier_runs_are_settled_first, set_up, tear_down)
 {
-    struct story s;
     int locked;
 
-    begin(&s);
-    put_file(&s, ".weft/.words-000000000000-3.5", "never marked");
-    put_file(&s, ".weft/.words-000000000007-3.70", "kept");
-    put_file(&s, ".weft/.lines-000000000007-3.70", "of another stage");
-    put_file(&s, "words-000000000006-3", "final");
-    locked = lock_file(&s, ".weft/.words-000000000007-4.70");
-    run(&s, "");
-    settle(&s, 7, 70, "committed");
-    attach(&s);
-    expect_names(&s, ".weft/.lines-000000000007-3.70 .weft/.words-000000000007-4.70 "
-                     "words-000000000006-3 words-000000000007-3 ");
-    finish(&s);
-    expect_file(&s, "words-000000000007-3", "kept");
+    put_file(&story, ".weft/.words-000000000000-3.5", "never marked");
+    put_file(&story, ".weft/.words-000000000007-3.70", "kept");
+    put_file(&story, ".weft/.lines-000000000007-3.70", "of another stage");
+    put_file(&story, "words-000000000006-3", "final");
+    locked = lock_file(&story, ".weft/.words-000000000007-4.70");
+    run(&story, "");
+    settle(&story, 7, 70, "committed");
+    attach(&story);
+    expect_names(&story, ".weft/.lines-000000000007-3.70 .weft/.words-000000000007-4.70 "
+                         "words-000000000006-3 words-000000000007-3 ");
+    finish(&story);
+    expect_file(&story, "words-000000000007-3", "kept");
     (void)close(locked);
 
-    run(&s, "");
-    settle(&s, 7, 70, "aborted");
-    attach(&s);
-    finish(&s);
-    expect_names(&s, ".weft/.lines-000000000007-3.70 words-000000000006-3 "
-                     "words-000000000007-3 ");
-    end_story(&s);
+    run(&story, "");
+    settle(&story, 7, 70, "aborted");
+    attach(&story);
+    finish(&story);
+    expect_names(&story, ".weft/.lines-000000000007-3.70 words-000000000006-3 "
+                         "words-000000000007-3 ");
 }
 
-TEST(killed_run_is_continued_until_its_sources_end)
+TEST_WITH(killed_run_is_continued_until_its_sources_end, set_up, tear_down)
 {
     static const char OTHERS[] = ".weft/.lines-000000000004-3.7.since "
                                  ".weft/.words-000000000003-3.7.since "
                                  ".weft/.words-000000000004-4.7.since ";
-    struct story s;
     int locked;
 
-    begin(&s);
-    put_file(&s, ".weft/.lines-000000000004-3.7.since", "");
-    put_file(&s, ".weft/.words-000000000004-4.7.since", "");
-    put_file(&s, ".weft/.words-000000000005-3.7.since", "");
-    locked = lock_file(&s, ".weft/.words-000000000003-3.7.since");
-    s.decided = 8;
-    start_recv(&s, "--sources 2");
-    attach(&s);
-    assert_string_equal(s.since, "5");
-    finish(&s);
-    expect_runs(&s, OTHERS);
+    put_file(&story, ".weft/.lines-000000000004-3.7.since", "");
+    put_file(&story, ".weft/.words-000000000004-4.7.since", "");
+    put_file(&story, ".weft/.words-000000000005-3.7.since", "");
+    locked = lock_file(&story, ".weft/.words-000000000003-3.7.since");
+    story.decided = 8;
+    start_recv(&story, "--sources 2");
+    attach(&story);
+    assert_string_equal(story.since, "5");
+    finish(&story);
+    expect_runs(&story, OTHERS);
 
-    run(&s, "--sources 2");
-    attach(&s);
-    assert_string_equal(s.since, "9");
-    finish(&s);
-    expect_runs(&s, OTHERS);
+    begin_attached(&story, "--sources 2");
+    assert_string_equal(story.since, "9");
+    finish(&story);
+    expect_runs(&story, OTHERS);
 
-    start_recv(&s, "--follow");
-    attach(&s);
-    assert_string_equal(s.since, "");
-    expect_runs(&s, OTHERS);
-    finish(&s);
+    start_recv(&story, "--follow");
+    attach(&story);
+    assert_string_equal(story.since, "");
+    expect_runs(&story, OTHERS);
+    finish(&story);
     (void)close(locked);
-    end_story(&s);
 }
 
 /* It does not accept the epoch in ATTACH. */
-TEST(node_of_an_earlier_release_gets_no_epoch)
+TEST_WITH(node_of_an_earlier_release_gets_no_epoch, set_up, tear_down)
 {
     char line[256];
-    struct story s;
 
-    begin(&s);
-    (void)snprintf(line, sizeof(line), "recv words --commit-to %s", s.files);
-    start(&s.fake, line, "");
-    expect_call(&s.fake, "{\"cmd\":\"outcome\",\"epoch\":\"0\",\"checkpoint\":\"0\"}");
-    answer(&s.fake, 0, "{\"outcome\":\"unknown\",\"node\":\"3\"}");
-    attach(&s);
-    assert_string_equal(s.since, "");
-    expect_runs(&s, "");
-    finish(&s);
-    end_story(&s);
+    (void)snprintf(line, sizeof(line), "recv words --commit-to %s", story.files);
+    start(&story.fake, line, "");
+    expect_call(&story.fake, "{\"cmd\":\"outcome\",\"epoch\":\"0\",\"checkpoint\":\"0\"}");
+    answer(&story.fake, 0, "{\"outcome\":\"unknown\",\"node\":\"3\"}");
+    attach(&story);
+    assert_string_equal(story.since, "");
+    expect_runs(&story, "");
+    finish(&story);
 }
 
-TEST(a_sink_that_was_left_out_attaches_again)
+TEST_WITH(a_sink_that_was_left_out_attaches_again, set_up, tear_down)
 {
-    struct story s;
-
-    begin_attached(&s, "--null");
-    send_record(&s, "a");
-    mark(&s, 7);
-    send_record(&s, "b");
-    peer_send_fail(s.p, SHUFFLE_FAIL_SOURCE_LOST, 0, "node 2 is lost");
-    peer_send_fail(s.p, SHUFFLE_FAIL_NODE_LOST, 2, "epoch 8 excluded node 3");
-    take(&s.fake);
-    confirm_history(&s);
-    settle(&s, 7, 70, "committed");
-    attach(&s);
-    expect_names(&s, "words-000000000007-3 ");
-    send_record(&s, "c");
-    commit(&s, 9);
-    peer_send_drain(s.p);
-    peer_expect_error(s.p, CLI_EXIT_FAILURE, "weft: node 2 is lost\n");
-    assert_non_null(strstr(s.p->errors, "weft: epoch 8 excluded node 3; reattaching\n"));
-    expect_names(&s, "words-000000000007-3 words-000000000009-3 ");
-    end_story(&s);
+    begin_attached(&story, "--null");
+    send_record(&story, "a");
+    mark(&story, 7);
+    send_record(&story, "b");
+    peer_send_fail(story.p, SHUFFLE_FAIL_SOURCE_LOST, 0, "node 2 is lost");
+    peer_send_fail(story.p, SHUFFLE_FAIL_NODE_LOST, 2, "epoch 8 excluded node 3");
+    take(&story.fake);
+    confirm_history(&story);
+    settle(&story, 7, 70, "committed");
+    attach(&story);
+    expect_names(&story, "words-000000000007-3 ");
+    send_record(&story, "c");
+    commit(&story, 9);
+    peer_send_drain(story.p);
+    peer_expect_error(story.p, CLI_EXIT_FAILURE, "weft: node 2 is lost\n");
+    assert_contains(story.p->errors, "weft: epoch 8 excluded node 3; reattaching\n");
+    expect_names(&story, "words-000000000007-3 words-000000000009-3 ");
 }
 
-TEST(one_of_several_sinks_keeps_its_number)
+TEST_WITH(one_of_several_sinks_keeps_its_number, set_up, tear_down)
 {
     static const struct shuffle_wire_worker number = {.number = 2};
-    struct story s;
     int reporter;
 
-    begin(&s);
-    s.number = "";
-    run(&s, "");
-    attach(&s);
-    peer_send(s.p, SHUFFLE_TAG_WORKER, &number);
+    story.number = "";
+    begin_attached(&story, "");
+    peer_send(story.p, SHUFFLE_TAG_WORKER, &number);
     /* With its number, the sink opens a second connection for reports, which stays unanswered. */
-    reporter = accept(s.fake.listener, NULL, NULL);
+    reporter = accept(story.fake.listener, NULL, NULL);
     assert_true(reporter >= 0);
-    send_record(&s, "a");
-    mark(&s, 7);
-    expect_names(&s, ".weft/.words-000000000007-3.2.70 ");
-    peer_send_fail(s.p, SHUFFLE_FAIL_NODE_LOST, 1, "another has ended");
-    take(&s.fake);
-    confirm_history(&s);
-    settle(&s, 7, 70, "committed");
-    s.number = "2";
-    attach(&s);
-    peer_send(s.p, SHUFFLE_TAG_WORKER, &number);
-    send_record(&s, "b");
-    commit(&s, 9);
-    finish(&s);
-    expect_names(&s, "words-000000000007-3.2 words-000000000009-3.2 ");
+    send_record(&story, "a");
+    mark(&story, 7);
+    expect_names(&story, ".weft/.words-000000000007-3.2.70 ");
+    peer_send_fail(story.p, SHUFFLE_FAIL_NODE_LOST, 1, "another has ended");
+    take(&story.fake);
+    confirm_history(&story);
+    settle(&story, 7, 70, "committed");
+    story.number = "2";
+    attach(&story);
+    peer_send(story.p, SHUFFLE_TAG_WORKER, &number);
+    send_record(&story, "b");
+    commit(&story, 9);
+    finish(&story);
+    expect_names(&story, "words-000000000007-3.2 words-000000000009-3.2 ");
     (void)close(reporter);
-    end_story(&s);
 }
 
-TEST(uncommitted_files_stay_when_the_node_ends)
+TEST_WITH(uncommitted_files_stay_when_the_node_ends, set_up, tear_down)
 {
-    struct story s;
-
-    begin_attached(&s, "");
-    send_record(&s, "a");
-    mark(&s, 7);
-    (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_end(s.p, CLI_EXIT_FAILURE,
+    begin_attached(&story, "");
+    send_record(&story, "a");
+    mark(&story, 7);
+    (void)shutdown(story.p->node.fd, SHUT_RDWR);
+    peer_expect_end(story.p, CLI_EXIT_FAILURE,
             "weft: the node closed the connection before the end of the "
             "input\n");
-    expect_names(&s, ".weft/.words-000000000007-3.70 ");
+    expect_names(&story, ".weft/.words-000000000007-3.70 ");
 
-    start_recv(&s, "");
-    settle(&s, 7, 70, "committed");
-    attach(&s);
-    send_record(&s, "b");
-    peer_send_drain(s.p);
-    peer_expect_error(s.p, CLI_EXIT_FAILURE, "before the last records were committed");
-    end_story(&s);
+    start_recv(&story, "");
+    settle(&story, 7, 70, "committed");
+    attach(&story);
+    send_record(&story, "b");
+    peer_send_drain(story.p);
+    peer_expect_error(story.p, CLI_EXIT_FAILURE, "before the last records were committed");
 }
 
 /* The epoch may be undecided until the stage has a sink again. The sink returns marks
  * meanwhile, and the files of later epochs wait. */
-TEST(later_files_wait_for_an_unknown_outcome)
+TEST_WITH(later_files_wait_for_an_unknown_outcome, set_up, tear_down)
 {
-    struct story s;
-
-    begin(&s);
-    put_file(&s, ".weft/.words-000000000007-3.70", "old");
-    put_file(&s, ".weft/.words-000000000007-3.71", "older");
-    run(&s, "");
-    settle(&s, 7, 70, "unknown");
-    attach(&s);
-    send_record(&s, "a");
-    settle(&s, 7, 70, "unknown");
-    commit(&s, 8);
-    settle(&s, 7, 70, "unknown");
-    send_record(&s, "b");
-    mark(&s, 9);
-    expect_names(&s, ".weft/.words-000000000007-3.70 .weft/.words-000000000007-3.71 "
-                     ".weft/.words-000000000008-3.80 .weft/.words-000000000009-3.90 ");
-    end_epoch(&s, 9, SHUFFLE_OUTCOME_COMMITTED);
-    settle(&s, 7, 70, "committed");
-    settle(&s, 7, 71, "aborted");
-    settle(&s, 8, 80, "committed");
-    settle(&s, 9, 90, "committed");
-    finish(&s);
-    expect_names(&s, "words-000000000007-3 words-000000000008-3 "
-                     "words-000000000009-3 ");
-    end_story(&s);
+    put_file(&story, ".weft/.words-000000000007-3.70", "old");
+    put_file(&story, ".weft/.words-000000000007-3.71", "older");
+    run(&story, "");
+    settle(&story, 7, 70, "unknown");
+    attach(&story);
+    send_record(&story, "a");
+    settle(&story, 7, 70, "unknown");
+    commit(&story, 8);
+    settle(&story, 7, 70, "unknown");
+    send_record(&story, "b");
+    mark(&story, 9);
+    expect_names(&story, ".weft/.words-000000000007-3.70 .weft/.words-000000000007-3.71 "
+                         ".weft/.words-000000000008-3.80 .weft/.words-000000000009-3.90 ");
+    end_epoch(&story, 9, SHUFFLE_OUTCOME_COMMITTED);
+    settle(&story, 7, 70, "committed");
+    settle(&story, 7, 71, "aborted");
+    settle(&story, 8, 80, "committed");
+    settle(&story, 9, 90, "committed");
+    finish(&story);
+    expect_names(&story, "words-000000000007-3 words-000000000008-3 "
+                         "words-000000000009-3 ");
 }
 
-TEST(later_files_wait_for_one_that_another_recv_has_open)
+TEST_WITH(later_files_wait_for_one_that_another_recv_has_open, set_up, tear_down)
 {
-    struct story s;
     int locked;
 
-    begin(&s);
-    locked = lock_file(&s, ".weft/.words-000000000007-3.70");
-    run(&s, "");
-    attach(&s);
-    send_record(&s, "a");
-    commit(&s, 8);
-    mark(&s, 9);
-    expect_names(&s, ".weft/.words-000000000007-3.70 .weft/.words-000000000008-3.80 ");
+    locked = lock_file(&story, ".weft/.words-000000000007-3.70");
+    begin_attached(&story, "");
+    send_record(&story, "a");
+    commit(&story, 8);
+    mark(&story, 9);
+    expect_names(&story, ".weft/.words-000000000007-3.70 .weft/.words-000000000008-3.80 ");
     (void)close(locked);
-    settle(&s, 7, 70, "committed");
-    settle(&s, 8, 80, "committed");
-    end_epoch(&s, 9, SHUFFLE_OUTCOME_COMMITTED);
-    finish(&s);
-    expect_names(&s, "words-000000000007-3 words-000000000008-3 ");
-    end_story(&s);
+    settle(&story, 7, 70, "committed");
+    settle(&story, 8, 80, "committed");
+    end_epoch(&story, 9, SHUFFLE_OUTCOME_COMMITTED);
+    finish(&story);
+    expect_names(&story, "words-000000000007-3 words-000000000008-3 ");
 }
 
 /* Its outcome will not be known any more, so no other file waits for it. */
-TEST(a_file_of_a_forgotten_epoch_is_reported)
+TEST_WITH(a_file_of_a_forgotten_epoch_is_reported, set_up, tear_down)
 {
-    struct story s;
+    put_file(&story, ".weft/.words-000000000007-3.70", "old");
+    put_file(&story, ".weft/.words-000000000008-3.80", "older");
+    story.decided = 8;
+    run(&story, "");
+    settle(&story, 7, 70, "unknown");
+    settle(&story, 8, 80, "committed");
+    attach(&story);
+    peer_send_drain(story.p);
+    peer_expect_error(story.p, CLI_EXIT_FAILURE,
+            "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
+    expect_names(&story, ".weft/.words-000000000007-3.70 words-000000000008-3 ");
 
-    begin(&s);
-    put_file(&s, ".weft/.words-000000000007-3.70", "old");
-    put_file(&s, ".weft/.words-000000000008-3.80", "older");
-    s.decided = 8;
-    run(&s, "");
-    settle(&s, 7, 70, "unknown");
-    settle(&s, 8, 80, "committed");
-    attach(&s);
-    peer_send_drain(s.p);
-    peer_expect_error(
-            s.p, CLI_EXIT_FAILURE, "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
-    expect_names(&s, ".weft/.words-000000000007-3.70 words-000000000008-3 ");
-
-    start_recv(&s, "--follow");
-    settle(&s, 7, 70, "unknown");
-    attach(&s);
-    (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_error(
-            s.p, CLI_EXIT_FAILURE, "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
-    end_story(&s);
+    start_recv(&story, "--follow");
+    settle(&story, 7, 70, "unknown");
+    attach(&story);
+    (void)shutdown(story.p->node.fd, SHUT_RDWR);
+    peer_expect_error(story.p, CLI_EXIT_FAILURE,
+            "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
 }
 
-TEST(an_outcome_that_stays_unknown_is_an_error)
+TEST_WITH(an_outcome_that_stays_unknown_is_an_error, set_up, tear_down)
 {
     struct shuffle_wire_done done;
-    struct story s;
 
-    begin(&s);
-    put_file(&s, ".weft/.words-000000000007-3.70", "kept");
-    run(&s, "");
-    settle(&s, 7, 70, "unknown");
-    attach(&s);
-    peer_send_drain(s.p);
-    peer_expect_after_grants(s.p, SHUFFLE_TAG_DONE, &done);
-    settle(&s, 7, 70, "unknown");
-    (void)close(s.fake.listener);
-    s.fake.listener = -1;
-    peer_expect_error(s.p, CLI_EXIT_FAILURE,
+    put_file(&story, ".weft/.words-000000000007-3.70", "kept");
+    run(&story, "");
+    settle(&story, 7, 70, "unknown");
+    attach(&story);
+    peer_send_drain(story.p);
+    peer_expect_after_grants(story.p, SHUFFLE_TAG_DONE, &done);
+    settle(&story, 7, 70, "unknown");
+    (void)close(story.fake.listener);
+    story.fake.listener = -1;
+    peer_expect_error(story.p, CLI_EXIT_FAILURE,
             "/files/.weft/.words-000000000007-3.70 is still unfinished: the "
             "node does not know whether its epoch");
-    expect_file(&s, ".weft/.words-000000000007-3.70", "kept");
-    end_story(&s);
+    expect_file(&story, ".weft/.words-000000000007-3.70", "kept");
 }
 
-TEST(an_older_node_is_reported)
+TEST_WITH(an_older_node_is_reported, set_up, tear_down)
 {
     char line[256];
-    struct story s;
 
-    begin(&s);
-    (void)snprintf(line, sizeof(line), "recv words --commit-to %s", s.files);
-    start(&s.fake, line, "");
-    expect_call(&s.fake, "{\"cmd\":\"outcome\"}");
-    answer(&s.fake, 2, "{\"error\":\"there is no command \\\"outcome\\\"\"}");
-    peer_expect_error(s.p, CLI_EXIT_FAILURE, "too old for --commit-to");
-    end_story(&s);
+    (void)snprintf(line, sizeof(line), "recv words --commit-to %s", story.files);
+    start(&story.fake, line, "");
+    expect_call(&story.fake, "{\"cmd\":\"outcome\"}");
+    answer(&story.fake, 2, "{\"error\":\"there is no command \\\"outcome\\\"\"}");
+    peer_expect_error(story.p, CLI_EXIT_FAILURE, "too old for --commit-to");
 }
 
 /* --- suffixes --- */
 
-TEST(only_committed_files_have_the_suffix)
+TEST_WITH(only_committed_files_have_the_suffix, set_up, tear_down)
 {
-    struct story s;
+    begin_attached(&story, "--suffix .csv");
+    send_record(&story, "a");
+    commit(&story, 7);
+    send_record(&story, "b");
+    mark(&story, 8);
+    expect_names(&story, ".weft/.words-000000000008-3.80 words-000000000007-3.csv ");
+    (void)shutdown(story.p->node.fd, SHUT_RDWR);
+    peer_expect_error(story.p, CLI_EXIT_FAILURE, "the node closed the connection");
 
-    begin_attached(&s, "--suffix .csv");
-    send_record(&s, "a");
-    commit(&s, 7);
-    send_record(&s, "b");
-    mark(&s, 8);
-    expect_names(&s, ".weft/.words-000000000008-3.80 words-000000000007-3.csv ");
-    (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_error(s.p, CLI_EXIT_FAILURE, "the node closed the connection");
-
-    start_recv(&s, "--suffix .v2.txt");
-    settle(&s, 8, 80, "committed");
-    attach(&s);
-    finish(&s);
-    expect_names(&s, "words-000000000007-3.csv words-000000000008-3.v2.txt ");
-    end_story(&s);
+    start_recv(&story, "--suffix .v2.txt");
+    settle(&story, 8, 80, "committed");
+    attach(&story);
+    finish(&story);
+    expect_names(&story, "words-000000000007-3.csv words-000000000008-3.v2.txt ");
 }
 
 TEST(epoch_that_exists_with_another_suffix_is_not_published_again)
@@ -687,79 +653,69 @@ TEST(epoch_that_exists_with_another_suffix_is_not_published_again)
     }
 }
 
-TEST(file_with_both_names_after_a_power_failure_is_published_once)
+TEST_WITH(file_with_both_names_after_a_power_failure_is_published_once, set_up, tear_down)
 {
     char unfinished[256];
     char published[256];
-    struct story s;
 
-    begin(&s);
-    put_file(&s, ".weft/.words-000000000007-3.70", "a\n");
-    path_of(&s, ".weft/.words-000000000007-3.70", unfinished);
-    path_of(&s, "words-000000000007-3.csv", published);
+    put_file(&story, ".weft/.words-000000000007-3.70", "a\n");
+    path_of(&story, ".weft/.words-000000000007-3.70", unfinished);
+    path_of(&story, "words-000000000007-3.csv", published);
     assert_int_equal(link(unfinished, published), 0);
-    run(&s, "");
-    settle(&s, 7, 70, "committed");
-    attach(&s);
-    finish(&s);
-    expect_names(&s, "words-000000000007-3.csv ");
-    end_story(&s);
+    run(&story, "");
+    settle(&story, 7, 70, "committed");
+    attach(&story);
+    finish(&story);
+    expect_names(&story, "words-000000000007-3.csv ");
 }
 
 /* --- files of releases 0.2 and 0.3 --- */
 
-TEST(legacy_files_are_settled_in_order_with_the_others)
+TEST_WITH(legacy_files_are_settled_in_order_with_the_others, set_up, tear_down)
 {
-    struct story s;
     int locked[2];
 
-    begin(&s);
-    put_file(&s, ".words-000000000000-3.5", "never marked");
-    put_file(&s, ".words-000000000002-3.20", "forgotten");
-    put_file(&s, ".words-000000000004-3.7.since", "");
-    put_file(&s, ".words-000000000006-3.60", "aborted");
-    put_file(&s, ".weft/.words-000000000007-3.70", "new");
-    put_file(&s, ".words-000000000008-3.80", "old");
-    put_file(&s, ".words-000000000008-4.80", "undecided");
-    locked[0] = lock_file(&s, ".words-000000000000-3.2.5");
-    locked[1] = lock_file(&s, ".words-000000000003-3.9.since");
-    s.decided = 7;
-    start_recv(&s, "--suffix .csv");
-    settle(&s, 2, 20, "unknown");
-    settle(&s, 6, 60, "aborted");
-    settle(&s, 7, 70, "committed");
-    settle(&s, 8, 80, "committed");
-    settle(&s, 8, 80, "unknown");
-    attach(&s);
-    assert_string_equal(s.since, "4");
-    expect_names(&s, ".weft/.words-000000000002-3.20 "
-                     ".words-000000000000-3.2.5 .words-000000000008-4.80 "
-                     "words-000000000007-3.csv words-000000000008-3.csv ");
-    expect_runs(&s, ".weft/.words-000000000004-3.7.since "
-                    ".words-000000000003-3.9.since ");
-    expect_file(&s, "words-000000000008-3.csv", "old");
-    (void)shutdown(s.p->node.fd, SHUT_RDWR);
-    peer_expect_error(s.p, CLI_EXIT_FAILURE, "resuming an unfinished job");
+    put_file(&story, ".words-000000000000-3.5", "never marked");
+    put_file(&story, ".words-000000000002-3.20", "forgotten");
+    put_file(&story, ".words-000000000004-3.7.since", "");
+    put_file(&story, ".words-000000000006-3.60", "aborted");
+    put_file(&story, ".weft/.words-000000000007-3.70", "new");
+    put_file(&story, ".words-000000000008-3.80", "old");
+    put_file(&story, ".words-000000000008-4.80", "undecided");
+    locked[0] = lock_file(&story, ".words-000000000000-3.2.5");
+    locked[1] = lock_file(&story, ".words-000000000003-3.9.since");
+    story.decided = 7;
+    start_recv(&story, "--suffix .csv");
+    settle(&story, 2, 20, "unknown");
+    settle(&story, 6, 60, "aborted");
+    settle(&story, 7, 70, "committed");
+    settle(&story, 8, 80, "committed");
+    settle(&story, 8, 80, "unknown");
+    attach(&story);
+    assert_string_equal(story.since, "4");
+    expect_names(&story, ".weft/.words-000000000002-3.20 "
+                         ".words-000000000000-3.2.5 .words-000000000008-4.80 "
+                         "words-000000000007-3.csv words-000000000008-3.csv ");
+    expect_runs(&story, ".weft/.words-000000000004-3.7.since "
+                        ".words-000000000003-3.9.since ");
+    expect_file(&story, "words-000000000008-3.csv", "old");
+    (void)shutdown(story.p->node.fd, SHUT_RDWR);
+    peer_expect_error(story.p, CLI_EXIT_FAILURE, "resuming an unfinished job");
     (void)close(locked[0]);
     (void)close(locked[1]);
-    end_story(&s);
 }
 
-TEST(follow_moves_the_legacy_markers_of_its_node)
+TEST_WITH(follow_moves_the_legacy_markers_of_its_node, set_up, tear_down)
 {
-    struct story s;
-
-    begin(&s);
-    put_file(&s, ".words-000000000004-3.7.since", "");
-    put_file(&s, ".words-000000000004-3.8.since", "");
-    put_file(&s, ".words-000000000004-4.7.since", "");
-    start_recv(&s, "--follow");
-    attach(&s);
-    finish(&s);
-    expect_runs(&s, ".weft/.words-000000000004-3.7.since "
-                    ".weft/.words-000000000004-3.8.since "
-                    ".words-000000000004-4.7.since ");
-    end_story(&s);
+    put_file(&story, ".words-000000000004-3.7.since", "");
+    put_file(&story, ".words-000000000004-3.8.since", "");
+    put_file(&story, ".words-000000000004-4.7.since", "");
+    start_recv(&story, "--follow");
+    attach(&story);
+    finish(&story);
+    expect_runs(&story, ".weft/.words-000000000004-3.7.since "
+                        ".weft/.words-000000000004-3.8.since "
+                        ".words-000000000004-4.7.since ");
 }
 
 /* --- rotation --- */
@@ -789,132 +745,115 @@ static void finish_in_new_directory(struct story *s, const char *message)
     send_record(s, "d");
     commit(s, 8);
     finish(s);
-    assert_non_null(strstr(s->p->errors, message));
+    assert_contains(s->p->errors, message);
     expect_names(s, "words-000000000007-3 words-000000000008-3 ");
     expect_file(s, "words-000000000007-3", "b\n");
     expect_file(s, "words-000000000008-3", "c\nd\n");
 }
 
-TEST(epoch_that_commits_after_a_rename_is_in_the_new_directory)
+TEST_WITH(epoch_that_commits_after_a_rename_is_in_the_new_directory, set_up, tear_down)
 {
     struct story old;
-    struct story s;
 
-    begin(&s);
-    begin_with_open_files(&s);
-    rename_directory(&s, &old);
-    finish_in_new_directory(&s, "/files was renamed or replaced; new files go");
-    assert_non_null(strstr(s.p->errors, "/old\n"));
+    begin_with_open_files(&story);
+    rename_directory(&story, &old);
+    finish_in_new_directory(&story, "/files was renamed or replaced; new files go");
+    assert_contains(story.p->errors, "/old\n");
     expect_names(&old, "words-000000000006-3 ");
     remove_files(&old);
-    end_story(&s);
 }
 
-TEST(epoch_that_aborts_after_a_rename_is_in_the_next_file)
+TEST_WITH(epoch_that_aborts_after_a_rename_is_in_the_next_file, set_up, tear_down)
 {
     struct story old;
-    struct story s;
 
-    begin(&s);
-    begin_with_open_files(&s);
-    rename_directory(&s, &old);
-    end_epoch(&s, 7, SHUFFLE_OUTCOME_ABORTED);
-    send_record(&s, "d");
-    commit(&s, 8);
-    finish(&s);
-    expect_names(&s, "words-000000000008-3 ");
-    expect_file(&s, "words-000000000008-3", "b\nc\nd\n");
+    begin_with_open_files(&story);
+    rename_directory(&story, &old);
+    end_epoch(&story, 7, SHUFFLE_OUTCOME_ABORTED);
+    send_record(&story, "d");
+    commit(&story, 8);
+    finish(&story);
+    expect_names(&story, "words-000000000008-3 ");
+    expect_file(&story, "words-000000000008-3", "b\nc\nd\n");
     expect_names(&old, "words-000000000006-3 ");
     remove_files(&old);
-    end_story(&s);
 }
 
 /* The command is stopped so that it cannot recreate files while they are being removed. */
-TEST(open_files_are_restored_when_the_directory_is_removed)
+TEST_WITH(open_files_are_restored_when_the_directory_is_removed, set_up, tear_down)
 {
-    struct story s;
-
-    begin(&s);
-    begin_with_open_files(&s);
-    assert_int_equal(kill(s.p->pid, SIGSTOP), 0);
-    assert_int_equal(waitpid(s.p->pid, NULL, WUNTRACED), s.p->pid);
-    remove_files(&s);
-    assert_int_equal(kill(s.p->pid, SIGCONT), 0);
-    finish_in_new_directory(&s, "/files was removed; new files go");
-    end_story(&s);
+    begin_with_open_files(&story);
+    assert_int_equal(kill(story.p->pid, SIGSTOP), 0);
+    assert_int_equal(waitpid(story.p->pid, NULL, WUNTRACED), story.p->pid);
+    remove_files(&story);
+    assert_int_equal(kill(story.p->pid, SIGCONT), 0);
+    finish_in_new_directory(&story, "/files was removed; new files go");
 }
 
-TEST(deleted_segment_is_restored_before_it_is_published)
+TEST_WITH(deleted_segment_is_restored_before_it_is_published, set_up, tear_down)
 {
     char path[256];
-    struct story s;
 
-    begin(&s);
-    begin_with_open_files(&s);
-    path_of(&s, ".weft/.words-000000000007-3.70", path);
+    begin_with_open_files(&story);
+    path_of(&story, ".weft/.words-000000000007-3.70", path);
     assert_int_equal(unlink(path), 0);
-    end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
-    commit(&s, 8);
-    finish(&s);
-    expect_file(&s, "words-000000000007-3", "b\n");
-    end_story(&s);
+    end_epoch(&story, 7, SHUFFLE_OUTCOME_COMMITTED);
+    commit(&story, 8);
+    finish(&story);
+    expect_file(&story, "words-000000000007-3", "b\n");
 }
 
 /* A crash after this point would leave the files where the next command looks for them. */
-TEST(unfinished_files_follow_a_rename_without_an_event)
+TEST_WITH(unfinished_files_follow_a_rename_without_an_event, set_up, tear_down)
 {
     char path[256];
     struct story old;
-    struct story s;
 
-    begin_attached(&s, "");
-    send_record(&s, "a");
-    mark(&s, 7);
-    put_file(&s, ".weft/.words-000000000006-4.60", "of a recv that has died");
-    put_file(&s, ".weft/.lines-000000000006-4.60", "of another stage");
-    rename_directory(&s, &old);
-    settle(&s, 6, 60, "committed");
-    path_of(&s, ".weft/.words-000000000007-3.70", path);
+    begin_attached(&story, "");
+    send_record(&story, "a");
+    mark(&story, 7);
+    put_file(&story, ".weft/.words-000000000006-4.60", "of a recv that has died");
+    put_file(&story, ".weft/.lines-000000000006-4.60", "of another stage");
+    rename_directory(&story, &old);
+    settle(&story, 6, 60, "committed");
+    path_of(&story, ".weft/.words-000000000007-3.70", path);
     assert_int_equal(access(path, F_OK), 0);
     expect_runs(&old, "");
-    end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
-    finish(&s);
-    expect_names(&s, "words-000000000006-4 words-000000000007-3 ");
+    end_epoch(&story, 7, SHUFFLE_OUTCOME_COMMITTED);
+    finish(&story);
+    expect_names(&story, "words-000000000006-4 words-000000000007-3 ");
     expect_names(&old, ".weft/.lines-000000000006-4.60 ");
     remove_files(&old);
-    end_story(&s);
 }
 
-TEST(unusable_replacement_is_an_error_with_advice_that_works)
+TEST_WITH(unusable_replacement_is_an_error_with_advice_that_works, set_up, tear_down)
 {
     char from[256];
     char to[256];
     struct story old;
-    struct story s;
 
-    begin_attached(&s, "");
-    send_record(&s, "a");
-    mark(&s, 7);
-    assert_int_equal(kill(s.p->pid, SIGSTOP), 0);
-    assert_int_equal(waitpid(s.p->pid, NULL, WUNTRACED), s.p->pid);
-    rename_directory(&s, &old);
-    assert_int_equal(symlink("nowhere", s.files), 0);
-    end_epoch(&s, 7, SHUFFLE_OUTCOME_COMMITTED);
-    assert_int_equal(kill(s.p->pid, SIGCONT), 0);
-    peer_expect_error(s.p, CLI_EXIT_FAILURE, "/old/.weft to .weft in the new directory");
+    begin_attached(&story, "");
+    send_record(&story, "a");
+    mark(&story, 7);
+    assert_int_equal(kill(story.p->pid, SIGSTOP), 0);
+    assert_int_equal(waitpid(story.p->pid, NULL, WUNTRACED), story.p->pid);
+    rename_directory(&story, &old);
+    assert_int_equal(symlink("nowhere", story.files), 0);
+    end_epoch(&story, 7, SHUFFLE_OUTCOME_COMMITTED);
+    assert_int_equal(kill(story.p->pid, SIGCONT), 0);
+    peer_expect_error(story.p, CLI_EXIT_FAILURE, "/old/.weft to .weft in the new directory");
 
-    assert_int_equal(unlink(s.files), 0);
-    assert_int_equal(mkdir(s.files, 0700), 0);
+    assert_int_equal(unlink(story.files), 0);
+    assert_int_equal(mkdir(story.files, 0700), 0);
     path_of(&old, ".weft", from);
-    path_of(&s, ".weft", to);
+    path_of(&story, ".weft", to);
     assert_int_equal(rename(from, to), 0);
-    start_recv(&s, "");
-    settle(&s, 7, 70, "committed");
-    attach(&s);
-    finish(&s);
-    expect_file(&s, "words-000000000007-3", "a\n");
+    start_recv(&story, "");
+    settle(&story, 7, 70, "committed");
+    attach(&story);
+    finish(&story);
+    expect_file(&story, "words-000000000007-3", "a\n");
     remove_files(&old);
-    end_story(&s);
 }
 
 /* --- errors of the file system --- */
@@ -943,20 +882,15 @@ TEST(an_unusable_directory_is_reported_at_once)
             "directory\n");
 }
 
-TEST(a_final_name_is_never_overwritten)
+TEST_WITH(a_final_name_is_never_overwritten, set_up, tear_down)
 {
-    struct story s;
-
-    begin(&s);
-    put_file(&s, "words-000000000007-3", "final");
-    run(&s, "");
-    attach(&s);
-    send_record(&s, "a");
-    peer_send_mark(s.p, s.p->sent, 70, 7);
-    peer_expect_error(
-            s.p, CLI_EXIT_FAILURE, "words-000000000007-3, which another cluster may have written");
-    expect_file(&s, "words-000000000007-3", "final");
-    end_story(&s);
+    put_file(&story, "words-000000000007-3", "final");
+    begin_attached(&story, "");
+    send_record(&story, "a");
+    peer_send_mark(story.p, story.p->sent, 70, 7);
+    peer_expect_error(story.p, CLI_EXIT_FAILURE,
+            "words-000000000007-3, which another cluster may have written");
+    expect_file(&story, "words-000000000007-3", "final");
 }
 
 /* A limit on the size of files stands for a full disk. */
@@ -969,27 +903,18 @@ static int program_on_full_disk(struct client *client, const void *options)
     return program(client, options);
 }
 
-TEST(a_full_disk_ends_the_command_with_its_cause)
+TEST_WITH(a_full_disk_ends_the_command_with_its_cause, set_up, tear_down)
 {
     char line[256];
-    struct story s;
 
-    begin(&s);
-    (void)snprintf(line, sizeof(line), "recv words --commit-to %s", s.files);
-    start_program(&s.fake, program_on_full_disk, line);
-    take(&s.fake);
-    confirm_history(&s);
-    answer_latest(&s);
-    attach(&s);
-    send_record(&s, "too long");
-    peer_expect_error(s.p, CLI_EXIT_FAILURE, "cannot write to ");
-    assert_non_null(strstr(s.p->errors, "/files/.weft/.words-000000000000-3."));
-    assert_non_null(strstr(s.p->errors, ": File too large\n"));
-    end_story(&s);
-}
-
-int main(void)
-{
-    (void)signal(SIGPIPE, SIG_IGN);
-    return tests_run(NULL, NULL);
+    (void)snprintf(line, sizeof(line), "recv words --commit-to %s", story.files);
+    start_program(&story.fake, program_on_full_disk, line);
+    take(&story.fake);
+    confirm_history(&story);
+    answer_latest(&story);
+    attach(&story);
+    send_record(&story, "too long");
+    peer_expect_error(story.p, CLI_EXIT_FAILURE, "cannot write to ");
+    assert_contains(story.p->errors, "/files/.weft/.words-000000000000-3.");
+    assert_contains(story.p->errors, ": File too large\n");
 }

@@ -684,9 +684,3 @@ TEST(truncated_records_are_an_error)
     peer_send_payload(&s.p, SHUFFLE_TAG_DATA, &w);
     peer_expect_error(&s.p, CLI_EXIT_FAILURE, "truncated record");
 }
-
-int main(void)
-{
-    (void)signal(SIGPIPE, SIG_IGN);
-    return tests_run(NULL, NULL);
-}

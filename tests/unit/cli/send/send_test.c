@@ -273,7 +273,7 @@ TEST(lines_without_a_key_are_counted_and_invalid_ones_rejected)
         struct peer p;
 
         assert_int_equal(send_text(&p, rows[i].keys, rows[i].input), rows[i].exit);
-        assert_non_null(strstr(p.errors, rows[i].messages));
+        assert_contains(p.errors, rows[i].messages);
         assert_int_equal(p.errors[0] == '\0', rows[i].messages[0] == '\0');
     }
 }
@@ -402,9 +402,9 @@ TEST(a_too_long_line_is_reported_with_its_number)
     assert_int_equal(failed.code, SHUFFLE_FAIL_SOURCE_LOST);
     peer_send_fail(&p, SHUFFLE_FAIL_SOURCE_LOST, 0, "the source gave up");
     peer_expect_error(&p, CLI_EXIT_FAILURE, "line 1 of");
-    assert_non_null(strstr(p.errors, path));
+    assert_contains(p.errors, path);
     assert_int_equal(LONGEST_LINE, 262140);
-    assert_non_null(strstr(p.errors, "the limit of 262,140 bytes"));
+    assert_contains(p.errors, "the limit of 262,140 bytes");
     (void)unlink(path);
 }
 
@@ -523,11 +523,11 @@ TEST(a_report_counts_records_and_names_the_sinks)
     expect_records(&p, 2);
     send_sinks(&p, "[{\"node\":\"2\"}]");
     expect_success(&p, 2);
-    assert_non_null(strstr(p.output, "{\"records\":2,\"bytes\":5,\"seconds\":0,"));
-    assert_non_null(strstr(p.output, "\"confirmed\":2,"
-                                     "\"committed_records\":null,"
-                                     "\"committed_epoch\":null,"
-                                     "\"sinks\":[{\"node\":\"2\"}]}"));
+    assert_contains(p.output, "{\"records\":2,\"bytes\":5,\"seconds\":0,");
+    assert_contains(p.output, "\"confirmed\":2,"
+                              "\"committed_records\":null,"
+                              "\"committed_epoch\":null,"
+                              "\"sinks\":[{\"node\":\"2\"}]}");
 }
 
 TEST(an_unreadable_report_of_sinks_is_an_error)
@@ -542,7 +542,7 @@ TEST(an_unreadable_report_of_sinks_is_an_error)
         peer_send_done(&p, 0);
         peer_expect_end(
                 &p, CLI_EXIT_FAILURE, "weft: cannot parse the node's report of the sinks\n");
-        assert_non_null(strstr(p.output, "\"sinks\":[]}"));
+        assert_contains(p.output, "\"sinks\":[]}");
     }
 }
 
@@ -566,9 +566,9 @@ TEST(a_report_has_the_committed_records_and_epoch)
     peer_input(&p, "ab\ncde\n");
     expect_records(&p, 2);
     expect_success(&p, 2);
-    assert_non_null(strstr(p.output, "\"committed_records\":1,"
-                                     "\"committed_epoch\":"
-                                     "\"18446744073709551615\",\"sinks\":[]}"));
+    assert_contains(p.output, "\"committed_records\":1,"
+                              "\"committed_epoch\":"
+                              "\"18446744073709551615\",\"sinks\":[]}");
 }
 
 /* The stop descriptor of the child, which closes all others. */
@@ -716,10 +716,4 @@ TEST(a_raw_record_that_is_cut_is_an_error)
     peer_expect(&p, SHUFFLE_TAG_FAIL, &failed);
     (void)shutdown(p.node.fd, SHUT_RDWR);
     peer_expect_error(&p, CLI_EXIT_FAILURE, "ends in the middle of record 1");
-}
-
-int main(void)
-{
-    (void)signal(SIGPIPE, SIG_IGN);
-    return tests_run(NULL, NULL);
 }

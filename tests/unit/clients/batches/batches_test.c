@@ -94,7 +94,17 @@ static void expect_none(struct weft_batches *batches, const char *reason)
 
     weft_batches_set_timeout(batches, 200);
     assert_int_equal(weft_batches_next(batches, &number), WEFT_AGAIN);
-    assert_non_null(strstr(weft_batches_error(batches), reason));
+    assert_contains(weft_batches_error(batches), reason);
+}
+
+/* Closes the batches after their first call has failed with this message. */
+static void expect_failure(struct weft_batches *batches, const char *message)
+{
+    uint64_t number;
+
+    assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
+    assert_contains(weft_batches_error(batches), message);
+    weft_batches_close(batches);
 }
 
 TEST_WITH(batches_come_in_the_order_of_their_epochs, begin, end)
@@ -192,7 +202,7 @@ TEST_WITH(damaged_file_is_reported, begin, end)
             rc = weft_batches_record(batches, &record);
         }
         assert_int_equal(rc, WEFT_ERROR);
-        assert_non_null(strstr(weft_batches_error(batches), "words-000000000001-1 is damaged"));
+        assert_contains(weft_batches_error(batches), "words-000000000001-1 is damaged");
         weft_batches_close(batches);
     }
 }
@@ -243,18 +253,11 @@ TEST_WITH(child_can_only_close_its_copy, begin, end)
 
 TEST_WITH(wrong_arguments_are_reported, begin, end)
 {
-    struct weft_batches *batches;
     uint64_t number;
 
-    batches = weft_batches_open(NULL, "no stage/", 1, directory, 0);
-    assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
-    assert_non_null(strstr(weft_batches_error(batches), "batches need a"));
-    weft_batches_close(batches);
-    batches = weft_batches_open(NULL, "words", 1, "/nonexistent/words", 0);
-    assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
-    assert_non_null(
-            strstr(weft_batches_error(batches), "cannot create the directory /nonexistent/words"));
-    weft_batches_close(batches);
+    expect_failure(weft_batches_open(NULL, "no stage/", 1, directory, 0), "batches need a");
+    expect_failure(weft_batches_open(NULL, "words", 1, "/nonexistent/words", 0),
+            "cannot create the directory /nonexistent/words");
     assert_int_equal(weft_batches_next(NULL, &number), WEFT_ERROR);
     weft_batches_close(NULL);
 }
@@ -284,16 +287,6 @@ static struct weft_batches *open_partition(uint32_t index, uint32_t count, struc
 
     weft_batches_set_timeout(batches, 5000);
     return batches;
-}
-
-/* Closes the batches after their first call has failed with this message. */
-static void expect_failure(struct weft_batches *batches, const char *message)
-{
-    uint64_t number;
-
-    assert_int_equal(weft_batches_next(batches, &number), WEFT_ERROR);
-    assert_non_null(strstr(weft_batches_error(batches), message));
-    weft_batches_close(batches);
 }
 
 /* Calls weft_batches_next until the batches wait for this reason. */

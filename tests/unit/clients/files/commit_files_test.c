@@ -13,6 +13,14 @@ static void begin(struct commit_files *f)
     commit_files_init(f, bytes_text("words"), 3, 99);
 }
 
+static struct commit_files sink;
+
+static int set_up(void **state)
+{
+    begin(&sink);
+    return 0;
+}
+
 /* `to` is NULL if the step has none. */
 static void expect(
         struct commit_files *f, enum commit_step_kind kind, const char *name, const char *to)
@@ -78,89 +86,75 @@ TEST(final_names_in_an_output_directory_may_have_any_suffix)
     }
 }
 
-TEST(a_committed_epoch_gets_its_final_name)
+TEST_WITH(a_committed_epoch_gets_its_final_name, set_up, NULL)
 {
-    struct commit_files f;
-
-    begin(&f);
-    add_records(&f);
-    commit_files_on_records(&f);
-    expect_end(&f);
-    mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
-    assert_false(commit_files_is_settled(&f));
-    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, FILE_STEP_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
-    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
-    expect_end(&f);
-    assert_true(commit_files_is_settled(&f));
+    add_records(&sink);
+    commit_files_on_records(&sink);
+    expect_end(&sink);
+    mark(&sink, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
+    assert_false(commit_files_is_settled(&sink));
+    commit_files_on_outcome(&sink, 1234, SHUFFLE_OUTCOME_COMMITTED);
+    expect(&sink, FILE_STEP_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
+    expect(&sink, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    expect_end(&sink);
+    assert_true(commit_files_is_settled(&sink));
 }
 
-TEST(records_of_an_aborted_epoch_stay_in_the_current_file)
+TEST_WITH(records_of_an_aborted_epoch_stay_in_the_current_file, set_up, NULL)
 {
-    struct commit_files f;
+    add_records(&sink);
+    mark(&sink, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
+    commit_files_on_outcome(&sink, 1234, SHUFFLE_OUTCOME_ABORTED);
+    expect(&sink, FILE_STEP_RESUME, ".words-000000000007-3.1234", CURRENT);
+    expect_end(&sink);
 
-    begin(&f);
-    add_records(&f);
-    mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
-    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_ABORTED);
-    expect(&f, FILE_STEP_RESUME, ".words-000000000007-3.1234", CURRENT);
-    expect_end(&f);
-
-    mark(&f, 1235, 8, ".words-000000000008-3.1235", "words-000000000008-3");
-    add_records(&f);
-    commit_files_on_outcome(&f, 1235, SHUFFLE_OUTCOME_ABORTED);
-    expect(&f, FILE_STEP_APPEND, CURRENT, ".words-000000000008-3.1235");
-    expect(&f, FILE_STEP_RESUME, ".words-000000000008-3.1235", CURRENT);
-    expect_end(&f);
-    assert_false(commit_files_is_settled(&f));
+    mark(&sink, 1235, 8, ".words-000000000008-3.1235", "words-000000000008-3");
+    add_records(&sink);
+    commit_files_on_outcome(&sink, 1235, SHUFFLE_OUTCOME_ABORTED);
+    expect(&sink, FILE_STEP_APPEND, CURRENT, ".words-000000000008-3.1235");
+    expect(&sink, FILE_STEP_RESUME, ".words-000000000008-3.1235", CURRENT);
+    expect_end(&sink);
+    assert_false(commit_files_is_settled(&sink));
 }
 
-TEST(an_epoch_without_records_has_no_file)
+TEST_WITH(an_epoch_without_records_has_no_file, set_up, NULL)
 {
-    struct commit_files f;
-
-    begin(&f);
-    assert_int_equal(commit_files_on_mark(&f, 1234, 7, NULL), 0);
-    expect(&f, FILE_STEP_ECHO, "", NULL);
-    expect_end(&f);
-    add_records(&f);
-    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
-    expect_end(&f);
-    mark(&f, 1235, 8, ".words-000000000008-3.1235", "words-000000000008-3");
+    assert_int_equal(commit_files_on_mark(&sink, 1234, 7, NULL), 0);
+    expect(&sink, FILE_STEP_ECHO, "", NULL);
+    expect_end(&sink);
+    add_records(&sink);
+    commit_files_on_outcome(&sink, 1234, SHUFFLE_OUTCOME_COMMITTED);
+    expect_end(&sink);
+    mark(&sink, 1235, 8, ".words-000000000008-3.1235", "words-000000000008-3");
 }
 
-TEST(an_unknown_outcome_changes_nothing)
+TEST_WITH(an_unknown_outcome_changes_nothing, set_up, NULL)
 {
-    struct commit_files f;
-
-    begin(&f);
-    commit_files_on_outcome(&f, 0, SHUFFLE_OUTCOME_COMMITTED);
-    expect_end(&f);
-    add_records(&f);
-    mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
-    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_UNKNOWN);
-    expect_end(&f);
-    commit_files_on_outcome(&f, 1233, SHUFFLE_OUTCOME_COMMITTED);
-    expect_end(&f);
-    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, FILE_STEP_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
-    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
-    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_COMMITTED);
-    expect_end(&f);
+    commit_files_on_outcome(&sink, 0, SHUFFLE_OUTCOME_COMMITTED);
+    expect_end(&sink);
+    add_records(&sink);
+    mark(&sink, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
+    commit_files_on_outcome(&sink, 1234, SHUFFLE_OUTCOME_UNKNOWN);
+    expect_end(&sink);
+    commit_files_on_outcome(&sink, 1233, SHUFFLE_OUTCOME_COMMITTED);
+    expect_end(&sink);
+    commit_files_on_outcome(&sink, 1234, SHUFFLE_OUTCOME_COMMITTED);
+    expect(&sink, FILE_STEP_PUBLISH, ".words-000000000007-3.1234", "words-000000000007-3");
+    expect(&sink, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    commit_files_on_outcome(&sink, 1234, SHUFFLE_OUTCOME_COMMITTED);
+    expect_end(&sink);
 }
 
-TEST(a_mark_before_the_outcome_of_the_last_is_rejected)
+TEST_WITH(a_mark_before_the_outcome_of_the_last_is_rejected, set_up, NULL)
 {
-    struct commit_files f;
     struct error err;
 
-    begin(&f);
-    assert_int_equal(commit_files_on_mark(&f, 1, 0, &err), ERR_INVALID);
-    assert_int_equal(commit_files_on_mark(&f, 1234, 7, &err), 0);
-    expect(&f, FILE_STEP_ECHO, "", NULL);
-    assert_int_equal(commit_files_on_mark(&f, 1235, 8, &err), ERR_INVALID);
-    assert_non_null(strstr(err.text, "epoch 8 before reporting the outcome of epoch 7"));
-    expect_end(&f);
+    assert_int_equal(commit_files_on_mark(&sink, 1, 0, &err), ERR_INVALID);
+    assert_int_equal(commit_files_on_mark(&sink, 1234, 7, &err), 0);
+    expect(&sink, FILE_STEP_ECHO, "", NULL);
+    assert_int_equal(commit_files_on_mark(&sink, 1235, 8, &err), ERR_INVALID);
+    assert_contains(err.text, "epoch 8 before reporting the outcome of epoch 7");
+    expect_end(&sink);
 }
 
 TEST(only_unfinished_files_of_the_stage_are_found)
@@ -214,19 +208,16 @@ static void settle(struct commit_files *f, const char *name, enum shuffle_outcom
     commit_files_settle(f, &file, code);
 }
 
-TEST(files_of_earlier_runs_are_named_or_removed)
+TEST_WITH(files_of_earlier_runs_are_named_or_removed, set_up, NULL)
 {
-    struct commit_files f;
-
-    begin(&f);
-    settle(&f, ".words-000000000007-8.1234", SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, FILE_STEP_PUBLISH, ".words-000000000007-8.1234", "words-000000000007-8");
-    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
-    settle(&f, ".words-000000000007-8.1234", SHUFFLE_OUTCOME_ABORTED);
-    expect(&f, FILE_STEP_REMOVE, ".words-000000000007-8.1234", NULL);
-    settle(&f, ".words-000000000000-8.5", SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, FILE_STEP_REMOVE, ".words-000000000000-8.5", NULL);
-    expect_end(&f);
+    settle(&sink, ".words-000000000007-8.1234", SHUFFLE_OUTCOME_COMMITTED);
+    expect(&sink, FILE_STEP_PUBLISH, ".words-000000000007-8.1234", "words-000000000007-8");
+    expect(&sink, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    settle(&sink, ".words-000000000007-8.1234", SHUFFLE_OUTCOME_ABORTED);
+    expect(&sink, FILE_STEP_REMOVE, ".words-000000000007-8.1234", NULL);
+    settle(&sink, ".words-000000000000-8.5", SHUFFLE_OUTCOME_COMMITTED);
+    expect(&sink, FILE_STEP_REMOVE, ".words-000000000000-8.5", NULL);
+    expect_end(&sink);
 }
 
 TEST(files_are_visited_by_node_and_epoch)
@@ -262,103 +253,91 @@ static void commit(struct commit_files *f, uint64_t epoch)
     commit_files_on_outcome(f, epoch * 10, SHUFFLE_OUTCOME_COMMITTED);
 }
 
-TEST(a_committed_epoch_waits_for_an_earlier_file)
+TEST_WITH(a_committed_epoch_waits_for_an_earlier_file, set_up, NULL)
 {
-    struct commit_files f;
+    commit_files_end_pass(&sink, 7);
+    commit(&sink, 7); /* the file of epoch 7 is of an aborted attempt */
+    expect(&sink, FILE_STEP_PUBLISH, ".words-000000000007-3.70", "words-000000000007-3");
+    expect(&sink, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    commit(&sink, 8);
+    expect(&sink, FILE_STEP_LEAVE, ".words-000000000008-3.80", NULL);
+    expect_end(&sink);
+    assert_true(commit_files_is_settled(&sink));
 
-    begin(&f);
-    commit_files_end_pass(&f, 7);
-    commit(&f, 7); /* the file of epoch 7 is of an aborted attempt */
-    expect(&f, FILE_STEP_PUBLISH, ".words-000000000007-3.70", "words-000000000007-3");
-    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
-    commit(&f, 8);
-    expect(&f, FILE_STEP_LEAVE, ".words-000000000008-3.80", NULL);
-    expect_end(&f);
-    assert_true(commit_files_is_settled(&f));
-
-    commit_files_end_pass(&f, UINT64_MAX);
-    commit(&f, 9);
-    expect(&f, FILE_STEP_PUBLISH, ".words-000000000009-3.90", "words-000000000009-3");
-    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
-    expect_end(&f);
+    commit_files_end_pass(&sink, UINT64_MAX);
+    commit(&sink, 9);
+    expect(&sink, FILE_STEP_PUBLISH, ".words-000000000009-3.90", "words-000000000009-3");
+    expect(&sink, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    expect_end(&sink);
 }
 
 /* It may have had another number before, whose files are found in the next pass. */
-TEST(a_sink_with_a_number_waits_for_a_pass)
+TEST_WITH(a_sink_with_a_number_waits_for_a_pass, set_up, NULL)
 {
     static const char current[] = ".words-000000000000-3.2.99";
     static const char name[] = ".words-000000000007-3.2.70";
-    struct commit_files f;
 
-    begin(&f);
-    commit_files_set_worker(&f, 2);
-    commit_files_on_records(&f);
-    expect(&f, FILE_STEP_CREATE, current, NULL);
-    assert_int_equal(commit_files_on_mark(&f, 70, 7, NULL), 0);
-    expect(&f, FILE_STEP_CHECK, "words-000000000007-3.2", NULL);
-    expect(&f, FILE_STEP_MARK, current, name);
-    expect(&f, FILE_STEP_SYNC, name, NULL);
-    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
-    expect(&f, FILE_STEP_ECHO, "", NULL);
-    commit_files_on_outcome(&f, 70, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, FILE_STEP_LEAVE, name, NULL);
-    settle(&f, name, SHUFFLE_OUTCOME_COMMITTED);
-    expect(&f, FILE_STEP_PUBLISH, name, "words-000000000007-3.2");
-    expect(&f, FILE_STEP_SYNC_DIRECTORY, "", NULL);
-    expect_end(&f);
+    commit_files_set_worker(&sink, 2);
+    commit_files_on_records(&sink);
+    expect(&sink, FILE_STEP_CREATE, current, NULL);
+    assert_int_equal(commit_files_on_mark(&sink, 70, 7, NULL), 0);
+    expect(&sink, FILE_STEP_CHECK, "words-000000000007-3.2", NULL);
+    expect(&sink, FILE_STEP_MARK, current, name);
+    expect(&sink, FILE_STEP_SYNC, name, NULL);
+    expect(&sink, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    expect(&sink, FILE_STEP_ECHO, "", NULL);
+    commit_files_on_outcome(&sink, 70, SHUFFLE_OUTCOME_COMMITTED);
+    expect(&sink, FILE_STEP_LEAVE, name, NULL);
+    settle(&sink, name, SHUFFLE_OUTCOME_COMMITTED);
+    expect(&sink, FILE_STEP_PUBLISH, name, "words-000000000007-3.2");
+    expect(&sink, FILE_STEP_SYNC_DIRECTORY, "", NULL);
+    expect_end(&sink);
 }
 
-TEST(an_aborted_epoch_does_not_wait)
+TEST_WITH(an_aborted_epoch_does_not_wait, set_up, NULL)
 {
-    struct commit_files f;
-
-    begin(&f);
-    commit_files_end_pass(&f, 6);
-    add_records(&f);
-    mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
-    commit_files_on_outcome(&f, 1234, SHUFFLE_OUTCOME_ABORTED);
-    expect(&f, FILE_STEP_RESUME, ".words-000000000007-3.1234", CURRENT);
-    expect_end(&f);
+    commit_files_end_pass(&sink, 6);
+    add_records(&sink);
+    mark(&sink, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
+    commit_files_on_outcome(&sink, 1234, SHUFFLE_OUTCOME_ABORTED);
+    expect(&sink, FILE_STEP_RESUME, ".words-000000000007-3.1234", CURRENT);
+    expect_end(&sink);
 }
 
-TEST(a_mark_is_rejected_while_too_many_files_wait)
+TEST_WITH(a_mark_is_rejected_while_too_many_files_wait, set_up, NULL)
 {
     const uint64_t last = 7 + COMMIT_WAITING_MAX;
-    struct commit_files f;
     struct error err;
 
-    begin(&f);
-    commit_files_end_pass(&f, 7);
+    commit_files_end_pass(&sink, 7);
     for (uint64_t epoch = 8; epoch <= last; epoch++) {
         struct commit_step step;
 
-        commit(&f, epoch);
-        assert_true(commit_files_next(&f, &step));
+        commit(&sink, epoch);
+        assert_true(commit_files_next(&sink, &step));
         assert_int_equal(step.kind, FILE_STEP_LEAVE);
     }
-    assert_int_equal(commit_files_on_mark(&f, 1, last + 1, &err), ERR_FULL);
-    assert_non_null(strstr(err.text, "64 files are waiting for the file of epoch 7"));
-    commit_files_end_pass(&f, UINT64_MAX);
-    assert_int_equal(commit_files_on_mark(&f, 1, last + 1, &err), 0);
+    assert_int_equal(commit_files_on_mark(&sink, 1, last + 1, &err), ERR_FULL);
+    assert_contains(err.text, "64 files are waiting for the file of epoch 7");
+    commit_files_end_pass(&sink, UINT64_MAX);
+    assert_int_equal(commit_files_on_mark(&sink, 1, last + 1, &err), 0);
 }
 
-TEST(a_run_owns_its_unfinished_files)
+TEST_WITH(a_run_owns_its_unfinished_files, set_up, NULL)
 {
     struct commit_file current;
     struct commit_file marked;
-    struct commit_files f;
 
-    begin(&f);
     assert_true(commit_files_parse(&current, bytes_text("words"), CURRENT));
     assert_true(commit_files_parse(&marked, bytes_text("words"), ".words-000000000007-3.1234"));
-    assert_false(commit_files_owns(&f, &current));
-    add_records(&f);
-    assert_true(commit_files_owns(&f, &current));
-    mark(&f, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
-    assert_false(commit_files_owns(&f, &current));
-    assert_true(commit_files_owns(&f, &marked));
+    assert_false(commit_files_owns(&sink, &current));
+    add_records(&sink);
+    assert_true(commit_files_owns(&sink, &current));
+    mark(&sink, 1234, 7, ".words-000000000007-3.1234", "words-000000000007-3");
+    assert_false(commit_files_owns(&sink, &current));
+    assert_true(commit_files_owns(&sink, &marked));
     marked.cut_id++;
-    assert_false(commit_files_owns(&f, &marked));
+    assert_false(commit_files_owns(&sink, &marked));
 }
 
 /* --- random runs --- */

@@ -140,7 +140,7 @@ TEST(unterminated_line_may_gain_its_end_but_not_grow)
 
     assert_int_equal(verify(&r, position, 1, "bob,25\n", 4), RESUME_MATCHES);
     assert_int_equal(verify(&r, position, 1, "bob,2500\n", 4), RESUME_OTHER_BYTES);
-    assert_non_null(strstr(r.err.text, "its first 6 bytes differ, or the last"));
+    assert_contains(r.err.text, "its first 6 bytes differ, or the last");
 }
 
 TEST(record_count_may_differ_only_by_long_lines)
