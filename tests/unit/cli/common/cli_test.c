@@ -344,8 +344,10 @@ TEST(every_verb_has_an_example_that_parses)
     }
 }
 
-/* The help for a command line, as text. */
-static void help_of(const char *text, char *help, size_t capacity)
+static char help[8192];
+
+/* Stores the help for a command line in `help`. */
+static void read_help(const char *text)
 {
     FILE *out = tmpfile();
     struct line line;
@@ -355,16 +357,14 @@ static void help_of(const char *text, char *help, size_t capacity)
     assert_int_equal(parse(&line, text), 0);
     cli_help(&line.cli, out);
     rewind(out);
-    size = fread(help, 1, capacity - 1, out);
+    size = fread(help, 1, sizeof(help) - 1, out);
     help[size] = '\0';
     (void)fclose(out);
 }
 
 TEST(the_help_lists_every_verb)
 {
-    char help[8192];
-
-    help_of("weft --help", help, sizeof(help));
+    read_help("weft --help");
     for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
         assert_contains(help, cli_verbs[id].name);
         assert_contains(help, cli_verbs[id].summary);
@@ -375,12 +375,11 @@ TEST(the_help_fits_80_columns_except_for_examples)
 {
     for (enum cli_verb_id id = 0; id <= CLI_VERBS; id++) {
         char text[LINE_BYTES];
-        char help[8192];
         size_t column = 0;
 
         (void)snprintf(
                 text, sizeof(text), "weft help %s", id < CLI_VERBS ? cli_verbs[id].name : "--help");
-        help_of(text, help, sizeof(help));
+        read_help(text);
         assert_contains(help, "\nexample: ");
         for (const char *c = help; strncmp(c, "\nexample: ", 10) != 0; c++) {
             column += ((unsigned char)*c & 0xC0) != 0x80;
@@ -392,23 +391,19 @@ TEST(the_help_fits_80_columns_except_for_examples)
 
 TEST(the_help_of_a_verb_lists_its_flags_only)
 {
-    char help[8192];
-
-    help_of("weft members -h", help, sizeof(help));
+    read_help("weft members -h");
     assert_contains(help, "usage: weft members [FLAG");
     assert_contains(help, "--wait N");
     assert_contains(help, "--socket PATH");
     assert_contains(help, "example: weft members");
     assert_null(strstr(help, "--ttl"));
-    help_of("weft kv get -h", help, sizeof(help));
+    read_help("weft kv get -h");
     assert_contains(help, "usage: weft kv get KEY [FLAG");
 }
 
 TEST(the_help_of_a_group_lists_its_verbs)
 {
-    char help[8192];
-
-    help_of("weft kv --help", help, sizeof(help));
+    read_help("weft kv --help");
     assert_contains(help, "kv watch");
     assert_null(strstr(help, "members"));
 }
@@ -418,18 +413,18 @@ TEST(help_as_a_word_equals_the_flag)
     static const char *const ROWS[][2] = {{"weft help", "weft --help"},
             {"weft help kv", "weft kv --help"}, {"weft help kv ls", "weft kv ls --help"},
             {"weft help send", "weft send -h"}};
-    char word_help[8192];
-    char help[8192];
+    char word_help[sizeof(help)];
 
     for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
-        help_of(ROWS[i][0], word_help, sizeof(word_help));
-        help_of(ROWS[i][1], help, sizeof(help));
+        read_help(ROWS[i][0]);
+        (void)strcpy(word_help, help);
+        read_help(ROWS[i][1]);
         assert_string_equal(word_help, help);
     }
 }
 
 /* In characters, from the beginning of its line. */
-static size_t column_of(const char *help, const char *text)
+static size_t column_of(const char *text)
 {
     const char *at = strstr(help, text);
     size_t column = 0;
@@ -444,15 +439,13 @@ static size_t column_of(const char *help, const char *text)
 
 TEST(flag_descriptions_are_aligned)
 {
-    char help[8192];
-
-    help_of("weft sim --help", help, sizeof(help));
+    read_help("weft sim --help");
     for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
         if (cli_verb_takes(CLI_SIM, id)) {
             char start[32]; /* the rest may be wrapped */
 
             (void)snprintf(start, sizeof(start), "%.31s", cli_flags[id].help);
-            assert_int_equal(column_of(help, start), 31);
+            assert_int_equal(column_of(start), 31);
         }
     }
 }

@@ -52,8 +52,10 @@ TEST(numbers_are_formatted_for_people)
     }
 }
 
-/* Reads what was written to `out`, and closes it. */
-static void text_of(FILE *out, char text[static TEXT_BYTES])
+static char text[TEXT_BYTES]; /* What the test has printed last. */
+
+/* Reads what was written to `out` into `text`, and closes it. */
+static void close_text(FILE *out)
 {
     size_t size;
 
@@ -71,20 +73,18 @@ static FILE *open_text(void)
     return out;
 }
 
-static void show(show_view *view, const char *json, const struct columns_style *style,
-        char text[static TEXT_BYTES])
+static void show(show_view *view, const char *json, const struct columns_style *style)
 {
     FILE *out = open_text();
 
     show_answer(view, bytes_text(json), style, out);
-    text_of(out, text);
+    close_text(out);
 }
 
 TEST(columns_are_as_wide_as_their_widest_cell)
 {
     static const struct column columns[] = {
             {"ID", true, 0}, {"NAME", false, 0}, {"LAST", false, 0}};
-    char text[TEXT_BYTES];
     FILE *out = open_text();
     struct columns c;
 
@@ -97,7 +97,7 @@ TEST(columns_are_as_wide_as_their_widest_cell)
     columns_coloured(&c, bytes_text("x"), COLUMNS_GOOD);
     columns_print(&c, out);
     columns_close(&c);
-    text_of(out, text);
+    close_text(out);
     assert_string_equal(text, "  ID  NAME   LAST\n"
                               "   7  schön  \n"
                               "1234  b      x\n");
@@ -106,7 +106,6 @@ TEST(columns_are_as_wide_as_their_widest_cell)
 TEST(colours_are_printed_only_if_enabled)
 {
     static const struct column columns[] = {{"A", false, 0}};
-    char text[TEXT_BYTES];
     FILE *out = open_text();
     struct columns c;
 
@@ -114,17 +113,16 @@ TEST(colours_are_printed_only_if_enabled)
     columns_coloured(&c, bytes_text("yes"), COLUMNS_GOOD);
     columns_print(&c, out);
     columns_close(&c);
-    text_of(out, text);
+    close_text(out);
     assert_string_equal(text, "\033[2mA\033[0m\n\033[32myes\033[0m\n");
 }
 
 TEST(control_characters_are_printed_as_escapes)
 {
-    char text[TEXT_BYTES];
     FILE *out = open_text();
 
     columns_put_text(bytes_text("a\033[2Jb\n\x7f\xc2\x9b"), out);
-    text_of(out, text);
+    close_text(out);
     assert_string_equal(text, "a\\x1b[2Jb\\x0a\\x7f\\x9b");
 }
 
@@ -143,9 +141,7 @@ static const char members[] = "[{\"id\":\"1\",\"gossip_id\":\"node-1\",\"generat
 
 TEST(a_member_with_missing_fields_is_a_complete_row)
 {
-    char text[TEXT_BYTES];
-
-    show(show_members, members, &plain, text);
+    show(show_members, members, &plain);
     assert_string_equal(text, "ID  NAME      STATE   LIVE  HEARD    PHI  SHUFFLE         GOSSIP  "
                               "        SYN  VERSION  KEYS\n"
                               " 1  a         active  yes    self      -  127.0.0.1:7742  "
@@ -179,9 +175,7 @@ static const char info[] = "{\"id\":\"1\",\"name\":\"a\",\"cluster\":\"default\"
 
 TEST(info_omits_empty_sections_and_counters)
 {
-    char text[TEXT_BYTES];
-
-    show(show_info, info, &plain, text);
+    show(show_info, info, &plain);
     assert_contains(text, "node       1 a, active for 1m 01s\n");
     assert_contains(text, "members  2 live, 0 dead, 3 resets\n");
     assert_contains(text, "127.0.0.1:7741, plain, protocol auto, ");
@@ -201,25 +195,23 @@ TEST(info_omits_empty_sections_and_counters)
 
 TEST(info_shows_what_encryption_has_dropped)
 {
-    char text[TEXT_BYTES];
-
     show(show_info,
             "{\"gossip\":{\"dropped\":{\"udp_full\":1},"
             "\"encryption\":{\"key\":\"916cbd839ebdf384\","
             "\"dropped\":{\"unencrypted\":0,\"unknown_key\":7,"
             "\"forged\":1200}}}}",
-            &plain, text);
+            &plain);
     assert_contains(text, "           dropped  1 udp_full\n"
                           "encryption key 916cbd839ebdf384\n"
                           "           dropped  7 unknown_key, 1,200 forged\n");
 }
 
-static void show_checkpoint_of(const char *checkpoint, char text[TEXT_BYTES])
+static void show_checkpoint_of(const char *checkpoint)
 {
     char json[TEXT_BYTES];
 
     (void)snprintf(json, sizeof(json), "{\"checkpoint\":%s}", checkpoint);
-    show(show_info, json, &plain, text);
+    show(show_info, json, &plain);
 }
 
 TEST(a_stage_lists_all_its_sink_nodes)
@@ -227,7 +219,6 @@ TEST(a_stage_lists_all_its_sink_nodes)
     static const char first[] = "{\"stages\":[{\"placement\":[\"1\"";
     static const char id[] = "18446744073709551615";
     char json[TEXT_BYTES];
-    char text[TEXT_BYTES];
     size_t size = strlen(first);
 
     (void)strcpy(json, first);
@@ -235,43 +226,37 @@ TEST(a_stage_lists_all_its_sink_nodes)
         size += (size_t)snprintf(json + size, sizeof(json) - size, ",\"%s\"", id);
     }
     (void)snprintf(json + size, sizeof(json) - size, ",\"2\"]}]}");
-    show(show_info, json, &plain, text);
+    show(show_info, json, &plain);
     assert_contains(text, "18446744073709551615 2\n");
 }
 
 TEST(info_shows_the_latest_checkpoint)
 {
-    char text[TEXT_BYTES];
-
     show_checkpoint_of("{\"epoch\":\"5\",\"last_outcome\":\"committed\","
                        "\"last_duration_us\":2100,\"running\":false,"
-                       "\"suspended\":[]}",
-            text);
+                       "\"suspended\":[]}");
     assert_contains(text, "checkpoint epoch 5 committed in 2.1 ms\n");
     assert_null(strstr(text, "left out"));
     show_checkpoint_of("{\"epoch\":\"6\",\"last_outcome\":\"aborted\","
                        "\"last_duration_us\":2100,\"running\":true,"
                        "\"last_reason\":\"node 3 is dead\","
-                       "\"suspended\":[\"3\",\"4\"]}",
-            text);
+                       "\"suspended\":[\"3\",\"4\"]}");
     assert_contains(text, "checkpoint epoch 6 aborted in 2.1 ms, the next is running\n"
                           "           node 3 is dead\n");
     assert_contains(text, "           left out: nodes 3, 4\n");
-    show_checkpoint_of("{\"last_outcome\":null,\"running\":true}", text);
+    show_checkpoint_of("{\"last_outcome\":null,\"running\":true}");
     assert_contains(text, "checkpoint the first one is running\n");
 }
 
 /* Names and list items are printed by other functions than values. */
 TEST(names_and_items_are_printed_with_escapes)
 {
-    char text[TEXT_BYTES];
-
     show(show_info,
             "{\"gossip\":{\"dropped\":{\"\\u001b[2J\":3}},"
             "\"checkpoint\":{\"epoch\":\"6\",\"suspended\":"
             "[\"\\u001b[2J\",null,\"4\"]},"
             "\"stages\":[{\"placement\":[\"\\u001b[2J\",7]}]}",
-            &plain, text);
+            &plain);
     assert_null(strchr(text, '\x1b'));
     assert_contains(text, "dropped  3 \\x1b[2J\n");
     assert_contains(text, "left out: nodes \\x1b[2J, , 4\n");
@@ -280,7 +265,6 @@ TEST(names_and_items_are_printed_with_escapes)
 TEST(members_drop_columns_to_fit_a_terminal)
 {
     static const struct columns_style narrow = {.width = 80};
-    char text[TEXT_BYTES];
 
     show(show_members,
             "[{\"id\":\"4294967295\",\"live\":true,"
@@ -289,7 +273,7 @@ TEST(members_drop_columns_to_fit_a_terminal)
             "\"gossip_addr\":\"192.168.100.117:7741\","
             "\"shuffle_addr\":\"192.168.100.117:7742\","
             "\"version\":\"0.2.0\"}]",
-            &narrow, text);
+            &narrow);
     assert_string_equal(text, "        ID  NAME               STATE   LIVE    HEARD  GOSSIP\n"
                               "4294967295  weaver-17.example  active  yes   12m 34s  "
                               "192.168.100.117:7741\n");
@@ -297,13 +281,11 @@ TEST(members_drop_columns_to_fit_a_terminal)
 
 TEST(a_suspended_member_is_shown)
 {
-    char text[TEXT_BYTES];
-
     show(show_members,
             "[{\"id\":\"3\",\"name\":\"c\",\"live\":true,"
             "\"state\":\"active\",\"suspended\":true,"
             "\"failed_epochs\":[\"4\",\"5\"]}]",
-            &plain, text);
+            &plain);
     assert_contains(text, " 3  c     suspended  yes");
 }
 
@@ -320,9 +302,7 @@ static const char ledger[] = "[{\"epoch\":\"6\",\"leader\":\"1\",\"outcome\":nul
 
 TEST(checkpoints_are_rows_step_by_step)
 {
-    char text[TEXT_BYTES];
-
-    show(show_checkpoints, ledger, &plain, text);
+    show(show_checkpoints, ledger, &plain);
     assert_string_equal(text, "EPOCH  LEADER  OUTCOME    AGE  NODES  MARKED  ALIGNED  WRITTEN   "
                               "ACKED  DECIDED  KNOWN   PARKED  LAST  REASON\n"
                               "    6       1  running  40 ms      3   85 us        -        -    "
@@ -337,7 +317,6 @@ TEST(an_answer_without_fields_is_still_printed)
     static const char *const texts[] = {"{}", "[]", "[{}]", "null", "", "x"};
 
     for (size_t i = 0; i < COUNT_OF(texts); i++) {
-        char text[TEXT_BYTES];
         FILE *out = open_text();
 
         show_answer(show_members, bytes_text(texts[i]), &coloured, out);
@@ -347,7 +326,7 @@ TEST(an_answer_without_fields_is_still_printed)
         show_answer(show_barrier, bytes_text(texts[i]), &coloured, out);
         show_answer(show_checkpoints, bytes_text(texts[i]), &coloured, out);
         show_answer(show_value, bytes_text(texts[i]), &coloured, out);
-        text_of(out, text);
+        close_text(out);
         assert_true(strlen(text) > 0);
     }
 }
@@ -389,11 +368,10 @@ TEST(missing_members_are_named_with_the_reason)
     };
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
-        char text[TEXT_BYTES];
         FILE *out = open_text();
 
         show_missing(bytes_text(rows[i].members), 4, out);
-        text_of(out, text);
+        close_text(out);
         assert_string_equal(text, rows[i].sentence);
     }
 }
@@ -411,7 +389,6 @@ TEST(an_answer_needs_a_string_in_every_object)
 TEST(a_string_is_copied_from_the_chosen_object)
 {
     const struct bytes rows = bytes_text("[{\"a\":\"x\"},{\"a\":[\"y\",\"z\"]},{}]");
-    char text[ANSWER_TEXT_BYTES];
 
     assert_true(answer_text(rows, 0, "a", text));
     assert_string_equal(text, "x");
@@ -424,30 +401,26 @@ TEST(a_string_is_copied_from_the_chosen_object)
 
 TEST(forgetting_nodes_shows_the_remaining_voters)
 {
-    char text[TEXT_BYTES];
-
     show(show_forgotten,
             "{\"removed\":[\"3\",\"4\"],\"not_voters\":[\"9\"],\"recovered\":true,\"epoch\":\"7\","
             "\"voters\":[{\"id\":\"1\",\"present\":true},{\"id\":\"2\",\"present\":false}]}",
-            &plain, text);
+            &plain);
     assert_string_equal(text, "removed nodes 3, 4 from the voters\n"
                               "node 9 was not a voter\n"
                               "recovered by force; commits resume after epoch 7\n"
                               "voters: 1, 2 (absent)\n");
     show(show_forgotten, "{\"not_voters\":[\"8\",\"9\"],\"voters_obstacle\":\"too few nodes\"}",
-            &plain, text);
+            &plain);
     assert_string_equal(text, "nodes 8, 9 were not voters\n"
                               "the cluster has no voters yet: too few nodes\n");
 }
 
 TEST(info_shows_the_history_and_the_voters)
 {
-    char text[TEXT_BYTES];
-
     show(show_info,
             "{\"commits\":{\"epoch\":\"7\",\"history\":\"ab12\","
             "\"voters\":[{\"id\":\"1\",\"present\":true},{\"id\":\"2\"}]}}",
-            &plain, text);
+            &plain);
     assert_contains(text, "commits    epoch 7\n"
                           "           history  ab12\n"
                           "           voters   1, 2 (absent)\n");
@@ -455,32 +428,27 @@ TEST(info_shows_the_history_and_the_voters)
 
 TEST(history_line_shows_who_proposed_the_latest_epoch)
 {
-    char text[TEXT_BYTES];
-
     show(show_info,
             "{\"commits\":{\"history\":\"12\",\"proposer\":\"2\",\"proposer_generation\":\"34\"}}",
-            &plain, text);
+            &plain);
     assert_contains(text, "history  12 (latest epoch from node 2, generation 34)\n");
 }
 
 TEST(the_keyring_shows_how_many_nodes_hold_each_key)
 {
-    char text[TEXT_BYTES];
-
     show(show_keyring,
             "[{\"fingerprint\":\"ab12\",\"used_by\":[\"1\"],\"held_by\":[\"1\",\"2\"],"
             "\"missing\":[]}]",
-            &plain, text);
+            &plain);
     assert_string_equal(text, "FINGERPRINT  USED BY  HELD BY  MISSING\n"
                               "ab12               1        2        0\n");
 }
 
 TEST(a_member_that_was_never_heard_is_not_called_dead)
 {
-    char text[TEXT_BYTES];
     FILE *out = open_text();
 
     assert_true(show_missing(bytes_text("[" MEMBER("2", "active", "false", "") "]"), 1, out));
-    text_of(out, text);
+    close_text(out);
     assert_contains(text, "is not live: this node has never heard from it");
 }
