@@ -12,8 +12,8 @@
 #include "node/commit/acceptor/disk_speed.h"
 #include "node/commit/acceptor/local_cut.h"
 #include "node/commit/acceptor/messenger.h"
-#include "node/commit/acceptor/probes.h"
 #include "node/commit/acceptor/postponed.h"
+#include "node/commit/acceptor/probes.h"
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/leader/leader_events.h"
 #include "node/commit/leader/phases.h"
@@ -28,9 +28,7 @@
 #include "node/commit/state/history.h"
 #include "node/commit/state/kept_value.h"
 #include "node/commit/state/leadership.h"
-#include "node/commit/state/name_table.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
 #include "node/control/compat.h"
 
@@ -99,12 +97,10 @@ void commit_close(struct commit *c)
     stage_set_clear(&c->local_cut.timed_stages);
     stage_reasons_clear(&c->waiting);
     stage_reasons_clear(&c->diagnosis.reported);
-    commit_placement_table_clear(c);
+    commit_decided_close(&c->decided);
     shuffle_members_close(&c->own);
-    shuffle_names_clear(&c->decided.named_sources);
     shuffle_names_clear(&c->local_cut.named_sources);
     shuffle_names_clear(&c->requested_names);
-    commit_partition_table_clear(&c->decided.partitions);
     shuffle_partitions_clear(&c->requested_partitions);
     shuffle_partitions_clear(&c->local_cut.written_partitions);
     free(c->claims.items);
@@ -280,7 +276,7 @@ void commit_on_cut_written(struct commit *c, uint64_t now_ms, uint64_t cut_id,
     }
     c->local_cut.is_written = true;
     c->local_cut.stream_checksum = stream_checksum;
-    commit_name_table_list_changes(c, names, has_all_names);
+    commit_local_cut_list_names(c, names, has_all_names);
     shuffle_partitions_copy(&c->local_cut.written_partitions, partitions);
     if (c->local_cut.has_sinks && !commit_is_durable(c)) {
         commit_disk_answer_when_stored(c, c->local_cut.leader, EPOCH_WRITTEN);
@@ -450,17 +446,11 @@ void commit_check(const struct commit *c)
     assert(c->acceptor.accepted.text == NULL || c->acceptor.accepted.decoded.epoch == head + 1);
     assert(commit_compare_terms(c->acceptor.accepted.decoded.term, c->acceptor.promised) <= 0);
     assert(c->local_cut.cut_id == 0 || c->local_cut.epoch == head + 1);
-    assert(c->decided.cut_epoch <= head);
-    assert((c->decided.roster.history != 0) == (c->decided.roster.voters_count > 0));
     assert(c->lead.change == COMMIT_KEEPS_ROSTER || c->lead.term_progress == COMMIT_ELECTED);
     assert((c->lead.term_progress == COMMIT_UNELECTED) ==
             (c->lead.phase == COMMIT_PHASE_FOLLOWING || c->lead.phase == COMMIT_PHASE_ELECTING));
     assert(c->lead.term_progress != COMMIT_OPENING || c->lead.phase == COMMIT_PHASE_ACCEPTING);
     assert(c->disk.running_answer.to == 0 || c->disk.is_storing);
     assert(c->disk.next_answer.to == 0 || c->disk.is_dirty);
-    assert(c->decided.named_sources.count <= CONTROL_NAMES_MAX);
-    commit_partition_table_check(&c->decided.partitions);
-    for (size_t i = 1; i < c->decided.log.count; i++) {
-        assert(c->decided.log.ranges[i - 1].last <= c->decided.log.ranges[i].last);
-    }
+    commit_decided_check(&c->decided);
 }

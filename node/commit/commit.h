@@ -50,15 +50,15 @@
  * its sources and sinks of that stage fail, because others have taken their place.
  *
  * Names. Epochs also maintain the table of source names, with the committed record count and
- * position of each source (name_table.h).
+ * position of each source (decided.h).
  *
  * Partitions. A stage with fixed partitions is placed on the sinks that hold them. Epochs grant and
  * release partitions, and record the last epoch in which each had records (partition_plan.h).
  *
  * Layers, from the bottom. A layer calls only the layers that are listed before it.
  *
- *   tables/      the log, the roster, the partition table and the journal, as plain data
- *   state/       struct commit, the decided state, the participants, and the queue of actions
+ *   tables/      the decided state, its tables, and the journal, as plain data
+ *   state/       struct commit, the participants, the choice of a leader, and the queue of actions
  *   policy/      quorums, and what to propose; a policy returns its result and sends nothing
  *   diagnosis/   why stages wait, and what an operator can do
  *   acceptor/    promises and acceptances, the disk, this node's part in a cut, and sending
@@ -77,8 +77,7 @@
 #include "node/commit/policy/quorum.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/links.h"
-#include "node/commit/state/name_table.h"
-#include "node/commit/state/partition_holders.h"
+#include "node/commit/state/participants.h"
 
 /* Returns ERR_INVALID if `options->stored` is damaged, or ERR_FULL if memory runs out. `members` is
  * borrowed until commit_close. */

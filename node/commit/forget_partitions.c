@@ -8,7 +8,6 @@
 #include "base/error.h"
 #include "node/commit/partition_claims.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/partition_holders.h"
 #include "node/control/compat.h"
 
 enum {

@@ -9,7 +9,6 @@
 #include "node/commit/diagnosis/waiting.h"
 #include "node/commit/policy/name_plan.h"
 #include "node/commit/state/leadership.h"
-#include "node/commit/state/name_table.h"
 #include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
 #include "node/control/compat.h"
@@ -25,7 +24,7 @@ static void send_request(struct commit *c, uint64_t now_ms, const struct shuffle
 void commit_request_source_name(struct commit *c, uint64_t now_ms,
         const struct shuffle_name *wanted, struct shuffle_reason *why)
 {
-    const struct shuffle_name *known = commit_name_table_find(c, wanted);
+    const struct shuffle_name *known = commit_find_name(c, wanted);
     uint64_t outdated = commit_participants_find_without_feature(c, compat_knows_names);
     uint64_t leader = commit_leadership_find_leader(c);
     int size = (int)wanted->name.size;
@@ -37,7 +36,7 @@ void commit_request_source_name(struct commit *c, uint64_t now_ms,
         why->code = SHUFFLE_WAIT_SOURCE_NAME;
         return;
     }
-    if (known != NULL && commit_name_table_is_held(c, known)) {
+    if (known != NULL && commit_participants_hold_name(c, known)) {
         (void)shuffle_reason_set(why, SHUFFLE_WAIT_SOURCE_NAME, known->node,
                 "waiting for the source on node %" PRIu64
                 " that is already using the name \"%.*s\"",
@@ -60,7 +59,7 @@ void commit_request_source_name(struct commit *c, uint64_t now_ms,
 int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct shuffle_name *name,
         uint64_t since, struct error *err)
 {
-    const struct shuffle_name *known = commit_name_table_find(c, name);
+    const struct shuffle_name *known = commit_find_name(c, name);
     uint64_t outdated = commit_participants_find_without_feature(c, compat_removes_names);
     struct shuffle_name wanted;
 
@@ -82,7 +81,7 @@ int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct sh
                 (const char *)name->name.data);
     }
     /* Each request for a held name causes a cut, which releases it if its source is gone. */
-    if (commit_name_table_is_held(c, known) &&
+    if (commit_participants_hold_name(c, known) &&
             c->decided.cut_epoch > since + COMMIT_FORGET_EPOCHS) {
         return error_set(err, ERR_INVALID,
                 "a source on node %" PRIu64

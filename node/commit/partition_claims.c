@@ -16,7 +16,6 @@
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/node_wait.h"
-#include "node/commit/state/partition_holders.h"
 #include "shuffle/wire/released_texts.h"
 
 enum {

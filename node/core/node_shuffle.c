@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "node/commit/state/name_table.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/sinks.h"
 #include "node/core/cluster/unknown_senders.h"
@@ -273,8 +272,8 @@ static void request_source_name(struct node *n, const struct shuffle_streams_act
             .node = n->options.id,
             .generation = n->streams.options.generation,
             .number = action->number};
-    const struct shuffle_name *known = commit_name_table_find(&n->commit, &wanted);
-    bool is_standby = known != NULL && commit_name_table_is_held(&n->commit, known);
+    const struct shuffle_name *known = commit_find_name(&n->commit, &wanted);
+    bool is_standby = known != NULL && commit_participants_hold_name(&n->commit, known);
     struct shuffle_reason why;
 
     commit_request_source_name(&n->commit, n->now_ms, &wanted, &why);

@@ -8,7 +8,6 @@
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
 #include "node/control/compat.h"
 
@@ -45,14 +44,14 @@ static bool has_sinks(const struct commit *c, const struct epoch_value *value)
 
     for (size_t i = 0; i < self->sinks_count; i++) {
         if (!commit_skips_stage(value, self->sinks[i].stage) &&
-                commit_placement_table_find(c, self->sinks[i].stage) != NULL) {
+                commit_find_placement(c, self->sinks[i].stage) != NULL) {
             return true;
         }
     }
     for (size_t i = 0; i < c->claims.count; i++) {
         struct bytes stage = bytes_text(c->claims.items[i].partition.stage);
 
-        if (!commit_skips_stage(value, stage) && commit_placement_table_find(c, stage) != NULL) {
+        if (!commit_skips_stage(value, stage) && commit_find_placement(c, stage) != NULL) {
             return true;
         }
     }
@@ -83,6 +82,40 @@ void commit_local_cut_begin(
                                         .members = prepare->members,
                                         .members_count = prepare->members_count,
                                         .sink_timeout_ms = prepare->sink_timeout_ms});
+}
+
+/* A source that has reported no position yet keeps the position that it resumed from. */
+static void count_source(struct commit *c, struct shuffle_name name)
+{
+    const struct shuffle_name *known = commit_find_name(c, &name);
+
+    if (known != NULL && name.position.size == 0) {
+        name.position = known->position;
+        name.position_at = known->position_at;
+    }
+    if (known == NULL || known->records != name.records || known->position_at != name.position_at ||
+            !bytes_equal(known->position, name.position) ||
+            !shuffle_name_has_same_source(known, &name)) {
+        shuffle_names_set(&c->local_cut.named_sources, &name);
+    }
+}
+
+void commit_local_cut_list_names(
+        struct commit *c, const struct shuffle_names *present, bool is_complete)
+{
+    shuffle_names_clear(&c->local_cut.named_sources);
+    for (size_t i = 0; i < present->count; i++) {
+        count_source(c, present->items[i]);
+    }
+    for (size_t i = 0; is_complete && i < c->decided.named_sources.count; i++) {
+        struct shuffle_name name = c->decided.named_sources.items[i];
+
+        if (name.node == c->options.id && name.generation == c->options.generation &&
+                shuffle_names_find(present, name.stage, name.name) == NULL) {
+            name.node = 0; /* Its source has failed, so the name is released. */
+            shuffle_names_set(&c->local_cut.named_sources, &name);
+        }
+    }
 }
 
 void commit_local_cut_send_written(struct commit *c)

@@ -17,6 +17,11 @@ void commit_local_cut_cancel(struct commit *c, enum shuffle_outcome_code outcome
 void commit_local_cut_begin(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_prepare_cut *prepare);
 
+/* Lists in `c->local_cut.named_sources` the entries that this node's sources change in the running
+ * cut. If `present` is complete, the names that it lacks are released. */
+void commit_local_cut_list_names(
+        struct commit *c, const struct shuffle_names *present, bool is_complete);
+
 /* Sends WRITTEN to the leader, if this node's part of the running cut is complete. */
 void commit_local_cut_send_written(struct commit *c);
 

@@ -11,7 +11,6 @@
 #include "node/commit/state/links.h"
 #include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
 
 enum {
@@ -216,7 +215,7 @@ void commit_waiting_update(struct commit *c, uint64_t now_ms)
         stage_reasons_copy(&found, &c->diagnosis.reported.items[i]);
     }
     for (size_t i = 0; i < count && unable != 0; i++) {
-        if (commit_placement_table_find(c, names[i]) == NULL) {
+        if (commit_find_placement(c, names[i]) == NULL) {
             commit_node_wait_add(
                     &found, names[i], (struct commit_wait){COMMIT_WAIT_NODE_UNABLE, unable});
         }

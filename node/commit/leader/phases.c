@@ -17,7 +17,6 @@
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/partition_holders.h"
 #include "node/control/compat.h"
 
 enum {

@@ -11,7 +11,6 @@
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/partition_holders.h"
 #include "node/commit/state/stages.h"
 #include "node/control/compat.h"
 

@@ -3,9 +3,7 @@
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/policy/name_plan.h"
 #include "node/commit/state/lost_sinks.h"
-#include "node/commit/state/name_table.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 #include "node/control/compat.h"
 
 enum {
@@ -39,14 +37,14 @@ void commit_wants_on_names(struct commit *c, uint64_t from, const struct epoch_w
                        commit_participants_find_without_feature(c, compat_knows_names) == 0;
             i++) {
         const struct shuffle_name *wanted = &want->names[i];
-        const struct shuffle_name *known = commit_name_table_find(c, wanted);
+        const struct shuffle_name *known = commit_find_name(c, wanted);
 
         if (commit_name_plan_is_outdated(wanted, known)) {
             commit_messenger_send_state(c, from, EPOCH_STATE);
         } else if (known == NULL ? !commit_name_plan_has_room(c)
-                                 : commit_name_table_is_held(c, known)) {
+                                 : commit_participants_hold_name(c, known)) {
             /* A source may have ended since the latest cut, which only another cut can reveal. */
-            commit_placement_table_mark_due(c, wanted->stage);
+            commit_mark_stage_due(c, wanted->stage);
             commit_agenda_add(c, COMMIT_DUE_NAME_COUNTS);
             commit_agenda_add(c, COMMIT_DUE_CUT);
         } else if (c->requested_names.count < CONTROL_NAMES_MAX / 2) {
@@ -70,7 +68,7 @@ void commit_wants_on_cut(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_cut *want)
 {
     struct commit_placement *placement =
-            want->stage.size > 0 ? commit_placement_table_find_mutable(c, want->stage) : NULL;
+            want->stage.size > 0 ? commit_find_mutable_placement(c, want->stage) : NULL;
 
     if (placement == NULL) {
         if (!want->is_deferred && (c->lead.is_cut_selective || !is_cutting_for(c, from))) {

@@ -1,45 +1,7 @@
 #include "node/commit/learner/recovery.h"
 
-#include "node/commit/learner/learner.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/kept_value.h"
-#include "node/commit/state/name_table.h"
-#include "node/commit/state/placement_table.h"
-
-static bool restore_snapshot(struct commit *c, struct control_memory *memory, struct bytes text)
-{
-    struct epoch_message msg;
-    const struct epoch_state *state = &msg.state;
-
-    if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_STATE ||
-            !commit_log_merge(&c->decided.log, state->log) ||
-            (state->accepted.size > 0 &&
-                    !commit_kept_value_parse(&c->acceptor.accepted, state->accepted))) {
-        return false;
-    }
-    c->acceptor.promised = state->promised;
-    commit_roster_read(&c->decided.roster, &state->roster);
-    commit_self(c)->epochs.history = state->roster.history;
-    commit_self(c)->epochs.disk = state->disk;
-    c->decided.keeper = state->keeper;
-    c->decided.keeper_epoch = state->keeper_epoch != 0 ? state->keeper_epoch : state->epoch;
-    commit_placement_table_replace(c, state);
-    commit_name_table_replace(c, state, 0);
-    commit_partition_table_read(&c->decided.partitions, state);
-    return true;
-}
-
-static bool restore_decided(struct commit *c, struct control_memory *memory, struct bytes text)
-{
-    struct epoch_message msg;
-
-    if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_ACCEPT ||
-            msg.accept.epoch == 0 || msg.accept.epoch != commit_head(c) + 1) {
-        return false;
-    }
-    commit_learner_replay(c, &msg.accept);
-    return true;
-}
 
 static bool restore_acceptor(struct commit *c, const struct commit_journal_acceptor *acceptor)
 {
@@ -49,6 +11,42 @@ static bool restore_acceptor(struct commit *c, const struct commit_journal_accep
     commit_kept_value_clear(&c->acceptor.accepted);
     return acceptor->accepted.size == 0 ||
            commit_kept_value_parse(&c->acceptor.accepted, acceptor->accepted);
+}
+
+/* No program is attached yet and no term has begun, so nothing has to react to the changes. */
+static bool restore_snapshot(struct commit *c, struct control_memory *memory, struct bytes text)
+{
+    struct epoch_message msg;
+    const struct epoch_state *state = &msg.state;
+    struct commit_journal_acceptor acceptor;
+    struct commit_changes changes;
+    bool is_loaded;
+
+    if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_STATE) {
+        return false;
+    }
+    is_loaded = commit_decided_load(&c->decided, state, &changes);
+    commit_changes_close(&changes);
+    commit_self(c)->epochs.disk = state->disk;
+    acceptor = (struct commit_journal_acceptor){.promised = state->promised,
+            .keeper = state->keeper,
+            .keeper_epoch = state->keeper_epoch != 0 ? state->keeper_epoch : state->epoch,
+            .accepted = state->accepted};
+    return is_loaded && restore_acceptor(c, &acceptor);
+}
+
+static bool restore_decided(struct commit *c, struct control_memory *memory, struct bytes text)
+{
+    struct epoch_message msg;
+    struct commit_changes changes;
+
+    if (!epoch_message_read(memory, text, &msg) || msg.kind != EPOCH_ACCEPT ||
+            msg.accept.epoch == 0 || msg.accept.epoch != commit_head(c) + 1) {
+        return false;
+    }
+    commit_decided_apply(&c->decided, &msg.accept, &changes);
+    commit_changes_close(&changes);
+    return true;
 }
 
 static bool restore_entries(
@@ -89,9 +87,7 @@ bool commit_recovery_restore(struct commit *c, struct bytes file)
     c->disk.has_journal = reader.file_bytes != 0;
     c->startup.may_be_stale =
             c->decided.placements_count > 0 || c->decided.partitions.changed_epoch != 0;
-    while (actions_pop(&c->actions) != NULL) {
-        /* No source is attached yet, so the changes of names need not be reported. */
-    }
+    commit_self(c)->epochs.history = c->decided.roster.history;
     commit_journal_reader_close(&reader);
     control_memory_close(&memory);
     return ok;

@@ -9,7 +9,6 @@
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
 #include "node/control/compat.h"
 
@@ -227,7 +226,7 @@ static void note_late(struct commit *c, struct bytes stage)
 /* Returns whether the stage is blocked, or rests during the latest cut. */
 static bool is_skipped(const struct commit *c, const char *stage)
 {
-    const struct commit_placement *placement = commit_placement_table_find(c, bytes_text(stage));
+    const struct commit_placement *placement = commit_find_placement(c, bytes_text(stage));
 
     return stage_reasons_find(&c->blocked.skipped_stages, bytes_text(stage)) != NULL ||
            (placement != NULL && placement->demand.is_resting);
@@ -385,7 +384,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
         if (stage_reasons_find(&found, c->blocked.skipped_stages.items[i].stage) == NULL) {
             /* The stage is no longer skipped, and may have records to commit. */
-            commit_placement_table_mark_due(c, c->blocked.skipped_stages.items[i].stage);
+            commit_mark_stage_due(c, c->blocked.skipped_stages.items[i].stage);
             commit_agenda_add(c, COMMIT_DUE_CUT);
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         }

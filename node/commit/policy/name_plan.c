@@ -2,7 +2,6 @@
 
 #include <assert.h>
 
-#include "node/commit/state/name_table.h"
 #include "node/commit/state/participants.h"
 #include "node/control/compat.h"
 
@@ -25,7 +24,7 @@ static const struct shuffle_name *find_oldest(
 
         if (name->ended != 0 && (oldest == NULL || name->ended < oldest->ended) &&
                 shuffle_name_is_generated(name) == is_generated &&
-                !commit_name_table_is_held(c, name) && !is_listed(changes, name) &&
+                !commit_participants_hold_name(c, name) && !is_listed(changes, name) &&
                 !is_listed(&c->requested_names, name)) {
             oldest = name;
         }
@@ -125,11 +124,11 @@ static void plan_new_name(const struct commit *c, struct shuffle_names *changes,
 static void plan_request(const struct commit *c, struct shuffle_names *changes, struct occupancy *o,
         const struct shuffle_name *wanted)
 {
-    const struct shuffle_name *known = commit_name_table_find(c, wanted);
+    const struct shuffle_name *known = commit_find_name(c, wanted);
     struct shuffle_name name = {.stage = wanted->stage, .name = wanted->name};
 
     if (commit_name_plan_is_outdated(wanted, known) ||
-            (known != NULL && commit_name_table_is_held(c, known))) {
+            (known != NULL && commit_participants_hold_name(c, known))) {
         return;
     }
     if (wanted->is_removed) {

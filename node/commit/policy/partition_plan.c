@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "node/commit/state/leadership.h"
+#include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/partition_holders.h"
 #include "node/control/compat.h"
 
 /* --- whether a claim can be granted --- */
@@ -122,7 +122,7 @@ static void plan_releases(const struct commit *c, struct draft *draft)
     for (size_t i = 0; i < c->decided.partitions.entries.count; i++) {
         struct shuffle_partition entry = c->decided.partitions.entries.items[i];
 
-        if (commit_partition_is_held(&entry) && commit_partition_holders_is_gone(c, &entry)) {
+        if (commit_partition_is_held(&entry) && commit_lost_sinks_is_holder_gone(c, &entry)) {
             entry.holder = (struct shuffle_sink_id){.node = entry.holder.node};
             add_change(draft, entry);
         }
@@ -134,7 +134,7 @@ static void plan_claim(const struct commit *c, struct draft *draft, struct shuff
     const struct shuffle_partition *first =
             commit_partition_table_find(&draft->table, bytes_text(claim.stage));
 
-    if (!commit_partition_holders_is_gone(c, &claim) &&
+    if (!commit_lost_sinks_is_holder_gone(c, &claim) &&
             !commit_participants_is_silent(c, claim.holder.node) &&
             commit_partition_plan_find_obstacle(c, &draft->table, &claim).kind ==
                     COMMIT_OBSTACLE_NONE) {

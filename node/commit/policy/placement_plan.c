@@ -6,8 +6,6 @@
 #include "base/xmalloc.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/partition_holders.h"
-#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
 
 enum {
@@ -33,7 +31,7 @@ static struct bytes list_sinks(
                 (facts->active || (with_leaving && facts->draining)) && sink.number != 0 &&
                 !commit_lost_sinks_contain(c, stage, &sink) &&
                 (!commit_participants_is_silent(c, facts->id) ||
-                        commit_placement_table_is_placed(c, stage, &sink))) {
+                        commit_is_placed(c, stage, &sink))) {
             shuffle_wire_put_sink(w, &sink);
         }
     }
@@ -49,7 +47,7 @@ static struct bytes intersect(struct writer *w, struct bytes a, struct bytes b)
     for (size_t i = 0; i < shuffle_wire_sinks_count(&sinks); i++) {
         struct shuffle_sink_id sink = shuffle_wire_sink_at(&sinks, i);
 
-        if (commit_placement_table_lists_sink(b, &sink)) {
+        if (commit_lists_sink(b, &sink)) {
             shuffle_wire_put_sink(w, &sink);
         }
     }
@@ -66,7 +64,7 @@ static struct bytes choose_sinks(
         const struct commit *c, bool has_cut, struct writer *w, struct bytes stage)
 {
     const struct bytes none = bytes_of(NULL, 0);
-    const struct commit_placement *placement = commit_placement_table_find(c, stage);
+    const struct commit_placement *placement = commit_find_placement(c, stage);
     struct bytes current = placement == NULL ? none : placement->sinks.packed;
     struct bytes live = list_sinks(c, w, stage, true);
     struct bytes staying = list_sinks(c, w, stage, false);
@@ -89,7 +87,7 @@ static bool has_all_holders(const struct commit *c, const struct shuffle_partiti
 {
     for (uint32_t i = 0; i < first->count; i++) {
         if (!commit_partition_is_held(&first[i]) ||
-                commit_partition_holders_is_gone(c, &first[i])) {
+                commit_lost_sinks_is_holder_gone(c, &first[i])) {
             return false;
         }
     }
@@ -102,7 +100,7 @@ static void plan_partitioned_stage(const struct commit *c, struct commit_plan *p
         struct writer *w, const struct shuffle_partition *first)
 {
     struct bytes stage = bytes_text(first->stage);
-    const struct commit_placement *current = commit_placement_table_find(c, stage);
+    const struct commit_placement *current = commit_find_placement(c, stage);
     size_t before = w->size;
     struct shuffle_wire_sinks sinks;
 
@@ -166,7 +164,7 @@ static void find_usage(const struct commit *c, const struct bytes *admitted, siz
     }
     for (size_t i = 0; i < c->lost_count + admitted_count; i++) {
         bool is_lost = i < c->lost_count;
-        const struct commit_placement *placement = commit_placement_table_find(
+        const struct commit_placement *placement = commit_find_placement(
                 c, is_lost ? bytes_text(c->lost[i].stage) : admitted[i - c->lost_count]);
 
         if (placement != NULL) {
@@ -211,7 +209,7 @@ static void protect_from_eviction(const struct commit *c, struct commit_plan *pl
 
     for (size_t i = 0; i < plan->count; i++) {
         const struct commit_placement *placement =
-                commit_placement_table_find(c, plan->placements[i].stage);
+                commit_find_placement(c, plan->placements[i].stage);
 
         if (placement == NULL) {
             added[added_count++] = plan->placements[i];
@@ -250,13 +248,12 @@ static void remove_lost(struct commit *c, struct writer *w)
     for (size_t i = 0; i < count; i++) {
         const struct commit_lost lost = c->lost[i];
         struct bytes stage = bytes_text(lost.stage);
-        const struct commit_placement *placement = commit_placement_table_find(c, stage);
+        const struct commit_placement *placement = commit_find_placement(c, stage);
         size_t before = w->size;
 
-        if ((placement != NULL &&
-                    commit_placement_table_lists_sink(placement->sinks.packed, &lost.sink)) ||
+        if ((placement != NULL && commit_lists_sink(placement->sinks.packed, &lost.sink)) ||
                 commit_partition_table_has_holder(&c->decided.partitions, stage, &lost.sink) ||
-                commit_placement_table_lists_sink(list_sinks(c, w, stage, true), &lost.sink)) {
+                commit_lists_sink(list_sinks(c, w, stage, true), &lost.sink)) {
             *kept++ = lost;
         }
         w->size = before;

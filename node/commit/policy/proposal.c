@@ -11,7 +11,6 @@
 #include "node/commit/policy/rest.h"
 #include "node/commit/policy/voters.h"
 #include "node/commit/state/kept_value.h"
-#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
 
 static bool is_outcome_wanted(const struct commit *c)
@@ -80,8 +79,7 @@ static void choose_resting_stages(struct commit *c, const struct commit_plan *pl
         p->demand.is_resting = c->supports_intervals && (!is_needed || p->pace.must_rest);
     }
     for (size_t i = 0; i < plan->count; i++) {
-        struct commit_placement *p =
-                commit_placement_table_find_mutable(c, plan->placements[i].stage);
+        struct commit_placement *p = commit_find_mutable_placement(c, plan->placements[i].stage);
 
         if (p != NULL) {
             p->demand.is_resting = false;

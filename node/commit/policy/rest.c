@@ -3,7 +3,6 @@
 #include "base/deadline.h"
 #include "base/macros.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 
 enum {
     REST_FACTOR = 4,
@@ -28,7 +27,7 @@ void commit_rest_on_written(struct commit *c, const struct epoch_written *writte
 {
     for (size_t i = 0; i < written->sink_times_count; i++) {
         const struct shuffle_sink_time *time = &written->sink_times[i];
-        struct commit_placement *p = commit_placement_table_find_mutable(c, time->stage);
+        struct commit_placement *p = commit_find_mutable_placement(c, time->stage);
 
         if (p != NULL) {
             p->pace.running_ms =

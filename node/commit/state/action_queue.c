@@ -29,19 +29,6 @@ static const struct stage_reason *copy_waits(
     return copy;
 }
 
-static const struct shuffle_name *copy_names(
-        struct commit *c, const struct shuffle_name *names, size_t count)
-{
-    struct shuffle_name *copy = actions_copy(&c->actions, names, count * sizeof(*copy));
-
-    for (size_t i = 0; i < count; i++) {
-        copy[i].stage = copy_bytes(c, copy[i].stage);
-        copy[i].name = copy_bytes(c, copy[i].name);
-        copy[i].position = copy_bytes(c, copy[i].position);
-    }
-    return copy;
-}
-
 static struct epoch_value copy_value(struct commit *c, struct epoch_value value)
 {
     struct shuffle_cut_placement *placements = actions_copy(
@@ -76,12 +63,8 @@ void commit_action_queue_push(struct commit *c, struct commit_action action)
     if (action.spared != NULL) {
         action.spared = copy_stages(c, action.spared, action.spared_count);
     }
-    if (action.name != NULL) {
-        action.name = copy_names(c, action.name, 1);
-    }
-    if (action.previous_name != NULL) {
-        action.previous_name = copy_names(c, action.previous_name, 1);
-    }
+    action.name = commit_copy_name(&c->actions, action.name);
+    action.previous_name = commit_copy_name(&c->actions, action.previous_name);
     if (action.partitions.items != NULL) {
         action.partitions.items = actions_copy(&c->actions, action.partitions.items,
                 action.partitions.count * sizeof(*action.partitions.items));

@@ -3,16 +3,6 @@
 
 #include "node/commit/state/state.h"
 
-/* Why a source name has left the table. */
-enum commit_removal {
-    /* An operator has removed it with `weft forget source`. */
-    COMMIT_FORGOTTEN,
-    /* It was evicted to make room for another name. */
-    COMMIT_EVICTED,
-    /* It was removed in an epoch that this node has missed, so the reason is unknown. */
-    COMMIT_REMOVED_IN_MISSED_EPOCH,
-};
-
 enum commit_action_type {
     /* Send `text` as a CONTROL frame to `peer`, which may be this node. */
     COMMIT_SEND,

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 #include "node/control/compat.h"
 
 /* --- this node's links --- */
@@ -55,7 +54,7 @@ static bool has_unplaced_sink(const struct commit *c)
     for (size_t i = 0; i < self->sinks_count; i++) {
         const struct shuffle_sink_id sink = {self->id, self->generation, self->sinks[i].number};
 
-        if (!commit_placement_table_is_placed(c, self->sinks[i].stage, &sink)) {
+        if (!commit_is_placed(c, self->sinks[i].stage, &sink)) {
             return true;
         }
     }

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
 
 enum {
@@ -66,7 +65,7 @@ void commit_lost_sinks_add(
 {
     struct commit_lost *entry;
 
-    if ((sink->node != c->options.id && !commit_placement_table_is_placed(c, stage, sink) &&
+    if ((sink->node != c->options.id && !commit_is_placed(c, stage, sink) &&
                 !commit_partition_table_has_holder(&c->decided.partitions, stage, sink)) ||
             commit_lost_sinks_contain(c, stage, sink)) {
         return;
@@ -93,7 +92,7 @@ void commit_lost_sinks_expire(struct commit *c, uint64_t now_ms)
 
         if (participant != NULL && participant->has_answered &&
                 now_ms >= lost->since_ms + LOST_MS &&
-                !commit_placement_table_is_placed(c, bytes_text(lost->stage), &lost->sink) &&
+                !commit_is_placed(c, bytes_text(lost->stage), &lost->sink) &&
                 !commit_partition_table_has_holder(
                         &c->decided.partitions, bytes_text(lost->stage), &lost->sink)) {
             c->lost[i] = c->lost[--c->lost_count];
@@ -102,4 +101,13 @@ void commit_lost_sinks_expire(struct commit *c, uint64_t now_ms)
             i++;
         }
     }
+}
+
+bool commit_lost_sinks_is_holder_gone(const struct commit *c, const struct shuffle_partition *entry)
+{
+    const struct shuffle_member_entry *node = commit_participants_find_node(c, entry->holder.node);
+
+    return node == NULL || !commit_participants_include(c, node) ||
+           node->facts.generation != entry->holder.generation ||
+           commit_lost_sinks_contain(c, bytes_text(entry->stage), &entry->holder);
 }

@@ -20,3 +20,7 @@ void commit_lost_sinks_add(
 /* Call this when a cut is decided. It forgets the lost sinks that have been replaced for some time
  * and whose nodes have accepted the cut. */
 void commit_lost_sinks_expire(struct commit *c, uint64_t now_ms);
+
+/* Returns whether the entry's sink is lost, or its node is dead, has left or has restarted. */
+bool commit_lost_sinks_is_holder_gone(
+        const struct commit *c, const struct shuffle_partition *entry);

@@ -102,6 +102,14 @@ bool commit_participants_can_skip_stages(const struct commit *c)
     return commit_participants_find_without_feature(c, compat_knows_blocked) == 0;
 }
 
+bool commit_participants_hold_name(const struct commit *c, const struct shuffle_name *name)
+{
+    const struct shuffle_member_entry *entry =
+            name->node == 0 ? NULL : commit_participants_find_node(c, name->node);
+
+    return entry != NULL && entry->facts.live && entry->facts.generation == name->generation;
+}
+
 /* --- participants --- */
 
 /* Both lists are in ascending order of id. */

@@ -44,6 +44,9 @@ bool commit_participants_is_silent(const struct commit *c, uint64_t id);
 /* Returns whether the releases of all participants allow a cut to skip stages. */
 bool commit_participants_can_skip_stages(const struct commit *c);
 
+/* Returns whether the node of the name's source is live and has not restarted since. */
+bool commit_participants_hold_name(const struct commit *c, const struct shuffle_name *name);
+
 /* Lists the participants of the next phase in `c->lead`, and clears their answers. */
 void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_audience audience);
 

@@ -1,7 +1,6 @@
 #include "node/commit/state/stages.h"
 
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 
 /* Iterates over the committing sinks of all live nodes, and then over the partitioned stages, each
  * of which counts as one sink. A cursor that is initialised to zero is at the first sink. */
@@ -21,7 +20,7 @@ static bool next_partitioned(const struct commit *c, struct sink_cursor *at, str
 
         at->partition += first->count;
         *stage = bytes_text(first->stage);
-        if (held == first->count || (held > 0 && commit_placement_table_find(c, *stage) != NULL)) {
+        if (held == first->count || (held > 0 && commit_find_placement(c, *stage) != NULL)) {
             return true;
         }
     }
@@ -110,7 +109,7 @@ size_t commit_stages_list(const struct commit *c, struct bytes names[static COMM
     bool has_new = false;
 
     while (next_sink(c, &at, &stage)) {
-        const struct commit_placement *placement = commit_placement_table_find(c, stage);
+        const struct commit_placement *placement = commit_find_placement(c, stage);
 
         if (placement == NULL) {
             has_new = true;
@@ -170,7 +169,7 @@ static void add_while_room(const struct commit *c, const struct stage_reasons *w
     for (size_t i = 0; i < waits->count && kept->count < COMMIT_STAGES_MAX; i++) {
         const struct stage_reason *wait = &waits->items[i];
 
-        if ((commit_placement_table_find(c, wait->stage) != NULL) == placed) {
+        if ((commit_find_placement(c, wait->stage) != NULL) == placed) {
             stage_reasons_copy(kept, wait);
         }
     }
@@ -194,7 +193,7 @@ bool commit_stages_lack_placement(const struct commit *c)
     size_t count = commit_stages_list(c, names);
 
     for (size_t i = 0; i < count; i++) {
-        if (commit_placement_table_find(c, names[i]) == NULL) {
+        if (commit_find_placement(c, names[i]) == NULL) {
             return true;
         }
     }

@@ -8,17 +8,14 @@
 
 #include "base/actions.h"
 #include "base/error.h"
+#include "node/commit/tables/decided.h"
 #include "node/commit/tables/journal.h"
-#include "node/commit/tables/log.h"
-#include "node/commit/tables/partition_table.h"
-#include "node/commit/tables/roster.h"
 #include "node/control/epoch_message.h"
 #include "shuffle/state/member_table.h"
 
 enum {
     /* The size of the longest message, including its NUL. A CONTROL frame adds a tag and a kind. */
     COMMIT_TEXT_BYTES = SHUFFLE_FRAME_MAX - 1,
-    COMMIT_STAGES_MAX = CONTROL_STAGES_MAX,
     /* The number of lost sinks that are remembered. A report beyond this limit is dropped, which is
      * safe because its sender repeats it. */
     COMMIT_LOST_MAX = 256,
@@ -36,10 +33,6 @@ enum {
     COMMIT_RETRANSMIT_MS = 1000,
     /* The pause after a cut that has failed. */
     COMMIT_CUT_RETRY_MS = 100,
-    /* To evict a source name, the leader sends its entry with `removed` set and with this epoch in
-     * `ended`. Weft 0.3 ignores `removed` and evicts the name that ended earliest. Epoch 1 never
-     * has a cut, so no source really ends that early, and Weft 0.3 evicts the intended name. */
-    COMMIT_EVICTED_EPOCH = 1,
     /* The number of epochs for which a request to forget a source name waits for the name to be
      * released. If the name is still held after that, its source is considered to be running. */
     COMMIT_FORGET_EPOCHS = 4,
@@ -70,67 +63,6 @@ struct commit_options {
     size_t journal_room_bytes;
     /* The file `commits` that an earlier run has left. Its `data` is NULL if there is none. */
     struct bytes stored;
-};
-
-/* What the leader knows about a stage's need for cuts (proposal.c). It is not stored. */
-struct commit_stage_demand {
-    /* The next cut must include the stage. */
-    bool is_due;
-    /* The stage has the default interval and uncommitted records. It becomes due together with any
-     * other such stage. */
-    bool is_announced;
-    /* The stage has a longer interval than the default, so it is cut only when it is due. */
-    bool has_long_interval;
-    /* The latest proposed cut leaves the stage out, because it was not due or had to rest. */
-    bool is_resting;
-};
-
-/* What the leader knows about the speed of a stage (rest.c). It is not stored. */
-struct commit_stage_pace {
-    /* The time that its slowest sink has needed in the running cut, and in the last three of its
-     * `cuts` committed ones. */
-    uint64_t running_ms;
-    uint64_t recent_ms[3];
-    uint64_t cuts;
-    /* When its latest committed cut began and was decided, and when a member last asked for one. */
-    uint64_t cut_ms;
-    uint64_t decided_ms;
-    uint64_t requested_ms;
-    uint64_t rest_until_ms;
-    /* The next cut leaves the stage out even if it is due. */
-    bool must_rest;
-};
-
-/* The current placement of a stage. */
-struct commit_placement {
-    char stage[SHUFFLE_STAGE_MAX + 1];
-    /* The packed list and the owners, which follow it in memory, belong to this entry. */
-    struct shuffle_wire_sinks sinks;
-    /* The latest epoch whose cut may have included the stage. */
-    uint64_t cut_epoch;
-    struct commit_stage_demand demand;
-    struct commit_stage_pace pace;
-};
-
-/* The result of all epochs so far. A zeroed struct is the state before the first epoch. */
-struct commit_decided {
-    struct commit_log log;
-    struct commit_roster roster;
-    struct commit_placement placements[COMMIT_STAGES_MAX];
-    size_t placements_count;
-    /* The latest epoch that had a cut. */
-    uint64_t cut_epoch;
-    /* The table of source names, and the latest epoch that removed a name from it. */
-    struct shuffle_names named_sources;
-    uint64_t removal_epoch;
-    struct commit_partition_table partitions;
-    /* The keeper matters only before a roster exists. It is then the node whose disk alone holds
-     * the decisions, so that every leader needs its promise, or 0 if there is none. It is also
-     * learned from gossip (keeper.c). Once there is a roster, the voters decide. This field then
-     * serves only earlier releases, and holds COMMIT_KEEPER_FENCE or the id of a sole voter. */
-    uint64_t keeper;
-    /* An epoch at which that node was the keeper, usually the first. */
-    uint64_t keeper_epoch;
 };
 
 /* A sink that a source or the leader has declared lost. */
@@ -459,7 +391,7 @@ struct commit_local_cut {
     bool is_written;
     /* This node's share of the checksum in struct commit_lead. Valid if is_written is set. */
     uint64_t stream_checksum;
-    /* The local source names whose entries the cut changes. commit_name_table_list_changes fills
+    /* The local source names whose entries the cut changes. commit_local_cut_list_names fills
      * it. */
     struct shuffle_names named_sources;
     /* The local partitions that have records in the cut. Valid if is_written is set. */
@@ -638,22 +570,6 @@ static inline int commit_compare_terms(struct epoch_term a, struct epoch_term b)
     return a.leader < b.leader ? -1 : a.leader > b.leader;
 }
 
-/* Returns whether the value's cut skips that stage. */
-static inline bool commit_skips_stage(const struct epoch_value *value, struct bytes stage)
-{
-    for (size_t i = 0; i < value->skipped_stages_count; i++) {
-        if (bytes_equal(value->skipped_stages[i].stage, stage)) {
-            return true;
-        }
-    }
-    for (size_t i = 0; i < value->only_stages_count; i++) {
-        if (bytes_equal(value->only_stages[i], stage)) {
-            return false;
-        }
-    }
-    return value->only_stages_count > 0;
-}
-
 /* Returns whether an epoch has followed the latest change of the roster. */
 static inline bool commit_roster_is_confirmed(const struct commit *c)
 {
@@ -674,3 +590,34 @@ static inline bool commit_agenda_has(const struct commit *c, enum commit_due rea
 {
     return (c->agenda.due & (unsigned)reason) != 0;
 }
+
+/* --- lookups in the decided state --- */
+
+/* Returns the current placement of the stage, or NULL. */
+const struct commit_placement *commit_find_placement(const struct commit *c, struct bytes stage);
+struct commit_placement *commit_find_mutable_placement(struct commit *c, struct bytes stage);
+
+/* Returns whether a packed list of sinks contains the sink. */
+bool commit_lists_sink(struct bytes packed, const struct shuffle_sink_id *sink);
+
+/* Returns whether the stage's current placement contains the sink. */
+bool commit_is_placed(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink);
+
+/* Makes the next cut include the stage, even if its commit interval has not passed. */
+void commit_mark_stage_due(struct commit *c, struct bytes stage);
+
+/* Returns the entries of all partitions of the stage, in order, or NULL if it is not partitioned.
+ * They are valid until the next call of the core. */
+const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage);
+
+/* Returns the placement of an exactly-once stage without partitions, or NULL. */
+const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(
+        const struct commit *c, struct bytes stage);
+
+/* Returns the source name's entry with the same stage and name, or NULL. */
+const struct shuffle_name *commit_find_name(
+        const struct commit *c, const struct shuffle_name *name);
+
+/* Returns how many named sources of the stage have ended after the epoch `since`. */
+uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since);

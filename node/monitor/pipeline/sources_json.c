@@ -6,7 +6,6 @@
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
-#include "node/commit/state/name_table.h"
 #include "node/monitor/pipeline/complete.h"
 
 /* Returns the row of the source with this name, or NULL. The rows of standbys are skipped. */
@@ -118,7 +117,7 @@ static struct pipeline_source describe_name(const struct node *n, const struct p
 
     if (reported != NULL) {
         source = *reported;
-    } else if (commit_name_table_is_held(&n->commit, name) &&
+    } else if (commit_participants_hold_name(&n->commit, name) &&
                pipeline_presence_of(n, view, name->node) != PIPELINE_LEFT) {
         source.state = NODE_SOURCE_RUNNING;
     }

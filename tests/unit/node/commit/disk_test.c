@@ -1,6 +1,5 @@
 /* What a member writes to its journal and when, and what it recovers. The tests play the leader. */
 #include "node/commit/commit.h"
-#include "node/commit/state/placement_table.h"
 #include "tests/cmocka.h"
 #include "tests/unit/node/commit/stored_file.h"
 
@@ -319,8 +318,8 @@ MEMBER_TEST(bytes_per_commit_do_not_grow_with_names_stages_and_partitions)
         (void)snprintf(stages[i], sizeof(stages[i]), "the-nightly-export-of-day-%zu", i);
         resting[i] =
                 (struct stage_reason){.stage = bytes_text(stages[i]), .code = SHUFFLE_WAIT_RESTING};
-        commit_placement_table_set(
-                &m->commit, &(struct shuffle_cut_placement){.stage = resting[i].stage}, 1);
+        commit_decided_set_placements(
+                &m->commit.decided, &(struct shuffle_cut_placement){.stage = resting[i].stage}, 1);
         (void)strcpy(partition.stage, stages[i]);
         (void)commit_partition_table_set(&m->commit.decided.partitions, &partition);
     }

@@ -5,7 +5,6 @@
 #include "node/commit/state/history.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
-#include "node/commit/state/placement_table.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -189,8 +188,8 @@ static void place_on(struct leader *l, struct bytes stage, const struct shuffle_
     struct writer w = writer_of(packed, sizeof(packed));
 
     shuffle_wire_put_sink(&w, sink);
-    commit_placement_table_set(
-            &l->commit, &(struct shuffle_cut_placement){stage, {.packed = writer_bytes(&w)}}, 1);
+    commit_decided_set_placements(&l->commit.decided,
+            &(struct shuffle_cut_placement){stage, {.packed = writer_bytes(&w)}}, 1);
 }
 
 TEST(lost_sink_is_remembered_until_it_has_been_replaced)

@@ -3,7 +3,7 @@
 #include "base/hash.h"
 #include "base/xmalloc.h"
 #include "node/commit/commit.h"
-#include "node/commit/state/placement_table.h"
+#include "node/commit/learner/learner.h"
 #include "shuffle/wire/passed.h"
 #include "tests/cmocka.h"
 #include "tests/unit/node/commit/stored_file.h"
@@ -199,7 +199,7 @@ static const struct shuffle_partition *orders(const struct node *n)
 
 static const struct commit_placement *placement_of_orders(const struct node *n)
 {
-    return commit_placement_table_find(&n->commit, bytes_text("orders"));
+    return commit_find_placement(&n->commit, bytes_text("orders"));
 }
 
 /* Asks for a cut in which the entry has records. */
@@ -450,8 +450,10 @@ TEST_WITH(forgetting_is_not_repeated_after_missed_epochs_but_can_be_run_again, s
     entry = *orders(n);
     newer.partitions = &entry;
     newer.partitions_count = 1;
-    newer.partitions_epoch = newer.release_epoch = commit_head(&n->commit);
-    commit_partition_holders_replace(&n->commit, &newer);
+    newer.epoch = newer.partitions_epoch = newer.release_epoch = commit_head(&n->commit);
+    newer.keeper = n->commit.decided.keeper;
+    commit_roster_write(&n->commit.decided.roster, &newer.roster);
+    commit_learner_load(&n->commit, n->now_ms, &newer);
     run(n, 50);
     assert_int_equal(
             commit_forget_partitions(&n->commit, n->now_ms, &request, &is_done, &err), ERR_INVALID);

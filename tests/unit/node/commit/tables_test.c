@@ -5,7 +5,6 @@
 #include "node/commit/commit.h"
 #include "node/commit/policy/placement_plan.h"
 #include "node/commit/state/lost_sinks.h"
-#include "node/commit/state/placement_table.h"
 #include "node/commit/state/stages.h"
 #include "tests/cmocka.h"
 
@@ -69,7 +68,7 @@ static void settle(struct commit *c)
         struct commit_plan plan;
 
         commit_placement_plan_make(c, &plan);
-        commit_placement_table_set(c, plan.placements, plan.count);
+        commit_decided_set_placements(&c->decided, plan.placements, plan.count);
         changes = plan.count;
         free(plan.memory);
     }
@@ -109,7 +108,7 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
         shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){id, 1767225600000, 1});
     }
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
-        commit_placement_table_set(&l->commit,
+        commit_decided_set_placements(&l->commit.decided,
                 &(struct shuffle_cut_placement){
                         l->sinks[i].stage, {.epoch = 1, .packed = writer_bytes(&w)}},
                 1);
@@ -123,7 +122,7 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
 
     /* A smaller state is stored at the next attempt. */
     for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
-        commit_placement_table_set(&l->commit,
+        commit_decided_set_placements(&l->commit.decided,
                 &(struct shuffle_cut_placement){l->sinks[i].stage,
                         {.epoch = 2, .packed = bytes_of(packed, SHUFFLE_SINK_BYTES)}},
                 1);
@@ -171,5 +170,5 @@ TEST_WITH(sink_is_replaced_although_former_sinks_fill_the_table_of_lost_ones, se
     commit_lost_sinks_add(c, 1, l->sinks[0].stage, &sink);
     settle(c);
     assert_int_equal(
-            shuffle_wire_sinks_count(&commit_placement_table_find(c, l->sinks[0].stage)->sinks), 1);
+            shuffle_wire_sinks_count(&commit_find_placement(c, l->sinks[0].stage)->sinks), 1);
 }

@@ -1,0 +1,82 @@
+#include "node/commit/state/state.h"
+
+/* --- lookups in the decided state --- */
+
+const struct commit_placement *commit_find_placement(const struct commit *c, struct bytes stage)
+{
+    size_t i = commit_decided_placement_index(&c->decided, stage);
+
+    return i < c->decided.placements_count ? &c->decided.placements[i] : NULL;
+}
+
+struct commit_placement *commit_find_mutable_placement(struct commit *c, struct bytes stage)
+{
+    size_t i = commit_decided_placement_index(&c->decided, stage);
+
+    return i < c->decided.placements_count ? &c->decided.placements[i] : NULL;
+}
+
+bool commit_lists_sink(struct bytes packed, const struct shuffle_sink_id *sink)
+{
+    const struct shuffle_wire_sinks sinks = {.packed = packed};
+
+    for (size_t i = 0; i < shuffle_wire_sinks_count(&sinks); i++) {
+        struct shuffle_sink_id other = shuffle_wire_sink_at(&sinks, i);
+
+        if (shuffle_wire_is_same_sink(&other, sink)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool commit_is_placed(
+        const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
+{
+    const struct commit_placement *placement = commit_find_placement(c, stage);
+
+    return placement != NULL && commit_lists_sink(placement->sinks.packed, sink);
+}
+
+void commit_mark_stage_due(struct commit *c, struct bytes stage)
+{
+    struct commit_placement *placement = commit_find_mutable_placement(c, stage);
+
+    if (placement != NULL) {
+        placement->demand.is_due = true;
+    }
+}
+
+const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage)
+{
+    return commit_partition_table_find(&c->decided.partitions, stage);
+}
+
+const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(
+        const struct commit *c, struct bytes stage)
+{
+    const struct commit_placement *placement = commit_find_placement(c, stage);
+
+    return placement != NULL && placement->sinks.owners.size == 0 &&
+                           commit_find_partitions(c, stage) == NULL
+                   ? &placement->sinks
+                   : NULL;
+}
+
+const struct shuffle_name *commit_find_name(const struct commit *c, const struct shuffle_name *name)
+{
+    return shuffle_names_find(&c->decided.named_sources, name->stage, name->name);
+}
+
+uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < c->decided.named_sources.count; i++) {
+        count += c->decided.named_sources.items[i].ended > since &&
+                                 bytes_equal(c->decided.named_sources.items[i].stage, stage)
+                         ? 1
+                         : 0;
+    }
+    return count;
+}

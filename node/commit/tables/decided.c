@@ -1,0 +1,347 @@
+#include "node/commit/tables/decided.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xmalloc.h"
+
+/* --- placements --- */
+
+size_t commit_decided_placement_index(const struct commit_decided *d, struct bytes stage)
+{
+    size_t i = 0;
+
+    while (i < d->placements_count && !bytes_equal_text(stage, d->placements[i].stage)) {
+        i++;
+    }
+    return i;
+}
+
+static void free_placement(struct commit_placement *placement)
+{
+    free((void *)(uintptr_t)placement->sinks.packed.data);
+}
+
+/* If the table is full, the stage evicts the one that was added first. All releases follow this
+ * rule; see policy/placement_plan.c for how the leader chooses another victim. */
+static struct commit_placement *add_placement(struct commit_decided *d, struct bytes stage)
+{
+    struct commit_placement *placement;
+
+    if (d->placements_count == COMMIT_STAGES_MAX) {
+        free_placement(&d->placements[0]);
+        d->placements_count--;
+        memmove(&d->placements[0], &d->placements[1],
+                d->placements_count * sizeof(d->placements[0]));
+    }
+    placement = &d->placements[d->placements_count++];
+    *placement = (struct commit_placement){.cut_epoch = d->cut_epoch};
+    memcpy(placement->stage, stage.data, stage.size);
+    return placement;
+}
+
+void commit_decided_set_placements(
+        struct commit_decided *d, const struct shuffle_cut_placement *placements, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        size_t at = commit_decided_placement_index(d, placements[i].stage);
+        struct bytes packed = placements[i].sinks.packed;
+        struct bytes owners = placements[i].sinks.owners;
+        uint8_t *copy = xmalloc(packed.size + owners.size + 1);
+        struct writer w = writer_of(copy, packed.size + owners.size);
+        struct commit_placement *placement;
+
+        writer_put(&w, packed);
+        writer_put(&w, owners);
+        placement = at < d->placements_count ? &d->placements[at]
+                                             : add_placement(d, placements[i].stage);
+        free_placement(placement);
+        placement->pace.rest_until_ms = 0;
+        placement->sinks = (struct shuffle_wire_sinks){.epoch = placements[i].sinks.epoch,
+                .packed = bytes_of(copy, packed.size),
+                .owners = bytes_of(copy + packed.size, owners.size)};
+    }
+}
+
+static void clear_placements(struct commit_decided *d)
+{
+    while (d->placements_count > 0) {
+        free_placement(&d->placements[--d->placements_count]);
+    }
+}
+
+static void load_placements(struct commit_decided *d, const struct epoch_state *state)
+{
+    d->cut_epoch = state->cut_epoch;
+    clear_placements(d);
+    commit_decided_set_placements(d, state->placements, state->placements_count);
+    for (size_t i = 0; i < state->lagging_count; i++) {
+        size_t at = commit_decided_placement_index(d, state->lagging[i].stage);
+
+        if (at < d->placements_count) {
+            d->placements[at].cut_epoch = state->lagging[i].epoch;
+        }
+    }
+}
+
+/* --- source names --- */
+
+const struct shuffle_name *commit_copy_name(struct actions *queue, const struct shuffle_name *name)
+{
+    struct shuffle_name *copy;
+
+    if (name == NULL) {
+        return NULL;
+    }
+    copy = actions_copy(queue, name, sizeof(*name));
+    copy->stage.data = actions_copy(queue, name->stage.data, name->stage.size);
+    copy->name.data = actions_copy(queue, name->name.data, name->name.size);
+    copy->position.data = actions_copy(queue, name->position.data, name->position.size);
+    return copy;
+}
+
+static const struct shuffle_name *find_name(
+        const struct commit_decided *d, const struct shuffle_name *name)
+{
+    return shuffle_names_find(&d->named_sources, name->stage, name->name);
+}
+
+static void report_name(struct commit_changes *changes, struct commit_name_change change)
+{
+    change.before = commit_copy_name(&changes->names, change.before);
+    change.after = commit_copy_name(&changes->names, change.after);
+    *(struct commit_name_change *)actions_push(&changes->names) = change;
+}
+
+/* Reports the name if it is about to belong to another source. */
+static void report_holder(const struct commit_decided *d, struct commit_changes *changes,
+        const struct shuffle_name *name)
+{
+    const struct shuffle_name blank = {.stage = name->stage, .name = name->name};
+    const struct shuffle_name *known = find_name(d, name);
+    const struct shuffle_name *before = known != NULL ? known : &blank;
+
+    if (!shuffle_name_has_same_source(name, before)) {
+        report_name(changes, (struct commit_name_change){.before = before, .after = name});
+    }
+}
+
+/* Removes an entry from the table and reports the removal. Does nothing if `known` is NULL. */
+static void remove_name(struct commit_decided *d, struct commit_changes *changes,
+        const struct shuffle_name *known, enum commit_removal removal)
+{
+    if (known != NULL) {
+        report_name(changes, (struct commit_name_change){.before = known, .removal = removal});
+        shuffle_names_remove(&d->named_sources, (size_t)(known - d->named_sources.items));
+    }
+}
+
+/* A leader of Weft 0.3 does not list evictions. It expects every node with a full table to
+ * evict the released name that ended first, and it may grant more names than can be evicted.
+ * Returns false if there is no room. */
+static bool make_room(struct commit_decided *d, struct commit_changes *changes)
+{
+    const struct shuffle_name *oldest = NULL;
+
+    for (size_t i = 0; d->named_sources.count == CONTROL_NAMES_MAX && i < d->named_sources.count;
+            i++) {
+        const struct shuffle_name *name = &d->named_sources.items[i];
+
+        if (name->ended != 0 && name->node == 0 &&
+                (oldest == NULL || name->ended < oldest->ended)) {
+            oldest = name;
+        }
+    }
+    remove_name(d, changes, oldest, COMMIT_EVICTED);
+    return d->named_sources.count < CONTROL_NAMES_MAX;
+}
+
+/* A grant for which there is no room is ignored, and its source requests the name again. */
+static void set_name(
+        struct commit_decided *d, struct commit_changes *changes, const struct shuffle_name *name)
+{
+    const struct shuffle_name *known = find_name(d, name);
+    struct shuffle_name next = *name;
+
+    if (known == NULL && !make_room(d, changes)) {
+        return;
+    }
+    if (name->node != 0) {
+        report_holder(d, changes, name);
+    }
+    /* A finished source that is started again counts as ended until it adds records. */
+    if (known != NULL && name->ended == 0 && name->records == known->records) {
+        next.ended = known->ended;
+    }
+    /* A grant repeats the name's old position, which must not undo `weft forget partition`. */
+    if (known != NULL && name->records > known->records) {
+        commit_partition_table_note_passed(&d->partitions, name);
+    }
+    shuffle_names_set(&d->named_sources, &next);
+}
+
+static void apply_names(
+        struct commit_decided *d, struct commit_changes *changes, const struct epoch_value *value)
+{
+    for (size_t i = 0; i < value->names_count; i++) {
+        const struct shuffle_name *name = &value->names[i];
+
+        if (name->is_removed) {
+            remove_name(d, changes, find_name(d, name),
+                    name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED : COMMIT_FORGOTTEN);
+            d->removal_epoch = value->epoch;
+        } else {
+            set_name(d, changes, name);
+        }
+    }
+}
+
+/* `head` is the latest epoch that was known before the state. */
+static void load_names(struct commit_decided *d, struct commit_changes *changes,
+        const struct epoch_state *state, uint64_t head)
+{
+    struct shuffle_names names = {.items = NULL};
+
+    /* A node of Weft 0.2 never sends names, so an empty list does not show that any were
+     * removed. */
+    if (state->names_count == 0 && state->removal_epoch <= head) {
+        return;
+    }
+    for (size_t i = 0; i < state->names_count; i++) {
+        report_holder(d, changes, &state->names[i]);
+        shuffle_names_set(&names, &state->names[i]);
+    }
+    for (size_t i = d->named_sources.count; i > 0; i--) {
+        const struct shuffle_name *known = &d->named_sources.items[i - 1];
+
+        if (shuffle_names_find(&names, known->stage, known->name) == NULL) {
+            remove_name(d, changes, known, COMMIT_REMOVED_IN_MISSED_EPOCH);
+        }
+    }
+    shuffle_names_clear(&d->named_sources);
+    d->named_sources = names;
+    if (d->removal_epoch < state->removal_epoch) {
+        d->removal_epoch = state->removal_epoch;
+    }
+}
+
+/* --- the whole state --- */
+
+static void init_changes(struct commit_changes *changes)
+{
+    *changes = (struct commit_changes){.has_new_holders = false};
+    actions_init(&changes->names, sizeof(struct commit_name_change));
+}
+
+void commit_changes_close(struct commit_changes *changes)
+{
+    actions_close(&changes->names);
+    shuffle_partitions_clear(&changes->former_holders);
+}
+
+static void set_deciders(struct commit_decided *d, struct commit_changes *changes,
+        const struct epoch_roster *roster, uint64_t keeper)
+{
+    changes->is_recovery =
+            roster->former_history != 0 && roster->former_history == d->roster.history;
+    changes->has_new_history = roster->history != d->roster.history;
+    changes->has_new_deciders = changes->has_new_history || roster->epoch != d->roster.epoch ||
+                                (roster->history == 0 && keeper != d->keeper);
+    if (d->keeper != keeper || d->keeper_epoch == 0) {
+        d->keeper = keeper;
+        d->keeper_epoch = commit_log_head(&d->log);
+    }
+    commit_roster_read(&d->roster, roster);
+}
+
+/* Adds the value's epoch to the log, and records it as the latest cut of every stage that its cut
+ * did not skip. */
+static void add_epoch(struct commit_decided *d, const struct epoch_value *value)
+{
+    assert(value->epoch == commit_log_head(&d->log) + 1);
+    commit_log_add(&d->log, value->epoch, value->proposer, value->generation, value->attempt);
+    if (!value->has_cut) {
+        return;
+    }
+    for (size_t i = 0; i < d->placements_count; i++) {
+        if (!commit_skips_stage(value, bytes_text(d->placements[i].stage))) {
+            d->placements[i].cut_epoch = value->epoch;
+        }
+    }
+    d->cut_epoch = value->epoch;
+}
+
+void commit_decided_apply(
+        struct commit_decided *d, const struct epoch_value *value, struct commit_changes *changes)
+{
+    init_changes(changes);
+    if (value->partitions_count > 0 && !value->has_cut) {
+        changes->has_new_holders = true;
+        shuffle_partitions_copy(&changes->former_holders, &d->partitions.entries);
+    }
+    add_epoch(d, value);
+    commit_partition_table_apply(&d->partitions, value);
+    changes->has_release = d->partitions.release_epoch == value->epoch;
+    commit_decided_set_placements(d, value->placements, value->placements_count);
+    apply_names(d, changes, value);
+    set_deciders(d, changes, &value->roster, value->keeper);
+}
+
+bool commit_decided_load(
+        struct commit_decided *d, const struct epoch_state *state, struct commit_changes *changes)
+{
+    uint64_t head = commit_log_head(&d->log);
+    uint64_t release_epoch = d->partitions.release_epoch;
+    bool is_new = head == 0 || state->epoch > head;
+
+    assert(state->epoch >= head);
+    init_changes(changes);
+    if (is_new) {
+        if (!commit_log_merge(&d->log, state->log)) {
+            return false;
+        }
+        load_names(d, changes, state, head);
+    }
+    if (is_new || state->partitions_epoch > d->partitions.changed_epoch) {
+        load_placements(d, state);
+        commit_partition_table_read(&d->partitions, state);
+        changes->has_new_holders = true;
+        changes->has_release = d->partitions.release_epoch != release_epoch;
+    }
+    set_deciders(d, changes, &state->roster, state->keeper);
+    return true;
+}
+
+void commit_decided_discard(struct commit_decided *d, struct commit_changes *changes)
+{
+    init_changes(changes);
+    changes->has_new_holders = true;
+    changes->has_release = true;
+    while (d->named_sources.count > 0) {
+        remove_name(d, changes, &d->named_sources.items[d->named_sources.count - 1],
+                COMMIT_REMOVED_IN_MISSED_EPOCH);
+    }
+    commit_decided_close(d);
+    d->log.count = 0;
+    d->cut_epoch = 0;
+    d->removal_epoch = 0;
+}
+
+void commit_decided_close(struct commit_decided *d)
+{
+    clear_placements(d);
+    shuffle_names_clear(&d->named_sources);
+    commit_partition_table_clear(&d->partitions);
+}
+
+void commit_decided_check(const struct commit_decided *d)
+{
+    assert(d->cut_epoch <= commit_log_head(&d->log));
+    assert((d->roster.history != 0) == (d->roster.voters_count > 0));
+    assert(d->named_sources.count <= CONTROL_NAMES_MAX);
+    commit_partition_table_check(&d->partitions);
+    for (size_t i = 1; i < d->log.count; i++) {
+        assert(d->log.ranges[i - 1].last <= d->log.ranges[i].last);
+    }
+}
