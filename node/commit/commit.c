@@ -450,7 +450,9 @@ void commit_check(const struct commit *c)
     assert((c->lead.term_progress == COMMIT_UNELECTED) ==
             (c->lead.phase == COMMIT_PHASE_FOLLOWING || c->lead.phase == COMMIT_PHASE_ELECTING));
     assert(c->lead.term_progress != COMMIT_OPENING || c->lead.phase == COMMIT_PHASE_ACCEPTING);
-    assert(c->disk.running_answer.to == 0 || c->disk.is_storing);
-    assert(c->disk.next_answer.to == 0 || c->disk.is_dirty);
+    assert(c->disk.stored_version <= c->disk.writing_version);
+    assert(c->disk.writing_version <= c->disk.changed_version);
+    assert(c->disk.answer.version <= c->disk.changed_version);
+    assert(c->disk.answer.to == 0 || c->disk.answer.version > c->disk.stored_version);
     commit_decided_check(&c->decided);
 }

@@ -39,8 +39,7 @@ void commit_acceptor_on_elect(
         commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
         return;
     }
-    if (commit_compare_terms(elect->term, c->acceptor.promised) == 0 &&
-            commit_disk_waiting_answer(c).to == from) {
+    if (commit_compare_terms(elect->term, c->acceptor.promised) == 0 && c->disk.answer.to == from) {
         /* Either the promise is waiting, or an answer of a later phase that it must not replace. */
         return;
     }
@@ -79,7 +78,7 @@ void commit_acceptor_on_prepare(
 static bool is_being_stored(const struct commit *c, uint64_t from, const struct epoch_value *value)
 {
     const struct epoch_value *accepted = &c->acceptor.accepted.decoded;
-    const struct commit_answer waiting = commit_disk_waiting_answer(c);
+    const struct commit_answer waiting = c->disk.answer;
 
     return waiting.to == from && waiting.kind == EPOCH_ACCEPTED &&
            commit_compare_terms(accepted->term, value->term) == 0 &&
@@ -110,7 +109,7 @@ void commit_acceptor_on_cancel(struct commit *c, const struct epoch_cancel *canc
 
 void commit_acceptor_keep_alive(struct commit *c, uint64_t now_ms)
 {
-    const struct commit_answer waiting = commit_disk_waiting_answer(c);
+    const struct commit_answer waiting = c->disk.answer;
     const struct shuffle_member_entry *leader = shuffle_members_find(c->members, waiting.to);
     uint64_t *due_ms = &c->acceptor.keepalive_ms;
 

@@ -42,36 +42,42 @@ static bool encode_snapshot(struct commit *c, struct commit_write *write)
     return true;
 }
 
+static bool is_writing(const struct commit *c)
+{
+    return c->disk.writing_version > c->disk.stored_version;
+}
+
+static void fail_write(struct commit *c, uint64_t now_ms, const char *error)
+{
+    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_STORE_FAILED, .text = error});
+    c->disk.writing_version = c->disk.stored_version;
+    c->disk.is_failing = true;
+    c->disk.retry_ms = now_ms + STORE_RETRY_MS;
+}
+
 void commit_disk_begin_write(struct commit *c, uint64_t now_ms)
 {
     struct commit_write write;
 
-    if (c->disk.is_storing || !c->disk.is_dirty || now_ms < c->disk.retry_ms) {
+    if (is_writing(c) || commit_is_durable(c) || now_ms < c->disk.retry_ms) {
         return;
     }
     if (!encode_entry(c, &write) && !encode_snapshot(c, &write)) {
-        commit_action_queue_push(
-                c, (struct commit_action){.type = COMMIT_STORE_FAILED,
-                           .text = "the placements of all stages and the names of their "
-                                   "sources exceed the limit of 1 MiB"});
-        c->disk.is_failing = true;
-        c->disk.retry_ms = now_ms + STORE_RETRY_MS;
+        fail_write(c, now_ms,
+                "the placements of all stages and the names of their sources "
+                "exceed the limit of 1 MiB");
         return;
     }
-    c->disk.is_storing = true;
-    c->disk.begun_ms = now_ms;
-    c->disk.is_dirty = false;
+    c->disk.writing_version = c->disk.changed_version;
     c->disk.deferred_ms = DEADLINE_NEVER;
     c->disk.lacks_deferred_value = false;
-    c->disk.running_answer = c->disk.next_answer;
-    c->disk.next_answer.to = 0;
     commit_disk_speed_on_write_begun(c, now_ms);
     commit_action_queue_push(c, (struct commit_action){.type = COMMIT_STORE, .write = write});
 }
 
 void commit_disk_mark_dirty(struct commit *c, uint64_t now_ms)
 {
-    c->disk.is_dirty = true;
+    c->disk.changed_version++;
     commit_disk_begin_write(c, now_ms);
 }
 
@@ -95,12 +101,12 @@ void commit_disk_add_decision(struct commit *c, uint64_t now_ms, const struct ep
 
     if (epoch_message_write(&msg, c->text, COMMIT_TEXT_BYTES) != 0) {
         commit_journal_abandon_file(&c->disk.journal);
-        c->disk.is_dirty = true;
+        c->disk.changed_version++;
         return;
     }
     commit_journal_add_decided(&c->disk.journal, bytes_text(c->text));
     if (!keeps_deciders(c, value)) {
-        c->disk.is_dirty = true;
+        c->disk.changed_version++;
         return;
     }
     c->disk.deferred_ms = deadline_earlier(c->disk.deferred_ms, now_ms + DEFER_MS);
@@ -116,57 +122,50 @@ void commit_disk_prepare_for_written(struct commit *c, uint64_t now_ms)
 
 void commit_disk_answer_when_stored(struct commit *c, uint64_t to, enum epoch_kind answer)
 {
-    struct commit_answer *slot = c->disk.is_dirty ? &c->disk.next_answer : &c->disk.running_answer;
-
     assert(!commit_is_durable(c));
     assert(answer == EPOCH_PROMISE || answer == EPOCH_WRITTEN || answer == EPOCH_ACCEPTED);
-    *slot = (struct commit_answer){.to = to, .kind = answer};
-}
-
-struct commit_answer commit_disk_waiting_answer(const struct commit *c)
-{
-    return c->disk.next_answer.to != 0 ? c->disk.next_answer : c->disk.running_answer;
+    /* An earlier answer is dropped even if its write is running. It would be built from the current
+     * state, which that write may not contain. */
+    c->disk.answer = (struct commit_answer){to, answer, c->disk.changed_version};
 }
 
 struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, const char *error)
 {
     const struct commit_answer none = {.to = 0};
-    const struct commit_answer answer = c->disk.running_answer;
+    const struct commit_answer answer = c->disk.answer;
 
-    assert(c->disk.is_storing);
-    c->disk.is_storing = false;
-    c->disk.is_failing = error != NULL;
-    c->disk.running_answer = none;
+    assert(is_writing(c));
     commit_disk_speed_on_write_ended(c, now_ms);
-    if (error == NULL) {
-        /* If another answer is waiting for the next write, this answer is dropped. It would be
-         * built from the current state, which is not on disk yet. */
-        return c->disk.next_answer.to == 0 ? answer : none;
+    if (error != NULL) {
+        commit_journal_abandon_file(&c->disk.journal);
+        fail_write(c, now_ms, error);
+        return none;
     }
-    commit_action_queue_push(c, (struct commit_action){.type = COMMIT_STORE_FAILED, .text = error});
-    commit_journal_abandon_file(&c->disk.journal);
-    c->disk.retry_ms = now_ms + STORE_RETRY_MS;
-    c->disk.is_dirty = true;
-    if (c->disk.next_answer.to == 0) {
-        c->disk.next_answer = answer;
+    c->disk.is_failing = false;
+    c->disk.stored_version = c->disk.writing_version;
+    if (answer.version > c->disk.stored_version) {
+        return none;
     }
-    return none;
+    c->disk.answer = none;
+    return answer;
 }
 
 void commit_disk_tick(struct commit *c, uint64_t now_ms)
 {
-    c->disk.is_dirty |= now_ms >= c->disk.deferred_ms;
+    if (now_ms >= c->disk.deferred_ms) {
+        c->disk.changed_version++;
+    }
     commit_disk_begin_write(c, now_ms);
-    if (c->disk.is_storing && now_ms >= c->disk.begun_ms + commit_disk_speed_patience_ms(c)) {
+    if (is_writing(c) && now_ms >= c->disk_speed.begun_ms + commit_disk_speed_patience_ms(c)) {
         c->disk.is_failing = true;
     }
 }
 
 uint64_t commit_disk_deadline_ms(const struct commit *c)
 {
-    if (c->disk.is_storing) {
+    if (is_writing(c)) {
         return c->disk.is_failing ? DEADLINE_NEVER
-                                  : c->disk.begun_ms + commit_disk_speed_patience_ms(c);
+                                  : c->disk_speed.begun_ms + commit_disk_speed_patience_ms(c);
     }
-    return c->disk.is_dirty ? c->disk.retry_ms : c->disk.deferred_ms;
+    return commit_is_durable(c) ? c->disk.deferred_ms : c->disk.retry_ms;
 }

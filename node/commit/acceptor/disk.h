@@ -2,8 +2,12 @@
  *
  * Each write appends an entry to the journal (node/commit/tables/journal.h), or begins a new file
  * with a snapshot. At most one write is running, and changes that are made meanwhile share the next
- * one. A failed write is retried after a second, as a snapshot. Other nodes may assume the
- * following:
+ * one. A failed write is retried after a second, as a snapshot. Three versions of the state show
+ * what is durable, and an answer waits until the version at which it was given is stored:
+ *
+ *   changed ──a write begins──► writing ──it succeeds──► stored
+ *
+ * Other nodes may assume the following:
  *
  *   message             what is on the sender's disk
  *   PROMISE             the promised term
@@ -50,9 +54,6 @@ void commit_disk_prepare_for_written(struct commit *c, uint64_t now_ms);
  * disk. The answer causes no write of its own, and replaces any answer that is still waiting, which
  * belongs to a lower term or an earlier phase. */
 void commit_disk_answer_when_stored(struct commit *c, uint64_t to, enum epoch_kind answer);
-
-/* Returns the answer that waits for the disk. Its `to` is 0 if there is none. */
-struct commit_answer commit_disk_waiting_answer(const struct commit *c);
 
 /* Completes the running write. Returns the answer that may now be sent, whose `to` is 0 if there is
  * none. */

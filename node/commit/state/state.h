@@ -329,16 +329,18 @@ struct commit_answer {
     /* The leader to send it to, or 0 if there is no answer. */
     uint64_t to;
     enum epoch_kind kind;
+    /* The version of the state that must be stored first. */
+    uint64_t version;
 };
 
 /* The progress of storing the state. disk.h explains what other nodes may assume. */
 struct commit_disk {
-    /* A write is running. There is at most one at a time. */
-    bool is_storing;
-    /* The state has changes that neither the disk nor the running write contains, and that must be
-     * written as soon as possible. */
-    bool is_dirty;
-    /* When deferred decisions make the state dirty, or DEADLINE_NEVER if there are none. */
+    /* Rises with each change of the state that must be written as soon as possible. */
+    uint64_t changed_version;
+    /* The version in the running write. It equals `stored_version` if no write is running. */
+    uint64_t writing_version;
+    uint64_t stored_version;
+    /* When deferred decisions count as a change, or DEADLINE_NEVER if there are none. */
     uint64_t deferred_ms;
     /* This node had not accepted one of the deferred decisions, so its disk has no trace of it. */
     bool lacks_deferred_value;
@@ -347,14 +349,9 @@ struct commit_disk {
     struct commit_journal journal;
     /* The latest write has failed, or the running write is overdue. */
     bool is_failing;
-    /* When the running write began. */
-    uint64_t begun_ms;
     /* After a failure, the earliest time for the next write. */
     uint64_t retry_ms;
-    /* The answer that waits for the running write. */
-    struct commit_answer running_answer;
-    /* The answer that waits for the next write. */
-    struct commit_answer next_answer;
+    struct commit_answer answer;
 };
 
 /* How long the writes of the state take (disk_speed.c). */
@@ -551,7 +548,7 @@ static inline uint64_t commit_head(const struct commit *c)
 /* Returns whether the disk holds this node's whole state, except for deferred decisions. */
 static inline bool commit_is_durable(const struct commit *c)
 {
-    return !c->disk.is_dirty && !c->disk.is_storing;
+    return c->disk.stored_version == c->disk.changed_version;
 }
 
 /* Returns whether this node has won an election, but no value of its own is decided yet. */

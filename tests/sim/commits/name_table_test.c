@@ -67,7 +67,7 @@ static void store_tables(struct cluster *c, uint64_t nodes)
         struct commit_disk *disk = &world_node(c->w, node)->commit.disk;
 
         commit_journal_abandon_file(&disk->journal);
-        disk->is_dirty = true;
+        disk->changed_version++;
     }
 }
 

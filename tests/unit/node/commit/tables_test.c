@@ -113,7 +113,7 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
                         l->sinks[i].stage, {.epoch = 1, .packed = writer_bytes(&w)}},
                 1);
     }
-    l->commit.disk.is_dirty = true;
+    l->commit.disk.changed_version++;
     commit_tick(&l->commit, 5000);
     assert_true(commit_next(&l->commit, &action));
     assert_int_equal(action.type, COMMIT_STORE_FAILED);
@@ -128,7 +128,7 @@ TEST_WITH(state_that_is_too_long_is_reported_and_retried_later, set_up, tear_dow
                 1);
     }
     commit_disk_begin_write(&l->commit, l->commit.disk.retry_ms);
-    assert_true(l->commit.disk.is_storing);
+    assert_true(l->commit.disk.writing_version > l->commit.disk.stored_version);
 }
 
 /* An epoch whose range was dropped is unknown; it must never be reported as aborted. */
