@@ -10,6 +10,7 @@
 #include "node/core/cluster/session.h"
 #include "node/core/cluster/sinks.h"
 #include "node/core/requests/events.h"
+#include "node/core/requests/kv.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"

@@ -6,8 +6,8 @@
 
 #include "node/admission/destinations.h"
 #include "node/core/requests/answer.h"
+#include "node/core/requests/forget.h"
 #include "node/core/requests/request.h"
-#include "node/core/requests/source_names.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/flow/send.h"
 

@@ -17,7 +17,7 @@
  *   promise      EPOCH
  *   keys         the cluster keys, once they have been changed
  *   commits      decided epochs of committing stages (node/commit/commit.h)
- *   values       KV entries that the node restores (node/core/requests/values.h)
+ *   values       KV entries that the node restores (node/core/requests/kv.h)
  *
  * Files are synced again at the start, before their content is used: the previous
  * process may have died between rename and sync, and a decision that is announced

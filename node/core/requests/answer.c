@@ -1,9 +1,11 @@
 #include "node/core/requests/answer.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
 #include "shuffle/flow/send.h"
@@ -124,7 +126,29 @@ void node_end_waiting(struct node *n, uint32_t client, int exit_code, char *repo
     node_answer_report(n, client, c->wait_call, exit_code, report);
 }
 
-void node_schedule_forgetting(struct node *n)
+const struct gossip_member *node_requested_member(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    n->forget_ms = n->now_ms;
+    const struct gossip_member *m =
+            r->node == 0 || r->node == n->options.id ? n->gossip.self : node_member(n, r->node);
+    struct error err;
+
+    if (m == NULL) {
+        (void)error_set(&err, ERR_NOT_FOUND,
+                "node %" PRIu64 " is not a known member; see weft members", r->node);
+        node_answer_error(n, client, call, 1, &err);
+    }
+    return m;
+}
+
+bool node_check_requested_stage(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    if (shuffle_wire_is_stage(r->stage)) {
+        return true;
+    }
+    node_answer_report(n, client, call, 2,
+            report_error("the name of a stage must be 1 to 64 letters, digits, dots, dashes or "
+                         "underscores"));
+    return false;
 }

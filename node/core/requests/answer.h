@@ -6,6 +6,9 @@
 
 #include "node/core/state/state.h"
 
+/* Executes a request of node/api/request_table.h. It answers the call, or makes the client wait. */
+typedef void node_handler(struct node *n, uint32_t client, uint32_t call, const struct request *r);
+
 /* Sends a RESULT to a client; `json` is copied. */
 void node_answer(
         struct node *n, uint32_t client, uint32_t call, int exit_code, bool last, const char *json);
@@ -34,5 +37,10 @@ bool node_is_waiting(const struct node *n, uint32_t client, enum local_wait wait
  * clients, answers the call with an error and returns false. */
 bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, uint32_t call);
 
-/* Makes the waiting requests to forget something due for their next attempt at once. */
-void node_schedule_forgetting(struct node *n);
+/* Returns the member that the request names. If it is unknown, sends an error and returns NULL. */
+const struct gossip_member *node_requested_member(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r);
+
+/* Answers with an error, and returns false, unless the request names a valid stage. */
+bool node_check_requested_stage(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r);

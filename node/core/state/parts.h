@@ -351,7 +351,7 @@ struct node_sampling {
     struct timeline *timeline; /* NULL until the first sample. */
 };
 
-/* The KV entries that were set with --keep (requests/values.c). */
+/* The KV entries that were set with --keep (requests/kv.c). */
 struct node_values {
     struct budget budget;
     struct kv_state names; /* Only the names are here; the values are in gossip. */

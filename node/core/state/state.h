@@ -170,13 +170,13 @@ struct node {
     /* requests/remote.c */
     uint64_t last_query_number; /* The number of the latest question to another node. */
 
-    /* requests/request.c */
+    /* requests/forget.c */
     uint64_t forget_ms; /* When to repeat requests to forget a name or node, or UINT64_MAX. */
 
     /* requests/sampling.c */
     struct node_sampling sampling;
 
-    /* requests/values.c */
+    /* requests/kv.c */
     struct node_values values;
 
     /* node.c */

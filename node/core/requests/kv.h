@@ -1,14 +1,16 @@
-/* Persistent KV entries, which are set with `weft kv set --keep`.
+/* The requests of `weft kv`, watches, and the persistent KV entries that are set with --keep.
  *
- * They are stored as one JSON object and restored at the next start. A request that sets or
- * deletes such an entry is answered once the change is on disk. */
+ * Persistent entries are stored as one JSON object and restored at the next start. A request that
+ * sets or deletes such an entry is answered once the change is on disk. */
 #pragma once
 
-#include "node/core/state/state.h"
+#include "node/core/requests/answer.h"
 
 enum {
     NODE_VALUES_MAX_BYTES = 1 << 20, /* The limit on the total size of names and values. */
 };
+
+/* --- persistent entries --- */
 
 void node_values_init(struct node *n);
 
@@ -19,11 +21,6 @@ void node_values_close(struct node *n);
 
 /* Retries a failed write. Otherwise an entry that has been deleted would return after a restart. */
 void node_check_values(struct node *n);
-
-/* Returns an error if the node has no data directory, or if the entry would exceed the size
- * limit. */
-int node_check_persistent_value(
-        const struct node *n, struct bytes key, struct bytes value, struct error *err);
 
 /* Reports that a KV entry was set or deleted; `is_persistent` is true if it was set with --keep. Returns
  * the number of the change that must reach the disk, or 0 if the entry neither is nor was
@@ -36,3 +33,17 @@ void node_store_sources(struct node *n, bool has_changed);
 /* Handles the end of a write: answers the clients that waited for it, and starts the next write if
  * there were more changes. `why` is NULL on success. */
 void node_values_written(struct node *n, const char *why);
+
+/* --- requests and watches --- */
+
+node_handler node_kv_get;
+node_handler node_kv_ls;
+node_handler node_kv_set;
+node_handler node_kv_del;
+node_handler node_kv_watch;
+
+/* Sends a changed KV entry to the clients that watch it. */
+void node_notify_kv_changed(struct node *n, const struct gossip_action *event);
+
+/* Sends the KV entries of a member that has become live or dead to the clients that watch them. */
+void node_notify_liveness(struct node *n, const struct gossip_member *m);

@@ -1,29 +1,12 @@
-#include "node/core/requests/stage_keys.h"
+#include "node/core/requests/owner.h"
 
 #include <string.h>
 
-#include "node/admission/destinations.h"
-#include "node/core/requests/answer.h"
 #include "node/monitor/answers/report_json.h"
-#include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/places.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/key_owners.h"
-
-/* Answers with an error, and returns false, unless the request names a valid stage. */
-static bool check_stage(struct node *n, uint32_t client, uint32_t call, const struct request *r)
-{
-    if (shuffle_wire_is_stage(r->stage)) {
-        return true;
-    }
-    node_answer_report(n, client, call, 2,
-            report_error("the name of a stage must be 1 to 64 letters, digits, dots, dashes or "
-                         "underscores"));
-    return false;
-}
-
-/* --- the owner of a key --- */
 
 struct owner {
     const struct shuffle_partition *partition; /* NULL if the stage has no partitions */
@@ -107,7 +90,7 @@ void node_request_owner(struct node *n, uint32_t client, uint32_t call, const st
     struct owner owner;
     struct error err;
 
-    if (!check_stage(n, client, call, r)) {
+    if (!node_check_requested_stage(n, client, call, r)) {
         return;
     }
     if (find_owner(n, r->stage, r->hash, &owner)) {
@@ -119,51 +102,4 @@ void node_request_owner(struct node *n, uint32_t client, uint32_t call, const st
             "stage %.*s has no partitions and no sinks; check its name, or start its sinks first",
             (int)r->stage.size, (const char *)r->stage.data);
     node_answer_error(n, client, call, 1, &err);
-}
-
-/* --- forgetting --- */
-
-void node_forget_partitions(struct node *n, uint32_t client, uint32_t call, const struct request *r)
-{
-    struct commit_partition_forget forget = {
-            .is_whole_stage = r->command == REQUEST_FORGET_STAGE, .index = r->partition};
-
-    if (check_stage(n, client, call, r) &&
-            node_begin_waiting(n, client, LOCAL_WAIT_FORGET_PARTITIONS, call)) {
-        memcpy(forget.stage, r->stage.data, r->stage.size);
-        n->local.clients[client].forget_partitions = forget;
-        node_schedule_forgetting(n);
-    }
-}
-
-bool node_continue_forgetting_partitions(struct node *n, uint32_t client)
-{
-    struct commit_partition_forget *forget = &n->local.clients[client].forget_partitions;
-    struct bytes stage = bytes_text(forget->stage);
-    const struct node_destination *destination = node_find_destination(n, stage);
-    bool has_workers = destination != NULL && destination->lease.state >= NODE_LEASE_RUNNING;
-    bool is_done = false;
-    struct error err;
-    int code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
-
-    if (code == ERR_NOT_FOUND && forget->is_whole_stage) {
-        /* The stage has no partitions, so only its reports and its destination are forgotten. */
-        if (has_workers && n->now_ms < forget->refuse_ms) {
-            return true; /* The workers may have exited just now. */
-        }
-        if (has_workers) {
-            (void)error_set(&err, code,
-                    "PostgreSQL workers of stage %s are running; stop them first", forget->stage);
-        }
-        is_done = node_knows_stale_report(n, stage) || (destination != NULL && !has_workers);
-    }
-    if (code != 0 && !is_done) {
-        node_end_waiting(n, client, 1, report_error(err.text));
-        return false;
-    }
-    if (is_done) {
-        node_forget_reports(n, stage, forget->is_whole_stage ? REQUEST_UNKNOWN : forget->index);
-        node_end_waiting(n, client, 0, report_forgotten_partitions(forget));
-    }
-    return !is_done;
 }

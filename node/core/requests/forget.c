@@ -1,0 +1,254 @@
+#include "node/core/requests/forget.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <string.h>
+
+#include "node/admission/destinations.h"
+#include "node/core/state/output.h"
+#include "node/monitor/answers/report_json.h"
+#include "node/monitor/health/dead_members.h"
+#include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "shuffle/endpoint/named.h"
+
+enum {
+    FORGET_REPEAT_MS = 100, /* The interval at which a request to the leader is repeated. */
+};
+
+/* Makes the waiting requests to forget something due for their next attempt at once. */
+static void schedule_attempt(struct node *n)
+{
+    n->forget_ms = n->now_ms;
+}
+
+/* --- source names --- */
+
+/* Returns the source name that a waiting client wants to remove, which is stored as "STAGE
+ * NAME". */
+static struct shuffle_name wanted_by(const struct local_client *c)
+{
+    struct shuffle_name name = {.name = bytes_of(c->wait_text, c->wait_text_bytes)};
+
+    name.stage = bytes_cut(&name.name, ' ');
+    return name;
+}
+
+/* Begins to remove the name for a client that waits with LOCAL_WAIT_FORGET_SOURCE. */
+static void begin_forgetting_name(
+        struct node *n, uint32_t client, struct bytes stage, struct bytes name)
+{
+    struct local_client *c = &n->local.clients[client];
+    struct writer w = writer_of(c->wait_text, sizeof(c->wait_text));
+
+    writer_put(&w, stage);
+    writer_put(&w, bytes_text(" "));
+    writer_put(&w, name);
+    assert(!w.failed);
+    c->wait_text_bytes = w.size;
+    c->wait_number = commit_head(&n->commit);
+    schedule_attempt(n);
+}
+
+void node_forget_source(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct error err;
+
+    if (!shuffle_wire_is_stage(r->stage) || !shuffle_wire_is_stage(r->name)) {
+        (void)error_set(&err, ERR_INVALID,
+                "the name of a stage or source must be 1 to 64 letters, digits, dots, dashes or "
+                "underscores");
+        node_answer_error(n, client, call, 2, &err);
+    } else if (!n->options.checkpoint.has_disk) {
+        (void)error_set(&err, ERR_INVALID,
+                "this node has no node.data_dir, so it does not know the names of sources; use a "
+                "node that has one");
+        node_answer_error(n, client, call, 1, &err);
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_SOURCE, call)) {
+        begin_forgetting_name(n, client, r->stage, r->name);
+    }
+}
+
+/* Repeats the client's request to the leader. Returns false once it has answered with an error. */
+static bool continue_forgetting_name(struct node *n, uint32_t client)
+{
+    const struct local_client *c = &n->local.clients[client];
+    struct shuffle_name name = wanted_by(c);
+    struct error err;
+
+    if (commit_forget_source_name(&n->commit, n->now_ms, &name, c->wait_number, &err) != 0) {
+        node_end_waiting(n, client, 1, report_error(err.text));
+        return false;
+    }
+    return true;
+}
+
+static void log_removal(
+        struct node *n, const struct shuffle_name *name, enum commit_removal removal)
+{
+    bool is_loss = removal == COMMIT_EVICTED && !shuffle_name_is_generated(name);
+    const char *why = "while this node was away";
+
+    if (removal == COMMIT_FORGOTTEN) {
+        why = "on request";
+    } else if (removal == COMMIT_EVICTED) {
+        why = "because the table of names is full";
+    }
+    node_log(n, is_loss ? NODE_WARNING : NODE_NOTICE,
+            "the source name %.*s of stage %.*s (%" PRIu64 " records) was removed %s%s",
+            (int)name->name.size, (const char *)name->name.data, (int)name->stage.size,
+            (const char *)name->stage.data, name->records, why,
+            is_loss ? "; sending its input again would duplicate them" : "");
+}
+
+void node_on_source_name_removed(
+        struct node *n, const struct shuffle_name *name, enum commit_removal removal)
+{
+    log_removal(n, name, removal);
+    shuffle_streams_name_removed(&n->streams, n->now_ms, name);
+    node_update_ended_sources(n);
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        const struct local_client *c = &n->local.clients[i];
+        struct shuffle_name wanted;
+
+        if (!node_is_waiting(n, i, LOCAL_WAIT_FORGET_SOURCE)) {
+            continue;
+        }
+        wanted = wanted_by(c);
+        if (bytes_equal(wanted.stage, name->stage) && bytes_equal(wanted.name, name->name)) {
+            node_end_waiting(n, i, 0, report_source_name(name));
+        }
+    }
+}
+
+void node_update_ended_sources(struct node *n)
+{
+    for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
+        if (sink->ended.counts_names) {
+            shuffle_streams_set_ended_sources(&n->streams, sink->program.client,
+                    commit_count_ended_sources(
+                            &n->commit, bytes_text(sink->stage->name), sink->ended.names_since));
+        }
+    }
+}
+
+/* --- partitions and stages --- */
+
+void node_forget_partitions(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct commit_partition_forget forget = {
+            .is_whole_stage = r->command == REQUEST_FORGET_STAGE, .index = r->partition};
+
+    if (node_check_requested_stage(n, client, call, r) &&
+            node_begin_waiting(n, client, LOCAL_WAIT_FORGET_PARTITIONS, call)) {
+        memcpy(forget.stage, r->stage.data, r->stage.size);
+        n->local.clients[client].forget_partitions = forget;
+        schedule_attempt(n);
+    }
+}
+
+/* Repeats the client's request to the leader. Returns false once the client has been answered. */
+static bool continue_forgetting_partitions(struct node *n, uint32_t client)
+{
+    struct commit_partition_forget *forget = &n->local.clients[client].forget_partitions;
+    struct bytes stage = bytes_text(forget->stage);
+    const struct node_destination *destination = node_find_destination(n, stage);
+    bool has_workers = destination != NULL && destination->lease.state >= NODE_LEASE_RUNNING;
+    bool is_done = false;
+    struct error err;
+    int code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
+
+    if (code == ERR_NOT_FOUND && forget->is_whole_stage) {
+        /* The stage has no partitions, so only its reports and its destination are forgotten. */
+        if (has_workers && n->now_ms < forget->refuse_ms) {
+            return true; /* The workers may have exited just now. */
+        }
+        if (has_workers) {
+            (void)error_set(&err, code,
+                    "PostgreSQL workers of stage %s are running; stop them first", forget->stage);
+        }
+        is_done = node_knows_stale_report(n, stage) || (destination != NULL && !has_workers);
+    }
+    if (code != 0 && !is_done) {
+        node_end_waiting(n, client, 1, report_error(err.text));
+        return false;
+    }
+    if (is_done) {
+        node_forget_reports(n, stage, forget->is_whole_stage ? REQUEST_UNKNOWN : forget->index);
+        node_end_waiting(n, client, 0, report_forgotten_partitions(forget));
+    }
+    return !is_done;
+}
+
+/* --- voters --- */
+
+static_assert((int)REQUEST_NODES_MAX == (int)CONTROL_VOTERS_MAX, "one request can list all voters");
+
+/* Checks the request, and prepares `forget` for a client that will wait for the result. */
+static int begin_forgetting_voters(
+        struct node *n, struct local_forget *forget, const struct request *r, struct error *err)
+{
+    *forget = (struct local_forget){.command = {.count = r->nodes_count, .is_forced = r->force}};
+    for (size_t i = 0; i < r->nodes_count; i++) {
+        forget->command.ids[i] = r->nodes[i];
+        forget->was_voter[i] =
+                commit_roster_find_voter(&n->commit.decided.roster, r->nodes[i]) != NULL;
+    }
+    schedule_attempt(n);
+    return commit_forget_begin(&n->commit, &forget->command, err);
+}
+
+/* Repeats the client's request to the leader. Returns false once it has answered the client. */
+static bool continue_forgetting_voters(struct node *n, uint32_t client)
+{
+    const struct local_forget *forget = &n->local.clients[client].forget;
+    struct error err;
+    bool is_done;
+
+    if (commit_forget_continue(&n->commit, n->now_ms, &forget->command, &is_done, &err) != 0) {
+        node_end_waiting(n, client, 1, report_error(err.text));
+        return false;
+    }
+    if (is_done) {
+        for (size_t i = 0; i < forget->command.count; i++) {
+            node_forget_member(n, forget->command.ids[i]);
+        }
+        node_end_waiting(n, client, 0, report_forgotten_nodes(n, forget));
+    }
+    return !is_done;
+}
+
+void node_forget_voters(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct local_forget forget;
+    struct error err;
+
+    if (!n->options.checkpoint.has_disk) {
+        (void)error_set(&err, ERR_INVALID,
+                "this node has no node.data_dir, so it does not know the voters; use a node that "
+                "has one");
+        node_answer_error(n, client, call, 1, &err);
+    } else if (begin_forgetting_voters(n, &forget, r, &err) != 0) {
+        node_answer_error(n, client, call, 1, &err);
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_NODE, call)) {
+        n->local.clients[client].forget = forget;
+    }
+}
+
+/* --- retries --- */
+
+void node_repeat_forgetting(struct node *n)
+{
+    if (n->now_ms < n->forget_ms) {
+        return;
+    }
+    n->forget_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        if ((node_is_waiting(n, i, LOCAL_WAIT_FORGET_SOURCE) && continue_forgetting_name(n, i)) ||
+                (node_is_waiting(n, i, LOCAL_WAIT_FORGET_PARTITIONS) &&
+                        continue_forgetting_partitions(n, i)) ||
+                (node_is_waiting(n, i, LOCAL_WAIT_FORGET_NODE) &&
+                        continue_forgetting_voters(n, i))) {
+            n->forget_ms = n->now_ms + FORGET_REPEAT_MS;
+        }
+    }
+}

@@ -1,0 +1,480 @@
+#include "node/core/requests/kv.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "base/text/json_walk.h"
+#include "base/text/write_json.h"
+#include "base/xmalloc.h"
+#include "node/admission/destinations.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/requests/events.h"
+#include "node/core/state/output.h"
+#include "node/monitor/answers/report_json.h"
+#include "node/monitor/programs/source_reports.h"
+
+enum {
+    RETRY_MS = 1000,
+    ESCAPED_MAX = 6, /* One byte of text needs at most this many bytes of JSON. */
+    PUNCTUATION_BYTES = 8, /* The room per entry for quotes, colon, comma and NUL. */
+};
+
+/* The node publishes KV entries with these prefixes itself, so programs must not write them. */
+static const char *const reserved_prefixes[] = {
+        "node:", "load:", "partitions:", "shuffle:", "control:", "weft:"};
+
+static const struct bytes ALL = {NULL, 0};
+
+/* --- restoring persistent entries --- */
+
+static const struct kv_entry *value_of(const struct node *n, struct bytes key)
+{
+    return kv_state_get(&n->gossip.self->state, key);
+}
+
+static void add_name(struct node *n, struct bytes key)
+{
+    int code = kv_state_set(&n->values.names, key, bytes_of(NULL, 0), KV_SET, n->now_ms);
+
+    assert(code == 0);
+    (void)code;
+}
+
+/* Sets a KV entry for each member of a JSON object. `buffer` is scratch memory of the same size as
+ * `stored`. Returns false if the text is damaged or an entry cannot be set. */
+static bool restore(struct node *n, struct bytes stored, uint8_t *buffer)
+{
+    struct json_walk walk;
+    struct bytes name;
+    struct bytes text;
+
+    if (!json_walk_document(stored, &text) || !json_walk_enter(text, '{', &walk)) {
+        return false;
+    }
+    while (json_walk_next(&walk, &name, &text)) {
+        struct writer key = writer_of(buffer, stored.size);
+        bool is_text = json_walk_text(name, &key);
+        struct writer value = writer_of(buffer + key.size, stored.size - key.size);
+
+        if (!is_text || !json_walk_text(text, &value)) {
+            return false;
+        }
+        if (bytes_equal_text(writer_bytes(&key), NODE_SOURCES_KEY)) {
+            node_restore_sources(n, writer_bytes(&value));
+            (void)node_publish_sources(n);
+        } else if (gossip_kv_set(&n->gossip, writer_bytes(&key), writer_bytes(&value), NULL) != 0) {
+            return false;
+        }
+        if (bytes_equal_text(writer_bytes(&key), NODE_DESTINATIONS_KEY)) {
+            node_restore_destinations(n, writer_bytes(&value));
+        }
+        add_name(n, writer_bytes(&key));
+    }
+    return true;
+}
+
+void node_values_init(struct node *n)
+{
+    n->values.budget.max_bytes = SIZE_MAX;
+    kv_state_init(&n->values.names, &n->values.budget, 1);
+}
+
+int node_values_restore(struct node *n, struct error *err)
+{
+    struct bytes stored = bytes_text(n->options.values == NULL ? "{}" : n->options.values);
+    uint8_t *buffer = xmalloc(stored.size + 1);
+    bool is_restored;
+
+    n->options.values = NULL;
+    is_restored = restore(n, stored, buffer);
+    free(buffer);
+    if (!is_restored) {
+        return error_set(err, ERR_INVALID,
+                "the file \"values\" in node.data_dir is damaged; move it away to start without "
+                "the KV entries that were set with --keep");
+    }
+    return 0;
+}
+
+void node_values_close(struct node *n)
+{
+    kv_state_close(&n->values.names);
+    free(n->values.text);
+}
+
+/* --- storing persistent entries --- */
+
+/* Returns the total size of all persistent KV entries other than `key`. */
+static size_t bytes_without(const struct node *n, struct bytes key)
+{
+    size_t bytes = 0;
+
+    for (const struct kv_entry *e = kv_state_first(&n->values.names, ALL); e != NULL;
+            e = kv_state_next(&n->values.names, e, ALL)) {
+        const struct kv_entry *value = value_of(n, e->node.key);
+
+        if (value != NULL && !bytes_equal(e->node.key, key)) {
+            bytes += e->node.key.size + value->value.size;
+        }
+    }
+    return bytes;
+}
+
+static char *format_values(const struct node *n)
+{
+    size_t size =
+            ESCAPED_MAX * bytes_without(n, ALL) + PUNCTUATION_BYTES * (n->values.names.visible + 1);
+    char *text = xmalloc(size);
+    struct writer w = writer_of((uint8_t *)text, size);
+    const char *before = "{";
+
+    for (const struct kv_entry *e = kv_state_first(&n->values.names, ALL); e != NULL;
+            e = kv_state_next(&n->values.names, e, ALL)) {
+        const struct kv_entry *value = value_of(n, e->node.key);
+
+        if (value != NULL) {
+            json_write(&w, before);
+            json_write_text(&w, e->node.key);
+            json_write(&w, ":");
+            json_write_text(&w, value->value);
+            before = ",\n";
+        }
+    }
+    json_write(&w, *before == '{' ? "{}\n" : "}\n");
+    (void)json_write_end(&w);
+    assert(!w.failed);
+    return text;
+}
+
+static void start_write(struct node *n)
+{
+    free(n->values.text);
+    n->values.text = format_values(n);
+    n->values.writing = n->values.changes;
+    node_queue_action(n, &(struct node_action){.type = NODE_STORE_VALUES, .text = n->values.text});
+}
+
+/* Returns an error if the node has no data directory, or if the entry would exceed the size
+ * limit. */
+static int check_persistent_value(
+        const struct node *n, struct bytes key, struct bytes value, struct error *err)
+{
+    if (!n->options.checkpoint.has_disk) {
+        return error_set(err, ERR_INVALID,
+                "--keep needs a data directory, and this node has none; set node.data_dir");
+    }
+    if (bytes_without(n, key) + key.size + value.size > NODE_VALUES_MAX_BYTES) {
+        return error_set(err, ERR_FULL,
+                "the KV entries that are set with --keep would exceed their limit of %d KiB in "
+                "total",
+                NODE_VALUES_MAX_BYTES >> 10);
+    }
+    return 0;
+}
+
+uint64_t node_value_changed(struct node *n, struct bytes key, bool is_persistent)
+{
+    if (!is_persistent && kv_state_get(&n->values.names, key) == NULL) {
+        return 0;
+    }
+    if (is_persistent) {
+        add_name(n, key);
+    } else {
+        (void)kv_state_delete(&n->values.names, key, n->now_ms);
+        (void)kv_state_collect(&n->values.names, n->now_ms, 0);
+    }
+    n->values.changes++;
+    if (n->values.writing == 0) {
+        start_write(n);
+    }
+    return n->values.changes;
+}
+
+void node_store_sources(struct node *n, bool has_changed)
+{
+    if (has_changed && n->options.checkpoint.has_disk) {
+        (void)node_value_changed(n, bytes_text(NODE_SOURCES_KEY), true);
+    }
+}
+
+void node_check_values(struct node *n)
+{
+    if (n->values.retry_ms != 0 && n->now_ms >= n->values.retry_ms && n->values.writing == 0) {
+        start_write(n);
+    }
+}
+
+/* --- requests --- */
+
+static struct report_kv_entry describe_entry(uint64_t node, const struct kv_entry *entry)
+{
+    return (struct report_kv_entry){.node = node,
+            .key = entry->node.key,
+            .has_value = true,
+            .value = entry->value,
+            .version = entry->version};
+}
+
+static void answer_entry(
+        struct node *n, uint32_t client, uint32_t call, uint64_t node, const struct kv_entry *entry)
+{
+    struct report_kv_entry key = describe_entry(node, entry);
+
+    node_answer_report(n, client, call, 0, report_kv_entry(&key));
+}
+
+static int check_key(const struct request *r, struct error *err)
+{
+    for (size_t i = 0; i < COUNT_OF(reserved_prefixes); i++) {
+        if (bytes_starts_with(r->key, bytes_text(reserved_prefixes[i]))) {
+            return error_set(err, ERR_INVALID,
+                    "names that begin with \"%s\" are reserved for the node's own KV entries; "
+                    "choose another name",
+                    reserved_prefixes[i]);
+        }
+    }
+    return 0;
+}
+
+/* The KV entry often belongs to another node, in which case the message names that node. */
+static void explain_missing_entry(const struct node *n, const struct request *r, struct error *err)
+{
+    struct gossip_kv_cursor cursor = {.index = 0};
+    struct gossip_kv_found found;
+
+    if (r->node == 0 && gossip_kv_scan(&n->gossip, r->key, &cursor, &found)) {
+        (void)error_set(err, ERR_NOT_FOUND,
+                "this node has no KV entry \"%.*s\", but node %" PRIu64
+                " does; read it with --node %" PRIu64,
+                (int)r->key.size, (const char *)r->key.data, found.node_id, found.node_id);
+        return;
+    }
+    (void)error_set(err, ERR_NOT_FOUND, "there is no KV entry \"%.*s\"", (int)r->key.size,
+            (const char *)r->key.data);
+}
+
+void node_kv_get(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    const struct gossip_member *owner = node_requested_member(n, client, call, r);
+    const struct kv_entry *entry = owner == NULL ? NULL : kv_state_get(&owner->state, r->key);
+    struct error err;
+
+    if (entry != NULL) {
+        answer_entry(n, client, call, r->node == 0 ? n->options.id : r->node, entry);
+    } else if (owner != NULL) {
+        explain_missing_entry(n, r, &err);
+        node_answer_error(n, client, call, 1, &err);
+    }
+}
+
+void node_kv_ls(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct report_kv_filter filter = {
+            .prefix = r->prefix,
+            .owner = r->all ? NULL : node_requested_member(n, client, call, r),
+            .dead = r->dead,
+    };
+
+    if (r->all || filter.owner != NULL) {
+        node_answer_report(n, client, call, 0, report_kv_entries(n, &filter));
+    }
+}
+
+/* Delays the answer until the change is on disk, and returns true. Returns false if the entry is
+ * not persistent, or if the client already waits for something else. */
+static bool wait_for_disk(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct local_client *c = &n->local.clients[client];
+    uint64_t change = node_value_changed(n, r->key, r->keep);
+
+    if (change == 0 || c->wait != LOCAL_WAIT_NONE) {
+        return false;
+    }
+    c->wait = LOCAL_WAIT_DISK;
+    c->wait_call = call;
+    c->wait_number = change;
+    c->wait_text_bytes = r->key.size;
+    memcpy(c->wait_text, r->key.data, r->key.size);
+    return true;
+}
+
+void node_kv_set(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    const struct gossip_member *self = n->gossip.self;
+    struct error err;
+    int code = check_key(r, &err);
+
+    if (code == 0 && r->keep) {
+        code = r->ttl ? error_set(&err, ERR_INVALID, "a KV entry cannot have both --keep and --ttl")
+                      : check_persistent_value(n, r->key, r->value, &err);
+    }
+    if (code == 0) {
+        code = r->ttl ? gossip_kv_set_with_ttl(&n->gossip, n->now_ms, r->key, r->value, &err)
+                      : gossip_kv_set(&n->gossip, r->key, r->value, &err);
+    }
+    if (code != 0) {
+        node_answer_error(n, client, call, 1, &err);
+        return;
+    }
+    if (!wait_for_disk(n, client, call, r)) {
+        answer_entry(n, client, call, n->options.id, kv_state_get(&self->state, r->key));
+    }
+}
+
+void node_kv_del(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    const struct report_kv_entry key = {.node = n->options.id, .key = r->key};
+    struct error err;
+    int code = check_key(r, &err);
+
+    if (code == 0) {
+        code = gossip_kv_delete(&n->gossip, n->now_ms, r->key, &err);
+    }
+    if (code != 0) {
+        node_answer_error(n, client, call, 1, &err);
+        return;
+    }
+    if (!wait_for_disk(n, client, call, r)) {
+        node_answer_report(n, client, call, 0, report_kv_entry(&key));
+    }
+}
+
+/* Answers the clients that wait for a change of a persistent KV entry, up to number `change`.
+ * `why` is NULL if the write succeeded. */
+static void answer_stored(struct node *n, uint64_t change, const char *why)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        struct local_client *c = &n->local.clients[i];
+        struct report_kv_entry key = {
+                .node = n->options.id, .key = bytes_of(c->wait_text, c->wait_text_bytes)};
+        const struct kv_entry *entry;
+        struct error err;
+
+        if (!node_is_waiting(n, i, LOCAL_WAIT_DISK) || c->wait_number > change) {
+            continue;
+        }
+        c->wait = LOCAL_WAIT_NONE;
+        entry = kv_state_get(&n->gossip.self->state, key.key);
+        if (why != NULL) {
+            (void)error_set(&err, ERR_IO,
+                    "the KV entry was changed, but could not be saved to disk: %s", why);
+            node_answer_error(n, i, c->wait_call, 1, &err);
+        } else if (entry != NULL) {
+            answer_entry(n, i, c->wait_call, n->options.id, entry);
+        } else {
+            node_answer_report(n, i, c->wait_call, 0, report_kv_entry(&key));
+        }
+    }
+}
+
+void node_values_written(struct node *n, const char *why)
+{
+    uint64_t written = n->values.writing;
+
+    n->values.writing = 0;
+    n->values.retry_ms = why == NULL ? 0 : n->now_ms + RETRY_MS;
+    answer_stored(n, written, why);
+    if (n->values.changes > written) {
+        start_write(n);
+    }
+}
+
+/* --- watches --- */
+
+static void send_entry(struct node *n, uint32_t client, const struct report_kv_entry *key)
+{
+    char *report = report_kv_entry(key);
+
+    node_answer(n, client, n->local.clients[client].wait_call, 0, false, report);
+    free(report);
+}
+
+/* Sends a changed KV entry to the clients that watch it or subscribe to events. */
+static void notify_watches(struct node *n, const struct report_kv_entry *key)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        const struct local_client *c = &n->local.clients[i];
+
+        if (node_is_waiting(n, i, LOCAL_WAIT_KV_CHANGES) &&
+                bytes_starts_with(key->key, bytes_of(c->wait_text, c->wait_text_bytes))) {
+            send_entry(n, i, key);
+        }
+    }
+    node_event_kv_entry(n, key);
+}
+
+void node_notify_kv_changed(struct node *n, const struct gossip_action *event)
+{
+    const struct gossip_member *m = event->member;
+    struct report_kv_entry key = describe_entry(0, event->entry);
+
+    key.has_value = kv_entry_is_visible(event->entry);
+    if (gossip_member_is_live(m) && gossip_member_node_id(m, &key.node) &&
+            node_member(n, key.node) == m) {
+        notify_watches(n, &key);
+    }
+}
+
+/* A watch shows the KV entries of each node's newest generation, as long as it is live. Changes
+ * that gossip has yet to report are skipped here, because they are sent when it reports them. */
+void node_notify_liveness(struct node *n, const struct gossip_member *m)
+{
+    struct bytes all = bytes_of(NULL, 0);
+    const struct gossip_member *newest;
+    uint64_t id;
+
+    if (!gossip_member_node_id(m, &id)) {
+        return;
+    }
+    newest = node_member(n, id);
+    for (const struct kv_entry *e = kv_state_first(&m->state, all); e != NULL;
+            e = kv_state_next(&m->state, e, all)) {
+        struct report_kv_entry key = describe_entry(id, e);
+
+        key.has_value = newest != NULL && gossip_member_is_live(newest) &&
+                        kv_state_get(&newest->state, e->node.key) != NULL;
+        if (!key.has_value || (m == newest && kv_state_is_reported(&m->state, e))) {
+            notify_watches(n, &key);
+        }
+    }
+}
+
+/* Sends the current KV entries with this prefix, from all live nodes. */
+static void send_entries(struct node *n, uint32_t client, struct bytes prefix)
+{
+    struct gossip_kv_cursor cursor = {.index = 0};
+    struct gossip_kv_found found;
+
+    while (gossip_kv_scan(&n->gossip, bytes_text("node:state"), &cursor, &found)) {
+        const struct gossip_member *m = node_member(n, found.node_id);
+
+        for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
+                e = kv_state_next(&m->state, e, prefix)) {
+            struct report_kv_entry key = describe_entry(found.node_id, e);
+
+            send_entry(n, client, &key);
+        }
+    }
+}
+
+void node_kv_watch(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    struct local_client *c = &n->local.clients[client];
+    struct error err;
+
+    if (r->prefix.size > LOCAL_PREFIX_BYTES) {
+        (void)error_set(&err, ERR_INVALID, "the prefix is longer than the limit of %d bytes",
+                LOCAL_PREFIX_BYTES);
+        node_answer_error(n, client, call, 1, &err);
+        return;
+    }
+    if (!node_begin_waiting(n, client, LOCAL_WAIT_KV_CHANGES, call)) {
+        return;
+    }
+    memcpy(c->wait_text, r->prefix.data, r->prefix.size);
+    c->wait_text_bytes = r->prefix.size;
+    send_entries(n, client, r->prefix);
+}
