@@ -14,36 +14,8 @@ enum {
     QUOTED_BYTES = 64, /* the most that an error message quotes */
 };
 
-static const char *const names[] = {
-        [REQUEST_MEMBERS] = "members",
-        [REQUEST_INFO] = "info",
-        [REQUEST_HEALTH] = "health",
-        [REQUEST_STAGES] = "stages",
-        [REQUEST_METRICS] = "metrics",
-        [REQUEST_EVENTS] = "events",
-        [REQUEST_LEAVE] = "leave",
-        [REQUEST_BARRIER] = "barrier",
-        [REQUEST_CHECKPOINTS] = "checkpoints",
-        [REQUEST_OUTCOME] = "outcome",
-        [REQUEST_KV_GET] = "kv_get",
-        [REQUEST_KV_SET] = "kv_set",
-        [REQUEST_KV_DEL] = "kv_del",
-        [REQUEST_KV_LS] = "kv_ls",
-        [REQUEST_KV_WATCH] = "kv_watch",
-        [REQUEST_KEYS] = "keys",
-        [REQUEST_KEYS_ADD] = "keys_add",
-        [REQUEST_KEYS_USE] = "keys_use",
-        [REQUEST_KEYS_REMOVE] = "keys_remove",
-        [REQUEST_STATUS] = "status",
-        [REQUEST_FORGET_SOURCE] = "forget_source",
-        [REQUEST_FORGET_NODE] = "forget_node",
-        [REQUEST_FORGET_PARTITION] = "forget_partition",
-        [REQUEST_FORGET_STAGE] = "forget_stage",
-        [REQUEST_OWNER] = "owner",
-        [REQUEST_PIPELINE] = "pipeline",
-        [REQUEST_TIMELINE] = "timeline",
-        [REQUEST_SOURCE_STATUS] = "source_status",
-};
+#define NAME(command, name, handler, access) [command] = (name),
+static const char *const names[] = {REQUEST_TABLE(NAME)};
 
 const char *request_name(enum request_command command)
 {

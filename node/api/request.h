@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/error.h"
 #include "node/api/request_report.h"
+#include "node/api/request_table.h"
 
 enum {
     REQUEST_KEYS_MAX = 64, /* The most rows that the answer to `keys` can have. */
@@ -12,35 +13,9 @@ enum {
 };
 
 enum request_command {
-    REQUEST_MEMBERS,
-    REQUEST_INFO,
-    REQUEST_HEALTH,
-    REQUEST_STAGES,
-    REQUEST_METRICS, /* the answer is Prometheus text */
-    REQUEST_EVENTS, /* one answer per event, indefinitely */
-    REQUEST_LEAVE,
-    REQUEST_BARRIER,
-    REQUEST_CHECKPOINTS,
-    /* Asks for the outcome of `epoch` and `checkpoint`. Epoch 0 asks only for the node's id. */
-    REQUEST_OUTCOME,
-    REQUEST_KV_GET,
-    REQUEST_KV_SET,
-    REQUEST_KV_DEL,
-    REQUEST_KV_LS,
-    REQUEST_KV_WATCH,
-    REQUEST_KEYS,
-    REQUEST_KEYS_ADD, /* `key` is a cluster key; for USE and REMOVE it is a fingerprint */
-    REQUEST_KEYS_USE,
-    REQUEST_KEYS_REMOVE,
-    REQUEST_STATUS, /* `value` describes what a program of the stage `key` is doing */
-    REQUEST_FORGET_SOURCE, /* removes the source `name` of `stage` */
-    REQUEST_FORGET_NODE, /* removes `nodes` from the voters */
-    REQUEST_FORGET_PARTITION, /* accepts the loss of the directory of `partition` of `stage` */
-    REQUEST_FORGET_STAGE, /* removes all partitions of `stage` */
-    REQUEST_OWNER, /* finds the partition and the node that hold a key of `stage` */
-    REQUEST_PIPELINE, /* describes all stages of the cluster, or only `stage` */
-    REQUEST_TIMELINE, /* returns the recent rates, backlogs and faults of the stages */
-    REQUEST_SOURCE_STATUS, /* the source `name` of `stage` is running, has stopped or has failed */
+#define CONSTANT(command, name, handler, access) command,
+    REQUEST_TABLE(CONSTANT)
+#undef CONSTANT
 };
 
 enum request_source_state {

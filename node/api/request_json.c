@@ -21,7 +21,7 @@ static int find_command(struct bytes name, enum request_command *command, struct
 {
     const char *known;
 
-    *command = REQUEST_MEMBERS;
+    *command = 0;
     while ((known = request_name(*command)) != NULL) {
         if (bytes_equal_text(name, known)) {
             return 0;

@@ -426,7 +426,7 @@ static enum MHD_Result begin_call(struct admin_call *call, const char *path, con
     if (is_declared_too_large(call)) {
         return respond_too_large(call);
     }
-    if (resource->kind == ADMIN_EVENTS) {
+    if (resource->command == REQUEST_EVENTS) {
         if (call->self->streams_count >= ADMIN_STREAMS_MAX) {
             return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
                     "the limit of 16 open event streams has been reached; close one first");

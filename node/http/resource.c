@@ -18,25 +18,18 @@ static const struct bytes html = {console_html, sizeof(console_html)};
 static const struct bytes js = {console_js, sizeof(console_js)};
 
 /* clang-format off */
+/* These macros turn a row of the table of requests into a resource. */
+#define SOCKET_ONLY .path = NULL
+#define READ(path, status) "GET", path, ADMIN_READ, .failure_status = (status)
+#define WRITE(method, path, status) method, path, ADMIN_WRITE, .failure_status = (status)
+#define RESOURCE(id, name, handler, http) {http, .kind = ADMIN_REQUEST, .command = (id)},
+
 static const struct admin_resource resources[] = {
     {"GET", "/", ADMIN_PROBE, ADMIN_PAGE, 0, 0, "text/html; charset=utf-8", &html},
     {"GET", "/console.js", ADMIN_PROBE, ADMIN_PAGE, 0, 0, "text/javascript; charset=utf-8", &js},
     {"GET", "/livez", ADMIN_PROBE, ADMIN_LIVE, 0, 0, NULL, NULL},
     {"GET", "/readyz", ADMIN_PROBE, ADMIN_READY, 0, 0, NULL, NULL},
-    {"GET", "/metrics", ADMIN_READ, ADMIN_REQUEST, REQUEST_METRICS, 500, NULL, NULL},
-    {"GET", "/v1/info", ADMIN_READ, ADMIN_REQUEST, REQUEST_INFO, 503, NULL, NULL},
-    {"GET", "/v1/members", ADMIN_READ, ADMIN_REQUEST, REQUEST_MEMBERS, 500, NULL, NULL},
-    {"GET", "/v1/stages", ADMIN_READ, ADMIN_REQUEST, REQUEST_STAGES, 500, NULL, NULL},
-    {"GET", "/v1/pipeline", ADMIN_READ, ADMIN_REQUEST, REQUEST_PIPELINE, 404, NULL, NULL},
-    {"GET", "/v1/timeline", ADMIN_READ, ADMIN_REQUEST, REQUEST_TIMELINE, 500, NULL, NULL},
-    {"GET", "/v1/events", ADMIN_READ, ADMIN_EVENTS, REQUEST_EVENTS, 503, NULL, NULL},
-    {"GET", "/v1/checkpoints", ADMIN_READ, ADMIN_REQUEST, REQUEST_CHECKPOINTS, 500, NULL, NULL},
-    {"POST", "/v1/checkpoints", ADMIN_WRITE, ADMIN_REQUEST, REQUEST_BARRIER, 409, NULL, NULL},
-    {"POST", "/v1/leave", ADMIN_WRITE, ADMIN_REQUEST, REQUEST_LEAVE, 409, NULL, NULL},
-    {"GET", "/v1/kv", ADMIN_READ, ADMIN_REQUEST, REQUEST_KV_LS, 404, NULL, NULL},
-    {"GET", "/v1/kv/", ADMIN_READ, ADMIN_REQUEST, REQUEST_KV_GET, 404, NULL, NULL},
-    {"PUT", "/v1/kv/", ADMIN_WRITE, ADMIN_REQUEST, REQUEST_KV_SET, 400, NULL, NULL},
-    {"DELETE", "/v1/kv/", ADMIN_WRITE, ADMIN_REQUEST, REQUEST_KV_DEL, 400, NULL, NULL},
+    REQUEST_TABLE(RESOURCE)
 };
 /* clang-format on */
 
@@ -47,8 +40,12 @@ static bool has_key(const struct admin_resource *resource)
 
 static bool is_at(const struct admin_resource *resource, const char *path)
 {
-    size_t size = strlen(resource->path);
+    size_t size;
 
+    if (resource->path == NULL) {
+        return false; /* HTTP does not offer this request. */
+    }
+    size = strlen(resource->path);
     return has_key(resource) ? strncmp(path, resource->path, size) == 0 && path[size] != '\0'
                              : strcmp(path, resource->path) == 0;
 }

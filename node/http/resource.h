@@ -1,5 +1,5 @@
 /* HTTP routing table: for each resource, the request that is sent to the node and the access
- * level that a client needs.
+ * level that a client needs. The resources of requests are in node/api/request_table.h.
  *
  *   ADMIN_PROBE   always
  *   ADMIN_READ    with the token; or if the node has none, for a local client
@@ -30,7 +30,6 @@ enum admin_kind {
     ADMIN_LIVE, /* The liveness probe, which succeeds if the process responds. */
     ADMIN_READY, /* The readiness probe, which succeeds if the node is healthy. */
     ADMIN_REQUEST, /* Sends `command` to the node. */
-    ADMIN_EVENTS, /* Sends `command`, and streams the answers as server-sent events. */
 };
 
 struct admin_resource {

@@ -40,6 +40,18 @@ void node_answer_members(struct node *n)
     }
 }
 
+static void request_members(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    if (r->wait == 0) {
+        node_answer_report(n, client, call, 0, report_members(n));
+    } else if (node_begin_waiting(n, client, LOCAL_WAIT_MEMBERS, call)) {
+        n->local.clients[client].wait_number = r->wait;
+        node_answer_members(n);
+    }
+}
+
+/* --- monitoring --- */
+
 static void request_info(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     const struct gossip_member *m = node_requested_member(n, client, call, r);
@@ -51,28 +63,45 @@ static void request_info(struct node *n, uint32_t client, uint32_t call, const s
     }
 }
 
-static void request_members(struct node *n, uint32_t client, uint32_t call, const struct request *r)
-{
-    if (r->wait == 0) {
-        node_answer_report(n, client, call, 0, report_members(n));
-    } else if (node_begin_waiting(n, client, LOCAL_WAIT_MEMBERS, call)) {
-        n->local.clients[client].wait_number = r->wait;
-        node_answer_members(n);
-    }
-}
-
-/* --- health and leaving --- */
-
-static void request_health(struct node *n, uint32_t client, uint32_t call)
+static void request_health(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct error reason;
     bool healthy = node_is_healthy(n, &reason);
 
+    (void)r;
     node_answer_report(n, client, call, healthy ? 0 : 1, report_health(n));
 }
 
-static void request_leave(struct node *n, uint32_t client, uint32_t call)
+static void request_stages(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
+    (void)r;
+    node_answer_report(n, client, call, 0, report_stages(n));
+}
+
+static void request_timeline(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    (void)r;
+    node_answer_report(n, client, call, 0, timeline_answer(n->sampling.timeline, n->now_ms));
+}
+
+static void request_metrics(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    (void)r;
+    node_answer_report(n, client, call, 0, node_metrics(n));
+}
+
+static void request_events(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    (void)r;
+    (void)node_begin_waiting(n, client, LOCAL_WAIT_EVENTS, call);
+}
+
+/* --- leaving --- */
+
+static void request_leave(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    (void)r;
     if (node_begin_waiting(n, client, LOCAL_WAIT_LEFT, call)) {
         node_log(n, NODE_NOTICE, "a local program has requested shutdown");
         node_request_stop(n);
@@ -90,8 +119,16 @@ void node_answer_left(struct node *n)
 
 /* --- checkpoints --- */
 
-static void request_barrier(struct node *n, uint32_t client, uint32_t call)
+static void request_checkpoints(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
+    (void)r;
+    node_answer_report(n, client, call, 0, report_checkpoints(n));
+}
+
+static void request_barrier(struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    (void)r;
     if (node_begin_waiting(n, client, LOCAL_WAIT_CHECKPOINT, call)) {
         checkpoint_request(&n->checkpoint, node_now_us(n), client);
     }
@@ -130,12 +167,23 @@ void node_answer_barrier(struct node *n, const struct checkpoint_action *answer)
 
 /* --- cluster keys --- */
 
-static void request_key_order(
-        struct node *n, uint32_t client, uint32_t call, enum node_key_verb verb, struct bytes key)
+static void request_keys(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
+    (void)r;
+    node_answer_report(n, client, call, 0, report_keyring(n));
+}
+
+static void request_key_order(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    static const enum node_key_verb verbs[] = {
+            [REQUEST_KEYS_ADD] = NODE_KEY_ADD,
+            [REQUEST_KEYS_USE] = NODE_KEY_USE,
+            [REQUEST_KEYS_REMOVE] = NODE_KEY_REMOVE,
+    };
     struct node_key_order order;
     struct error err;
-    int code = node_key_order_read(&order, verb, key, &err);
+    int code = node_key_order_read(&order, verbs[r->command], r->key, &err);
 
     if (code == 0) {
         code = node_order_keys(n, &order, &err);
@@ -148,7 +196,7 @@ static void request_key_order(
     keyring_wipe(&order, sizeof(order));
 }
 
-/* --- commits --- */
+/* --- sinks and sources --- */
 
 /* Reports the outcome of an epoch. If it is still undecided, asks the commit core for a decision,
  * which comes with the next cut at the latest. */
@@ -201,97 +249,18 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
     node_answer_report(n, client, call, 0, report_ended_sources(n, r->key));
 }
 
+static void request_source_status(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    node_store_source_status(n, r);
+    node_store_sources(n, node_publish_sources(n));
+    node_answer_report(n, client, call, 0, report_state(n->state));
+}
+
 /* --- dispatch --- */
 
-static void dispatch(struct node *n, uint32_t client, uint32_t call, const struct request *r)
-{
-    switch (r->command) {
-    case REQUEST_MEMBERS:
-        request_members(n, client, call, r);
-        break;
-    case REQUEST_INFO:
-        request_info(n, client, call, r);
-        break;
-    case REQUEST_HEALTH:
-        request_health(n, client, call);
-        break;
-    case REQUEST_STAGES:
-        node_answer_report(n, client, call, 0, report_stages(n));
-        break;
-    case REQUEST_METRICS:
-        node_answer_report(n, client, call, 0, node_metrics(n));
-        break;
-    case REQUEST_EVENTS:
-        (void)node_begin_waiting(n, client, LOCAL_WAIT_EVENTS, call);
-        break;
-    case REQUEST_LEAVE:
-        request_leave(n, client, call);
-        break;
-    case REQUEST_BARRIER:
-        request_barrier(n, client, call);
-        break;
-    case REQUEST_CHECKPOINTS:
-        node_answer_report(n, client, call, 0, report_checkpoints(n));
-        break;
-    case REQUEST_OUTCOME:
-        request_outcome(n, client, call, r);
-        break;
-    case REQUEST_STATUS:
-        request_status(n, client, call, r);
-        break;
-    case REQUEST_SOURCE_STATUS:
-        node_store_source_status(n, r);
-        node_store_sources(n, node_publish_sources(n));
-        node_answer_report(n, client, call, 0, report_state(n->state));
-        break;
-    case REQUEST_FORGET_SOURCE:
-        node_forget_source(n, client, call, r);
-        break;
-    case REQUEST_FORGET_NODE:
-        node_forget_voters(n, client, call, r);
-        break;
-    case REQUEST_FORGET_PARTITION:
-    case REQUEST_FORGET_STAGE:
-        node_forget_partitions(n, client, call, r);
-        break;
-    case REQUEST_OWNER:
-        node_request_owner(n, client, call, r);
-        break;
-    case REQUEST_PIPELINE:
-        node_request_pipeline(n, client, call, r);
-        break;
-    case REQUEST_TIMELINE:
-        node_answer_report(n, client, call, 0, timeline_answer(n->sampling.timeline, n->now_ms));
-        break;
-    case REQUEST_KEYS:
-        node_answer_report(n, client, call, 0, report_keyring(n));
-        break;
-    case REQUEST_KEYS_ADD:
-        request_key_order(n, client, call, NODE_KEY_ADD, r->key);
-        break;
-    case REQUEST_KEYS_USE:
-        request_key_order(n, client, call, NODE_KEY_USE, r->key);
-        break;
-    case REQUEST_KEYS_REMOVE:
-        request_key_order(n, client, call, NODE_KEY_REMOVE, r->key);
-        break;
-    case REQUEST_KV_GET:
-        node_kv_get(n, client, call, r);
-        break;
-    case REQUEST_KV_SET:
-        node_kv_set(n, client, call, r);
-        break;
-    case REQUEST_KV_DEL:
-        node_kv_del(n, client, call, r);
-        break;
-    case REQUEST_KV_LS:
-        node_kv_ls(n, client, call, r);
-        break;
-    case REQUEST_KV_WATCH:
-        node_kv_watch(n, client, call, r);
-        break;
-    }
-}
+#define HANDLER(command, name, handler, access) [command] = (handler),
+static node_handler *const handlers[] = {REQUEST_TABLE(HANDLER)};
 
 void node_request(struct node *n, uint32_t client, const struct shuffle_wire_call *call)
 {
@@ -302,6 +271,6 @@ void node_request(struct node *n, uint32_t client, const struct shuffle_wire_cal
         node_answer_error(n, client, call->id, 2, &err);
         return;
     }
-    dispatch(n, client, call->id, &r);
+    handlers[r.command](n, client, call->id, &r);
     request_close(&r);
 }
