@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -70,6 +71,18 @@ void node_answer_error(
     node_answer_report(n, client, call, exit_code, report_error(err->text));
 }
 
+void node_refuse_request(
+        struct node *n, uint32_t client, uint32_t call, int exit_code, const char *format, ...)
+{
+    struct error err;
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(err.text, sizeof(err.text), format, args);
+    va_end(args);
+    node_answer_error(n, client, call, exit_code, &err);
+}
+
 bool node_admit_long_lived(struct node *n, uint32_t client, enum local_wait wait, struct error *why)
 {
     bool has_slot = local_has_long_lived_slot(&n->local, client, wait);
@@ -103,10 +116,9 @@ bool node_begin_waiting(struct node *n, uint32_t client, enum local_wait wait, u
     struct error err;
 
     if (c->wait != LOCAL_WAIT_NONE) {
-        (void)error_set(&err, ERR_INVALID,
+        node_refuse_request(n, client, call, 1,
                 "this connection is already waiting for another request; use a connection for "
                 "each");
-        node_answer_error(n, client, call, 1, &err);
         return false;
     }
     if (local_wait_is_long_lived(wait) && !node_admit_long_lived(n, client, wait, &err)) {
@@ -131,12 +143,10 @@ const struct gossip_member *node_requested_member(
 {
     const struct gossip_member *m =
             r->node == 0 || r->node == n->options.id ? n->gossip.self : node_member(n, r->node);
-    struct error err;
 
     if (m == NULL) {
-        (void)error_set(&err, ERR_NOT_FOUND,
+        node_refuse_request(n, client, call, 1,
                 "node %" PRIu64 " is not a known member; see weft members", r->node);
-        node_answer_error(n, client, call, 1, &err);
     }
     return m;
 }

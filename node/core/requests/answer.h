@@ -30,6 +30,10 @@ void node_answer_report(
 void node_answer_error(
         struct node *n, uint32_t client, uint32_t call, int exit_code, const struct error *err);
 
+/* Formats an error message, and sends it as the last answer to a call. */
+void node_refuse_request(struct node *n, uint32_t client, uint32_t call, int exit_code,
+        const char *format, ...) __attribute__((format(printf, 5, 6)));
+
 /* Returns true if the client is a caller that waits for `wait`. */
 bool node_is_waiting(const struct node *n, uint32_t client, enum local_wait wait);
 

@@ -15,15 +15,10 @@ enum {
     BACKLOG_BYTES = 1024 * 1024, /* A client with more unread events than this is disconnected. */
 };
 
-static bool is_listening(const struct local_client *c)
-{
-    return c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_EVENTS;
-}
-
 static bool has_listener(const struct node *n)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        if (is_listening(&n->local.clients[i])) {
+        if (node_is_waiting(n, i, LOCAL_WAIT_EVENTS)) {
             return true;
         }
     }
@@ -41,7 +36,7 @@ static void send_event(struct node *n, const char *kind, char *report)
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
 
-        if (!is_listening(c)) {
+        if (!node_is_waiting(n, i, LOCAL_WAIT_EVENTS)) {
             continue;
         }
         if (c->out.queued_bytes > BACKLOG_BYTES) {

@@ -51,18 +51,14 @@ static void begin_forgetting_name(
 
 void node_forget_source(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    struct error err;
-
     if (!shuffle_wire_is_stage(r->stage) || !shuffle_wire_is_stage(r->name)) {
-        (void)error_set(&err, ERR_INVALID,
+        node_refuse_request(n, client, call, 2,
                 "the name of a stage or source must be 1 to 64 letters, digits, dots, dashes or "
                 "underscores");
-        node_answer_error(n, client, call, 2, &err);
     } else if (!n->options.checkpoint.has_disk) {
-        (void)error_set(&err, ERR_INVALID,
+        node_refuse_request(n, client, call, 1,
                 "this node has no node.data_dir, so it does not know the names of sources; use a "
                 "node that has one");
-        node_answer_error(n, client, call, 1, &err);
     } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_SOURCE, call)) {
         begin_forgetting_name(n, client, r->stage, r->name);
     }
@@ -223,10 +219,9 @@ void node_forget_voters(struct node *n, uint32_t client, uint32_t call, const st
     struct error err;
 
     if (!n->options.checkpoint.has_disk) {
-        (void)error_set(&err, ERR_INVALID,
+        node_refuse_request(n, client, call, 1,
                 "this node has no node.data_dir, so it does not know the voters; use a node that "
                 "has one");
-        node_answer_error(n, client, call, 1, &err);
     } else if (begin_forgetting_voters(n, &forget, r, &err) != 0) {
         node_answer_error(n, client, call, 1, &err);
     } else if (node_begin_waiting(n, client, LOCAL_WAIT_FORGET_NODE, call)) {

@@ -351,7 +351,6 @@ static void answer_stored(struct node *n, uint64_t change, const char *why)
         struct report_kv_entry key = {
                 .node = n->options.id, .key = bytes_of(c->wait_text, c->wait_text_bytes)};
         const struct kv_entry *entry;
-        struct error err;
 
         if (!node_is_waiting(n, i, LOCAL_WAIT_DISK) || c->wait_number > change) {
             continue;
@@ -359,9 +358,8 @@ static void answer_stored(struct node *n, uint64_t change, const char *why)
         c->wait = LOCAL_WAIT_NONE;
         entry = kv_state_get(&n->gossip.self->state, key.key);
         if (why != NULL) {
-            (void)error_set(&err, ERR_IO,
+            node_refuse_request(n, i, c->wait_call, 1,
                     "the KV entry was changed, but could not be saved to disk: %s", why);
-            node_answer_error(n, i, c->wait_call, 1, &err);
         } else if (entry != NULL) {
             answer_entry(n, i, c->wait_call, n->options.id, entry);
         } else {
@@ -463,12 +461,10 @@ static void send_entries(struct node *n, uint32_t client, struct bytes prefix)
 void node_kv_watch(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct local_client *c = &n->local.clients[client];
-    struct error err;
 
     if (r->prefix.size > LOCAL_PREFIX_BYTES) {
-        (void)error_set(&err, ERR_INVALID, "the prefix is longer than the limit of %d bytes",
+        node_refuse_request(n, client, call, 1, "the prefix is longer than the limit of %d bytes",
                 LOCAL_PREFIX_BYTES);
-        node_answer_error(n, client, call, 1, &err);
         return;
     }
     if (!node_begin_waiting(n, client, LOCAL_WAIT_KV_CHANGES, call)) {

@@ -88,7 +88,6 @@ static bool find_owner(const struct node *n, struct bytes stage, uint64_t hash, 
 void node_request_owner(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
     struct owner owner;
-    struct error err;
 
     if (!node_check_requested_stage(n, client, call, r)) {
         return;
@@ -98,8 +97,7 @@ void node_request_owner(struct node *n, uint32_t client, uint32_t call, const st
                 n, client, call, 0, report_owner(n, r->stage, owner.partition, owner.node));
         return;
     }
-    (void)error_set(&err, ERR_NOT_FOUND,
+    node_refuse_request(n, client, call, 1,
             "stage %.*s has no partitions and no sinks; check its name, or start its sinks first",
             (int)r->stage.size, (const char *)r->stage.data);
-    node_answer_error(n, client, call, 1, &err);
 }

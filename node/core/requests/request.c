@@ -34,8 +34,7 @@ void node_answer_members(struct node *n)
             active = node_shown_active_count(n);
         }
         if (c->wait_number <= active) {
-            c->wait = LOCAL_WAIT_NONE;
-            node_answer_report(n, i, c->wait_call, 0, report_members(n));
+            node_end_waiting(n, i, 0, report_members(n));
         }
     }
 }
@@ -151,17 +150,15 @@ static int barrier_exit_code(const struct checkpoint_entry *entry)
 void node_answer_barrier(struct node *n, const struct checkpoint_action *answer)
 {
     uint32_t client = answer->client;
-    struct local_client *c = &n->local.clients[client];
 
     if (!node_is_waiting(n, client, LOCAL_WAIT_CHECKPOINT)) {
         return;
     }
-    c->wait = LOCAL_WAIT_NONE;
     if (answer->entry == NULL) {
-        node_answer_report(n, client, c->wait_call, 5, report_error(answer->text));
+        node_end_waiting(n, client, 5, report_error(answer->text));
     } else {
-        node_answer_report(n, client, c->wait_call, barrier_exit_code(answer->entry),
-                report_barrier(answer->entry));
+        node_end_waiting(
+                n, client, barrier_exit_code(answer->entry), report_barrier(answer->entry));
     }
 }
 
@@ -221,8 +218,8 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
     struct error err;
 
     if (!shuffle_wire_is_stage(r->key)) {
-        (void)error_set(&err, ERR_INVALID, "the \"key\" of a status request must be a stage name");
-        node_answer_error(n, client, call, 2, &err);
+        node_refuse_request(
+                n, client, call, 2, "the \"key\" of a status request must be a stage name");
         return;
     }
     if (!node_is_waiting(n, client, LOCAL_WAIT_STATUS) &&
