@@ -242,8 +242,3 @@ TEST_WITH(large_records_of_a_long_interval_are_all_resent, set_up_with_room, tea
     assert_int_equal(source->streams[0]->routed_records + source->streams[1]->routed_records,
             source->input.records);
 }
-
-int main(void)
-{
-    return tests_run(NULL, NULL);
-}

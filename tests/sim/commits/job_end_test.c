@@ -131,8 +131,3 @@ TEST(restarted_sink_waits_for_a_source_that_is_cut_off)
 {
     run_jobs(restart_sink_during_outage);
 }
-
-int main(void)
-{
-    return tests_run(NULL, NULL);
-}

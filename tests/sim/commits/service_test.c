@@ -341,8 +341,3 @@ TEST(slow_stage_takes_a_fifth_of_the_time_only_while_a_quicker_one_is_active)
         end(&s);
     }
 }
-
-int main(void)
-{
-    return tests_run(NULL, NULL);
-}
