@@ -5,6 +5,13 @@
 # Most tests have no use for cmocka's parameter `state`, so no warning asks for it.
 # Test code is compiled without optimization, which takes a fifth of the time.
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
+set(CMAKE_C_STANDARD 11)
+set(CMAKE_C_EXTENSIONS OFF)
+
+# Test programs may use POSIX, like the product's adaptors.
+add_library(test_flags INTERFACE)
+target_compile_definitions(test_flags INTERFACE _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
+target_link_libraries(test_flags INTERFACE weft_flags)
 
 # Each test belongs to one of two sets, whose name is its label. `./dev test` runs the set
 # `basic` with the programs of this build, which has sanitizers. `--all` adds the set `extended`,
@@ -86,12 +93,10 @@ function(weft_tests program)
     file(CONFIGURE OUTPUT ${program}.inc CONTENT "${names}")
 
     add_executable(${program} ${ARG_SOURCES} tests.c)
-    set_target_properties(${program} PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
-    target_compile_definitions(${program} PRIVATE
-        _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE TESTS="${program}.inc")
+    target_compile_definitions(${program} PRIVATE TESTS="${program}.inc")
     target_include_directories(${program} PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
     target_compile_options(${program} PRIVATE -O0)
-    target_link_libraries(${program} PRIVATE weft_flags ${ARG_LIBRARIES} PkgConfig::CMOCKA)
+    target_link_libraries(${program} PRIVATE test_flags ${ARG_LIBRARIES} PkgConfig::CMOCKA)
     target_link_options(${program} PRIVATE ${WEFT_LINK_PARTS})
 endfunction()
 
@@ -108,12 +113,16 @@ target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/conf/manual/settings_tex
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
 weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
     LIBRARIES weft_sim_adaptors weft_cli)
-set(commits sim/commits/agreement.c sim/commits/check.c sim/commits/check_partitions.c
-    sim/commits/commits.c sim/commits/directory.c sim/commits/lasting.c sim/commits/operator.c
-    sim/commits/partitions.c sim/commits/progress.c sim/commits/recv.c sim/commits/split.c)
-target_sources(sim_tests PRIVATE ${commits} sim/files/disk.c)
-# These files run after every simulated event, so they are worth optimizing.
-set_source_files_properties(${commits} PROPERTIES COMPILE_OPTIONS -O1)
+target_sources(sim_tests PRIVATE sim/files/disk.c)
+
+# The simulated programs and the checks of exactly-once delivery, which weft-sim uses too. They run
+# after every simulated event, so they are worth optimizing.
+file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/commits/*.c)
+list(FILTER sources EXCLUDE REGEX "_test\\.c$")
+add_library(sim_commits OBJECT ${sources})
+target_compile_options(sim_commits PRIVATE -O1)
+target_link_libraries(sim_commits PRIVATE test_flags weft_sim weft_cli)
+target_link_libraries(sim_tests PRIVATE sim_commits)
 
 # The stories once more, with encrypted traffic.
 foreach(name gossip_stories_test checkpoint_stories_test)
@@ -123,25 +132,27 @@ endforeach()
 
 # weft-sim measures Weft's guarantees in simulated clusters (tests/sim/experiments/experiment.h).
 file(GLOB experiments CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/experiments/*.c)
-add_executable(weft-sim ${commits} ${experiments})
-set_target_properties(weft-sim PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
-target_compile_definitions(weft-sim PRIVATE
-    _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
-target_link_libraries(weft-sim PRIVATE weft_flags weft_sim weft_cli)
+add_executable(weft-sim ${experiments})
+target_link_libraries(weft-sim PRIVATE test_flags sim_commits weft_sim weft_cli)
 target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
 computing_test(sim_experiments extended 5000 weft-sim --small --seed 1)
-# With this seed, a node returns while the others keep reporting its sinks as lost.
-computing_test(sim_returning_node extended 5000 weft-sim --scenario files --row 1 --seed 8812185)
-# With this seed, two stages with slow sinks become ready in turns.
-computing_test(sim_two_slow_stages extended 5000 weft-sim --scenario files --row 1 --seed 7712540)
-# With this seed, a stage must stop resting as soon as its slow disk has recovered.
-computing_test(sim_recovered_stage extended 5000
-    weft-sim --scenario partitions --row 1 --seed 6612172)
-# With this seed, a leader that is about to step down overtakes the election of its successor.
-computing_test(sim_handover extended 5000 weft-sim --scenario partitions --row 1 --seed 9912515)
-# With this seed, the sinks of a stage would be evicted one after another while all disks are slow.
-computing_test(sim_slow_sinks extended 5000 weft-sim --scenario partitions --row 1 --seed 4412634)
+
+# Repeats a run of a scenario's first row that once revealed a bug.
+function(regression_seed name scenario seed)
+    computing_test(${name} extended 5000 weft-sim --scenario ${scenario} --row 1 --seed ${seed})
+endfunction()
+
+# A node returns while the others keep reporting its sinks as lost.
+regression_seed(sim_returning_node files 8812185)
+# Two stages with slow sinks become ready in turns.
+regression_seed(sim_two_slow_stages files 7712540)
+# A stage must stop resting as soon as its slow disk has recovered.
+regression_seed(sim_recovered_stage partitions 6612172)
+# A leader that is about to step down overtakes the election of its successor.
+regression_seed(sim_handover partitions 9912515)
+# The sinks of a stage would be evicted one after another while all disks are slow.
+regression_seed(sim_slow_sinks partitions 4412634)
 
 # Fuzz targets: clang's builds search for inputs, all others replay those that are
 # kept. The first word of the file's name is the folder that is linked.
@@ -152,10 +163,7 @@ foreach(source ${fuzz_targets})
     string(REGEX REPLACE "_.*" "" folder ${name})
     string(REGEX REPLACE "_fuzz$" "" corpus ${name})
     add_executable(${name} ${source})
-    set_target_properties(${name} PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
-    target_compile_definitions(${name} PRIVATE
-        _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
-    target_link_libraries(${name} PRIVATE weft_flags
+    target_link_libraries(${name} PRIVATE test_flags
         $<TARGET_NAME_IF_EXISTS:weft_${folder}_adaptors>
         $<TARGET_NAME_IF_EXISTS:weft_${folder}> PkgConfig::CMOCKA)
     target_link_options(${name} PRIVATE ${WEFT_LINK_PARTS})
@@ -210,18 +218,14 @@ add_custom_target(bench)
 add_library(weft_bench STATIC EXCLUDE_FROM_ALL
     bench/bench.c bench/bench_fleet.c bench/bench_gossip.c bench/bench_node.c
     bench/bench_raw.c)
-set_target_properties(weft_bench PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
-target_compile_definitions(weft_bench PUBLIC
-    _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
 target_include_directories(weft_bench PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(weft_bench PRIVATE weft_flags PUBLIC weft_shuffle_adaptors)
+target_link_libraries(weft_bench PRIVATE test_flags PUBLIC weft_shuffle_adaptors)
 file(GLOB benches CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/*_bench.c)
 foreach(source ${benches})
     get_filename_component(name ${source} NAME_WE)
     add_executable(${name} EXCLUDE_FROM_ALL ${source})
-    set_target_properties(${name} PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
     target_link_libraries(${name} PRIVATE
-        weft_flags weft_bench weft_gossip_adaptors m)
+        test_flags weft_bench weft_gossip_adaptors m)
     target_link_options(${name} PRIVATE ${WEFT_LINK_WHOLE})
     add_dependencies(bench ${name})
 endforeach()
@@ -239,9 +243,8 @@ endif()
 
 # The records bench once more: it counts copies and allocations instead of seconds.
 add_executable(counts_bench EXCLUDE_FROM_ALL bench/records_bench.c bench/bench_counts.c)
-set_target_properties(counts_bench PROPERTIES C_STANDARD 11 C_EXTENSIONS OFF)
 target_compile_definitions(counts_bench PRIVATE BENCH_COUNTS)
-target_link_libraries(counts_bench PRIVATE weft_flags weft_bench)
+target_link_libraries(counts_bench PRIVATE test_flags weft_bench)
 target_link_options(counts_bench PRIVATE ${WEFT_LINK_PARTS}
     LINKER:--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=memcpy,--wrap=memmove)
 add_dependencies(bench counts_bench)

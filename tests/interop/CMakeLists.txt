@@ -3,16 +3,12 @@
 add_custom_target(interop_tools)
 
 add_executable(interop_twin twin/twin.c twin/twin_print.c)
-set_target_properties(interop_twin PROPERTIES
-    C_STANDARD 11 C_EXTENSIONS OFF)
 target_compile_definitions(interop_twin PRIVATE _POSIX_C_SOURCE=200809L)
 target_link_libraries(interop_twin PRIVATE weft_flags weft_gossip)
 target_link_options(interop_twin PRIVATE ${WEFT_LINK_WHOLE})
 add_dependencies(interop_tools interop_twin)
 
 add_executable(interop_model model/model.c)
-set_target_properties(interop_model PROPERTIES
-    C_STANDARD 11 C_EXTENSIONS OFF)
 target_link_libraries(interop_model PRIVATE weft_flags weft_sim)
 target_link_options(interop_model PRIVATE ${WEFT_LINK_WHOLE})
 add_dependencies(interop_tools interop_model)
