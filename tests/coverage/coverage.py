@@ -17,7 +17,7 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "node", "clients", "cli"]
-ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|/main\.c$")
+ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$")
 MUST = 0.95
 
 

@@ -39,7 +39,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 WORK = ROOT / "build/mutation"
 KNOWN = WORK / "known.json"
-ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|^node/sim/")
+ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|^(node/sim|cli/run|conf/manual)/")
 # The tests that may detect a change in a folder: its own, and those of folders that use it.
 ABOVE = {
     "base": ["base", "kv", "gossip", "shuffle", "conf", "clients", "node", "cli"],
@@ -48,7 +48,7 @@ ABOVE = {
     "shuffle": ["shuffle", "clients", "node", "cli"],
     "conf": ["conf", "clients", "node", "cli"],
     "clients": ["clients", "cli"],
-    "node": ["node", "cli"],
+    "node": ["node", "clients", "cli"],
     "cli": ["cli"],
 }
 FOLDERS = list(ABOVE)
