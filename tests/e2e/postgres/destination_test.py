@@ -4,8 +4,9 @@ tests/sim/node/destinations_test.c cover several nodes and the times."""
 import os
 import pathlib
 
+from support.machine import needs
 from support.postgres_workers import PROLOGUE, SharedPostgresTest, Worker
-from support.released import FIFTH, has_commit, released_python
+from support.released import FIFTH, released_python
 
 LINES = [str(number) for number in range(100)]
 READER = """
@@ -48,9 +49,8 @@ class Destination(SharedPostgresTest):
         self.send(LINES)
         self.expect_lines(LINES)
 
+    @needs("releases")
     def test_worker_of_release_0_5_is_admitted(self):
-        if not has_commit(FIFTH):
-            self.skipTest("the repository's history is missing")
         self.worker()
         self.expect_sinks(1)
         old = Worker(self.cluster.dir, self.nodes[0],

@@ -22,13 +22,6 @@ FOLDER = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/
 SETTINGS = ["-DWEFT_TESTS=OFF", "-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_C_FLAGS_DEBUG=-O0"]
 
 
-def has_commit(commit: str) -> bool:
-    """False for a tarball, a checkout without history, or a machine without git."""
-    command = ["git", "-C", ROOT, "cat-file", "-e", commit]
-    return (shutil.which("git") is not None and
-            subprocess.run(command, capture_output=True, check=False).returncode == 0)
-
-
 def build(program: str, commit: str) -> None:
     with tempfile.TemporaryDirectory(prefix="weft-") as source:
         archive = subprocess.run(
@@ -67,6 +60,8 @@ def released_weft(commit: str = FIRST) -> str:
 
 
 if __name__ == "__main__":
-    for release in RELEASES:
-        if has_commit(release):
+    from support import machine  # It imports this module.
+
+    if machine.has("releases"):
+        for release in RELEASES:
             released_weft(release)
