@@ -3,15 +3,26 @@
 
 usage: [WEFT=PROGRAM] run.py FOLDER.FILE[.CLASS[.TEST]]...
 
+The path of a file selects all of its tests.
 The program is build/release/weft by default. The exit code is 77 if all tests were skipped.
 """
 
 import os
+import pathlib
 import sys
 import unittest
 
 from support import machine
-from support.listing import load
+from support.listing import FOLDER, load
+
+
+def dotted(argument):
+    if "/" not in argument and not argument.endswith(".py"):
+        return argument
+    path = pathlib.Path(argument).resolve()
+    if not path.is_file() or path.parent.parent != FOLDER:
+        sys.exit(f"{argument} is not a file of end-to-end tests\n\n{__doc__}")
+    return f"{path.parent.name}.{path.stem}"
 
 
 def main(names):
@@ -28,4 +39,4 @@ def main(names):
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]) if sys.argv[1:] else __doc__)
+    sys.exit(main([dotted(argument) for argument in sys.argv[1:]]) if sys.argv[1:] else __doc__)
