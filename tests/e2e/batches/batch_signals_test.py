@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 from support import PYTHON_LIBRARY
-from support.cluster import ClusterTest, agree
+from support.cluster import ClusterTest
 
 # A trace function stands in for the handler, because it also runs on the interrupted thread.
 PROGRAM = r"""
@@ -45,8 +45,7 @@ print(*{name for _, name in seen})
 
 class Closing(ClusterTest):
     def test_close_returns_at_the_end_of_every_function(self):
-        node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
-        agree([node], (1,))
+        (node,) = self.start_nodes(1)
         result = subprocess.run(
             [sys.executable, "-B", "-c", PROGRAM, node.socket, self.path("batches")], text=True,
             env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY},

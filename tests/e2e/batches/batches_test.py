@@ -79,10 +79,8 @@ class Batches(ClusterTest):
 
     def setUp(self):
         super().setUp()
-        self.directory = os.path.join(self.cluster.dir, "orders.batches")
-        self.nodes = [self.cluster.node(number, **FAST, **{"node.data_dir": os.path.join(
-            self.cluster.dir, f"data{number}")}).start() for number in (1, 2, 3)]
-        agree(self.nodes, (1, 2, 3))
+        self.directory = self.path("orders.batches")
+        self.nodes = self.start_nodes(3, **FAST)
 
     def node(self, number=1):
         return weft.connect(self.nodes[number - 1].socket)
@@ -117,7 +115,7 @@ class RandomKills(Batches):
         return subprocess.Popen([sys.executable, EXAMPLE], cwd=self.cluster.dir, env=environment)
 
     def check(self, orders):
-        with contextlib.closing(sqlite3.connect(os.path.join(self.cluster.dir, "totals.db"))) as db:
+        with contextlib.closing(sqlite3.connect(self.path("totals.db"))) as db:
             self.assertEqual(dict(db.execute("SELECT * FROM totals")), orders.totals())
             self.numbers = [n for (n,) in db.execute("SELECT batch FROM done ORDER BY rowid")]
 
@@ -391,14 +389,13 @@ class Languages(Batches):
 
     def setUp(self):
         super().setUp()
-        self.results = os.path.join(self.cluster.dir, "results")
+        self.results = self.path("results")
         self.last = 0
 
     def count(self):
         """The number of the last batch, after a new one was counted by the C program."""
-        program = subprocess.Popen([CLIENT, "batches", self.nodes[0].socket, "orders", "0",
-                                    self.directory, self.results], stdout=subprocess.DEVNULL)
-        self.addCleanup(program.kill)
+        program = self.start_process([CLIENT, "batches", self.nodes[0].socket, "orders", "0",
+                                      self.directory, self.results], stdout=subprocess.DEVNULL)
 
         def last():
             with contextlib.suppress(FileNotFoundError), open(self.results + ".last",
@@ -444,7 +441,7 @@ class Failures(Batches):
                                                       r"but the cluster is only at epoch \d+, so "
                                                       r"it has lost its commit history"):
             next(self.batches(after=500))
-        with open(os.path.join(self.cluster.dir, "results.last"), "w", encoding="ascii") as file:
+        with open(self.path("results.last"), "w", encoding="ascii") as file:
             file.write("500 0")
         self.assertIn("it has lost its commit history", self.run_c())
         self.directory += ".new"
@@ -463,7 +460,7 @@ class Failures(Batches):
 
     def test_failed_write_is_reported_by_the_c_library(self):
         self.check_too_large([CLIENT, "batches", self.nodes[0].socket, "orders", "1",
-                              self.directory, os.path.join(self.cluster.dir, "results")],
+                              self.directory, self.path("results")],
                              f"error cannot write to {self.directory}/.orders-0+-1.*: File too")
 
     def check_too_large(self, command, error):
@@ -490,8 +487,8 @@ class Failures(Batches):
     def run_c(self, socket=None):
         """What the C program prints, which ends with an error."""
         program = subprocess.run([CLIENT, "batches", socket or self.nodes[0].socket, "orders", "1",
-                                  self.directory, os.path.join(self.cluster.dir, "results")],
-                                 capture_output=True, text=True, timeout=60, check=False)
+                                  self.directory, self.path("results")], capture_output=True,
+                                 text=True, timeout=60, check=False)
         self.assertEqual(program.returncode, 1, program)
         return program.stdout
 
@@ -512,7 +509,7 @@ class Failures(Batches):
         self.assertEqual([list(batch) for batch in batches], [[b"one"]])
 
     def test_file_whose_outcome_is_no_longer_known_is_reported(self):
-        path = os.path.join(self.cluster.dir, "mock")
+        path = self.path("mock")
         os.mkdir(self.directory)
         name = os.path.join(self.directory, ".orders-000000000003-2.77")
         with open(name, "wb") as file:
@@ -530,7 +527,7 @@ class Failures(Batches):
 
     def test_batch_after_a_file_with_an_unknown_outcome_is_held_back(self):
         """A program that stored the later number would skip the earlier file for good."""
-        path = os.path.join(self.cluster.dir, "mock")
+        path = self.path("mock")
         os.mkdir(self.directory)
         for name in (".orders-000000000003-2.77", "orders-000000000005-2"):
             with open(os.path.join(self.directory, name), "wb") as file:
@@ -540,14 +537,14 @@ class Failures(Batches):
             batches = weft.connect(path).batches("orders", self.directory, 0, timeout=30)
             with self.assertRaisesRegex(weft.StreamError, "if its records are missing"):
                 next(batches)
-        self.assertFalse(os.path.exists(os.path.join(self.cluster.dir, "results.last")))
+        self.assertFalse(os.path.exists(self.path("results.last")))
 
     def test_file_of_an_epoch_that_was_counted_is_removed(self):
         """A node that has restarted numbers marks without a cut from 1 again."""
-        path = os.path.join(self.cluster.dir, "mock")
+        path = self.path("mock")
         os.mkdir(self.directory)
         name = os.path.join(self.directory, ".orders-000000000001-2.77")
-        with open(os.path.join(self.cluster.dir, "results.last"), "w", encoding="ascii") as file:
+        with open(self.path("results.last"), "w", encoding="ascii") as file:
             file.write("5 0")
         with Mock(path, {"outcome": "unknown", "decided": "9", "node": "1"}):
             for start in (lambda: weft.connect(path).batches("orders", self.directory, 5).close,
@@ -560,7 +557,7 @@ class Failures(Batches):
 
     def start_c(self, path):
         program = subprocess.Popen([CLIENT, "batches", path, "orders", "1", self.directory,
-                                    os.path.join(self.cluster.dir, "results")])
+                                    self.path("results")])
         self.addCleanup(program.wait)
         return program
 

@@ -100,7 +100,7 @@ class Readers(ClusterTest, Stories):
 
     def setUp(self):
         super().setUp()
-        (self.node,) = self.cluster.start(1, **{"node.data_dir": self.path("data")})
+        (self.node,) = self.start_nodes(1)
 
     def send_all(self, stage, sources, flags):
         """Runs one `weft send` for each list of file contents."""

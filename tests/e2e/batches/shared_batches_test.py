@@ -7,7 +7,6 @@ import subprocess
 import sys
 import time
 
-from support import PYTHON_LIBRARY
 from support.batches import Pipe
 from support.c_programs import CLIENT
 from support.cluster import REPEAT, seeded, wait_until
@@ -40,14 +39,10 @@ class SharedBatches(Piped):
     """A program in each language at node 2, with a directory and results of its own."""
 
     def start(self, language, sources=1, max_bytes=2**30, stdout=subprocess.DEVNULL):
-        program = subprocess.Popen(
-            [*COMMANDS[language], self.nodes[1].socket, self.stage(), str(sources),
-             self.path(f"{language}.batches"), self.path(f"{language}.results")], stdout=stdout,
-            env={**os.environ, "MAX_BYTES": str(max_bytes),
-                 "PYTHONPATH": PYTHON_LIBRARY})
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
-        return program
+        return self.start_process([*COMMANDS[language], self.nodes[1].socket, self.stage(),
+                                   str(sources), self.path(f"{language}.batches"),
+                                   self.path(f"{language}.results")], stdout=stdout,
+                                  env={"MAX_BYTES": str(max_bytes)})
 
     def attached(self, count):
         wait_until(f"{count} sinks", lambda: count in [

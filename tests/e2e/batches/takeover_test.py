@@ -144,10 +144,7 @@ class Worker:
 class Workers(ClusterTest):
     def start_nodes(self, count, **settings):
         self.store(0)
-        self.nodes = [self.cluster.node(n, **settings, **{
-            "node.data_dir": self.path(f"data{n}"), "checkpoint.expect": count}).start()
-            for n in range(1, count + 1)]
-        agree(self.nodes, range(1, count + 1))
+        self.nodes = super().start_nodes(count, **settings, **{"checkpoint.expect": count})
         return self.nodes
 
     def store(self, number):

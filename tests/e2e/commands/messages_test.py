@@ -14,83 +14,69 @@ PRODUCT = ("base", "cli", "clients", "conf", "gossip", "node", "shuffle")
 
 
 class Causes(ClusterTest):
-    def start_with_disk(self, number):
-        return self.cluster.node(number, **{"node.data_dir": self.path(f"data{number}")}).start()
-
-    def watch(self, node, *args, **kwargs):
-        """Starts a command. Returns it, and a function that returns its messages so far."""
-        path = self.path(f"said-{len(os.listdir(self.cluster.dir))}")
-        with open(path, "wb") as messages:
-            program = self.spawn(node, *args, stderr=messages, **kwargs)
-
-        def said():
-            with open(path, encoding="utf-8") as f:
-                return f.read()
-        return program, said
-
     def test_a_waiting_source_reports_each_sink_that_arrives(self):
         a, b = self.cluster.start(2)
-        source, said = self.watch(a, "send", "late", self.path("input", "x\n"), "--sinks", "2")
-        wait_until("no sink is reported", lambda: "no node has one" in said())
-        self.assertEqual(said(), "weft: waiting for 2 sinks of stage late: no node has one; "
-                                 "start one with: weft recv late\n")
+        source = self.spawn_logged(a, "send", "late", self.path("input", "x\n"), "--sinks", "2")
+        wait_until("no sink is reported", lambda: "no node has one" in source.said())
+        self.assertEqual(source.said(), "weft: waiting for 2 sinks of stage late: no node has one; "
+                         "start one with: weft recv late\n")
         self.spawn(b, "recv", "late")
-        wait_until("one sink is reported", lambda: "only 1 is running, on node 2" in said())
+        wait_until("one sink is reported", lambda: "only 1 is running, on node 2" in source.said())
         self.spawn(a, "recv", "late")
-        self.assertEqual(source.wait(30), 0, said())
+        self.assertEqual(source.wait(30), 0, source.said())
 
     def test_a_waiting_source_reports_sinks_of_the_wrong_delivery_mode(self):
-        a, b = self.start_with_disk(1), self.start_with_disk(2)
+        a, b = self.start_node(1), self.start_node(2)
         agree([a, b], [1, 2])
         self.spawn(a, "recv", "words", "--commit-to", self.path("a"))
         wrong = self.spawn(b, "recv", "words")
-        source, said = self.watch(a, "send", "words", self.path("input", "x\n"), "--sinks", "2")
-        wait_until("the mode is reported", lambda: (
-            "at-most-once sinks on node 2 do not count; restart them with --commit-to") in said())
+        source = self.spawn_logged(a, "send", "words", self.path("input", "x\n"), "--sinks", "2")
+        advice = "at-most-once sinks on node 2 do not count; restart them with --commit-to"
+        wait_until("the mode is reported", lambda: advice in source.said())
         wrong.kill()
         wait_until("the sink is gone", lambda: not any(s["sinks"] for s in b.info()["stages"]))
         self.spawn(b, "recv", "words", "--commit-to", self.path("b"))
-        self.assertEqual(source.wait(30), 0, said())
+        self.assertEqual(source.wait(30), 0, source.said())
 
     def test_a_pipe_explains_that_its_program_dropped_the_header(self):
-        a = self.start_with_disk(1)
+        a = self.start_node(1)
         sink = self.spawn(a, "recv", "errors", "--commit-to", self.path("out"), "--follow")
 
         def pipe(key):
-            return self.watch(a, "pipe", "logs", "errors", "--dir", self.path("pipe"), "--follow",
-                              "--csv", "--key-field", key, "--", "grep", "ERROR")
+            return self.spawn_logged(a, "pipe", "logs", "errors", "--dir", self.path("pipe"),
+                                     "--follow", "--csv", "--key-field", key, "--", "grep", "ERROR")
 
-        first, said = pipe("svc")
+        first = pipe("svc")
         self.spawn(a, "send", "logs", self.path("input", "svc,level\napi,ERROR\n"), "--csv",
                    "--key-field", "svc")
         self.assertEqual(first.wait(30), 1)
-        self.assertIn("that file holds the program's output", said())
-        self.assertIn("use a column number instead", said())
+        self.assertIn("that file holds the program's output", first.said())
+        self.assertIn("use a column number instead", first.said())
         pipe("1")
         wait_until("the output is committed", lambda: glob.glob(self.path("out/errors-*")))
         self.assertIsNone(sink.poll())
 
     def test_a_named_source_reports_the_node_that_is_missing(self):
-        a = self.start_with_disk(1)
+        a = self.start_node(1)
         self.spawn(a, "recv", "first", "--commit-to", self.path("first"), "--follow")
         self.assertEqual(a.run("send", "first", "--name", "a", input=b"x\n").returncode, 0)
-        b = self.start_with_disk(2)
+        b = self.start_node(2)
         agree([a, b], [1, 2])
         self.assertEqual(b.run("send", "first", "--name", "b", input=b"x\n").returncode, 0)
         a.kill()
-        source, said = self.watch(b, "send", "second", self.path("input", "x\n"), "--name", "a")
+        source = self.spawn_logged(b, "send", "second", self.path("input", "x\n"), "--name", "a")
         wait_until("node 1 is reported", lambda: (
             "waiting for node 1, the only voter, which may just be out of reach; start it with its "
-            "data, or if that is lost, run: weft forget node 1 --force") in said())
+            "data, or if that is lost, run: weft forget node 1 --force") in source.said())
         a.seeds = [b.gossip_addr()]
         a.start()
         self.spawn(b, "recv", "second", "--commit-to", self.path("second"))
-        self.assertEqual(source.wait(30), 0, said())
+        self.assertEqual(source.wait(30), 0, source.said())
 
     def test_a_source_whose_node_is_killed_reports_what_was_committed(self):
-        a = self.start_with_disk(1)
+        a = self.start_node(1)
         self.spawn(a, "recv", "words", "--commit-to", self.path("out"))
-        source, said = self.watch(a, "send", "words", "--name", "a", stdin=subprocess.PIPE)
+        source = self.spawn_logged(a, "send", "words", "--name", "a", stdin=subprocess.PIPE)
         for part in range(1, 3):  # The second commit proves that the source heard of the first.
             source.stdin.write(b"x\n" * 3)
             source.stdin.flush()
@@ -98,8 +84,8 @@ class Causes(ClusterTest):
                 row["records"] == 3 * part for row in a.info().get("commits", {}).get("names", [])))
         a.kill()
         self.assertEqual(source.wait(30), 1)
-        self.assertRegex(said(), r"before confirming the 6 records that were sent; .*"
-                                 r"\(at least [36] were committed\)\n")
+        self.assertRegex(source.said(), r"before confirming the 6 records that were sent; .*"
+                         r"\(at least [36] were committed\)\n")
 
     def test_a_killed_node_is_shown_as_dead_and_not_blamed_on_its_key(self):
         a, b = self.start_keyed(2)

@@ -86,7 +86,7 @@ class MixedUpOperator(ClusterTest):
         self.assertEqual(weft("-v").stdout, weft("version").stdout)
 
     def test_no_node_at_the_socket(self):
-        path = os.path.join(self.cluster.dir, "none")
+        path = self.path("none")
         for verb in (["members"], ["info"], ["kv", "get", "a"], ["send", "words"],
                      ["recv", "words"]):
             self.refused(NO_NODE, [path, "-c or $WEFT_CONFIG"], *verb, "-S", path)
@@ -103,7 +103,7 @@ class MixedUpOperator(ClusterTest):
         self.assertIn("in use", node.log())
 
     def test_something_else_at_the_socket_path(self):
-        path = os.path.join(self.cluster.dir, "file")
+        path = self.path("file")
         with open(path, "w", encoding="ascii"):
             pass
         node = self.cluster.node(1, **{"node.socket": path}).start(wait=False)
@@ -202,9 +202,7 @@ class MixedUpOperator(ClusterTest):
     def test_a_source_without_a_descriptor_for_signals(self):
         node = self.cluster.node(1).start()
         command = f"ulimit -n 4; exec {WEFT} send words -S {node.socket}"
-        source = subprocess.Popen(["sh", "-c", command], stdin=subprocess.DEVNULL)
-        self.addCleanup(source.wait)
-        self.addCleanup(source.kill)
+        source = self.start_process(["sh", "-c", command], stdin=subprocess.DEVNULL)
         wait_until("it waits for a sink", lambda: node.info()["stages"])
         source.terminate()
         self.assertEqual(source.wait(LIMIT_S), -signal.SIGTERM)
@@ -257,7 +255,7 @@ class MixedUpOperator(ClusterTest):
         self.assertEqual([heads.split()[0], row.split()[0]], ["ID", "1"])
 
     def test_a_data_dir_in_use(self):
-        kept = os.path.join(self.cluster.dir, "kept")
+        kept = self.path("kept")
         first = self.cluster.node(1, **{"node.data_dir": kept}).start()
         second = self.cluster.node(2, **{"node.data_dir": kept}).start(wait=False)
         self.assertEqual(second.process.wait(LIMIT_S), NO)
@@ -267,7 +265,7 @@ class MixedUpOperator(ClusterTest):
     def test_a_data_dir_is_free_when_its_node_has_left(self):
         """Also during a write: a FIFO in place of the file blocks the writer, as a faulty
         disk would."""
-        kept = os.path.join(self.cluster.dir, "kept")
+        kept = self.path("kept")
         node = self.cluster.node(1, **{"node.data_dir": kept}).start()
         os.mkfifo(os.path.join(kept, "decisions.new"))
         self.assertEqual(node.run("barrier", "--timeout", "200ms").returncode, TIMED_OUT)

@@ -159,9 +159,7 @@ class OnTerminal(ClusterTest):
 
     def test_a_simulation_leaves_no_process_behind(self):
         path = self.path("words", b"[scenario]\nnodes = 300\nduration = 60m\n")
-        sim = subprocess.Popen([WEFT, "sim", path, "--runs", "2"], stderr=subprocess.DEVNULL)
-        self.addCleanup(sim.wait)
-        self.addCleanup(sim.kill)
+        sim = self.start_process([WEFT, "sim", path, "--runs", "2"], stderr=subprocess.DEVNULL)
         runs = wait_until("it runs", lambda: children(sim.pid))
         sim.terminate()
         self.assertEqual(sim.wait(LIMIT_S), -signal.SIGTERM)
@@ -234,12 +232,9 @@ class OnTerminal(ClusterTest):
                      ["send", "nosink"]):
             for number in (signal.SIGTERM, signal.SIGINT):
                 with self.subTest(args, number=number):
-                    outer = subprocess.Popen([*inside, *node.command(*args)],
-                                             stdin=subprocess.DEVNULL,
-                                             stdout=subprocess.DEVNULL,
-                                             stderr=subprocess.DEVNULL)
-                    self.addCleanup(outer.wait)
-                    self.addCleanup(outer.kill)
+                    outer = self.start_process([*inside, *node.command(*args)],
+                                               stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+                                               stderr=subprocess.DEVNULL)
                     pid = wait_until("it catches the signal", lambda o=outer: caught(o), quiet=True)
                     os.kill(pid, number)
                     self.assertEqual(outer.wait(LIMIT_S), 128 + number)

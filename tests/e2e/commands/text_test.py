@@ -2,7 +2,6 @@
 the commands. What reads them differs between the versions of json-c and inih."""
 
 import json
-import os
 import subprocess
 
 from support.cluster import WEFT, ClusterTest, wait_until
@@ -64,7 +63,7 @@ class Text(ClusterTest):
             self.assertTrue((result.stdout + result.stderr).isascii(), args)
 
     def test_the_longest_line_is_read(self):
-        path = os.path.join(self.cluster.dir, "weft.ini")
+        path = self.path("weft.ini")
         for size, code in ((198, 0), (199, 0), (200, 78)):
             line = "data_dir =" + "/a".rjust(size - len("data_dir ="))
             with open(path, "w", encoding="utf-8") as f:

@@ -2,12 +2,11 @@
 
 import contextlib
 import glob
-import os
 import subprocess
 
 import weft
 from support.c_programs import CLIENT
-from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.cluster import WEFT, ClusterTest, wait_until
 from support.machine import needs
 from support.programs import DONE, NO, Program, Stories
 from support.released import FOURTH, released_weft
@@ -26,15 +25,12 @@ class Columns(ClusterTest, Stories):
 
     def setUp(self):
         super().setUp()
-        numbers = range(1, self.nodes_count + 1)
         program = released_weft(self.release) if self.release else WEFT
-        self.nodes = [self.cluster.node(number, weft=program, **{
-            "node.data_dir": os.path.join(self.cluster.dir, f"data{number}"),
-            "checkpoint.expect": str(self.nodes_count)}).start() for number in numbers]
+        self.nodes = self.start_nodes(self.nodes_count, weft=program,
+                                      **{"checkpoint.expect": self.nodes_count})
         for node in self.nodes:
             node.weft = WEFT  # The commands use this release.
-        agree(self.nodes, numbers)
-        self.out = os.path.join(self.cluster.dir, "out")
+        self.out = self.path("out")
 
     def commit_to(self, node, *args, directory="", stage=None):
         return self.recv(node, "--follow", "--commit-to", self.out + directory, *args, stage=stage)
@@ -151,8 +147,8 @@ class OneNode(Columns):
     def test_each_run_of_a_pipe_gets_one_header(self):
         self.commit_to(self.nodes[0], stage="tagged")
         Program(self, self.nodes[0], "pipe", self.stage(), "tagged", "--follow", "--dir",
-                os.path.join(self.cluster.dir, "pipe"), "--",
-                "awk", 'NR == 1 { header = $0; next } { print header " " $0 }')
+                self.path("pipe"), "--", "awk",
+                'NR == 1 { header = $0; next } { print header " " $0 }')
 
         def tagged():
             return sorted(line for first, rest in self.committed().items()
@@ -299,7 +295,7 @@ class EarlierNode(Columns):
 
     def test_c_reads_no_mixed_batch(self):
         command = [CLIENT, "batches", self.nodes[0].socket, self.stage(), "0", self.out,
-                   os.path.join(self.cluster.dir, "results")]
+                   self.path("results")]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as program:
             try:
                 self.write_until(lambda: program.poll() is not None)

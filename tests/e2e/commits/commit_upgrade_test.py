@@ -28,10 +28,8 @@ class RollingUpgrade(Files):
         super().setUp()
 
     def replace(self, number, weft):
-        old = self.nodes[number - 1]
-        settings = {**self.common, "node.data_dir": old.settings["node.data_dir"], "weft": weft}
-        self.assertEqual(old.stop(), DONE)
-        self.nodes[number - 1] = self.cluster.node(number, **settings).start()
+        self.assertEqual(self.nodes[number - 1].stop(), DONE)
+        self.nodes[number - 1] = self.start_node(number, weft=weft, **self.common)
         agree(self.nodes, (1, 2, 3))
 
     def replace_under_load(self, source, replacements):

@@ -9,7 +9,6 @@ import sqlite3
 import subprocess
 import sys
 
-from support import PYTHON_LIBRARY
 from support.batches import Pipe
 from support.c_programs import CLIENT
 from support.cluster import WEFT, wait_until
@@ -52,7 +51,7 @@ class Named(Files):
     """Sources with names, each with the lines of a file."""
 
     def send_named(self, number, name, lines):
-        path = os.path.join(self.cluster.dir, name)
+        path = self.path(name)
         with open(path, "wb") as f:
             f.write(joined(lines))
         return Program(self, self.nodes[number - 1], "send", self.stage(), path, "--name", name)
@@ -128,8 +127,7 @@ class ContinuedFiles(Named):
         sink = self.sink(1)
         self.placed(1)
         self.end_well(self.send_named(2, "first", FIRST), sink)
-        self.nodes.append(self.cluster.node(4, **{**self.settings,
-                                                  "node.data_dir": self.path("data4")}).start())
+        self.nodes.append(self.start_node(4, **self.settings))
         self.dirs.append(self.path("files4"))
         sink = self.sink(4)
         self.placed(4)
@@ -203,13 +201,9 @@ class ContinuedBatches(Named):
             return [text.encode() for (text,) in db.execute("SELECT record FROM records")]
 
     def start_program(self, output=None):
-        program = subprocess.Popen(
-            self.command(self.nodes[0].socket, self.stage(), self.path("batches"),
-                         self.path("results")), stdout=output or subprocess.DEVNULL,
-            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
-        return program
+        return self.start_process(self.command(self.nodes[0].socket, self.stage(),
+                                               self.path("batches"), self.path("results")),
+                                  stdout=output or subprocess.DEVNULL)
 
     def kill_at_the_end(self, program):
         wait_until("it has noted the end", lambda: any(

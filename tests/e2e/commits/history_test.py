@@ -13,7 +13,7 @@ import weft
 import weft.aio
 from support import ROOT
 from support.c_programs import CLIENT
-from support.cluster import WEFT, ClusterTest, agree, wait_until
+from support.cluster import WEFT, ClusterTest, wait_until
 from support.files import FAST, final_names, lines_in
 from support.flow import Flow
 from support.machine import needs
@@ -31,10 +31,7 @@ class Directories(ClusterTest, Stories):
 
     def setUp(self):
         super().setUp()
-        numbers = range(1, self.node_count + 1)
-        self.nodes = [self.cluster.node(number, **FAST, **{
-            "node.data_dir": self.path(f"data{number}")}).start() for number in numbers]
-        agree(self.nodes, tuple(numbers))
+        self.nodes = self.start_nodes(self.node_count, **FAST)
         self.node = self.nodes[0]
 
     def decided(self, epoch=0):
@@ -268,11 +265,9 @@ class Releases(Directories):
             import sys, weft
             for batch in weft.connect(sys.argv[1]).batches("python", sys.argv[2], int(sys.argv[3])):
                 print(batch.number, *(record.decode() for record in batch))"""
-        reader = subprocess.Popen(
-            [sys.executable, "-c", program, self.node.socket, self.path("python"), str(after)],
-            stdout=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": self.path("released/clients/python/src")})
-        self.addCleanup(reader.kill)
+        reader = self.start_process([sys.executable, "-c", program, self.node.socket,
+                                     self.path("python"), str(after)], stdout=subprocess.PIPE,
+                                    env={"PYTHONPATH": self.path("released/clients/python/src")})
         self.put(record, "python")
         number, received = reader.communicate(timeout=60)[0].split()
         self.assertEqual((reader.returncode, received), (DONE, record))

@@ -10,7 +10,7 @@ import stat
 import tempfile
 import time
 
-from support.cluster import WEFT, ClusterTest, agree, freeze, wait_until
+from support.cluster import WEFT, ClusterTest, freeze, wait_until
 from support.files import FAST, final_names, hidden_names, lines_in, marked_names
 from support.flow import Flow
 from support.machine import needs
@@ -42,11 +42,8 @@ class Output(ClusterTest, Stories):
 
     def setUp(self):
         super().setUp()
-        numbers = range(1, self.node_count + 1)
-        self.nodes = [self.cluster.node(number, **{
-            **FAST, "checkpoint.align_timeout": "25s",
-            "node.data_dir": self.path(f"data{number}")}).start() for number in numbers]
-        agree(self.nodes, tuple(numbers))
+        settings = {**FAST, "checkpoint.align_timeout": "25s"}
+        self.nodes = self.start_nodes(self.node_count, **settings)
         self.out = self.path("out")
 
     def sink(self, *args, number=1, weft=WEFT, directory=None):

@@ -373,11 +373,9 @@ class SqliteExample(ClusterTest):
         disk = Disk(self, self.path("home"))
         os.mkdir(self.path("batches"))
         os.symlink(self.path("batches"), f"{disk.path}/orders.batches")
-        worker = subprocess.Popen(
-            [sys.executable, "-B", os.path.join(ROOT, "docs/examples/totals.py")], cwd=disk.path,
-            env={**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": PYTHON_LIBRARY})
-        self.addCleanup(worker.wait)
-        self.addCleanup(worker.kill)
+        worker = self.start_process([sys.executable, "-B",
+                                     os.path.join(ROOT, "docs/examples/totals.py")], cwd=disk.path,
+                                    env={"WEFT_NODE_SOCKET": node.socket})
         node.run("send", "orders", "--csv", "--key-field", "customer", "--name", "first",
                  input=b"customer,cents\nada,7\n").check_returncode()
         self.assertEqual(worker.wait(60), 0)

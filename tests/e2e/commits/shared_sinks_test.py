@@ -13,7 +13,7 @@ from support.released import SECOND, released_weft
 class Shared(Files):
     def setUp(self):
         super().setUp()
-        self.own_dirs = [os.path.join(self.cluster.dir, f"worker{n}") for n in range(4)]
+        self.own_dirs = [self.path(f"worker{n}") for n in range(4)]
 
     def sinks_of(self, number):
         stages = {s["name"]: s for s in self.nodes[number - 1].info()["stages"]}
@@ -101,12 +101,9 @@ class BesideEarlierNodes(Shared):
     def setUp(self):
         super().setUp()
         for number in (1, 3):
-            old = self.nodes[number - 1]
-            data_dir = old.settings["node.data_dir"]
-            old.stop()
-            node = self.cluster.node(number, **{
-                **self.settings, "node.data_dir": data_dir, "weft": released_weft(SECOND)})
-            self.nodes[number - 1] = node.start()
+            self.nodes[number - 1].stop()
+            self.nodes[number - 1] = self.start_node(number, weft=released_weft(SECOND),
+                                                     **self.settings)
         agree(self.nodes, (1, 2, 3))
 
     def test_they_see_one_sink(self):

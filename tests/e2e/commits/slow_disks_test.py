@@ -1,6 +1,5 @@
 """Commits with syncs that really are slow, because strace delays them."""
 
-import os
 import re
 import subprocess
 
@@ -18,10 +17,8 @@ TIMEOUT_S = 180
 class SlowDisks(ClusterTest, Stories, Voters):
     def start_slow_sink(self, node, directory):
         command = node.command("recv", self.stage(), "--follow", "--commit-to", directory)
-        sink = subprocess.Popen([*slow_syncs(2.4), *command], stdin=subprocess.DEVNULL,
-                                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        self.addCleanup(sink.wait)
-        self.addCleanup(sink.kill)
+        self.start_process([*slow_syncs(2.4), *command], stdin=subprocess.DEVNULL,
+                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     @needs("strace")
     def test_slow_leader_and_slow_sink_commit_and_are_reported(self):
@@ -30,7 +27,7 @@ class SlowDisks(ClusterTest, Stories, Voters):
         nodes = [self.start_node(1, launcher=slow_syncs(1.2), **settings),
                  self.start_node(2, **settings), self.start_node(3, **settings)]
         agree(nodes, (1, 2, 3))
-        directory = os.path.join(self.cluster.dir, "out")
+        directory = self.path("out")
         self.start_slow_sink(nodes[2], directory)
         sent = self.send(nodes[1], b"first\n", timeout=TIMEOUT_S)
         self.assertEqual(sent.returncode, 0, sent.stderr)

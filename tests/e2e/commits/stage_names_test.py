@@ -5,7 +5,7 @@ import subprocess
 
 import weft
 from support.c_programs import CLIENT
-from support.cluster import ClusterTest, agree
+from support.cluster import ClusterTest
 
 STAGES = (".orders", ".", "..", ".weft", ".lock", "-1-2.3", "a.since", "." * 64)
 
@@ -13,8 +13,7 @@ STAGES = (".orders", ".", "..", ".weft", ".lock", "-1-2.3", "a.since", "." * 64)
 class Names(ClusterTest):
     def setUp(self):
         super().setUp()
-        self.node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
-        agree([self.node], (1,))
+        (self.node,) = self.start_nodes(1)
         self.client = weft.connect(self.node.socket)
 
     def send(self, stage):

@@ -6,6 +6,7 @@ import shutil
 
 from support.admin import ask, served
 from support.cluster import ClusterTest, agree, wait_until
+from support.disks import on_small_disk
 from support.files import Files, final_names, lines_in
 from support.machine import needs
 from support.programs import DONE, NO, TIMED_OUT, Stories
@@ -233,15 +234,13 @@ class Faults(VotersTest):
     @needs("namespaces")
     def test_full_data_dir_is_reported_until_there_is_room(self):
         data_dir = self.data_dir(1)
-        os.mkdir(data_dir)
-        small_disk = ["unshare", "--map-root-user", "--mount", "sh", "-c",
-                      f'mount -t tmpfs -o size=1m,mode=700 none {data_dir} && exec "$@"', "sh"]
+        small_disk = on_small_disk(data_dir, 2**20)
         node = self.start_node(1, launcher=small_disk, **served(self.cluster))
         self.commit_record(node, b"first")
         files = self.path("files")
         sink, source = self.recv(node, "--commit-to", files), self.source(node)
         mounted = f"/proc/{node.process.pid}/root{data_dir}"
-        filler = f"{mounted}/filler"
+        filler = f"{mounted}/rest"
         # The node needs room only for a new journal, which it begins when the current one is
         # deleted. The open file keeps the space of the deleted journal in use.
         self.enterContext(open(f"{mounted}/commits", "rb"))

@@ -3,14 +3,11 @@ each order counts once."""
 
 import collections
 import contextlib
-import os
 import signal
 import sqlite3
-import subprocess
 import sys
 import time
 
-from support import PYTHON_LIBRARY
 from support.batches import EXAMPLE
 from support.cluster import LIMIT_S, REPEAT, agree, seeded, wait_until
 from support.files import Files
@@ -27,37 +24,32 @@ class WholeWay(Files):
 
     def setUp(self):
         super().setUp()
-        self.path = os.path.join(self.cluster.dir, "orders.csv")
+        self.orders_file = self.path("orders.csv")
         self.orders = 0
-        with open(self.path, "wb") as f:
+        with open(self.orders_file, "wb") as f:
             f.write(b"id,customer,cents\n")
         self.grow()
         self.filters = {number: self.filter(number) for number in (1, 2)}
         self.program = self.start_program()
 
     def grow(self, more=ORDERS_PER_S):
-        with open(self.path, "ab") as f:
+        with open(self.orders_file, "ab") as f:
             for number in range(self.orders, self.orders + more):
                 f.write(b"%d,customer %d,%d\n" % (number, number % CUSTOMERS, number))
         self.orders += more
 
     def source(self, number):
-        return Program(self, self.nodes[number - 1], "send", "raw", self.path, "--name", "import",
-                       "--csv", "--key-field", "customer")
+        return Program(self, self.nodes[number - 1], "send", "raw", self.orders_file,
+                       "--name", "import", "--csv", "--key-field", "customer")
 
     def filter(self, number):
         return Program(self, self.nodes[number - 1], "pipe", "raw", "orders", "--csv",
-                       "--key-field", "customer", "--follow", "--dir",
-                       os.path.join(self.cluster.dir, f"filter{number}"), "--", "cat")
+                       "--key-field", "customer", "--follow", "--dir", self.path(f"filter{number}"),
+                       "--", "cat")
 
     def start_program(self):
-        program = subprocess.Popen(
-            [sys.executable, EXAMPLE], cwd=self.cluster.dir,
-            env={**os.environ, "WEFT_NODE_SOCKET": self.nodes[2].socket,
-                 "PYTHONPATH": PYTHON_LIBRARY})
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
-        return program
+        return self.start_process([sys.executable, EXAMPLE], cwd=self.cluster.dir,
+                                  env={"WEFT_NODE_SOCKET": self.nodes[2].socket})
 
     def kill(self, what):
         """The program, or a filter by its number."""
@@ -76,7 +68,7 @@ class WholeWay(Files):
         agree(self.nodes, (1, 2, 3))
 
     def totals(self):
-        path = os.path.join(self.cluster.dir, "totals.db")
+        path = self.path("totals.db")
         with contextlib.closing(sqlite3.connect(path)) as db:
             return dict(db.execute("SELECT * FROM totals"))
 

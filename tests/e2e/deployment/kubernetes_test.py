@@ -42,7 +42,7 @@ class Pods(ClusterTest):
 
     def start(self, *families):
         """The service's name has the addresses of all pods, as a headless one."""
-        key = os.path.join(self.cluster.dir, "weft.key")
+        key = self.path("weft.key")
         with open(key, "w", encoding="ascii", opener=lambda p, f: os.open(p, f, 0o600)) as f:
             f.write(secrets.token_hex(32))
         settings = {**manifest_settings(), "security.key_file": key, "admin.token_file": key}
@@ -54,7 +54,7 @@ class Pods(ClusterTest):
             if IPV4 not in families:
                 self.hosts.take_address(i)
         for i in PODS:
-            settings["node.data_dir"] = os.path.join(self.cluster.dir, f"data{i}")
+            settings["node.data_dir"] = self.path(f"data{i}")
             self.cluster.node(i, seeds=[f"{service}:{port}"],
                               launcher=self.hosts.naming(i, service, addresses), **settings).start()
 
@@ -105,10 +105,7 @@ class Pods(ClusterTest):
         agree(self.cluster.nodes, PODS)
         working, broken, _ = self.cluster.nodes
         self.assertTrue(self.worker_is_ready(broken))
-        sink = working.spawn("recv", "orders", "--follow", "--commit-to",
-                             os.path.join(self.cluster.dir, "out"))
-        self.addCleanup(sink.communicate)
-        self.addCleanup(sink.kill)
+        sink = self.spawn(working, "recv", "orders", "--follow", "--commit-to", self.path("out"))
         wait_until("the pod without a worker is unready", lambda: not self.worker_is_ready(broken))
         wait_until("the pod with a worker is ready", lambda: self.worker_is_ready(working))
         sink.terminate()

@@ -25,7 +25,7 @@ class LocalSocket(ClusterTest):
         return node
 
     def test_it_is_back_when_its_directory_is(self):
-        directory = os.path.join(self.cluster.dir, "run")
+        directory = self.path("run")
         node = self.own(self.start_in(directory)).start()
         self.assertEqual(node.run("kv", "set", "w/1", "x").returncode, OK)
         watch = node.spawn("kv", "watch", "w/", "--count", "2")
@@ -106,9 +106,7 @@ class LateNode(ClusterTest):
         a, b = self.cluster.start(2)
         b.kill()
         wait_until("its death is known", lambda: a.live() == [1])
-        waiting = a.spawn("members", "--wait", "2")
-        self.addCleanup(waiting.communicate)
-        self.addCleanup(waiting.kill)
+        waiting = self.spawn(a, "members", "--wait", "2")
         self.assertRegex(waiting.stderr.readline(),
                          rb"1 of 2 members .* node 2 \(n2, .* (is dead|stopped)")
         self.cluster.node(2, seeds=[a.gossip_addr()]).start()
@@ -155,7 +153,7 @@ class OtherUsers(ClusterTest):
         self.assertEqual(self.health(node, *user(FAKE_PEER)), NO_NODE)
 
     def test_programs_of_the_group_may_attach(self):
-        directory = os.path.join(self.cluster.dir, "run")
+        directory = self.path("run")
         os.mkdir(directory)
         os.chown(directory, OWNER, OWNER)
         node = self.start(f"{directory}/s", GROUP, **{"node.socket_group": GROUP}).start()

@@ -160,7 +160,7 @@ class Header(unittest.TestCase):
 
 class CLibraryAtFailingNodes(ClusterTest):
     def test_committing_sink_is_opened_by_name(self):
-        node = self.cluster.node(1, **{"node.data_dir": os.path.join(self.cluster.dir, "data")})
+        node = self.cluster.node(1, **{"node.data_dir": self.path("data")})
         node.start()
         sink = Program(self, node, "committing", "orders", configuration="[node]\nsocket={}\n")
         source = Program(self, node, "source", "orders", 1, 0)

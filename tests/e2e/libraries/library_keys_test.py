@@ -137,7 +137,7 @@ class PortableHash(unittest.TestCase):
 
 class LibraryKeysAtOtherNodes(ClusterTest, Stories):
     def test_named_c_source_sends_any_key(self):
-        node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
+        node = self.start_node(1)
         batches = weft.connect(node.socket).batches("orders", self.path("b"), after=0, timeout=30)
         self.addCleanup(batches.close)
         subprocess.run([c_programs.CLIENT, "hashed", node.socket, "orders", "1", "import"],

@@ -24,8 +24,7 @@ import weft.aio
 
 class ProducerTest(ClusterTest, Stories):
     def start(self, program=WEFT):
-        self.node = self.cluster.node(1, weft=program, **{
-            "node.data_dir": self.path("data"), "checkpoint.expect": 1}).start()
+        self.node = self.start_node(1, weft=program, **{"checkpoint.expect": 1})
         self.producer = weft.Producer(self.stage(), path=self.node.socket, timeout=LIMIT_S)
         self.addCleanup(self.producer._sender.close)  # Without a sink, close() would time out.
         self.pool = ThreadPoolExecutor(8)
@@ -44,12 +43,10 @@ class ProducerTest(ClusterTest, Stories):
         self.assertCountEqual(records(), expected)
 
     def python(self, code, library=PYTHON_LIBRARY):
-        program = subprocess.Popen(
+        return self.start_process(
             [sys.executable, "-c", f"import os, signal, sys, weft\nstage = {self.stage()!r}\n"
              + textwrap.dedent(code)], stdin=subprocess.PIPE, stderr=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": library, "WEFT_NODE_SOCKET": self.node.socket})
-        self.addCleanup(program.kill)
-        return program
+            env={"PYTHONPATH": library, "WEFT_NODE_SOCKET": self.node.socket})
 
     def expect_success(self, program):
         self.assertEqual((program.communicate(timeout=LIMIT_S)[1], program.returncode), (b"", 0))

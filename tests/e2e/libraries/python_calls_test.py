@@ -23,7 +23,7 @@ def numbered(prefix):
 class PythonCalls(ClusterTest):
     def setUp(self):
         super().setUp()
-        self.daemon = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
+        self.daemon = self.start_node(1)
         self.node = weft.connect(self.daemon.socket)
 
     def test_source_warns_once_if_it_is_never_closed(self):

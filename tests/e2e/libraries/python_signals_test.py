@@ -511,7 +511,7 @@ class InterruptedLease(unittest.TestCase):
 class RealSignals(ClusterTest):
     def setUp(self):
         super().setUp()
-        node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
+        node = self.start_node(1)
         self.node = weft.connect(node.socket)
         self.addCleanup(signal.signal, signal.SIGALRM, signal.getsignal(signal.SIGALRM))
 

@@ -348,7 +348,7 @@ class PythonClientOfFailingNodes(ClusterTest):
 
     def test_node_is_found_by_its_configuration(self):
         node = self.cluster.node(1).start()
-        file = os.path.join(self.cluster.dir, "weft.ini")
+        file = self.path("weft.ini")
         with open(file, "w", encoding="utf-8") as f:
             f.write(f'[cluster]\nname = x\n\n[Node]\n  socket = "{node.socket}"  ; its path\n')
         program = "import weft; print(weft.connect().path)"
@@ -362,7 +362,7 @@ class PythonClientOfFailingNodes(ClusterTest):
             self.assertEqual(found.stdout, node.socket + "\n")
 
     def test_kept_key_survives_a_restart(self):
-        node = self.cluster.node(1, **{"node.data_dir": os.path.join(self.cluster.dir, "data")})
+        node = self.cluster.node(1, **{"node.data_dir": self.path("data")})
         keys = weft.connect(node.start().socket).kv
         keys.set("kept", "x", keep=True)
         keys.set("other", "x")

@@ -3,7 +3,6 @@ find their words in our sentences, and our clients must derive the codes from a 
 
 import os
 import socket
-import subprocess
 import sys
 
 import weft
@@ -31,9 +30,7 @@ class ReasonCodes(PartitionTest):
     def launch(self, *command, **kwargs):
         """Starts a program, whose attribute `said` returns its messages so far."""
         with open(self.path(f"messages-{len(os.listdir(self.cluster.dir))}"), "wb") as messages:
-            program = subprocess.Popen(command, stderr=messages, **kwargs)
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
+            program = self.start_process(command, stderr=messages, **kwargs)
 
         def said():
             with open(messages.name, encoding="utf-8") as f:

@@ -23,7 +23,7 @@ class WaitTest(ClusterTest):
 
     def setUp(self):
         super().setUp()
-        self.node, = self.cluster.start(1, **{"node.data_dir": self.path("data")})
+        self.node, = self.start_nodes(1)
         self.sink = self.spawn(self.node, "recv", "events", "--follow", "--commit-to",
                                self.path("out"), "--commit-interval", "50ms")
 

@@ -1,13 +1,12 @@
 """More kept KV entries and cluster keys arrive at once than a node can hold."""
 
-import os
 
 from support.cluster import ClusterTest, agree, wait_until
 
 
 class FullTables(ClusterTest):
     def test_node_that_is_full_of_kept_entries_restarts_with_all_of_them(self):
-        data_dir = os.path.join(self.cluster.dir, "data")
+        data_dir = self.path("data")
         node = self.cluster.node(1, **{"node.data_dir": data_dir}).start()
         kept, refusals = {}, []
         # Ever smaller values fill the last bytes. JSON needs six bytes for each character.

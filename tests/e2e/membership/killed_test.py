@@ -14,12 +14,7 @@ SETTINGS = {"gossip.interval": "500ms", "gossip.min_mean": "1h"}
 
 class Killed(ClusterTest, Barriers):
     def start(self, count):
-        nodes = []
-        for number in range(1, count + 1):
-            data_dir = os.path.join(self.cluster.dir, f"data{number}")
-            nodes.append(self.cluster.node(
-                number, **{**SETTINGS, "node.data_dir": data_dir}).start())
-        agree(nodes, range(1, count + 1))
+        nodes = self.start_nodes(count, **SETTINGS)
         self.barrier(nodes[0])
         return nodes
 
@@ -39,7 +34,7 @@ class Killed(ClusterTest, Barriers):
 
     def test_records_of_a_killed_sink_are_in_other_files(self):
         nodes = self.start(4)
-        files = [os.path.join(self.cluster.dir, f"files{n}") for n in (1, 2, 3)]
+        files = [self.path(f"files{n}") for n in (1, 2, 3)]
         for node, directory in zip(nodes, files):
             self.recv(node, "--commit-to", directory)
         self.sinks_on(nodes[3], nodes[:3], key="weft:commits")

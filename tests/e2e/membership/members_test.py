@@ -38,7 +38,7 @@ class Members(ClusterTest):
     def test_kept_keys_survive_a_kill(self):
         values = {"colour": "madder", "empty": "", "text": "a\"b\\\n\u00e9\u2028\x01",
                   "long": "x" * 8192}
-        data_dir = os.path.join(self.cluster.dir, "data")
+        data_dir = self.path("data")
         node = self.cluster.node(1, **{"node.data_dir": data_dir}).start()
         for key, value in values.items():
             result = node.run("kv", "set", key, value, "--keep")
@@ -64,7 +64,7 @@ class Members(ClusterTest):
         wait_until("it is written", lambda: "colour" not in (data_dir / "values").read_text())
 
     def test_a_damaged_file_of_kept_keys_stays_as_it_is(self):
-        data_dir = os.path.join(self.cluster.dir, "data")
+        data_dir = self.path("data")
         file = os.path.join(data_dir, "values")
         node = self.cluster.node(1, **{"node.data_dir": data_dir}).start()
         self.assertEqual(node.run("kv", "set", "colour", "madder", "--keep").returncode, 0)

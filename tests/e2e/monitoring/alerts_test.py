@@ -122,7 +122,7 @@ class Recording:
     def check(self):
         self.end()
         for interval in INTERVALS:
-            path = os.path.join(self.cluster.dir, f"rules-{interval}.json")
+            path = self.path(f"rules-{interval}.json")
             with open(path, "w", encoding="utf-8") as f:
                 json.dump({"rule_files": [RULES], "evaluation_interval": f"{interval}s",
                            "tests": [self.test(interval)]}, f)
@@ -273,9 +273,7 @@ class AlertsOfRecords(Alerts):
         recording.expect(1)
         self.hold(nodes)
         for _ in range(16):
-            text = subprocess.Popen(["yes", "weft" * 250], stdout=subprocess.PIPE)
-            self.addCleanup(text.wait)
-            self.addCleanup(text.kill)
+            text = self.start_process(["yes", "weft" * 250], stdout=subprocess.PIPE)
             self.source(nodes[0], stdin=text.stdout)
             text.stdout.close()
         recording.expect(8, "WeftRecordMemoryFull")
@@ -428,15 +426,13 @@ class AlertsOfCheckpoints(Alerts):
     def test_stage_without_epochs_is_reported(self):
         """Two of the three voters have died."""
         def start(number):
-            data_dir = os.path.join(self.cluster.dir, f"data{number}")
-            return self.cluster.node(
-                number, **served(self.cluster, **{"node.data_dir": data_dir})).start()
+            return self.start_node(number, **served(self.cluster))
 
         nodes = [start(number) for number in (1, 2, 3)]
         recording = self.record(nodes)
         # The recording would turn a short stall of this machine's disk into half an hour.
         recording.names = recording.names - {"weft_disk_slow", "weft_stage_sink_slow"}
-        files = os.path.join(self.cluster.dir, "files")
+        files = self.path("files")
         self.recv(nodes[1], "--commit-to", files, "--follow")
         source = self.source(nodes[1])
         source.write([b"weft"])
@@ -460,13 +456,11 @@ class AlertsOfCheckpoints(Alerts):
     @needs("strace")
     def test_slow_disk_is_reported(self):
         def start(number, **settings):
-            data_dir = os.path.join(self.cluster.dir, f"data{number}")
-            return self.cluster.node(
-                number, **served(self.cluster, **{"node.data_dir": data_dir}), **settings).start()
+            return self.start_node(number, **served(self.cluster), **settings)
 
         nodes = [start(1), start(2, launcher=slow_syncs(1.2))]
         agree(nodes, (1, 2))
-        self.recv(nodes[0], "--commit-to", os.path.join(self.cluster.dir, "files"), "--follow")
+        self.recv(nodes[0], "--commit-to", self.path("files"), "--follow")
         wait_until("the disk is slow", lambda: " slow" in nodes[1].json("health")["reason"])
         wait_until("commits are possible", lambda: not any(
             node.json("health")["commit_trouble"] for node in nodes))

@@ -6,7 +6,6 @@ import shutil
 import subprocess
 import sys
 
-from support import PYTHON_LIBRARY
 from support.batches import BusyWorker, Reports
 from support.c_programs import CLIENT
 from support.cluster import wait_until
@@ -68,12 +67,10 @@ class Exceptions(Reports):
 
     def check(self, code):
         directory = self.path("batches")
-        program = subprocess.Popen(
+        program = self.start_process(
             [sys.executable, "-c",
              "import asyncio, sys, weft, weft.aio\npath, stage, directory = sys.argv[1:]\n" + code,
-             self.nodes[0].socket, self.stage(), directory], stderr=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
-        self.addCleanup(program.kill)
+             self.nodes[0].socket, self.stage(), directory], stderr=subprocess.PIPE)
         self.pipes_on(1)
         self.source(self.nodes[0]).write([b"a"])
         self.assertIn(b"KeyError", program.communicate(timeout=30)[1])

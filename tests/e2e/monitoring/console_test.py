@@ -7,7 +7,8 @@ import subprocess
 
 from support.admin import TOKEN, port_of, served
 from support.browser import Browser
-from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, agree, wait_until
+from support.disks import on_small_disk
 from support.machine import needs
 from support.nginx import Nginx
 from support.programs import Program, Stories
@@ -122,24 +123,19 @@ class Pipelines(ConsoleTest):
     usual_seconds = 35
 
     def pipe(self, node, source, target, *program):
-        directory = os.path.join(self.cluster.dir, f"{source}-{target}-{node.number}")
+        directory = self.path(f"{source}-{target}-{node.number}")
         return Program(self, node, "pipe", source, target, "--follow", "--dir", directory,
                        "--", *program)
 
     def commit_to(self, node, stage, *args, **how):
-        directory = os.path.join(self.cluster.dir, f"{stage}-{node.number}")
+        directory = self.path(f"{stage}-{node.number}")
         return self.recv(node, "--follow", "--commit-to", directory, *args, stage=stage, **how)
 
     def commit_to_small_disk(self, node, stage):
-        directory = os.path.join(self.cluster.dir, "small")
-        os.mkdir(directory)
-        sink = subprocess.Popen(
-            ["unshare", "--map-root-user", "--mount", "sh", "-c",
-             'mount -t tmpfs -o size=16k none "$0" && exec "$@"', directory,
-             *node.command("recv", stage, "--follow", "--commit-to", directory)],
-            stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        self.addCleanup(sink.wait, LIMIT_S)
-        self.addCleanup(sink.kill)
+        directory = self.path("small")
+        self.start_process([*on_small_disk(directory, 16 * 1024),
+                            *node.command("recv", stage, "--follow", "--commit-to", directory)],
+                           stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def banner_matches(self, page, stage, *patterns):
         """Waits for a line of the banner that is about the stage and matches every pattern."""

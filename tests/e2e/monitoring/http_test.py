@@ -292,9 +292,7 @@ class HttpMetrics(ClusterTest):
         nodes = self.cluster.start(3, **served(self.cluster))
         other = self.cluster.node(
             4, seeds=[], **served(self.cluster, **{"cluster.name": "other"})).start()
-        sink = nodes[1].spawn("recv", "words", "--follow")
-        self.addCleanup(sink.communicate)
-        self.addCleanup(sink.kill)
+        self.spawn(nodes[1], "recv", "words", "--follow")
         sent = nodes[0].run("send", "words", input=b"weft\n" * 1000)
         self.assertEqual(sent.returncode, 0, sent.stderr)
         self.assertEqual(nodes[1].call("status", key="words", directory="/w", batches=1)[0], 0)
@@ -346,7 +344,7 @@ class HttpSettings(ClusterTest):
     def test_node_without_libmicrohttpd_runs_and_names_it(self):
         if b"\nmusl " in subprocess.check_output([WEFT, "version", "--verbose"]):
             self.skipTest("the static executable has libmicrohttpd in it")
-        with open(os.path.join(self.cluster.dir, "libmicrohttpd.so.12"), "wb"):
+        with open(self.path("libmicrohttpd.so.12"), "wb"):
             pass  # an empty file hides the library
         node = self.cluster.node(1, launcher=["env", f"LD_LIBRARY_PATH={self.cluster.dir}"],
                                  **{"admin.bind": "127.0.0.1:0"}).start()

@@ -19,17 +19,13 @@ class LongWaits(ClusterTest):
 
     def test_a_sink_that_takes_nothing(self):
         a, b = self.cluster.start(2)
-        sink = b.spawn("recv", "orders", "--follow")
-        self.addCleanup(sink.communicate)
-        self.addCleanup(sink.kill)
+        sink = self.spawn(b, "recv", "orders", "--follow")
         wait_until("the sink is known", lambda: a.get("weft:sinks", 2))
         freeze(sink)
         lines = b"madder\n" * 1000  # less than anybody has credit for
         with open(f"{self.cluster.dir}/lines", "wb") as f:
             f.write(lines)
-        source = a.spawn("send", "orders", f.name)
-        self.addCleanup(source.communicate)
-        self.addCleanup(source.kill)
+        source = self.spawn(a, "send", "orders", f.name)
         cause = "waiting for the sink of stage orders on node 2, which is not reading its records"
         for node in (a, b):
             wait_until("the log says so", lambda n=node: cause in n.log())
@@ -53,9 +49,7 @@ class LongWaits(ClusterTest):
         agree(nodes, [1, 2])
         a, b = nodes
         os.mkdir(f"{self.cluster.dir}/data2/keys.new")  # where the next keys are written
-        rotation = a.spawn("keys", "rotate", "--timeout", "60s")
-        self.addCleanup(rotation.communicate)
-        self.addCleanup(rotation.kill)
+        rotation = self.spawn(a, "keys", "rotate", "--timeout", "60s")
         cause = "cannot save the cluster keys in node.data_dir: Is a directory"
         self.assertEqual(rotation.stderr.readline().decode(), f"weft: node 2 (n2) {cause}\n")
         wait_until("the log says so", lambda: "been blocked for 10 s: node 2 (n2) "

@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 from support import PYTHON_LIBRARY
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, wait_until
 
 PRODUCER = """
 import signal, sys, time, weft
@@ -35,8 +35,7 @@ asyncio.run(main())
 class SourceStatesTest(ClusterTest):
     def setUp(self):
         super().setUp()
-        self.node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
-        agree([self.node], [1])
+        (self.node,) = self.start_nodes(1)
         self.start(self.node.command("recv", "s", "--follow", "--commit-to", self.path("out")))
 
     def start(self, command):

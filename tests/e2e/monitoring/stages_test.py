@@ -12,6 +12,7 @@ import urllib.request
 
 from support import PYTHON_LIBRARY
 from support.cluster import DEFAULT_PHI, WEFT, ClusterTest, agree, wait_until
+from support.disks import on_small_disk
 from support.machine import needs
 from support.released import THIRD, released_weft
 
@@ -31,20 +32,8 @@ def fault_of(stage):
 
 
 class StagesTest(ClusterTest):
-    def start_node(self, number, **settings):
-        data = {"node.data_dir": self.path(f"data{number}")}
-        return self.cluster.node(number, **data, **settings).start()
-
-    def start_nodes(self, count, **settings):
-        nodes = [self.start_node(i, **settings) for i in range(1, count + 1)]
-        agree(nodes, range(1, count + 1))
-        return nodes
-
     def start(self, command, **kwargs):
-        program = subprocess.Popen(command, **QUIET, **kwargs)
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
-        return program
+        return self.start_process(command, **QUIET, **kwargs)
 
     def recv_command(self, node, stage, directory, *args):
         return node.command("recv", stage, "--commit-to", self.path(directory), *args)
@@ -102,9 +91,7 @@ class Faults(StagesTest):
         self.start(self.recv_command(three, "out", "out", "--follow"))
         self.start(three.command("pipe", "bad", "out", "--follow", "--dir", self.path("bad"), "--",
                                  "sh", "-c", "exit 7"))
-        os.mkdir(self.path("full"))
-        self.start(["unshare", "--map-root-user", "--mount", "sh", "-c",
-                    'mount -t tmpfs -o size=256k small "$0" && exec "$@"', self.path("full"),
+        self.start([*on_small_disk(self.path("full"), 256 * 1024),
                     *self.recv_command(two, "full", "full", "--follow")])
         workers = [self.start(self.recv_command(node, "parts", f"p{i}", "--follow",
                                                 "--partition", f"{i}/2"))

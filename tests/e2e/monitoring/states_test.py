@@ -12,10 +12,10 @@ import signal
 import subprocess
 import sys
 
-from support import PYTHON_LIBRARY, ROOT
+from support import ROOT
 from support.admin import ask, port_of
 from support.browser import Browser
-from support.cluster import ClusterTest, agree, wait_until
+from support.cluster import ClusterTest, wait_until
 from support.machine import needs
 from support.metrics import promtool
 from support.programs import Program, Stories
@@ -50,10 +50,8 @@ class Situations(ClusterTest, Stories):
 
     def setUp(self):
         super().setUp()
-        self.nodes = self.one, self.two = [
-            self.cluster.node(i, **{"node.data_dir": self.path(f"data{i}"), "checkpoint.expect": 2,
-                                    "admin.bind": "127.0.0.1:0"}).start() for i in (1, 2)]
-        agree(self.nodes, (1, 2))
+        settings = {"checkpoint.expect": 2, "admin.bind": "127.0.0.1:0"}
+        self.nodes = self.one, self.two = self.start_nodes(2, **settings)
         self.sink("results")
 
     def sink(self, stage, *args, directory=None, node=None):
@@ -65,13 +63,8 @@ class Situations(ClusterTest, Stories):
                        self.path(stage), *args, "--", "sh", "-c", script)
 
     def worker(self, stage, divisor):
-        worker = subprocess.Popen(
-            [sys.executable, "-c", WORKER, self.two.socket, stage, self.path(stage), str(divisor)],
-            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY},
-            stderr=subprocess.DEVNULL)
-        self.addCleanup(worker.wait)
-        self.addCleanup(worker.kill)
-        return worker
+        return self.start_process([sys.executable, "-c", WORKER, self.two.socket, stage,
+                                   self.path(stage), str(divisor)], stderr=subprocess.DEVNULL)
 
     def shop(self, stage, node=None):
         """Starts the named source `shop`, which sends one record and keeps running."""

@@ -1,7 +1,6 @@
 """Hosts that get another address while records flow: each record arrives once."""
 
 import os
-import subprocess
 import time
 
 from support.cluster import DEFAULT_PHI, agree, wait_until
@@ -17,7 +16,7 @@ class Moving(HostsTest, Healing):
     phi = DEFAULT_PHI
 
     def node(self, i, wait=True, **settings):
-        data_dir = os.path.join(self.cluster.dir, f"data-{i}")
+        data_dir = self.path(f"data-{i}")
         return super().node(i, wait, **{"node.data_dir": data_dir, **settings})
 
     def move(self, i, to):
@@ -48,10 +47,8 @@ class Streams(Moving):
 
     def test_all_nodes_move_while_checkpoints_run(self):
         loads = [self.streaming(n, self.nodes, f"from-{n.number}") for n in self.nodes]
-        asking = subprocess.Popen(["sh", "-c", 'while "$@" >/dev/null 2>&1 || true; do :; done',
-                                   "sh", *self.nodes[1].command("barrier")])
-        self.addCleanup(asking.wait)
-        self.addCleanup(asking.kill)
+        asking = self.start_process(["sh", "-c", 'while "$@" >/dev/null 2>&1 || true; do :; done',
+                                     "sh", *self.nodes[1].command("barrier")])
         for i in (1, 2, 3):
             self.move(i, 30 + i)
             for load in loads:
@@ -99,7 +96,7 @@ class Commits(Moving):
 
     def test_both_ends_move(self):
         a, b, c = self.nodes
-        folders = [os.path.join(self.cluster.dir, f"files-{n.number}") for n in (b, c)]
+        folders = [self.path(f"files-{n.number}") for n in (b, c)]
         sinks = [self.recv(n, "--commit-to", folder) for n, folder in zip((b, c), folders)]
         wait_until("the sinks are known", lambda: all(
             self.stage() in (a.get("weft:commits", n.number) or "") for n in (b, c)))

@@ -184,9 +184,7 @@ class Cables(HostsTest):
         """Gossip arrives there, and so the node is live and active."""
         a, b, _ = self.nodes
         self.hosts.rules(1, "tcp dport 7742 drop")
-        sink = a.spawn("recv", "words")
-        self.addCleanup(sink.communicate)
-        self.addCleanup(sink.kill)
+        self.spawn(a, "recv", "words")
         wait_until("the sink is known", lambda: "words" in (b.get("weft:sinks", 1) or ""))
         for program in ("send", "words", "--timeout", "5s"), ("barrier",):
             said = b.run(*program).stderr
@@ -229,9 +227,7 @@ class VanishedClients(HostsTest):
         node = self.node(4, **{"admin.bind": "0.0.0.0:7743",
                                "admin.token_file": token_file(self.cluster.dir)})
         code = STREAMS.format(address=self.hosts.address(4), token=TOKEN)
-        client = subprocess.Popen([*self.hosts.launcher(2), sys.executable, "-c", code])
-        self.addCleanup(client.wait)
-        self.addCleanup(client.kill)
+        self.start_process([*self.hosts.launcher(2), sys.executable, "-c", code])
         wait_until("the streams are open", lambda: self.open_streams(node) == 16)
         self.hosts.cut(2)
         wait_until("they have ended, which takes 60 to 90 s",

@@ -1,10 +1,7 @@
 """`weft forget stage` and `weft forget partition` report the batches that they leave behind."""
 
-import os
-import subprocess
 import sys
 
-from support import PYTHON_LIBRARY
 from support.cluster import wait_until
 from support.partitions import KEYS, PartitionTest
 
@@ -18,12 +15,8 @@ WORKER = """if True:
 
 class Backlog(PartitionTest):
     def stuck_worker(self, node, index):
-        process = subprocess.Popen(
-            [sys.executable, "-B", "-c", WORKER, node.socket, self.path(f"p{index}"), str(index)],
-            env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        return process
+        return self.start_process([sys.executable, "-B", "-c", WORKER, node.socket,
+                                   self.path(f"p{index}"), str(index)])
 
     def backlogs(self, node):
         (stage,) = node.call("pipeline", stage="s")[1]["stages"]

@@ -60,7 +60,7 @@ class Partitions(SharedClusterTest):
         self.stage = self.id().split(".test_")[1].replace("partition", "part")[:60]
 
     def directory(self, name):
-        return os.path.join(self.cluster.dir, f"{self.stage}.{name}")
+        return self.path(f"{self.stage}.{name}")
 
     def open(self, name, partition, after=None, at=0, timeout=30, sources=0, **options):
         if partition is None:
@@ -241,9 +241,8 @@ class Partitions(SharedClusterTest):
 
     def test_c_program_takes_over_the_directory_and_hands_it_back(self):
         holder, _ = self.commit_one_batch()
-        program = subprocess.Popen([CLIENT, "partition", self.nodes[0].socket, self.stage,
-                                    self.directory("a"), "0", "1"], stdout=subprocess.PIPE)
-        self.addCleanup(program.kill)
+        program = self.start_process([CLIENT, "partition", self.nodes[0].socket, self.stage,
+                                      self.directory("a"), "0", "1"], stdout=subprocess.PIPE)
         holder.close()
         wait_until("the C program has begun its job",
                    lambda: any(name.endswith(".since") for name in os.listdir(self.directory("a"))))

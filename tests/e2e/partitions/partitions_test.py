@@ -46,7 +46,7 @@ class KeysStay(PartitionTest):
     def test_while_a_source_runs_and_a_node_is_killed(self):
         a, b, c = self.start_nodes(3)
         workers = [self.worker(b, "0/3"), self.worker(b, "1/3"), self.worker(c, "2/3")]
-        source = self.start(a, "send", "s", *KEY_FIELD, stdin=subprocess.PIPE)
+        source = self.spawn_logged(a, "send", "s", *KEY_FIELD, stdin=subprocess.PIPE)
 
         def write():
             with open(self.next_round(), "rb") as f:
@@ -103,7 +103,7 @@ class KeysStay(PartitionTest):
         workers = [self.worker(node, f"{i}/3", follow=False) for i, node in enumerate((a, b, b))]
         rows = [f"1,{key}" for key in KEYS]
         table = self.path("table.csv", "\n".join(["n,name", *rows, ""]))
-        self.succeeds(self.start(a, "send", "s", table, "--csv", "--key-field", "name"))
+        self.succeeds(self.spawn_logged(a, "send", "s", table, "--csv", "--key-field", "name"))
         for index, worker in enumerate(workers):
             self.succeeds(worker)
             files = self.files(f"p{index}")
@@ -150,8 +150,8 @@ class Standbys(PartitionTest):
             fcntl.flock(fd, fcntl.LOCK_EX)
             return fd
         locks = {name: lock(name) for name in ("pipe", "p0")}
-        pipe = self.start(a, "pipe", "u", "t", "--dir", self.path("pipe"), "--partition", "0/1",
-                          "cat")
+        pipe = self.spawn_logged(a, "pipe", "u", "t", "--dir", self.path("pipe"), "--partition",
+                                 "0/1", "cat")
         recv = self.worker(a, "0/1")
         wait_until("both wait", lambda: all("is using" in p.said() for p in (pipe, recv)))
         for name, fd in locks.items():
@@ -168,10 +168,10 @@ class Standbys(PartitionTest):
         a, b = self.start_nodes(2)
 
         def pipe(node, index):
-            return self.start(node, "pipe", "s", "t", "--dir", self.path(f"pipe{index}"),
-                              "--follow", "--partition", f"{index}/2", "--",
-                              "sed", f"s/$/\t{index}/")
-        self.start(a, "recv", "t", "--commit-to", self.path("out"), "--follow")
+            return self.spawn_logged(node, "pipe", "s", "t", "--dir", self.path(f"pipe{index}"),
+                                     "--follow", "--partition", f"{index}/2", "--", "sed",
+                                     f"s/$/\t{index}/")
+        self.spawn_logged(a, "recv", "t", "--commit-to", self.path("out"), "--follow")
         first = pipe(a, 0)
         pipe(b, 1)
         self.send(a)
@@ -195,9 +195,9 @@ class Refusals(PartitionTest):
         a, = self.start_nodes(1)
 
         def pipe(directory, program):
-            return self.start(a, "pipe", "s", "t", "--dir", self.path(directory), "--follow",
-                              "--partition", "0/1", program)
-        self.start(a, "recv", "t", "--commit-to", self.path("out"), "--follow")
+            return self.spawn_logged(a, "pipe", "s", "t", "--dir", self.path(directory), "--follow",
+                                     "--partition", "0/1", program)
+        self.spawn_logged(a, "recv", "t", "--commit-to", self.path("out"), "--follow")
         stuck = pipe("pipe", "false")
         self.send(a)
         wait_until("a batch waits", lambda: glob.glob(self.path("pipe/in/*")))
@@ -294,7 +294,8 @@ class Changes(PartitionTest):
 
     def test_a_stage_without_partitions_needs_new_directories_to_get_them(self):
         a, b = self.start_nodes(2)
-        sink = self.start(a, "recv", "s", "--commit-to", self.path("plain"), "--sources", "2")
+        sink = self.spawn_logged(a, "recv", "s", "--commit-to", self.path("plain"), "--sources",
+                                 "2")
         self.send(a)
         for node in (a, b):
             self.assertIn("without --partition", self.refused_worker(node, "0/1", "p0"))
@@ -336,7 +337,7 @@ class Owners(PartitionTest):
             "node_name": f"n{node}"})
 
         keys = [b"caf\xe9-%d" % i for i in range(12)]
-        self.succeeds(self.start(a, "send", "s", self.path("latin1", b"\n".join(keys))))
+        self.succeeds(self.spawn_logged(a, "send", "s", self.path("latin1", b"\n".join(keys))))
         for worker in workers:
             self.succeeds(worker)
         found = collections.defaultdict(bytes)
@@ -362,7 +363,7 @@ class Owners(PartitionTest):
         programs = [client(a, "p0", 0), client(b, "p1", 1)]
         self.wait_for_holders(a, 1, 2)
         keys = [b"caf\xe9-%d" % i for i in range(20)]
-        source = self.start(a, "send", "s", stdin=subprocess.PIPE)
+        source = self.spawn_logged(a, "send", "s", stdin=subprocess.PIPE)
         source.stdin.write(b"".join(key + b"\n" for key in keys))
         source.stdin.flush()
         for index, program in enumerate(programs):
@@ -379,7 +380,7 @@ class Owners(PartitionTest):
     def test_stages_without_partitions(self):
         a, b, c = self.start_nodes(3)
         for stage, is_exactly_once in (("once", True), ("lossy", False)):
-            sinks = {str(node.number): self.start(
+            sinks = {str(node.number): self.spawn_logged(
                 node, "recv", stage,
                 *(["--commit-to", self.path(f"out{node.number}")] if is_exactly_once else []))
                 for node in (a, b)}

@@ -15,8 +15,8 @@ import sys
 import threading
 import time
 
-from support import PYTHON_LIBRARY, ROOT
-from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, everything, seeded, wait_until
+from support import ROOT
+from support.cluster import LIMIT_S, REPEAT, ClusterTest, everything, seeded, wait_until
 
 EXAMPLE = os.path.join(ROOT, "docs", "examples", "sessions.py")
 PARTITIONS = 3
@@ -101,9 +101,7 @@ class Sessions(ClusterTest):
     def setUp(self):
         super().setUp()
         self.chance = seeded()
-        self.nodes = [self.cluster.node(n, **{"node.data_dir": self.path(f"data{n}")}).start()
-                      for n in (1, 2, 3)]
-        agree(self.nodes, (1, 2, 3))
+        self.nodes = self.start_nodes(3)
         self.places = list(self.nodes)  # The node of each partition's worker.
         self.workers = [self.start_worker(i) for i in range(PARTITIONS)]
         self.lines, self.times, self.malformed = make_log(self.chance, DURATION_S * LINES_PER_S)
@@ -121,13 +119,10 @@ class Sessions(ClusterTest):
 
     def start_worker(self, i):
         node = self.places[i]
-        environment = {**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": PYTHON_LIBRARY}
+        environment = {"WEFT_NODE_SOCKET": node.socket}
         with open(self.path("output"), "ab") as output:
-            worker = subprocess.Popen([sys.executable, "-B", EXAMPLE, f"{i}/{PARTITIONS}"],
+            return self.start_process([sys.executable, "-B", EXAMPLE, f"{i}/{PARTITIONS}"],
                                       cwd=node.dir, env=environment, stderr=output)
-        self.addCleanup(worker.wait)
-        self.addCleanup(worker.kill)
-        return worker
 
     def report(self):
         with open(self.path("output"), errors="replace", encoding="utf-8") as output:

@@ -119,8 +119,7 @@ class MixedReleases(Copies):
 
     def test_record_is_kept_under_a_leader_of_release_0_4(self):
         self.restart(released_weft(FOURTH))
-        settings = {**self.settings, "node.data_dir": self.path("data2")}
-        self.nodes.append(self.cluster.node(2, **settings).start())
+        self.nodes.append(self.start_node(2, **self.settings))
         agree(self.nodes, (1, 2))
         self.copy_with_input()
         self.passes_on(b"first")

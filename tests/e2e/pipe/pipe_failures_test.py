@@ -4,9 +4,9 @@ import os
 import pathlib
 import re
 import signal
-import subprocess
 
 from support.cluster import WEFT, wait_until
+from support.disks import on_small_disk
 from support.machine import needs
 from support.pipes import Reported
 from support.programs import DONE, NO, joined
@@ -171,17 +171,13 @@ class SettingAside(Reported):
 
     @needs("namespaces")
     def test_full_disk_sets_nothing_aside(self):
-        inside = ["unshare", "--user", "--map-root-user", "--mount", "sh", "-c",
-                  'mount -t tmpfs -o size=256k none "$0" && exec "$@"', self.path("small")]
-        os.mkdir(self.path("small"))
+        inside = on_small_disk(self.path("small"), 256 * 1024)
         command = self.nodes[0].command("pipe", self.stage(), "other", "--dir", self.path("small"),
                                         "--max-failures", "1", "--",
                                         "head", "-c", "1M", "/dev/zero")
         log = pathlib.Path(self.path("log"))
         with log.open("wb") as stderr:
-            pipe = subprocess.Popen([*inside, *command], stderr=stderr)
-        self.addCleanup(pipe.wait)
-        self.addCleanup(pipe.kill)
+            self.start_process([*inside, *command], stderr=stderr)
         self.feed(b"a\n")
         wait_until("it retries", lambda: b"No space left on device; retrying" in log.read_bytes())
         self.assertNotIn(b"aside", log.read_bytes())

@@ -4,7 +4,6 @@ import os
 import pathlib
 import pty
 import signal
-import subprocess
 
 from support.cluster import wait_until
 from support.machine import needs
@@ -57,10 +56,8 @@ class Processes(OneNode):
     def launch(self, launcher, script, **kwargs):
         command = self.nodes[0].command("pipe", self.stage(), self.stage() + ".out", "--follow",
                                         "--dir", self.path("pipe1"))
-        process = subprocess.Popen([*launcher, *command, "--", "sh", "-c", script, self.pids],
-                                   **kwargs)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
+        process = self.start_process([*launcher, *command, "--", "sh", "-c", script, self.pids],
+                                     **kwargs)
         self.feed(b"a\n")
         return process
 

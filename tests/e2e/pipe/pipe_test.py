@@ -2,7 +2,6 @@
 
 import os
 import signal
-import subprocess
 import time
 
 from support.batches import Pipe
@@ -30,7 +29,7 @@ class Pipes(Piped):
 
     def test_a_program_that_fails_gets_the_same_records_again(self):
         self.output()
-        mark = os.path.join(self.cluster.dir, "works")
+        mark = self.path("works")
         pipe = self.pipe(2, "sh", "-c", f"cat; test -e {mark}", flags=["--follow"])
         self.pipes_on(2)
         self.assertEqual(self.send(self.nodes[0], b"a\nb\n").returncode, DONE)
@@ -220,11 +219,9 @@ class PipeOfReleasedNode(Piped):
     def test_batches_detach_without_a_status(self):
         printed = Pipe(self)
         printed.fill()
-        program = subprocess.Popen(
-            [CLIENT, "batches", self.nodes[0].socket, self.stage(), "0", self.path("batches"),
-             self.path("results")], stdout=printed.writing, env={**os.environ, "MAX_BYTES": "1"})
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
+        self.start_process([CLIENT, "batches", self.nodes[0].socket, self.stage(), "0",
+                            self.path("batches"), self.path("results")], stdout=printed.writing,
+                           env={"MAX_BYTES": "1"})
         self.assertEqual(self.send(self.nodes[2], b"a\n").returncode, DONE)
         source = self.source(self.nodes[2])
         source.write([b"b"])

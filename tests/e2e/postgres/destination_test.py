@@ -54,8 +54,7 @@ class Destination(SharedPostgresTest):
         self.worker()
         self.expect_sinks(1)
         old = Worker(self.cluster.dir, self.nodes[0],
-                     f"{PROLOGUE}weft.postgres.process(stage, database, function)",
-                     self.name, self.postgres.url(),
-                     library=released_python(FIFTH, os.path.join(self.cluster.dir, "released")))
+                     f"{PROLOGUE}weft.postgres.process(stage, database, function)", self.name,
+                     self.postgres.url(), library=released_python(FIFTH, self.path("released")))
         self.addCleanup(old.kill)
         self.expect_sinks(2)

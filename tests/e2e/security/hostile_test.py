@@ -8,7 +8,6 @@ so that none is valid for a current one: forged messages need authentication.
 """
 
 import contextlib
-import os
 import random
 import signal
 import socket
@@ -246,7 +245,7 @@ class Hostile(ClusterTest):
 
     def carry(self, count):
         """Lines through the node while strangers are at it."""
-        path = os.path.join(self.cluster.dir, "lines")
+        path = self.path("lines")
         with open(path, "wb") as out:
             sink = self.b.spawn("recv", "lines", stdout=out)
         self.addCleanup(self.end_program, sink)

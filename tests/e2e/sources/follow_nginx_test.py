@@ -58,10 +58,8 @@ class RotatedAccessLog(PostgresTest):
     def start_nginx(self):
         self.port = free_port()
         self.path("nginx.conf", NGINX.format(port=self.port))
-        nginx = subprocess.Popen([program("nginx"), "-p", self.cluster.dir, "-e", "stderr", "-c",
-                                  "nginx.conf"], stdin=subprocess.DEVNULL)
-        self.addCleanup(nginx.wait)
-        self.addCleanup(nginx.kill)
+        nginx = self.start_process([program("nginx"), "-p", self.cluster.dir, "-e", "stderr", "-c",
+                                    "nginx.conf"], stdin=subprocess.DEVNULL)
         self.path("logrotate.conf", LOGROTATE.format(log=self.path("access.log"), pid=nginx.pid))
 
         def listens():

@@ -7,7 +7,6 @@ import lzma
 import os
 import pathlib
 import signal
-import subprocess
 import time
 
 from support.cluster import ClusterTest, freeze, wait_until
@@ -18,7 +17,7 @@ from support.released import FIFTH, released_weft
 class Following(ClusterTest):
     def setUp(self):
         super().setUp()
-        (self.node,) = self.cluster.start(1, **{"node.data_dir": self.path("data")})
+        (self.node,) = self.start_nodes(1)
         self.start_sink("10ms")
         os.mkdir(self.path("l[o]gs"))  # The name must not be taken for a pattern.
         self.log = pathlib.Path(self.path("l[o]gs/app.log"))
@@ -352,8 +351,7 @@ class RotatedWhileDown(Following):
         self.kill()
         self.append("b\n")
         command = self.node.command("send", "s", self.log, "--follow", "--name", "n")
-        self.follower = subprocess.Popen([released_weft(FIFTH), *command[1:]])
-        self.addCleanup(self.follower.kill)
+        self.follower = self.start_process([released_weft(FIFTH), *command[1:]])
         self.expect("a", "b")
         self.kill()
         self.append("c\n")

@@ -1,7 +1,6 @@
 """Input of `weft send` as people have it: compressed files, and quoted fields."""
 
 import gzip
-import os
 import struct
 
 from support.programs import DONE, NO, Program, Shared, joined
@@ -15,7 +14,7 @@ def zstd_frame(data):
 
 class InputFiles(Shared):
     def file(self, name, data):
-        path = os.path.join(self.cluster.dir, f"{self.stage()}-{name}")
+        path = self.path(f"{self.stage()}-{name}")
         with open(path, "wb") as f:
             f.write(data)
         return path

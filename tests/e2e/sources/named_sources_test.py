@@ -1,7 +1,6 @@
 """Sources with names: after any failure, the same program continues."""
 
 import os
-import subprocess
 import sys
 import time
 
@@ -21,7 +20,7 @@ class NamedSources(Files):
     """`weft send --name`."""
 
     def input(self, lines):
-        path = os.path.join(self.cluster.dir, "input")
+        path = self.path("input")
         with open(path, "wb") as f:
             f.write(joined(lines))
         return path
@@ -116,11 +115,8 @@ class NamedProgram(Files):
         environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY,
                        "WEFT_NODE_SOCKET": self.nodes[number - 1].socket}
         with open(self.path("orders.txt"), "rb+", buffering=0) as orders:
-            program = subprocess.Popen(self.command, cwd=self.cluster.dir, env=environment,
-                                       stdin=orders)
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
-        return program
+            return self.start_process(self.command, cwd=self.cluster.dir, env=environment,
+                                      stdin=orders)
 
     def test_each_record_is_in_one_batch(self):
         """The program is killed in the middle of its input, and goes on at another node."""

@@ -16,8 +16,7 @@ LONG = b"x" * (2 << 20)  # exceeds the limit of the nodes below
 class Import(ClusterTest, Stories):
     def setUp(self):
         super().setUp()
-        self.node = self.cluster.node(1, **FAST, **{"node.data_dir": self.path("data"),
-                                                    "shuffle.max_frame": "1MiB"}).start()
+        self.node = self.start_node(1, **FAST, **{"shuffle.max_frame": "1MiB"})
         self.out = self.path("out")
         self.sink = self.start_sink()
 

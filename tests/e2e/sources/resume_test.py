@@ -11,8 +11,7 @@ from support.programs import DONE, NO, Stories, joined
 class Resume(ClusterTest, Stories):
     def setUp(self):
         super().setUp()
-        self.node = self.cluster.node(1, **FAST, **{"node.data_dir": self.path("data"),
-                                                    "shuffle.max_frame": "1MiB"}).start()
+        self.node = self.start_node(1, **FAST, **{"shuffle.max_frame": "1MiB"})
         self.out = self.path("out")
         self.recv(self.node, "--follow", "--commit-to", self.out)
         self.name = "import"

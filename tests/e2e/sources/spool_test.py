@@ -24,11 +24,11 @@ class Spool(Files):
 
     def setUp(self):
         super().setUp()
-        self.spool = os.path.join(self.cluster.dir, "spool")
+        self.spool = self.path("spool")
         os.mkdir(self.spool)
 
     def put(self, name, lines):
-        path = os.path.join(self.cluster.dir, name)
+        path = self.path(name)
         with open(path, "wb") as f:
             f.write(joined(lines))
         os.rename(path, os.path.join(self.spool, name))
@@ -198,7 +198,7 @@ class Spool(Files):
 
     def traced(self, options, *args):
         """Runs `send --from` under strace, and returns the result and the traced calls."""
-        trace = os.path.join(self.cluster.dir, "trace")
+        trace = self.path("trace")
         result = subprocess.run(
             ["strace", "-o", trace, *options, WEFT, "send", self.stage(), "--from", self.spool,
              "-S", self.nodes[0].socket, *args], capture_output=True, text=True, timeout=120,
@@ -249,7 +249,7 @@ class Spool(Files):
         self.traced(["-e", "trace=/rename", "-e", "inject=/rename:signal=KILL:when=11"],
                     "--name", "n")
         # Now the cluster gets ahead of the directory, as if later renames had been lost.
-        ahead = os.path.join(self.cluster.dir, "ahead")
+        ahead = self.path("ahead")
         shutil.copytree(self.spool, ahead, ignore=shutil.ignore_patterns("1[3-9]"))
         self.end_well(Program(self, self.nodes[0], "send", self.stage(), "--from", ahead,
                               "--name", "n"))
@@ -270,10 +270,8 @@ class Spool(Files):
         with open(os.path.join(self.spool, "growing"), "wb") as f:
             f.write(b"x\n")
             f.flush()
-            writer = subprocess.Popen(
-                ["sh", "-c", "for i in $(seq 600); do echo x; sleep 0.2; done"], stdout=f)
-        self.addCleanup(writer.wait)
-        self.addCleanup(writer.kill)
+            self.start_process(["sh", "-c", "for i in $(seq 600); do echo x; sleep 0.2; done"],
+                               stdout=f)
         paths = [word for name in self.left()
                  for word in ("-P", os.path.join(self.spool, name))]
         result, _ = self.traced([*paths, "-e", "inject=fcntl:error=EINVAL"])
@@ -310,7 +308,7 @@ class Spool(Files):
 
     def test_file_that_grows_after_it_was_taken_is_kept(self):
         self.put("a", [b"1"])
-        other_name = os.path.join(self.cluster.dir, "link")
+        other_name = self.path("link")
         os.link(os.path.join(self.spool, "a"), other_name)
         source = self.send_from(1)
         wait_until("the file is taken", lambda: "a" not in self.left())

@@ -23,11 +23,11 @@ class Spooling(ClusterTest, Stories):
 
     def setUp(self):
         super().setUp()
-        self.spool = os.path.join(self.cluster.dir, "spool")
-        self.out = os.path.join(self.cluster.dir, "out")
+        self.spool = self.path("spool")
+        self.out = self.path("out")
         os.mkdir(self.spool)
         os.mkdir(self.out)
-        data_dir = os.path.join(self.cluster.dir, "data")
+        data_dir = self.path("data")
         settings = {**FAST, "node.data_dir": data_dir, "checkpoint.expect": "1"}
         self.node = self.cluster.node(1, **settings).start()
 

@@ -443,7 +443,7 @@ class Kept(ClusterTest, Barriers):
     """What a node knows of checkpoints after a restart."""
 
     def kept_on_disk(self):
-        return {"node.data_dir": os.path.join(self.cluster.dir, "kept")}
+        return {"node.data_dir": self.path("kept")}
 
     def test_epochs_go_on_after_a_restart(self):
         settings = {**FAST, **self.kept_on_disk()}
@@ -652,7 +652,7 @@ class Storm(ClusterTest, Barriers):
         """Every other node keeps its decisions on disk."""
         if number % 2 == 0:
             return self.SETTINGS
-        return {**self.SETTINGS, "node.data_dir": os.path.join(self.cluster.dir, f"kept{number}")}
+        return {**self.SETTINGS, "node.data_dir": self.path(f"kept{number}")}
 
     def guarded(self, work, *args):
         """A thread's failure is the test's, and ends the storm."""

@@ -83,7 +83,7 @@ class PeerOfPaper(ClusterTest):
         return s
 
     def recv(self, node):
-        path = os.path.join(self.cluster.dir, f"raw{len(os.listdir(self.cluster.dir))}")
+        path = self.path(f"raw{len(os.listdir(self.cluster.dir))}")
         with open(path, "wb") as out:
             program = node.spawn("recv", "laminar", "--raw", "--follow", stdout=out)
         self.addCleanup(program.stderr.close)

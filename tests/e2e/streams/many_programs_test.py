@@ -1,7 +1,6 @@
 """As many programs as a node accepts, most of them idle."""
 
 import json
-import os
 import socket
 import struct
 
@@ -60,7 +59,7 @@ class ManyPrograms(ClusterTest):
 
     def pass_lines(self, sender, receiver, stage):
         data = b"".join(b"%d\n" % i for i in range(100_000))
-        path = os.path.join(self.cluster.dir, stage)
+        path = self.path(stage)
         with open(path, "wb") as out:
             sink = receiver.spawn("recv", stage, stdout=out, stderr=None)
             sent = sender.run("send", stage, "-o", "json", input=data, timeout=60)

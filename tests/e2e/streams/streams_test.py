@@ -9,7 +9,6 @@ import contextlib
 import csv
 import io
 import json
-import os
 import re
 import signal
 import socket
@@ -201,7 +200,7 @@ class KeysInFiles(Shared):
                 self.assertEqual("has different columns" in sink.said(), is_other, sink.said())
 
     def test_a_wrong_column_of_a_file_is_reported_before_any_sink_is_there(self):
-        path = os.path.join(self.cluster.dir, "towns.csv")
+        path = self.path("towns.csv")
         with open(path, "w", encoding="utf-8") as f:
             f.write("id,town\n1,a\n")
         result = self.nodes[0].run("send", self.stage(), path, "--csv", "--key-field", "city")
@@ -269,7 +268,7 @@ class Lines(Shared):
     def test_files_are_read_in_order(self):
         paths = []
         for i, text in enumerate((b"a\nb", b"", b"c\n")):
-            paths.append(os.path.join(self.cluster.dir, f"file{i}"))
+            paths.append(self.path(f"file{i}"))
             with open(paths[-1], "wb") as f:
                 f.write(text)
         sink = self.recv(self.nodes[2])
@@ -496,7 +495,7 @@ class EndsOfPrograms(Shared):
 
     def test_a_reader_that_sleeps_costs_nothing(self):
         lines = [b"%08d" % i + b"x" * 92 for i in range(200000)]
-        out = os.path.join(self.cluster.dir, "slept")
+        out = self.path("slept")
         with open(out, "wb") as f:
             slow = subprocess.Popen(
                 ["sh", "-c", "sleep 5; exec cat"], stdin=subprocess.PIPE, stdout=f

@@ -3,10 +3,9 @@
 import contextlib
 import glob
 import os
-import subprocess
 import sys
 
-from support import PYTHON_LIBRARY, ROOT
+from support import ROOT
 from support.cluster import wait_until
 from support.pipes import OneNode
 
@@ -47,14 +46,9 @@ class BusyWorker:
     def start(self, sources, max_bytes, directory, launcher=()):
         self.printed = Pipe(self)
         self.printed.fill()
-        program = subprocess.Popen(
-            [*launcher, *self.command, self.nodes[0].socket, self.stage(), str(sources), directory,
-             self.path("results")], stdout=self.printed.writing,
-            env={**os.environ, "MAX_BYTES": str(max_bytes),
-                 "PYTHONPATH": PYTHON_LIBRARY})
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
-        return program
+        return self.start_process([*launcher, *self.command, self.nodes[0].socket, self.stage(),
+                                   str(sources), directory, self.path("results")],
+                                  stdout=self.printed.writing, env={"MAX_BYTES": str(max_bytes)})
 
     def go_on(self):
         os.read(self.printed.reading, 1 << 20)
@@ -82,7 +76,4 @@ class Reports(OneNode):
                                  error=f"the disk that holds {os.path.realpath(directory)} is full")
 
     def launch(self, launcher, *args):
-        process = subprocess.Popen([*launcher, *self.nodes[0].command(*args)])
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
-        return process
+        return self.start_process([*launcher, *self.nodes[0].command(*args)])

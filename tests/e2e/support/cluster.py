@@ -11,6 +11,7 @@ import collections
 import contextlib
 import json
 import os
+import pathlib
 import random
 import resource
 import secrets
@@ -23,7 +24,7 @@ import tempfile
 import time
 import unittest
 
-from support import BUILD
+from support import BUILD, PYTHON_LIBRARY
 from support.ports import free_port
 
 WEFT = os.environ.get("WEFT", f"{BUILD}/weft")
@@ -369,15 +370,11 @@ def agree(nodes, ids, timeout=60.0):
     wait_until(f"{len(nodes)} nodes agree on {wanted}", is_so, timeout)
 
 
-class ClusterTest(unittest.TestCase):
-    """A test with a cluster of its own that always ends."""
-
-    phi = TOLERANT_PHI
+class ProcessTest(unittest.TestCase):
+    """The files and processes of a test. A subclass provides `cluster`."""
 
     def setUp(self):
         print(f"\n  {self.id().split('.')[-1]}", flush=True)
-        self.cluster = Cluster(self.phi)
-        self.addCleanup(self.cluster.close)
 
     def path(self, name, text=None, mode=0o600):
         """A path in the cluster's directory, and a file there if there is a text for it."""
@@ -388,6 +385,55 @@ class ClusterTest(unittest.TestCase):
             os.chmod(path, mode)
         return path
 
+    def spawn(self, node, *args, **kwargs):
+        """A command that goes on, until the test ends."""
+        program = node.spawn(*args, **kwargs)
+        self.addCleanup(program.communicate)
+        self.addCleanup(program.kill)
+        return program
+
+    def spawn_logged(self, node, *args, **kwargs):
+        """Like `spawn`. The attribute `said` of the result returns its messages so far."""
+        path = pathlib.Path(self.path(f"said-{len(os.listdir(self.cluster.dir))}"))
+        with path.open("wb") as messages:
+            program = self.spawn(node, *args, stderr=messages, **kwargs)
+        program.said = lambda: path.read_text(encoding="utf-8")
+        return program
+
+    def start_process(self, command, env=None, **kwargs):
+        """Starts any program, which can import weft and is killed when the test ends. `env`
+        contains additional environment variables."""
+        env = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY, **(env or {})}
+        process = subprocess.Popen(command, env=env, **kwargs)
+        self.addCleanup(process.wait)
+        self.addCleanup(process.kill)
+        return process
+
+
+class ClusterTest(ProcessTest):
+    """A test with a cluster of its own that always ends."""
+
+    phi = TOLERANT_PHI
+
+    def setUp(self):
+        super().setUp()
+        self.cluster = Cluster(self.phi)
+        self.addCleanup(self.cluster.close)
+
+    def data_dir(self, number):
+        return self.path(f"data{number}")
+
+    def start_node(self, number, **settings):
+        """Starts a node with a data directory, which a later node with this number inherits."""
+        settings = {"node.data_dir": self.data_dir(number), **settings}
+        return self.cluster.node(number, **settings).start()
+
+    def start_nodes(self, count, **settings):
+        """Starts such nodes, and waits until they all see each other as active."""
+        nodes = [self.start_node(number, **settings) for number in range(1, count + 1)]
+        agree(nodes, range(1, count + 1))
+        return nodes
+
     def key_file(self, name="weft.key", key=None):
         return self.path(name, f"{key or secrets.token_hex(32)}\n")
 
@@ -397,21 +443,11 @@ class ClusterTest(unittest.TestCase):
                 **others}
 
     def start_keyed(self, count, key_file=None, **others):
-        key_file = key_file or self.key_file()
-        nodes = [self.cluster.node(i, **self.keyed(i, key_file, **others)).start()
-                 for i in range(1, count + 1)]
-        agree(nodes, range(1, count + 1))
-        return nodes
-
-    def spawn(self, node, *args, **kwargs):
-        """A command that goes on, until the test ends."""
-        program = node.spawn(*args, **kwargs)
-        self.addCleanup(program.communicate)
-        self.addCleanup(program.kill)
-        return program
+        settings = {"security.key_file": key_file or self.key_file(), **others}
+        return self.start_nodes(count, **settings)
 
 
-class SharedClusterTest(unittest.TestCase):
+class SharedClusterTest(ProcessTest):
     """Tests that hurt no node: one cluster of three for all of them."""
 
     settings = {}
@@ -421,6 +457,3 @@ class SharedClusterTest(unittest.TestCase):
         cls.cluster = Cluster()
         cls.addClassCleanup(cls.cluster.close)
         cls.nodes = cls.cluster.start(3, **cls.settings)
-
-    def setUp(self):
-        print(f"\n  {self.id().split('.')[-1]}", flush=True)

@@ -55,13 +55,8 @@ class Files(ClusterTest, Stories):
 
     def setUp(self):
         super().setUp()
-        self.nodes = []
-        for number in (1, 2, 3):
-            data_dir = os.path.join(self.cluster.dir, f"data{number}")
-            node = self.cluster.node(number, **{**self.settings, "node.data_dir": data_dir})
-            self.nodes.append(node.start())
-        agree(self.nodes, (1, 2, 3))
-        self.dirs = [os.path.join(self.cluster.dir, f"files{n}") for n in (1, 2, 3)]
+        self.nodes = self.start_nodes(3, **self.settings)
+        self.dirs = [self.path(f"files{n}") for n in (1, 2, 3)]
 
     def sink(self, number, directory=None, *args):
         return self.recv(self.nodes[number - 1], "--commit-to",

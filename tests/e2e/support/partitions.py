@@ -1,9 +1,8 @@
 """A cluster with workers that hold fixed partitions."""
 
 import glob
-import os
 
-from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
+from support.cluster import LIMIT_S, ClusterTest, wait_until
 
 KEYS = [f"key-{i}" for i in range(40)]
 KEY_FIELD = ("--key-field", "1")
@@ -14,31 +13,10 @@ class PartitionTest(ClusterTest):
         super().setUp()
         self.sent = []
 
-    def start_node(self, number, **settings):
-        data = {"node.data_dir": self.path(f"data{number}")}
-        return self.cluster.node(number, **data, **settings).start()
-
-    def start_nodes(self, count):
-        nodes = [self.start_node(i) for i in range(1, count + 1)]
-        agree(nodes, range(1, count + 1))
-        return nodes
-
-    def start(self, node, *args, **kwargs):
-        """Starts a command, whose attribute `said` returns its messages so far."""
-        path = self.path(f"said-{len(os.listdir(self.cluster.dir))}")
-        with open(path, "wb") as messages:
-            program = self.spawn(node, *args, stderr=messages, **kwargs)
-
-        def said():
-            with open(path, encoding="utf-8") as f:
-                return f.read()
-        program.said = said
-        return program
-
     def worker(self, node, partition, directory=None, stage="s", follow=True):
         directory = self.path(directory or f"p{partition.split('/')[0]}")
-        return self.start(node, "recv", stage, "--commit-to", directory, "--partition", partition,
-                          *(["--follow"] if follow else []))
+        return self.spawn_logged(node, "recv", stage, "--commit-to", directory, "--partition",
+                                 partition, *(["--follow"] if follow else []))
 
     def kill(self, program):
         self.assertIsNone(program.poll(), program.said())
@@ -71,7 +49,7 @@ class PartitionTest(ClusterTest):
         return self.path(f"input-{len(self.sent)}", "".join(f"{line}\n" for line in lines))
 
     def begin_send(self, node, stage="s"):
-        return self.start(node, "send", stage, self.next_round(), *KEY_FIELD)
+        return self.spawn_logged(node, "send", stage, self.next_round(), *KEY_FIELD)
 
     def send(self, node, stage="s"):
         self.succeeds(self.begin_send(node, stage))

@@ -11,7 +11,7 @@ from support.programs import DONE, Program, joined
 class Piped(Files):
     def pipe(self, number, *program, flags=()):
         """From `STAGE` to `STAGE.out`, on that node."""
-        directory = os.path.join(self.cluster.dir, f"pipe{number}")
+        directory = self.path(f"pipe{number}")
         return Program(self, self.nodes[number - 1], "pipe", self.stage(), self.stage() + ".out",
                        "--dir", directory, *flags, "--", *program)
 
@@ -22,7 +22,7 @@ class Piped(Files):
         return lines_in(self.dirs[0]) if os.path.isdir(self.dirs[0]) else []
 
     def input(self, lines):
-        path = os.path.join(self.cluster.dir, "input")
+        path = self.path("input")
         with open(path, "wb") as f:
             f.write(joined(lines))
         return path
@@ -46,8 +46,7 @@ class OneNode(Piped):
 
     def setUp(self):
         ClusterTest.setUp(self)
-        settings = {**self.settings, "node.data_dir": self.path("data1")}
-        self.nodes = [self.cluster.node(1, **settings).start()]
+        self.nodes = [self.start_node(1, **self.settings)]
         self.dirs = [self.path("files1")]
 
     def feed(self, data, *flags):

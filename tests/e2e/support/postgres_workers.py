@@ -8,7 +8,7 @@ import tempfile
 import textwrap
 import urllib.request
 
-from support.cluster import Cluster, ClusterTest, agree, wait_until
+from support.cluster import Cluster, ClusterTest, wait_until
 from support.machine import needs
 from support.postgres import PYTHONPATH, Postgres
 
@@ -92,8 +92,7 @@ class PostgresTest(ClusterTest):
         self.postgres = Postgres(self.cluster.dir, **self.postgres_settings)
         self.addCleanup(self.postgres.close)
         self.postgres.start().query("CREATE TABLE lines (id serial, line text, pid int)")
-        self.nodes = [self.start_node(i) for i in range(1, self.nodes_count + 1)]
-        agree(self.nodes, range(1, self.nodes_count + 1))
+        self.nodes = self.start_nodes(self.nodes_count)
 
     def start_node(self, number, **settings):
         """Starts a node with a new data directory."""

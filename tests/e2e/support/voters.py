@@ -1,8 +1,7 @@
 """Helpers for tests that stop, empty and replace the voters of a cluster."""
 
-import os
 
-from support.cluster import agree, wait_until
+from support.cluster import wait_until
 
 
 def commits_of(node):
@@ -28,21 +27,9 @@ def trouble_of(node):
 class Voters:
     """A mixin for a ClusterTest with Stories, whose nodes keep their data directories."""
 
-    def data_dir(self, number):
-        return os.path.join(self.cluster.dir, f"data{number}")
-
-    def start_node(self, number, **settings):
-        settings = {"node.data_dir": self.data_dir(number), **settings}
-        return self.cluster.node(number, **settings).start()
-
-    def start_nodes(self, count, **settings):
-        nodes = [self.start_node(number, **settings) for number in range(1, count + 1)]
-        agree(nodes, range(1, count + 1))
-        return nodes
-
     def commit_record(self, node, record, *args):
         """Commits a record to a new sink on the node, and returns the sink's directory."""
-        directory = os.path.join(self.cluster.dir, f"out{self.programs()}")
+        directory = self.path(f"out{self.programs()}")
         sink = self.recv(node, "--commit-to", directory)
         self.sinks_on(node, [node], key="weft:commits")
         source = self.source(node, *args)
