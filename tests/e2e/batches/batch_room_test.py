@@ -11,7 +11,7 @@ from support.disks import on_small_disk
 from support.files import lines_in
 from support.machine import needs
 from support.pipes import Piped
-from support.programs import DONE, lines_of
+from support.programs import lines_of
 
 PART_BYTES = 20_000
 MAX_BYTES = 50_000
@@ -65,8 +65,7 @@ class RoomOfBatches(Room, BusyWorker):
             return lines_of(f.read())
 
     def check_end(self, source, program, others=()):
-        source.stdin.close()
-        self.end_well(source)
+        self.end_input(source)
         self.assertEqual(program.wait(60), 0)
         self.assertEqual(sorted([*self.results(), *others]), sorted(self.sent))
         self.assertEqual(self.status(1), [])
@@ -74,7 +73,7 @@ class RoomOfBatches(Room, BusyWorker):
     def test_source_waits_at_the_limit(self):
         """A source without a name has ended before, and still counts."""
         program = self.start(2, MAX_BYTES, self.path("batches"))
-        self.assertEqual(self.send(self.nodes[1], b"first\n").returncode, DONE)
+        self.send_well(self.nodes[1], b"first\n")
         source = self.send_until("the sink is detached, because its unprocessed batches have "
                                  "reached the limit of")
         self.send_part(source)
@@ -88,11 +87,10 @@ class RoomOfBatches(Room, BusyWorker):
     def test_other_sink_gets_the_keys(self):
         program = self.start(1, MAX_BYTES // 2, self.path("batches"))
         other = self.recv(self.nodes[1], "--commit-to", self.dirs[1])
-        self.pipes_on(1, 2)
+        self.placed(1, 2)
         source = self.send_until("the sink is detached")
         self.send_part(source)
-        source.stdin.close()
-        self.end_well(source, other)
+        self.end_input(source, other)
         self.go_on()
         self.check_end(source, program, lines_in(self.dirs[1]))
 
@@ -128,8 +126,7 @@ class RoomOfBatchesOfC(RoomOfBatches):
 class RoomOfPipes(Room):
     def check_end(self, source, pipe):
         sink = self.sink(2, self.dirs[0])
-        source.stdin.close()
-        self.end_well(source, pipe, sink)
+        self.end_input(source, pipe, sink)
         self.assertEqual(sorted(self.lines()), self.sent)
 
     def test_output_for_a_stage_without_sinks_is_limited(self):

@@ -441,8 +441,7 @@ class Failures(Batches):
                                                       r"but the cluster is only at epoch \d+, so "
                                                       r"it has lost its commit history"):
             next(self.batches(after=500))
-        with open(self.path("results.last"), "w", encoding="ascii") as file:
-            file.write("500 0")
+        self.path("results.last", "500 0")
         self.assertIn("it has lost its commit history", self.run_c())
         self.directory += ".new"
         batches = self.batches(after=0)
@@ -544,8 +543,7 @@ class Failures(Batches):
         path = self.path("mock")
         os.mkdir(self.directory)
         name = os.path.join(self.directory, ".orders-000000000001-2.77")
-        with open(self.path("results.last"), "w", encoding="ascii") as file:
-            file.write("5 0")
+        self.path("results.last", "5 0")
         with Mock(path, {"outcome": "unknown", "decided": "9", "node": "1"}):
             for start in (lambda: weft.connect(path).batches("orders", self.directory, 5).close,
                           lambda: self.start_c(path).kill):

@@ -11,7 +11,7 @@ from support.batches import Pipe
 from support.c_programs import CLIENT
 from support.cluster import REPEAT, seeded, wait_until
 from support.pipes import Piped
-from support.programs import DONE, Program, joined, lines_of
+from support.programs import Program, joined, lines_of
 
 KILLS = 8 * REPEAT
 PART = 2000  # lines
@@ -81,8 +81,7 @@ class SharedBatches(Piped):
             sent += part(more)
             source.write(part(more))
             time.sleep(1.5)
-        source.stdin.close()
-        self.end_well(source)
+        self.end_input(source)
         self.check_results(programs.values(), sent)
 
     def at_its_limit(self, language):
@@ -93,7 +92,7 @@ class SharedBatches(Piped):
         programs = [self.start(language, 2, 1, printed.writing), self.start(other, 2)]
         self.attached(2)
         sent = part(0)
-        self.assertEqual(self.send(self.nodes[0], joined(sent)).returncode, DONE)
+        self.send_well(self.nodes[0], joined(sent))
         source = self.source(self.nodes[2], "--name", "parts")
 
         def is_detached():
@@ -105,8 +104,7 @@ class SharedBatches(Piped):
         wait_until("it detaches", is_detached, every=0.3)
         self.attached(1)
         os.read(printed.reading, 1 << 20)
-        source.stdin.close()
-        self.end_well(source)
+        self.end_input(source)
         self.check_results(programs, sent)
 
     def test_python_program_returns_from_its_limit(self):
@@ -120,7 +118,7 @@ class SharedBatches(Piped):
         pipes = [Program(self, self.nodes[1], "pipe", self.stage(), self.stage() + ".out",
                          "--dir", self.path(name), "--", "sed", f"s/^/{name}/") for name in "ab"]
         self.attached(2)
-        self.assertEqual(self.send(self.nodes[0], joined(part(0))).returncode, DONE)
+        self.send_well(self.nodes[0], joined(part(0)))
         self.end_well(*pipes, sink)
         self.assertEqual(sorted(line[1:] for line in self.lines()), sorted(part(0)))
         self.assertEqual({line[:1] for line in self.lines()}, {b"a", b"b"})

@@ -66,19 +66,15 @@ class Columns(ClusterTest, Stories):
         wait_until("a source is stopped", has_stopped, every=0.005)
         return count
 
-    def finish(self, source):
-        source.stdin.close()
-        self.end_well(source)
-
 
 class OneNode(Columns):
     def test_columns_may_change_between_commits(self):
         sink = self.commit_to(self.nodes[0])
         idle = self.start_source(self.nodes[0], EAST)
-        self.finish(self.start_source(self.nodes[0], WEST))
-        self.assertEqual(self.send(self.nodes[0], b"no header\nat all\n").returncode, DONE)
+        self.end_input(self.start_source(self.nodes[0], WEST))
+        self.send_well(self.nodes[0], b"no header\nat all\n")
         idle.write(rows(EAST, [1]))
-        self.finish(idle)
+        self.end_input(idle)
         self.assertEqual(self.committed(), {EAST: rows(EAST, [0, 1]), WEST: rows(WEST, [0]),
                                             b"no header": [b"at all"]})
         self.assertIsNone(sink.process.poll())
@@ -87,7 +83,7 @@ class OneNode(Columns):
     def test_job_whose_sources_take_turns_succeeds(self):
         sink = self.recv(self.nodes[0], "--sources", "2", "--commit-to", self.out)
         for header in (EAST, WEST):
-            self.finish(self.start_source(self.nodes[0], header))
+            self.end_input(self.start_source(self.nodes[0], header))
         self.end_well(sink)
 
     def test_headers_with_other_quotes_and_line_ends_share_a_file(self):
@@ -109,7 +105,7 @@ class OneNode(Columns):
 
         wait_until("their rows share a file", share_a_file)
         for source in sources:
-            self.finish(source)
+            self.end_input(source)
         self.assertEqual(sorted(sum(self.committed().values(), [])), sorted(written))
 
     def test_newer_source_without_a_header_is_stopped(self):
@@ -117,10 +113,9 @@ class OneNode(Columns):
         east = self.start_source(self.nodes[0], EAST)
         bare = self.source(self.nodes[0])
         count = self.write_until_one_stops((east, EAST), (bare, WEST))
-        self.assertEqual(bare.wait(), NO)
-        self.assertIn('has no header, but a source on node 1 is sending with the header '
-                      '"item,count"', bare.said())
-        self.finish(east)
+        self.fails_with(bare, 'has no header, but a source on node 1 is sending with the header '
+                        '"item,count"')
+        self.end_input(east)
         self.assertEqual(self.committed()[EAST], sorted(rows(EAST, range(count))))
         self.assertIn("because it has different columns from an older source", sink.said())
 
@@ -135,9 +130,9 @@ class OneNode(Columns):
         west.write([WEST, *rows(WEST, [0])])
         count = self.write_until_one_stops((east, EAST), (west, WEST))
         self.assertEqual(west.wait(), NO)
-        self.finish(east)
+        self.end_input(east)
         table = b"\n".join([WEST, *rows(WEST, range(count)), b""])
-        self.assertEqual(self.send(self.nodes[0], table, *CSV, "--name", "west").returncode, DONE)
+        self.send_well(self.nodes[0], table, *CSV, "--name", "west")
         while sum(map(len, found.values())) < 2 * count:
             batch = next(batches)
             found[batch.header] += batch
@@ -164,7 +159,7 @@ class OneNode(Columns):
         self.assertEqual(sorted([east.wait(), west.wait()]), [DONE, NO])
         for name, header in (("a", EAST), ("b", WEST)):
             table = b"\n".join([header, *rows(header, range(count)), b""])
-            self.assertEqual(self.send(self.nodes[0], table, *CSV, "--name", name).returncode, DONE)
+            self.send_well(self.nodes[0], table, *CSV, "--name", name)
         wait_until("all rows are passed on", lambda: len(tagged()) >= 2 * count)
         self.assertEqual(tagged(), sorted(header + b" " + row for header in (EAST, WEST)
                                           for row in rows(header, range(count))))
@@ -193,13 +188,13 @@ class TwoNodes(Columns):
         west = self.source(self.nodes[0], *CSV, "--name", "west")
         west.write([WEST, *rows(WEST, [0])])
         count = self.write_until_one_stops((west, WEST), (east, EAST))
-        self.assertEqual(west.wait(), NO)
-        self.assertIn('this source has the header "count,item", but a source on node 2 is sending '
-                      'with the header "item,count"; use another stage, or send again when that '
-                      'source has finished', west.said())
-        self.finish(east)
+        self.fails_with(
+            west, 'this source has the header "count,item", but a source on node 2 is sending '
+            'with the header "item,count"; use another stage, or send again when that '
+            'source has finished')
+        self.end_input(east)
         table = b"\n".join([WEST, *rows(WEST, range(count)), b""])
-        self.assertEqual(self.send(self.nodes[0], table, *CSV, "--name", "west").returncode, DONE)
+        self.send_well(self.nodes[0], table, *CSV, "--name", "west")
         expected = {header: sorted(rows(header, range(count))) for header in (EAST, WEST)}
         wait_until("all rows are in files", lambda: self.committed() == expected)
         self.assertEqual([sink.process.poll() for sink in sinks], [None] * len(sinks))
@@ -218,14 +213,13 @@ class TwoNodes(Columns):
         sink = self.commit_to(self.nodes[0])
         east = self.start_source(older_node, EAST)
         west = self.start_source(newer_node, WEST)
-        sink.process.kill()
-        sink.wait()
+        sink.kill()
         east.write(rows(EAST, [1]))
         west.write(rows(WEST, [1]))
         self.commit_to(self.nodes[0])
         count = self.write_until_one_stops((east, EAST), (west, WEST))
         self.assertEqual(west.wait(), NO)
-        self.finish(east)
+        self.end_input(east)
         found = self.committed()
         self.assertEqual(found[EAST], sorted(rows(EAST, [1, *range(count)])))
         self.assertLessEqual(set(found[WEST]), set(rows(WEST, range(count))))
@@ -246,7 +240,7 @@ class TwoNodes(Columns):
         self.commit_to(self.nodes[0])
         self.write_until_one_stops((bare, EAST), (west, WEST))
         self.assertEqual(west.wait(), NO)
-        self.finish(bare)
+        self.end_input(bare)
 
 
 @needs("releases")

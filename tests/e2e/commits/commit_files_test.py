@@ -22,6 +22,11 @@ from support.programs import DONE, NO, joined
 class CommittedFiles(Files):
     usual_seconds = 40
 
+    def flow_to_two_sinks(self):
+        sinks = [self.sink(n) for n in (1, 2)]
+        self.placed(1, 2)
+        return sinks, self.flow(3)
+
     def test_each_line_is_in_one_file(self):
         sinks = [self.sink(n) for n in (1, 2, 3)]
         self.placed(1, 2, 3)
@@ -38,8 +43,7 @@ class CommittedFiles(Files):
         self.sink(2, None, "--follow")
         self.placed(2)
         for count in range(1, 11):
-            sent = self.send(self.nodes[count % 3], b"weft\n")
-            self.assertEqual(sent.returncode, DONE, sent.stderr)
+            self.send_well(self.nodes[count % 3], b"weft\n")
             self.assertEqual(len(lines_in(self.dirs[1])), count)
 
     def test_several_sinks_share_a_directory(self):
@@ -48,8 +52,7 @@ class CommittedFiles(Files):
         self.placed(1, 2, 3)
         flow = self.flow(2)
         self.commits(shared)
-        sinks[2].process.kill()
-        sinks[2].wait()
+        sinks[2].kill()
         before = final_names(shared)
         sinks[2] = self.sink(3, shared)
         wait_until("the new sink commits, and not only names an old file", lambda: sum(
@@ -58,49 +61,39 @@ class CommittedFiles(Files):
         self.check(flow, [shared])
 
     def test_a_killed_sink_starts_again(self):
-        sinks = [self.sink(n) for n in (1, 2)]
-        self.placed(1, 2)
-        flow = self.flow(3)
+        sinks, flow = self.flow_to_two_sinks()
         for _ in range(3):
-            self.commits(self.dirs[1], len(final_names(self.dirs[1]))
-                         if os.path.isdir(self.dirs[1]) else 0)
-            sinks[1].process.kill()
-            sinks[1].wait()
+            self.commits_more(self.dirs[1])
+            sinks[1].kill()
             sinks[1] = self.sink(2)
-        self.commits(self.dirs[0], len(final_names(self.dirs[0])) + 2)
+        self.commits_more(self.dirs[0], 3)
         self.ends(flow, sinks)
         self.check(flow, self.dirs[:2])
 
     def test_a_stopped_sink_is_left_out_and_attaches_again(self):
         """The epoch that it holds up is aborted. Its lines are in other files."""
-        sinks = [self.sink(n) for n in (1, 2)]
-        self.placed(1, 2)
-        flow = self.flow(3)
+        sinks, flow = self.flow_to_two_sinks()
         self.commits(self.dirs[1])
         freeze(sinks[1].process)
-        count = len(final_names(self.dirs[0]))
-        self.commits(self.dirs[0], count + 2)
+        self.commits_more(self.dirs[0], 3)
         sinks[1].process.send_signal(signal.SIGCONT)
         wait_until("it attaches again", lambda: "reattaching" in sinks[1].said())
-        self.commits(self.dirs[1], len(final_names(self.dirs[1])))
+        self.commits_more(self.dirs[1])
         self.ends(flow, sinks)
         self.check(flow, self.dirs[:2])
 
     def test_the_only_sink_has_a_file_of_an_undecided_epoch(self):
         """Sink 1 has written its part of an epoch that sink 2 holds up. Both are killed,
         and only sink 1 starts again."""
-        sinks = [self.sink(n) for n in (1, 2)]
-        self.placed(1, 2)
-        flow = self.flow(3)
+        sinks, flow = self.flow_to_two_sinks()
         self.commits(self.dirs[1])
         freeze(sinks[1].process)
         time.sleep(1)
         wait_until("sink 1 has written its part", lambda: marked_names(self.dirs[0]))
         for sink in sinks:
-            sink.process.kill()
-            sink.wait()
+            sink.kill()
         sinks = [self.sink(1)]
-        self.commits(self.dirs[0], len(final_names(self.dirs[0])))
+        self.commits_more(self.dirs[0])
         self.ends(flow, sinks)
         self.recv(self.nodes[1], "--commit-to", self.dirs[1], "--timeout", "1s").wait()
         self.check(flow, self.dirs[:2])
@@ -108,14 +101,11 @@ class CommittedFiles(Files):
     def test_files_appear_in_the_order_of_their_epochs(self):
         """Sink 1 is killed with a file of an epoch that sink 2 holds up. The next sink
         cannot settle this file for a while, because the test has locked it."""
-        sinks = [self.sink(n) for n in (1, 2)]
-        self.placed(1, 2)
-        flow = self.flow(3)
+        sinks, flow = self.flow_to_two_sinks()
         self.commits(self.dirs[0])
         freeze(sinks[1].process)
         wait_until("sink 2 holds up an epoch", lambda: marked_names(self.dirs[0]))
-        sinks[0].process.kill()
-        sinks[0].wait()
+        sinks[0].kill()
         before = final_names(self.dirs[0])
         earlier = marked_names(self.dirs[0])
         with contextlib.ExitStack() as files:
@@ -132,15 +122,13 @@ class CommittedFiles(Files):
         self.check(flow, self.dirs[:2])
 
     def test_a_node_is_killed_and_starts_again(self):
-        sinks = [self.sink(n) for n in (1, 2)]
-        self.placed(1, 2)
-        flow = self.flow(3)
+        sinks, flow = self.flow_to_two_sinks()
         self.commits(self.dirs[1])
         self.restart(self.nodes[1])
         self.assertEqual(sinks[1].wait(), NO, sinks[1].said())
         agree(self.nodes, (1, 2, 3))
         sinks[1] = self.sink(2)
-        self.commits(self.dirs[1], len(final_names(self.dirs[1])))
+        self.commits_more(self.dirs[1])
         self.ends(flow, sinks)
         self.check(flow, self.dirs[:2])
 
@@ -183,13 +171,11 @@ class CsvFiles(Files):
         self.placed(1, 2)
         flows = [self.table(3), self.table(1)]
         self.commits(self.dirs[1])
-        sinks[1].process.kill()
-        sinks[1].wait()
+        sinks[1].kill()
         sinks[1] = self.sink(2)
         sinks.append(self.sink(3))
         for directory in self.dirs[1:]:
-            self.commits(directory, len(final_names(directory)) + 1
-                         if os.path.isdir(directory) else 1)
+            self.commits_more(directory, 2)
         for sink in sinks:  # each ends with its first source, and the last one with the stage
             self.assertIsNone(sink.process.poll(), sink.said())
         for flow in flows:
@@ -202,7 +188,7 @@ class CsvFiles(Files):
         self.placed(1)
         for start in (self.table, self.flow):
             flow = start(2)
-            self.commits(self.dirs[0], len(final_names(self.dirs[0])))
+            self.commits_more(self.dirs[0])
             self.assertEqual(flow.finish(), DONE, flow.said())
             if isinstance(flow, Table):
                 self.check_tables([flow], self.dirs[:1])
@@ -210,8 +196,7 @@ class CsvFiles(Files):
         for name in set(final_names(self.dirs[0])) - set(tables):
             with open(os.path.join(self.dirs[0], name), "rb") as f:
                 self.assertNotIn(Table.HEADER, f.read())
-        self.assertEqual(self.send(self.nodes[1], b"id,city\n1,a\n", "--csv", "--key-field",
-                                   "city").returncode, DONE)
+        self.send_well(self.nodes[1], b"id,city\n1,a\n", "--csv", "--key-field", "city")
         wait_until("it is told", lambda: "send them to different stages" in sink.said())
         with open(os.path.join(self.dirs[0], final_names(self.dirs[0])[-1]), "rb") as f:
             self.assertEqual(f.read(), b"id,city\n1,a\n")
@@ -224,9 +209,8 @@ class CsvFiles(Files):
         tables = [b"id,city\n1,a\n", b"city,id\nb,2\n", b"3,c\n", b"id,city\n4,d\n"]
         for number, table in enumerate(tables):
             key = "city" if b"city" in table else "2"
-            sent = self.send(self.nodes[number % 2], table, "--csv", "--key-field", key,
-                             "--name", f"day{number}")
-            self.assertEqual(sent.returncode, DONE, sent.stderr)
+            self.send_well(self.nodes[number % 2], table, "--csv", "--key-field", key, "--name",
+                           f"day{number}")
         self.assertEqual(self.texts(), tables)
 
     def test_record_that_equals_the_header_is_kept(self):
@@ -234,8 +218,7 @@ class CsvFiles(Files):
         self.sink(1, None, "--follow")
         table = b"word\n" + b"x" * 300_000 + b"\nword\nloom\n"
         for number, name in enumerate(((), ("--name", "words"))):
-            sent = self.send(self.nodes[1], table, "--csv", "--key-field", "word", *name)
-            self.assertEqual(sent.returncode, DONE, sent.stderr)
+            self.send_well(self.nodes[1], table, "--csv", "--key-field", "word", *name)
             rows = [row for text in self.texts() for row in text.splitlines()[1:]]
             self.assertTrue(rows == table.splitlines()[1:] * (number + 1))
 

@@ -54,8 +54,7 @@ class Intervals(OneNode):
                 source.write([b"%d" % number])
         for source in sources:
             source.stdin.close()
-        for source in sources:
-            self.assertEqual(source.wait(), DONE, source.said())
+        self.end_well(*sources)
 
     def files(self, name):
         return [entry for entry in os.listdir(self.path(name)) if not entry.startswith(".")]
@@ -81,8 +80,7 @@ class Intervals(OneNode):
         c = self.start([CLIENT, "batches", node.socket, "c", "1", self.path("c"),
                         self.path("c.results")], INTERVAL_MS="3600000")
         self.trickle("fast", "slow", "part", "piped", "python", "c")
-        for command in commands:
-            self.assertEqual(command.wait(), DONE, command.said())
+        self.end_well(*commands)
         counts = {"slow": len(self.files("slow")), "part": len(self.files("part")),
                   "piped": os.path.getsize(runs), "python": len(self.batches(python)),
                   "c": len(self.batches(c))}
@@ -127,8 +125,7 @@ class Intervals(OneNode):
             file.close()
         for source in sources:
             source.stdin.close()
-        for command in (*sources, recv):
-            self.assertEqual(command.wait(), DONE, command.said())
+        self.end_well(*sources, recv)
         self.assertEqual(sum(int(line.split()[1]) for line in self.batches(python)), 3000)
         self.assertTrue(self.batches(c))
 

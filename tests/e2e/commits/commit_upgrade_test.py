@@ -129,8 +129,7 @@ class Releases(ClusterTest, Stories, Voters):
     def run_job(self, node, lines, *args):
         sink = self.recv(node, "--commit-to", self.files)
         self.sinks_on(node, [node], key="weft:commits")
-        result = self.send(node, joined(lines), *args)
-        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.send_well(node, joined(lines), *args)
         self.end_well(sink)
 
     def force(self, node):
@@ -205,8 +204,7 @@ class RoundTrip(Releases):
         changed = self.send(node, joined([b"other"] * 40), "--name", "import")
         self.assertEqual(changed.returncode, NO, changed.stderr)
         empty = self.recv(node, "--commit-to", self.path("empty"), "--partition", "0/1")
-        self.assertEqual(empty.wait(), NO, empty.said())
-        self.assertIn("weft forget partition", empty.said())
+        self.fails_with(empty, "weft forget partition")
 
     def assert_refuses_crashed_node(self, release):
         commits = pathlib.Path(self.data_dir(2), "commits")
@@ -326,7 +324,7 @@ class Obstacles(Releases):
         nodes = self.start_all(released_weft(THIRD))
         self.recv(nodes[1], "--commit-to", self.files, "--follow")
         self.sinks_on(nodes[1], [nodes[1]], key="weft:commits")
-        self.assertEqual(self.send(nodes[1], joined(words(10))).returncode, DONE)
+        self.send_well(nodes[1], joined(words(10)))
         self.kill(nodes[:2])
         new = self.start_node(2)
         agree([new, nodes[2]], (2, 3))

@@ -14,7 +14,7 @@ from support.c_programs import CLIENT
 from support.cluster import WEFT, wait_until
 from support.files import Files, final_names, hidden_names, lines_in
 from support.machine import needs
-from support.programs import DONE, Program, joined, lines_of
+from support.programs import Program, joined, lines_of
 from support.released import SECOND as SECOND_RELEASE
 from support.released import released_weft
 
@@ -51,18 +51,12 @@ class Named(Files):
     """Sources with names, each with the lines of a file."""
 
     def send_named(self, number, name, lines):
-        path = self.path(name)
-        with open(path, "wb") as f:
-            f.write(joined(lines))
+        path = self.path(name, joined(lines))
         return Program(self, self.nodes[number - 1], "send", self.stage(), path, "--name", name)
 
 
 class ContinuedFiles(Named):
     """`weft recv --commit-to`."""
-
-    def kill(self, sink):
-        sink.process.kill()
-        sink.wait()
 
     def check_files(self, *dirs):
         found = sorted(line for directory in dirs for line in lines_in(directory))
@@ -73,7 +67,7 @@ class ContinuedFiles(Named):
     def test_killed_after_the_first_source(self):
         sink = self.sink(1, None, "--sources", "2")
         self.end_well(self.send_named(2, "first", FIRST))
-        self.kill(sink)
+        sink.kill()
         sink = self.sink(1, None, "--sources", "2")
         self.end_well(self.send_named(3, "second", SECOND), sink)
         self.check_files(self.dirs[0])
@@ -89,7 +83,7 @@ class ContinuedFiles(Named):
         self.end_well(source)
         source = self.send_named(3, "second", SECOND)
         errors.advance_until(sink, "all is committed", lambda: len(lines_in(self.dirs[0])) == 2000)
-        self.kill(sink)
+        sink.kill()
         self.end_well(self.sink(1, None, "--sources", "2"), source)
         self.check_files(self.dirs[0])
 
@@ -97,7 +91,7 @@ class ContinuedFiles(Named):
         sinks = [self.sink(n, None, "--sources", "2") for n in (1, 2)]
         self.placed(1, 2)
         self.end_well(self.send_named(3, "first", FIRST))
-        self.kill(sinks[0])
+        sinks[0].kill()
         sinks[0] = self.sink(1, None, "--sources", "2")
         self.end_well(self.send_named(3, "second", SECOND), *sinks)
         self.check_files(*self.dirs[:2])
@@ -106,7 +100,7 @@ class ContinuedFiles(Named):
         sink = self.sink(1, None, "--sources", "2")
         self.end_well(self.send_named(2, "first", FIRST))
         self.end_well(self.send_named(3, "first", FIRST))
-        self.kill(sink)
+        sink.kill()
         sink = self.sink(1, None, "--sources", "2")
         self.end_well(self.send_named(2, "first", FIRST))
         self.end_well(self.send_named(3, "second", SECOND), sink)
@@ -118,7 +112,7 @@ class ContinuedFiles(Named):
         self.placed(1)
         self.end_well(self.send_named(2, "first", FIRST))
         for sink in sinks:
-            self.kill(sink)
+            sink.kill()
         sinks = [self.sink(1, None, "--sources", "2") for _ in range(3)]
         self.end_well(self.send_named(3, "second", SECOND), *sinks)
         self.check_files(self.dirs[0])
@@ -138,12 +132,12 @@ class ContinuedFiles(Named):
         sink = self.sink(1, None, "--sources", "2")
         self.end_well(self.send_named(2, "first", FIRST))
         self.assertNotIn("unfinished job", sink.said())
-        self.kill(sink)
+        sink.kill()
         sink = self.sink(1, None, "--sources", "2", "--quiet")
         notice = f"resuming an unfinished job in {self.dirs[0]}\n"
         wait_until("the sink reports that it resumes", lambda: notice in sink.said())
         self.assertNotIn("delete", sink.said())
-        self.kill(sink)
+        sink.kill()
         (marker,) = glob.glob(os.path.join(self.dirs[0], ".weft", ".*.since"))
         os.unlink(marker)
         sink = self.sink(1)
@@ -172,8 +166,7 @@ class FilesOfReleasedNode(Files):
     def test_sink_ends_with_its_source(self):
         sink = self.sink(1)
         self.placed(1)
-        sent = self.send(self.nodes[1], joined(FIRST))
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.send_well(self.nodes[1], joined(FIRST))
         self.end_well(sink)
         self.assertEqual(sorted(lines_in(self.dirs[0])), sorted(FIRST))
 
@@ -242,7 +235,7 @@ class ContinuedBatches(Named):
         output.fill()
         program = self.start_program(output.writing)
         for lines in (FIRST, SECOND):
-            self.assertEqual(self.send(self.nodes[1], joined(lines)).returncode, DONE)
+            self.send_well(self.nodes[1], joined(lines))
         self.kill_at_the_end(program)
         self.check_end(self.start_program())
 
@@ -250,7 +243,7 @@ class ContinuedBatches(Named):
         output = Pipe(self)
         output.fill()
         program = self.start_program(output.writing)
-        self.assertEqual(self.send(self.nodes[1], joined(FIRST)).returncode, DONE)
+        self.send_well(self.nodes[1], joined(FIRST))
         source = self.source(self.nodes[1])
         source.write(SECOND)
         wait_until("it runs", lambda: any(stage["records_in"] > len(FIRST)

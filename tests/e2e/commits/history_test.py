@@ -2,23 +2,20 @@
 
 import asyncio
 import glob
-import io
 import os
 import shutil
 import subprocess
 import sys
-import tarfile
 
 import weft
 import weft.aio
-from support import ROOT
 from support.c_programs import CLIENT
 from support.cluster import WEFT, ClusterTest, wait_until
 from support.files import FAST, final_names, lines_in
 from support.flow import Flow
 from support.machine import needs
 from support.programs import DONE, NO, TIMED_OUT, Program, Stories
-from support.released import SECOND, THIRD, released_weft
+from support.released import SECOND, THIRD, released_python, released_weft
 
 LOST = "so it has lost its commit history; start again with a new directory"
 BEHIND = r"the cluster is only at epoch \d+, " + LOST
@@ -49,8 +46,7 @@ class Directories(ClusterTest, Stories):
         node.start()
 
     def put(self, record, stage):
-        sent = self.send(self.node, record + b"\n", stage=stage, timeout=60)
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.send_well(self.node, record + b"\n", stage=stage, timeout=60)
 
     def output(self, *args, stage="out", program=WEFT):
         self.node.weft = program
@@ -93,8 +89,7 @@ class Directories(ClusterTest, Stories):
         return number
 
     def c_reader(self, after=0, stage="c", sources=1):
-        with open(self.path("results.last"), "w", encoding="ascii") as file:
-            file.write(f"{after} 0")
+        self.path("results.last", f"{after} 0")
         reader = subprocess.Popen([CLIENT, "batches", self.node.socket, stage, str(sources),
                                    self.path(stage), self.path("results")],
                                   stdout=subprocess.PIPE, text=True)
@@ -257,17 +252,14 @@ class StoppedNode(Directories):
 @needs("releases")
 class Releases(Directories):
     def write_released_batch(self, record, after):
-        archive = subprocess.run(["git", "-C", ROOT, "archive", THIRD, "clients/python/src"],
-                                 check=True, capture_output=True).stdout
-        with tarfile.open(fileobj=io.BytesIO(archive)) as files:
-            files.extractall(self.path("released"))
+        library = released_python(THIRD, self.path("released"))
         program = """if True:
             import sys, weft
             for batch in weft.connect(sys.argv[1]).batches("python", sys.argv[2], int(sys.argv[3])):
                 print(batch.number, *(record.decode() for record in batch))"""
         reader = self.start_process([sys.executable, "-c", program, self.node.socket,
                                      self.path("python"), str(after)], stdout=subprocess.PIPE,
-                                    env={"PYTHONPATH": self.path("released/clients/python/src")})
+                                    env={"PYTHONPATH": library})
         self.put(record, "python")
         number, received = reader.communicate(timeout=60)[0].split()
         self.assertEqual((reader.returncode, received), (DONE, record))

@@ -125,7 +125,7 @@ class Readers(Output):
         self.sinks_on(self.nodes[0], self.nodes, key="weft:commits")
         self.nodes[0].run("recv", "other", "--commit-to", self.out, "--follow",
                           "--timeout", "100ms")
-        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        self.send_well(self.nodes[0], b"a\n")
         self.assertEqual(lines_in(self.out), [b"a"])
 
 
@@ -149,11 +149,11 @@ class Rotation(Output):
 
     def test_idle_recv_writes_nothing_more_to_the_old_directory(self):
         sink = self.sink("--follow")
-        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        self.send_well(self.nodes[0], b"a\n")
         os.rename(self.out, self.path("old"))
-        self.assertEqual(self.send(self.nodes[0], b"b\n").returncode, DONE)
+        self.send_well(self.nodes[0], b"b\n")
         shutil.rmtree(self.out)
-        self.assertEqual(self.send(self.nodes[0], b"c\n").returncode, DONE)
+        self.send_well(self.nodes[0], b"c\n")
         self.assertEqual((lines_in(self.path("old")), lines_in(self.out)), ([b"a"], [b"c"]))
         wait_until("it is reported", lambda: f"{self.out} was removed" in sink.said())
         self.assertIn(f"earlier files remain in {os.path.realpath(self.path('old'))}\n",

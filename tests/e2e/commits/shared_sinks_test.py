@@ -6,7 +6,6 @@ import re
 from support.cluster import WEFT, agree, wait_until
 from support.files import Files, final_names
 from support.machine import needs
-from support.programs import NO
 from support.released import SECOND, released_weft
 
 
@@ -64,12 +63,10 @@ class SharedSinks(Shared):
         self.shares(1, 3)
         flow = self.flow(3)
         self.commits(self.own_dirs[2])
-        sinks[1].process.kill()
-        sinks[1].wait()
-        count = len(final_names(self.own_dirs[0]))
-        self.commits(self.own_dirs[0], count + 1)
+        sinks[1].kill()
+        self.commits_more(self.own_dirs[0], 2)
         sinks[1] = self.sink(1, self.own_dirs[1])
-        self.commits(self.own_dirs[1], len(final_names(self.own_dirs[1])) + 1)
+        self.commits_more(self.own_dirs[1], 2)
         self.ends(flow, sinks)
         self.check(flow, self.own_dirs[:3])
 
@@ -77,8 +74,7 @@ class SharedSinks(Shared):
         self.sink(1)
         self.shares(1, 1)
         second = self.recv(self.nodes[0])
-        self.assertEqual(second.wait(), NO, second.said())
-        self.assertIn("must all use the same delivery mode", second.said())
+        self.fails_with(second, "must all use the same delivery mode")
 
 
 class RandomEndsOfSharedSinks(Shared):
@@ -114,11 +110,10 @@ class BesideEarlierNodes(Shared):
         flow = self.flow(1)
         for directory in self.own_dirs:
             self.commits(directory, 2)
-        sinks[0].process.kill()
-        sinks[0].wait()
+        sinks[0].kill()
         sinks[0] = self.sink(2, self.own_dirs[0])
         for directory in self.own_dirs:
-            self.commits(directory, len(final_names(directory)) + 1)
+            self.commits_more(directory, 2)
         self.ends(flow, sinks)
         self.check(flow, self.own_dirs)
 
@@ -128,8 +123,7 @@ class BesideEarlierNodes(Shared):
         sinks = [self.sink(1)]
         self.placed(1)
         second = self.sink(1, self.own_dirs[0])
-        self.assertEqual(second.wait(), NO, second.said())
-        self.assertIn("has a sink of", second.said())
+        self.fails_with(second, "has a sink of")
         flow = self.flow(2)
         self.commits(self.dirs[0])
         self.ends(flow, sinks)

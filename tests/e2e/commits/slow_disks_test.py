@@ -29,8 +29,7 @@ class SlowDisks(ClusterTest, Stories, Voters):
         agree(nodes, (1, 2, 3))
         directory = self.path("out")
         self.start_slow_sink(nodes[2], directory)
-        sent = self.send(nodes[1], b"first\n", timeout=TIMEOUT_S)
-        self.assertEqual(sent.returncode, 0, sent.stderr)
+        self.send_well(nodes[1], b"first\n", timeout=TIMEOUT_S)
         wait_until("the record is in a file", lambda: lines_in(directory) == [b"first"], TIMEOUT_S)
 
         wait_until("weft health names the disk", lambda: re.search(

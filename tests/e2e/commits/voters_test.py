@@ -7,7 +7,7 @@ import shutil
 from support.admin import ask, served
 from support.cluster import ClusterTest, agree, wait_until
 from support.disks import on_small_disk
-from support.files import Files, final_names, lines_in
+from support.files import Files, lines_in
 from support.machine import needs
 from support.programs import DONE, NO, TIMED_OUT, Stories
 from support.voters import Voters, commits_of, trouble_of, voters_are
@@ -185,8 +185,7 @@ class LostCommits(VotersTest):
 
     def assert_refused_worker(self, node, name, message):
         worker = self.worker(node, name)
-        self.assertEqual(worker.wait(), NO)
-        self.assertIn(message, worker.said())
+        self.fails_with(worker, message)
 
     def test_partition_and_spool_resume_after_a_forced_recovery(self):
         voter, other = self.start_nodes(2)
@@ -253,8 +252,7 @@ class Faults(VotersTest):
         fault = "cannot commit: this node cannot write to its node.data_dir"
         self.assert_reports(node, "disk", fault)
         os.unlink(filler)
-        source.stdin.close()
-        self.end_well(source, sink)
+        self.end_input(source, sink)
         self.assertEqual(lines_in(files), [b"second"])
         self.assert_repaired(node, fault, "this node can write to its data directory again")
 
@@ -305,7 +303,7 @@ class DefaultCluster(Files):
         voters_are(self.nodes, 1, 2, 3)
         self.nodes[0].freeze()  # Unlike a killed process, it closes no connection.
         agree(self.nodes[1:], (2, 3))
-        self.commits(self.dirs[2], len(final_names(self.dirs[2])))
+        self.commits_more(self.dirs[2])
         self.ends(flow, sinks)
         self.check(flow, self.dirs[1:])
         for node in self.nodes[1:]:

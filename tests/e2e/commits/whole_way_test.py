@@ -58,8 +58,7 @@ class WholeWay(Files):
             self.assertEqual(self.program.wait(LIMIT_S), -signal.SIGKILL, "it has ended before")
             self.program = self.start_program()
         else:
-            self.filters[what].process.kill()
-            self.filters[what].wait()
+            self.filters[what].kill()
             self.filters[what] = self.filter(what)
 
     def kill_node(self, number):
@@ -84,8 +83,7 @@ class WholeWay(Files):
                 self.kill_node(1 + chance.randrange(3))
             elif what != "source":
                 self.kill(what)
-            source.process.kill()
-            source.wait()
+            source.kill()
             self.grow()
         self.assertEqual(self.source(1).wait(), 0)
         expected = collections.Counter()

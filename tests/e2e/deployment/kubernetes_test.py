@@ -42,9 +42,7 @@ class Pods(ClusterTest):
 
     def start(self, *families):
         """The service's name has the addresses of all pods, as a headless one."""
-        key = self.path("weft.key")
-        with open(key, "w", encoding="ascii", opener=lambda p, f: os.open(p, f, 0o600)) as f:
-            f.write(secrets.token_hex(32))
+        key = self.key_file()
         settings = {**manifest_settings(), "security.key_file": key, "admin.token_file": key}
         service, port = settings.pop("cluster.seed").split(":")
         addresses = [family % i for family in families for i in PODS]

@@ -16,7 +16,7 @@ import weft.aio
 from support import ROOT, c_programs
 from support.cluster import ClusterTest
 from support.machine import needs
-from support.programs import DONE, Shared, Stories, joined
+from support.programs import Shared, Stories, joined
 from support.released import FIRST, SECOND, THIRD, released_weft
 from weft import _xxh3
 
@@ -46,8 +46,7 @@ class LibraryKeys(Shared):
         stage = self.stage()
         sinks = [self.recv(self.nodes[0], "--sources", "3", "--workers", "2") for _ in range(2)]
         sinks += [self.recv(node, "--sources", "3") for node in self.nodes[1:]]
-        sent = self.send(self.nodes[0], joined(lines), "--sinks", "3", *flags.split())
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.send_well(self.nodes[0], joined(lines), "--sinks", "3", *flags.split())
         with weft.connect(self.nodes[1].socket).source(stage, key, sinks=3, timeout=30) as source:
             source.send_many(lines[::2])
             source.send_many(iter(lines[1::2]))

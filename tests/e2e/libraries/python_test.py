@@ -348,9 +348,8 @@ class PythonClientOfFailingNodes(ClusterTest):
 
     def test_node_is_found_by_its_configuration(self):
         node = self.cluster.node(1).start()
-        file = self.path("weft.ini")
-        with open(file, "w", encoding="utf-8") as f:
-            f.write(f'[cluster]\nname = x\n\n[Node]\n  socket = "{node.socket}"  ; its path\n')
+        file = self.path("weft.ini",
+                         f'[cluster]\nname = x\n\n[Node]\n  socket = "{node.socket}"  ; its path\n')
         program = "import weft; print(weft.connect().path)"
         for variable, value in (("WEFT_CONFIG", file), ("WEFT_NODE_SOCKET", node.socket)):
             environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY}

@@ -131,8 +131,7 @@ class Asleep(ClusterTest, Stories):
             stage = f"again-{i}"
             sink = self.recv(on, stage=stage)
             self.sinks_on(source, [on], stage=stage)
-            result = self.send(source, joined([b"still", b"here"]), stage=stage)
-            self.assertEqual(result.returncode, DONE, result.stderr)
+            self.send_well(source, joined([b"still", b"here"]), stage=stage)
             self.assertEqual(sink.wait(), DONE, sink.said())
             self.assertEqual(sink.lines(), [b"still", b"here"])
 

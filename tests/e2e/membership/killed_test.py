@@ -4,10 +4,10 @@ The detector would need hours here, so it cannot make these tests pass. tests/si
 and tests/sim/commits/voters_test.c check the times.
 """
 
-import os
 
 from support.checkpoints import COMMITTED, Barriers
 from support.cluster import ClusterTest, agree, wait_until
+from support.files import lines_in
 
 SETTINGS = {"gossip.interval": "500ms", "gossip.min_mean": "1h"}
 
@@ -41,13 +41,7 @@ class Killed(ClusterTest, Barriers):
         source = self.source(nodes[3], "--sinks", "3")
 
         def lines():
-            found = set()
-            for directory in files:
-                for name in os.listdir(directory):
-                    if not name.startswith("."):
-                        with open(os.path.join(directory, name), "rb") as f:
-                            found.update(int(line) for line in f)
-            return found
+            return {int(line) for directory in files for line in lines_in(directory)}
 
         source.write(b"%d" % n for n in range(1000))
         wait_until("the first lines are in files", lambda: len(lines()) == 1000)

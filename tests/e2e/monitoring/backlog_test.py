@@ -11,7 +11,7 @@ from support.c_programs import CLIENT
 from support.cluster import wait_until
 from support.disks import on_small_disk
 from support.machine import needs
-from support.programs import DONE, NO, Program
+from support.programs import NO, Program
 from support.released import THIRD, released_weft
 
 
@@ -43,7 +43,7 @@ class Python(Reports, BusyWorker):
     def test_full_disk_is_reported_until_there_is_room(self):
         disk = self.path("disk")
         program = self.start(0, 2**30, f"{disk}/batches", on_small_disk(disk, 2**16))
-        self.pipes_on(1)
+        self.placed(1)
         self.source(self.nodes[0]).write([b"x" * 1000] * 200)
         self.await_full_disk(f"{disk}/batches")
         os.unlink(f"/proc/{program.pid}/root{disk}/filler")
@@ -71,7 +71,7 @@ class Exceptions(Reports):
             [sys.executable, "-c",
              "import asyncio, sys, weft, weft.aio\npath, stage, directory = sys.argv[1:]\n" + code,
              self.nodes[0].socket, self.stage(), directory], stderr=subprocess.PIPE)
-        self.pipes_on(1)
+        self.placed(1)
         self.source(self.nodes[0]).write([b"a"])
         self.assertIn(b"KeyError", program.communicate(timeout=30)[1])
         self.await_backlog(directory, 1, records=1, is_stale=True)
@@ -88,7 +88,7 @@ class Commands(Reports):
         args = ("--commit-to", self.dirs[0], "--follow", "--partition", "0/1")
         active = self.recv(self.nodes[0], *args)
         self.await_report(self.dirs[0], records=0)
-        self.assertEqual(self.send(self.nodes[0], b"a\nb\n").returncode, DONE)
+        self.send_well(self.nodes[0], b"a\nb\n")
         standby = self.recv(self.nodes[0], *args)
         wait_until("the standby waits", lambda: "waiting for the worker" in standby.said())
         self.await_report(self.dirs[0], kind="recv", records=2, batches=0, partition=0,
@@ -101,7 +101,7 @@ class Commands(Reports):
         disk = self.path("disk")
         recv = self.launch(on_small_disk(disk, 2**16),
                            "recv", self.stage(), "--commit-to", f"{disk}/out")
-        self.pipes_on(1)
+        self.placed(1)
         self.source(self.nodes[0]).write([b"x" * 1000] * 200)
         self.assertEqual(recv.wait(30), NO)
         self.await_full_disk(f"{disk}/out")
@@ -155,7 +155,7 @@ class Partitions(Reports):
 
     def check_lost_directory(self, start):
         worker = start("lost")
-        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        self.send_well(self.nodes[0], b"a\n")
         worker.end()
         shutil.rmtree(self.path("lost"))
         self.await_refusal(start("lost"), "lost", "is at epoch 0, but partition 0/1")

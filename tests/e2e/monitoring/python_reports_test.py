@@ -36,8 +36,7 @@ class Workers(Reports):
         return worker
 
     def feed(self, data):
-        sent = self.send(self.nodes[0], data)
-        self.assertEqual(sent.returncode, 0, sent.stderr)
+        self.send_well(self.nodes[0], data)
 
     def run_worker(self, code):
         """Returns the last line that the worker has printed."""

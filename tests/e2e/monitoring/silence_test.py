@@ -6,7 +6,7 @@ import secrets
 import signal
 import socket
 
-from support.cluster import LIMIT_S, ClusterTest, agree, freeze, wait_until
+from support.cluster import LIMIT_S, ClusterTest, freeze, wait_until
 from support.frames import addr_of
 from support.programs import DONE
 
@@ -40,13 +40,8 @@ class LongWaits(ClusterTest):
             self.assertEqual(node.log().count(cause), 1)
 
     def test_a_rotation_that_waits_for_a_disk(self):
-        file = f"{self.cluster.dir}/weft.key"
-        with open(file, "w", encoding="ascii", opener=lambda p, f: os.open(p, f, 0o600)) as f:
-            f.write(secrets.token_hex(32))
-        nodes = [self.cluster.node(i, **{"security.key_file": file,
-                                         "node.data_dir": f"{self.cluster.dir}/data{i}"}).start()
-                 for i in (1, 2)]
-        agree(nodes, [1, 2])
+        file = self.key_file()
+        nodes = self.start_keyed(2, file)
         a, b = nodes
         os.mkdir(f"{self.cluster.dir}/data2/keys.new")  # where the next keys are written
         rotation = self.spawn(a, "keys", "rotate", "--timeout", "60s")
@@ -68,9 +63,7 @@ class LongWaits(ClusterTest):
 
 class Strangers(ClusterTest):
     def test_each_is_logged_once_with_its_address_and_key(self):
-        file = f"{self.cluster.dir}/weft.key"
-        with open(file, "w", encoding="ascii", opener=lambda p, f: os.open(p, f, 0o600)) as f:
-            f.write(secrets.token_hex(32))
+        file = self.key_file()
         a, b = self.cluster.start(2, **{"security.key_file": file})
         key = secrets.token_hex(8)
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:

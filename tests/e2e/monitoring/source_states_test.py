@@ -86,8 +86,7 @@ class SourceStatesTest(ClusterTest):
 
     def test_spool_with_a_malformed_line_makes_its_stage_fail(self):
         os.mkdir(self.path("spool"))
-        with open(self.path("spool/1.jsonl"), "w") as file:
-            file.write('{"user": 1}\n{"user": 2\n')
+        self.path("spool/1.jsonl", '{"user": 1}\n{"user": 2\n')
         result = self.node.run("send", "s", "--from", self.path("spool"), "--json", "user")
         self.assertEqual(result.returncode, 1, result.stderr)
         wait_until("the fault", lambda: self.stage()["state"] == "failing")

@@ -4,7 +4,7 @@ import os
 import time
 
 from support.cluster import DEFAULT_PHI, agree, wait_until
-from support.flow import Flow, check_done
+from support.flow import Flow
 from support.healing import Healing
 from support.hosts import HostsTest
 from support.machine import needs
@@ -75,7 +75,7 @@ class BesideAnEarlierRelease(Moving):
         agree([*self.nodes, old], [1, 2, 3, 4])
         sink = self.recv(b, stage="again")
         self.sinks_on(old, [b], stage="again")
-        self.assertEqual(self.send(old, b"a\nb\n", stage="again").returncode, DONE)
+        self.send_well(old, b"a\nb\n", stage="again")
         self.assertEqual(sink.wait(), DONE)
         self.assertEqual(sink.lines(), [b"a", b"b"])
 
@@ -108,7 +108,7 @@ class Commits(Moving):
                 len(os.listdir(folder)) for folder in folders) > before + 2)
             time.sleep(1)
         flow.enough.set()
-        check_done(self, [flow, *sinks])
+        self.end_well(flow, *sinks)
         numbers = sorted(flow.numbers(self.committed(folders)))
         self.assertEqual(numbers, list(range(flow.report()["records"])))
         for sink in sinks:

@@ -6,7 +6,7 @@ import shutil
 from support.cluster import WEFT, agree, wait_until
 from support.machine import needs
 from support.pipes import OneNode
-from support.programs import DONE, NO, Program
+from support.programs import DONE, Program
 from support.released import FOURTH, released_weft
 
 
@@ -16,7 +16,7 @@ class Copies(OneNode):
                        "--dir", self.path(directory), "--partition", "0/1", *flags, "--", program)
 
     def feed(self, data, *flags):
-        self.assertEqual(self.send(self.nodes[0], data, *flags).returncode, DONE)
+        self.send_well(self.nodes[0], data, *flags)
 
     def arrives(self, *lines):
         wait_until("the output is committed", lambda: self.lines() == list(lines))
@@ -50,8 +50,7 @@ class Copies(OneNode):
 
     def copy_is_refused(self, *lines, flags=("--follow",)):
         pipe = self.start("copy", flags=flags)
-        self.assertEqual(pipe.wait(), NO)
-        self.assertIn("is an outdated copy", pipe.said())
+        self.fails_with(pipe, "is an outdated copy")
         self.assertIn(f"weft forget partition {self.stage()} 0", pipe.said())
         self.assertEqual(self.lines(), list(lines))
         wait_until("the node shows the refusal", lambda: any(

@@ -4,7 +4,7 @@ import os
 
 from support.cluster import wait_until
 from support.pipes import OneNode
-from support.programs import DONE, NO, Program
+from support.programs import Program
 
 
 class StageNames(OneNode):
@@ -13,8 +13,7 @@ class StageNames(OneNode):
                        "--dir", self.path("pipe"), *args)
 
     def sends(self, stage, data):
-        sent = self.send(self.nodes[0], data, stage=stage)
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.send_well(self.nodes[0], data, stage=stage)
 
     def leaves_a_batch(self, stage):
         pipe = self.pipe_of(stage, "--follow", "--", "false")
@@ -27,8 +26,7 @@ class StageNames(OneNode):
             with self.subTest(own=own):
                 self.leaves_a_batch(own)
                 pipe = self.pipe_of(other, "--", "cat")
-                self.assertEqual(pipe.wait(), NO)
-                self.assertIn("is a batch of another stage", pipe.said())
+                self.fails_with(pipe, "is a batch of another stage")
                 os.rename(self.path("pipe"), self.path("pipe-of-" + own))
 
     def test_stage_with_a_leading_dot_resumes_and_reports_what_it_sets_aside(self):

@@ -108,8 +108,7 @@ class Processes(OneNode):
         pipe = self.run_script(f"{DEAF} | cat")
         (deaf,) = self.started(1)
         self.supervisor_of(pipe.process)
-        pipe.process.kill()
-        pipe.wait()
+        pipe.kill()
         self.end_well(self.pipe(1, "sh", "-c", f"test -e /proc/{deaf} && echo overlap; cat"), sink)
         self.assertEqual(self.lines(), [b"a"])
 

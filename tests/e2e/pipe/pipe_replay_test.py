@@ -18,9 +18,8 @@ class Replay(OneNode):
                     "--dir", self.path(f"pipe{index}"), "--partition", f"{index}/2",
                     "--max-failures", "1", "--",
                     "awk", f"/oops/ {{ exit 3 }} NR > {len(header)} {{ print {index}, $0 }}")
-        sent = self.send(self.nodes[0], joined([*header, *ROWS, b"ada,oops"]), "--name", "first",
-                         *flags)
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.send_well(self.nodes[0], joined([*header, *ROWS, b"ada,oops"]), "--name", "first",
+                       *flags)
         directory = pathlib.Path(self.cluster.dir)
         wait_until("the input is set aside", lambda: list(directory.glob("pipe?/failed/*")))
         [path] = directory.glob("pipe?/failed/*")

@@ -9,7 +9,7 @@ import signal
 from support.cluster import WEFT, freeze, wait_until
 from support.machine import needs
 from support.pipes import OneNode
-from support.programs import NO, Program
+from support.programs import Program
 from support.released import FOURTH, released_weft
 
 # Copies its input, reports that, and then waits for permission to exit.
@@ -63,8 +63,7 @@ class Locks(Standby):
         before = self.contents()
         self.path("old.go", "")
         old.process.send_signal(signal.SIGCONT)
-        self.assertEqual(old.wait(), NO)
-        self.assertIn("another pipe has taken over", old.said())
+        self.fails_with(old, "another pipe has taken over")
         self.assertEqual(self.contents(), before)
         self.start("cat")
         self.feed(b"next\n")
@@ -77,8 +76,7 @@ class Locks(Standby):
         self.feed(b"once\n")
         self.arrives(b"once")
         self.take_over()
-        self.assertEqual(old.wait(), NO)
-        self.assertIn("another pipe has taken over", old.said())
+        self.fails_with(old, "another pipe has taken over")
 
     def test_pipe_whose_output_directory_is_replaced_stops_and_loses_nothing(self):
         self.output()
@@ -90,8 +88,7 @@ class Locks(Standby):
         os.rename(self.path("pipe/out"), self.path("moved"))
         shutil.copytree(self.path("moved"), self.path("pipe/out"))
         self.feed(b"next\n")
-        self.assertEqual(old.wait(), NO)
-        self.assertIn("was replaced; start the pipe again", old.said())
+        self.fails_with(old, "was replaced; start the pipe again")
         self.start("cat")
         self.arrives(b"once", b"next")
 

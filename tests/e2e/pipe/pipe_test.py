@@ -9,7 +9,7 @@ from support.c_programs import CLIENT
 from support.cluster import REPEAT, WEFT, agree, freeze, seeded, wait_until
 from support.machine import needs
 from support.pipes import Piped
-from support.programs import DONE, NO, Program, joined
+from support.programs import DONE, Program, joined
 from support.released import SECOND, released_weft
 
 LINES = 60000
@@ -20,19 +20,17 @@ class Pipes(Piped):
     def test_the_end_of_the_input_passes_through(self):
         sink = self.sink(1, None, "--sources", "2")
         pipes = [self.pipe(n, "sed", "s/^/x/") for n in (2, 3)]
-        self.pipes_on(2, 3)
-        sent = self.send(self.nodes[0], joined(b"%d" % n for n in range(1000)))
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
-        for program in (*pipes, sink):
-            self.assertEqual(program.wait(), DONE, program.said())
+        self.placed(2, 3)
+        self.send_well(self.nodes[0], joined(b"%d" % n for n in range(1000)))
+        self.end_well(*pipes, sink)
         self.assertEqual(sorted(self.lines()), sorted(b"x%d" % n for n in range(1000)))
 
     def test_a_program_that_fails_gets_the_same_records_again(self):
         self.output()
         mark = self.path("works")
         pipe = self.pipe(2, "sh", "-c", f"cat; test -e {mark}", flags=["--follow"])
-        self.pipes_on(2)
-        self.assertEqual(self.send(self.nodes[0], b"a\nb\n").returncode, DONE)
+        self.placed(2)
+        self.send_well(self.nodes[0], b"a\nb\n")
         wait_until("it says so", lambda: "sh exited with 1; retrying" in pipe.said())
         wait_until("info has the error", lambda: any(
             "sh exited with 1; retrying" in status for status in self.status(2)))
@@ -44,8 +42,8 @@ class Pipes(Piped):
 
     def test_info_shows_how_long_the_program_runs(self):
         pipe = self.pipe(2, "sleep", "600")
-        self.pipes_on(2)
-        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        self.placed(2)
+        self.send_well(self.nodes[0], b"a\n")
         wait_until("it has run for a while", lambda: any(
             row.get("status") and row["age_ms"] >= 300
             for row in self.nodes[1].info().get("programs", ())))
@@ -69,7 +67,7 @@ class Pipes(Piped):
         path = self.input(lines)
         sink = self.output()
         pipes = {n: self.pipe(n, "sed", "s/^/x/", flags=flags[n]) for n in (2, 3)}
-        self.pipes_on(2, 3)
+        self.placed(2, 3)
         part = LINES // KILLS
         for kill in range(KILLS):
             with open(path, "wb") as f:
@@ -83,12 +81,10 @@ class Pipes(Piped):
             if what == "source":
                 source.process.kill()
             elif what == "sink":
-                sink.process.kill()
-                sink.wait()
+                sink.kill()
                 sink = self.output()
             else:
-                pipes[number].process.kill()
-                pipes[number].wait()
+                pipes[number].kill()
                 if what == "node":
                     self.restart(self.nodes[number - 1])
                     agree(self.nodes, (1, 2, 3))
@@ -108,15 +104,14 @@ class Programs(Piped):
     def through(self, data, *program, flags=()):
         sink = self.sink(1)
         pipe = self.pipe(2, *program, flags=flags)
-        self.pipes_on(2)
-        self.assertEqual(self.send(self.nodes[0], data).returncode, DONE)
+        self.placed(2)
+        self.send_well(self.nodes[0], data)
         self.end_well(pipe, sink)
         return sorted(self.lines())
 
     def refused(self, sentence, *program):
         pipe = self.pipe(2, *program)
-        self.assertEqual(pipe.wait(), NO)
-        self.assertIn(sentence, pipe.said())
+        self.fails_with(pipe, sentence)
 
     def test_program_that_cannot_start_is_refused(self):
         self.refused("cannot start no-such-program: No such file", "no-such-program")
@@ -126,7 +121,7 @@ class Programs(Piped):
 
     def test_directory_has_one_pipe(self):
         first = self.pipe(2, "cat")
-        self.pipes_on(2)
+        self.placed(2)
         self.refused("each pipe needs its own --dir", "cat")
         self.assertIsNone(first.process.poll())
 
@@ -151,10 +146,9 @@ class Programs(Piped):
         sink = self.sink(1)
         pipe = self.pipe(2, "sh", "-c",
                          "cat; head -c 17000000 /dev/zero | tr '\\0' x; echo; echo b")
-        self.pipes_on(2)
-        self.assertEqual(self.send(self.nodes[0], b"a\n", "--name", "once").returncode, DONE)
-        self.assertEqual(pipe.wait(), NO)
-        self.assertIn("use --skip-long to skip such lines", pipe.said())
+        self.placed(2)
+        self.send_well(self.nodes[0], b"a\n", "--name", "once")
+        self.fails_with(pipe, "use --skip-long to skip such lines")
         self.end_well(self.pipe(2, "false", flags=["--skip-long"]), sink)
         self.assertEqual(self.lines(), [b"a", b"b"])
 
@@ -164,8 +158,8 @@ class Programs(Piped):
         started = self.path("started")
         pipe = self.pipe(2, "sh", "-c", 'trap "exit 0" INT; head -n 1; echo $$ > "$0"; '
                          "for i in $(seq 6000); do sleep 0.01; done", started)
-        self.pipes_on(2)
-        self.assertEqual(self.send(self.nodes[0], b"a\nb\n", "--name", "once").returncode, DONE)
+        self.placed(2)
+        self.send_well(self.nodes[0], b"a\nb\n", "--name", "once")
         wait_until("it has begun", lambda: os.path.exists(started) and os.path.getsize(started))
         freeze(pipe.process)
         with open(started, encoding="ascii") as f:
@@ -180,20 +174,19 @@ class Programs(Piped):
     def test_program_that_ignores_sigterm_is_killed(self):
         started = self.path("started")
         pipe = self.pipe(2, "sh", "-c", 'trap "" TERM; echo > "$0"; exec sleep 100 >&-', started)
-        self.pipes_on(2)
-        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        self.placed(2)
+        self.send_well(self.nodes[0], b"a\n")
         wait_until("it has begun", lambda: os.path.exists(started))
         pipe.process.terminate()
         self.assertEqual(pipe.wait(), -signal.SIGTERM)
 
     def test_end_passes_through_a_pipe_that_is_killed_behind_it(self):
         pipe = self.pipe(2, "cat")
-        self.pipes_on(2)
-        self.assertEqual(self.send(self.nodes[0], b"a\n").returncode, DONE)
+        self.placed(2)
+        self.send_well(self.nodes[0], b"a\n")
         ended = self.path("pipe2/ended")
         wait_until("its input has ended", lambda: os.path.exists(ended))
-        pipe.process.kill()
-        pipe.wait()
+        pipe.kill()
         pipe = self.pipe(2, "cat")
         self.end_well(self.sink(1), pipe)
         self.assertIn(f"resuming an unfinished job in {self.path('pipe2')}\n", pipe.said())
@@ -213,8 +206,7 @@ class PipeOfReleasedNode(Piped):
 
     def test_pipe_says_what_it_needs(self):
         pipe = self.pipe(2, "cat")
-        self.assertEqual(pipe.wait(), NO)
-        self.assertIn("does not support pipes", pipe.said())
+        self.fails_with(pipe, "does not support pipes")
 
     def test_batches_detach_without_a_status(self):
         printed = Pipe(self)
@@ -222,12 +214,11 @@ class PipeOfReleasedNode(Piped):
         self.start_process([CLIENT, "batches", self.nodes[0].socket, self.stage(), "0",
                             self.path("batches"), self.path("results")], stdout=printed.writing,
                            env={"MAX_BYTES": "1"})
-        self.assertEqual(self.send(self.nodes[2], b"a\n").returncode, DONE)
+        self.send_well(self.nodes[2], b"a\n")
         source = self.source(self.nodes[2])
         source.write([b"b"])
         wait_until("the sink is detached", lambda: not any(
             stage["sinks"] for stage in self.nodes[0].info()["stages"]))
         os.read(printed.reading, 1 << 20)
-        source.stdin.close()
-        self.end_well(source)
+        self.end_input(source)
         wait_until("both are counted", lambda: os.path.getsize(self.path("results")) == 4)

@@ -23,7 +23,7 @@ from support.cluster import (
     freeze,
     wait_until,
 )
-from support.flow import Flow, whole
+from support.flow import Flow
 from support.frames import addr_of, frame, hello
 from support.machine import needs
 from support.programs import DONE, Stories
@@ -221,7 +221,7 @@ class Changing(Keys):
     def all_arrived(self, flow, sinks):
         self.assertEqual(flow.finish(), DONE, flow.said())
         self.assertEqual([sink.wait() for sink in sinks], [DONE] * len(sinks))
-        numbers = sorted(n for sink in sinks for n in flow.numbers(whole(sink)))
+        numbers = sorted(n for sink in sinks for n in flow.numbers(sink.lines()))
         self.assertEqual(numbers, list(range(flow.written)))
         self.assertGreater(flow.written, 1000)
 

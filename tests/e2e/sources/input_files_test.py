@@ -3,7 +3,7 @@
 import gzip
 import struct
 
-from support.programs import DONE, NO, Program, Shared, joined
+from support.programs import DONE, Program, Shared, joined
 
 
 def zstd_frame(data):
@@ -14,10 +14,7 @@ def zstd_frame(data):
 
 class InputFiles(Shared):
     def file(self, name, data):
-        path = self.path(f"{self.stage()}-{name}")
-        with open(path, "wb") as f:
-            f.write(data)
-        return path
+        return self.path(f"{self.stage()}-{name}", data)
 
     def send_files(self, *args):
         """Returns the finished `send` and the lines that its sink received."""
@@ -38,15 +35,14 @@ class InputFiles(Shared):
     def test_compressed_standard_input_may_expand_greatly(self):
         lines = [b"x" * 99] * 50000
         sink = self.recv(self.nodes[0])
-        self.assertEqual(self.send(self.nodes[0], gzip.compress(joined(lines))).returncode, DONE)
+        self.send_well(self.nodes[0], gzip.compress(joined(lines)))
         self.end_well(sink)
         self.assertEqual(sink.lines(), lines)
 
     def test_torn_last_line_of_a_truncated_file_is_not_sent(self):
         path = self.file("cut.zst", zstd_frame(b"ann,100\nbob,2500\n")[:-3])
         source, lines = self.send_files(path)
-        self.assertEqual(source.wait(), NO)
-        self.assertIn("truncated", source.said())
+        self.fails_with(source, "truncated")
         self.assertIn(lines, ([], [b"ann,100"]))
 
     def test_quoted_delimiter_before_the_key_is_reported(self):

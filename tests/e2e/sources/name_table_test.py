@@ -18,8 +18,7 @@ class Names(Files):
         return {row["name"]: row for row in node.info().get("commits", {}).get("names", [])}
 
     def send_as(self, number, name, lines):
-        result = self.send(self.nodes[number - 1], joined(lines), "--name", name)
-        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.send_well(self.nodes[number - 1], joined(lines), "--name", name)
 
     def forget(self, number, name, *args):
         return self.nodes[number - 1].run("forget", "source", self.stage(), name, *args)
@@ -54,8 +53,7 @@ class Forget(Names):
         self.assertEqual(refused.returncode, NO)
         self.assertIn("a source on node 2 is using", refused.stderr.decode())
         self.assertEqual(self.forget(3, "no name").returncode, USAGE)
-        source.stdin.close()
-        self.end_well(source)
+        self.end_input(source)
         self.assertEqual(self.forget(3, "import").returncode, DONE)
 
     def test_a_sink_still_counts_a_forgotten_source_as_ended(self):
@@ -115,7 +113,7 @@ class TablesOfEarlierRelease(Names):
             "names": [self.entry(f"more-{n}", node="1", records="0", ended="0")
                       for n in range(16)]})
         self.start_again(upgraded=(1, 2, 3))
-        self.assertEqual(self.send(self.nodes[1], b"b\n").returncode, DONE)
+        self.send_well(self.nodes[1], b"b\n")
         self.assertEqual(len(self.names(self.nodes[1])), TABLE_SIZE)
         self.assertIn("more-1", self.names(self.nodes[1]))
 

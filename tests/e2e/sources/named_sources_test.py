@@ -9,7 +9,7 @@ from support.c_programs import build_example
 from support.cluster import REPEAT, agree, seeded, wait_until
 from support.files import Files, final_names, lines_in
 from support.pages import saved_file
-from support.programs import DONE, NO, Program, joined
+from support.programs import DONE, Program, joined
 
 LINES = 400000
 KILLS = 8 * REPEAT
@@ -18,12 +18,6 @@ import weft
 
 class NamedSources(Files):
     """`weft send --name`."""
-
-    def input(self, lines):
-        path = self.path("input")
-        with open(path, "wb") as f:
-            f.write(joined(lines))
-        return path
 
     def import_at(self, number, path, *args):
         return Program(self, self.nodes[number - 1], "send", self.stage(), path,
@@ -43,14 +37,12 @@ class NamedSources(Files):
         for kill in range(KILLS):
             source = self.import_at(1 + chance.randrange(3), path)
             time.sleep(chance.random())
-            source.process.kill()
-            source.wait()
+            source.kill()
             if kill % 3 == 2:
                 self.restart(self.nodes[0])
                 agree(self.nodes, (1, 2, 3))
         self.assertEqual(self.import_at(2, path).wait(), DONE)
-        for sink in sinks:
-            self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(*sinks)
         self.assertEqual(self.committed(), lines)
 
     def test_an_input_that_is_committed_needs_no_sink(self):
@@ -61,8 +53,7 @@ class NamedSources(Files):
         self.assertEqual(sink.wait(), DONE, sink.said())
         self.assertEqual(self.import_at(3, path).wait(), DONE)
         shorter = self.import_at(1, self.input([b"a"]))
-        self.assertEqual(shorter.wait(), NO)
-        self.assertIn("shorter than the 6 committed bytes", shorter.said())
+        self.fails_with(shorter, "shorter than the 6 committed bytes")
         self.assertEqual(self.committed(), [b"a", b"b", b"c"])
 
     def test_a_source_killed_before_its_end_ends_later(self):
@@ -96,8 +87,7 @@ class NamedSources(Files):
             self.placed(1)
             source = self.import_at(2, path, "--csv", "--key-field", "id")
             self.assertEqual(source.wait(), DONE, source.said())
-            sink.process.kill()
-            sink.wait()
+            sink.kill()
         # A commit may fall between the two records, and each file has its own header.
         files = sum(len(final_names(d)) for d in self.dirs if os.path.isdir(d))
         self.assertEqual(self.committed(), [b"1,a", b"2,b"] + [b"id,name"] * files)

@@ -115,8 +115,7 @@ class Endings(Import):
         wait_until("the log is being read", lambda: self.offset_in(send, self.path("log")) > 0)
         os.truncate(self.path("log"), 0)
         self.node.thaw()
-        self.assertEqual(send.wait(), NO, send.said())
-        self.assertIn("was truncated while it was being read", send.said())
+        self.fails_with(send, "was truncated while it was being read")
         self.assertEqual([line for line in lines_in(self.out) if not line.endswith(b".")], [])
 
     @staticmethod

@@ -28,9 +28,7 @@ class Spool(Files):
         os.mkdir(self.spool)
 
     def put(self, name, lines):
-        path = self.path(name)
-        with open(path, "wb") as f:
-            f.write(joined(lines))
+        path = self.path(name, joined(lines))
         os.rename(path, os.path.join(self.spool, name))
 
     def left(self):
@@ -63,8 +61,7 @@ class Spool(Files):
             lines += more
             source = self.send_from(1 + chance.randrange(3), "--follow")
             time.sleep(chance.random())
-            source.process.kill()
-            source.wait()
+            source.kill()
         source = self.send_from(1)
         self.assertEqual(source.wait(), DONE, source.said())
         self.assertEqual(lines_in(self.dirs[1]), lines)
@@ -120,12 +117,11 @@ class Spool(Files):
 
     def test_file_that_was_removed_half_way_takes_no_lines_of_the_next(self):
         self.sink(2, None, "--follow")
-        self.assertEqual(self.send(self.nodes[0], b"1\n2\n", "--name", "n").returncode, DONE)
+        self.send_well(self.nodes[0], b"1\n2\n", "--name", "n")
         self.put(f".sent-{0:020}-{1:020}", [b"1"])  # the file with "2" is gone
         self.put("next", [b"3", b"4"])
         source = self.send_from(1, "--name", "n")
-        self.assertEqual(source.wait(), NO)
-        self.assertIn("1 of its records are committed; run the command again", source.said())
+        self.fails_with(source, "1 of its records are committed; run the command again")
         self.end_well(self.send_from(1, "--name", "n"))
         self.assertEqual(lines_in(self.dirs[1]), [b"1", b"2", b"3", b"4"])
 
@@ -316,8 +312,7 @@ class Spool(Files):
         with open(other_name, "ab") as f:
             f.write(b"2\n")
         self.sink(2, None, "--follow")
-        self.assertEqual(source.wait(), NO, source.said())
-        self.assertIn("/a was modified while it was being sent", source.said())
+        self.fails_with(source, "/a was modified while it was being sent")
         self.assertEqual([name[:6] for name in self.left()], [".kept-"])
 
     def test_file_that_is_overwritten_or_opened_after_it_was_taken_is_kept(self):
@@ -381,7 +376,7 @@ class Spool(Files):
 
     def test_committed_file_that_grows_between_two_commands_is_kept(self):
         self.sink(2, None, "--follow")
-        self.assertEqual(self.send(self.nodes[0], b"1\n2\n", "--name", "n").returncode, DONE)
+        self.send_well(self.nodes[0], b"1\n2\n", "--name", "n")
         first, second = self.leave_taken((0, 1, [b"1"]), (1, 2, [b"2", b"3"]))
         while os.stat(first).st_mtime_ns <= os.stat(second).st_ctime_ns or \
                 os.stat(first).st_size == 2:
@@ -399,8 +394,7 @@ class Spool(Files):
         os.mkdir(self.path("new"))
         self.path(f"new/.sent-{0:020}-{1:020}", "1\n")
         os.rename(self.path("new"), self.spool)
-        self.assertEqual(source.wait(), NO)
-        self.assertIn("run the command again to resume them", source.said())
+        self.fails_with(source, "run the command again to resume them")
         self.send_from(1, "--follow", "--name", "n")
         self.arrives([b"1"])
 
@@ -419,8 +413,7 @@ class Spool(Files):
         self.assertEqual(os.listdir(self.spool + ".old"), [])
         self.assertEqual(source.said().count("was removed or renamed"), 2)
         self.put("last", [b"last"])
-        source.process.kill()
-        source.wait()
+        source.kill()
         self.end_well(self.send_from(1))
         self.arrives([*lines, b"last"])
 
@@ -443,6 +436,5 @@ class Spool(Files):
         first = self.send_from(1, "--follow")
         wait_until("it has begun", lambda: ".source" in os.listdir(self.spool))
         second = self.send_from(2)
-        self.assertEqual(second.wait(), NO)
-        self.assertIn("another command is already sending the files", second.said())
+        self.fails_with(second, "another command is already sending the files")
         self.assertIsNone(first.process.poll())

@@ -31,7 +31,6 @@ from support.flow import (
     Flow,
     check_cut,
     check_cuts,
-    check_done,
     check_owners,
     check_whole,
     committed,
@@ -138,7 +137,7 @@ class Asking(Shared):
         after = self.barrier(self.nodes[0])
         self.assertEqual(int(after["epoch"]), int(answer["epoch"]) + 1)
         source.stdin.close()
-        check_done(self, (source, slow))
+        self.end_well(source, slow)
         self.assertEqual(slow.lines(), lines)
         self.assertEqual([(m.epoch, m.outcome, m.records) for m in marks(slow.said())],
                          [(int(after["epoch"]), "committed", len(lines))])
@@ -175,7 +174,7 @@ class Cuts(Shared):
         time.sleep(0.2)
         for flow in flows:
             flow.enough.set()  # a sink answers all its sources at once
-        check_done(self, [*flows, *sinks])
+        self.end_well(*flows, *sinks)
         check_whole(self, flows, sinks)
         check_owners(self, sinks)
         self.assertEqual(len(check_cuts(self, flows, sinks)), 5)
@@ -184,12 +183,6 @@ class Cuts(Shared):
         self.assertTrue(all(0 < n < f.written for n, f in zip(before, flows)))
         self.assertEqual({f.report()["committed_epoch"] for f in flows}, {answer["epoch"]})
         check_cut(self, flows, sinks, int(answer["epoch"]), before)
-
-    def finish(self, flow):
-        flow.enough.set()
-        code = flow.wait()
-        self.assertEqual(code, 0, flow.said())
-        return code
 
     def test_a_cut_through_full_windows(self):
         """The sink reads slowly: the records before the cut wait, the barrier
@@ -206,8 +199,8 @@ class Cuts(Shared):
         print(f"    epoch {answer['epoch']}: {answer['duration_us']} µs", flush=True)
         before = self.committed_records(sink, int(answer["epoch"]))
         wait_until("lines follow the cut", lambda: flow.written > before)
-        self.finish(flow)
-        check_done(self, [sink])
+        self.assertEqual(flow.finish(), 0, flow.said())
+        self.end_well(sink)
         reader.join()
         check_whole(self, [flow], [sink])
         check_cut(self, [flow], [sink], int(answer["epoch"]), [before])
@@ -240,9 +233,9 @@ class Cuts(Shared):
         self.assertEqual([sink[0] for sink in self.place()["sinks"]], ["1", "2", "3"])
         self.barrier(self.nodes[0])
         time.sleep(0.2)
-        self.finish(flow)
+        self.assertEqual(flow.finish(), 0, flow.said())
         sinks = [*early, late]
-        check_done(self, sinks)
+        self.end_well(*sinks)
         self.assertEqual([m.records for m in committed(late.said()) if m.epoch == int(epoch)], [0])
         check_whole(self, [flow], sinks)
         check_owners(self, sinks)
@@ -263,7 +256,7 @@ class OneAndFive(ClusterTest, Barriers):
         self.flowing([flow], [sink])
         epoch = int(self.barrier(node)["epoch"])
         flow.finish()
-        check_done(self, (flow, sink))
+        self.end_well(flow, sink)
         check_whole(self, [flow], [sink])
         check_cut(self, [flow], [sink], epoch, [flow.report()["committed_records"]])
 
@@ -360,7 +353,7 @@ class Sick(ClusterTest, Barriers):
         self.two_lost(nodes)
         epoch = int(self.barrier(nodes[0])["epoch"])
         flow.finish()
-        check_done(self, (flow, *sinks))
+        self.end_well(flow, *sinks)
         check_whole(self, [flow], sinks)
         check_cut(self, [flow], sinks, epoch, [flow.report()["committed_records"]])
 
@@ -384,7 +377,7 @@ class Sick(ClusterTest, Barriers):
         wait_until("more lines come", lambda: flow.written > before + 5000)
         nodes[2].signal(signal.SIGCONT)
         flow.enough.set()
-        check_done(self, (flow, *sinks))
+        self.end_well(flow, *sinks)
         check_whole(self, [flow], sinks)
         self.assertLess(max(flow.numbers(sinks[1].lines())), before)
         self.assertEqual(flow.report()["committed_records"], before)
@@ -540,7 +533,7 @@ class Leaving(ClusterTest, Barriers):
         flow = self.flow(nodes[source_on], "--sinks", "3")
         self.flowing([flow], sinks)
         self.assertEqual(nodes[leaving].stop(), 0)
-        check_done(self, [sinks[leaving]])
+        self.end_well(sinks[leaving])
         self.assertIsNone(flow.process.poll(), flow.said())
         others = [n for i, n in enumerate(nodes) if i != leaving]
         agree(others, [n.number for n in others])
@@ -548,7 +541,7 @@ class Leaving(ClusterTest, Barriers):
         self.assertEqual(len(answer["participants"]), 2)
         time.sleep(0.2)
         flow.finish()
-        check_done(self, (flow, *sinks))
+        self.end_well(flow, *sinks)
         check_whole(self, [flow], sinks)
         check_owners(self, sinks)
         check_cuts(self, [flow], sinks)
@@ -589,7 +582,7 @@ class Leaving(ClusterTest, Barriers):
         node.signal(signal.SIGTERM)
         wait_until("it drains", lambda: node.info()["state"] == "draining")
         flow.finish()
-        check_done(self, (flow, sink))
+        self.end_well(flow, sink)
         check_whole(self, [flow], [sink])
         self.assertEqual(node.process.wait(LIMIT_S), 0)
 

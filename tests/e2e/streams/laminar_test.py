@@ -4,6 +4,7 @@ recorded here, byte for byte, by a LaminarDB peer of paper."""
 
 import contextlib
 import os
+import pathlib
 import re
 import socket
 import struct
@@ -85,20 +86,8 @@ class PeerOfPaper(ClusterTest):
     def recv(self, node):
         path = self.path(f"raw{len(os.listdir(self.cluster.dir))}")
         with open(path, "wb") as out:
-            program = node.spawn("recv", "laminar", "--raw", "--follow", stdout=out)
-        self.addCleanup(program.stderr.close)
-        self.addCleanup(program.wait)
-        self.addCleanup(program.kill)
-        return path
-
-    @staticmethod
-    def size(path):
-        return os.stat(path).st_size
-
-    @staticmethod
-    def bytes_of(path):
-        with open(path, "rb") as f:
-            return f.read()
+            self.spawn(node, "recv", "laminar", "--raw", "--follow", stdout=out)
+        return pathlib.Path(path)
 
     def silent(self, s, seconds):
         """Nothing comes back; a Weft peer would have pinged meanwhile."""
@@ -132,8 +121,8 @@ class PeerOfPaper(ClusterTest):
         for i, body in enumerate(bodies):
             s.sendall(frame(VNODE_DATA, struct.pack("<I", 7 + i) + body))
         expected = b"".join(raw_in(PEER, 7 + i, body) for i, body in enumerate(bodies))
-        wait_until("the sink has it", lambda: self.size(path) == len(expected))
-        self.assertEqual(self.bytes_of(path), expected)
+        wait_until("the sink has it", lambda: path.stat().st_size == len(expected))
+        self.assertEqual(path.read_bytes(), expected)
         self.silent(s, 3)
         s.sendall(frame(0x7F, b"no such tag"))
         s.settimeout(LIMIT_S)
@@ -159,8 +148,8 @@ class PeerOfPaper(ClusterTest):
         self.assertIn("unread", [peer["state"] for peer in info["shuffle"]["peers"]])
         path = self.recv(node)
         one = raw_in(PEER, 3, body)
-        wait_until("the sink has all of it", lambda: self.size(path) >= pushed * len(one))
-        self.assertEqual(self.bytes_of(path)[:pushed * len(one)], pushed * one)
+        wait_until("the sink has all of it", lambda: path.stat().st_size >= pushed * len(one))
+        self.assertEqual(path.read_bytes()[:pushed * len(one)], pushed * one)
 
     def test_the_largest_frame_comes_with_the_default_memory(self):
         node, _ = self.start()
@@ -171,8 +160,8 @@ class PeerOfPaper(ClusterTest):
         s.sendall(hello(PEER))  # due soon after the connection
         s.sendall(largest)
         expected = raw_in(PEER, 3, body)
-        wait_until("the sink has it", lambda: self.size(path) == len(expected))
-        self.assertTrue(self.bytes_of(path) == expected)
+        wait_until("the sink has it", lambda: path.stat().st_size == len(expected))
+        self.assertTrue(path.read_bytes() == expected)
 
     def test_a_connection_that_breaks_leaves_a_range(self):
         """The peer reads a little, and is gone with the rest unread."""

@@ -8,7 +8,7 @@ from support.checkpoints import FAST
 from support.cluster import ClusterTest, agree
 from support.files import Files, lines_in
 from support.machine import needs
-from support.programs import DONE, NO, Stories, joined
+from support.programs import NO, Stories, joined
 from support.released import FIRST, SECOND, released_weft
 
 MIB = 1 << 20
@@ -28,9 +28,7 @@ class LargeRecords(ClusterTest, Stories):
     def carry(self, nodes, lines):
         sinks = [self.recv(node) for node in nodes[1:]]
         self.sinks_on(nodes[0], nodes[1:])
-        sent = self.send(nodes[0], joined(lines), "--key-field", "1",
-                         "--sinks", str(len(sinks)))
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.send_well(nodes[0], joined(lines), "--key-field", "1", "--sinks", str(len(sinks)))
         came = []
         self.end_well(*sinks)
         for sink in sinks:
@@ -79,8 +77,7 @@ class LargeRecordsInFiles(Files):
         sinks = [self.sink(1), self.sink(2)]
         self.placed(1, 2)
         lines = lines_of_sizes(SIZES)
-        sent = self.send(self.nodes[2], joined(lines), "--key-field", "1", "--sinks", "2")
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.send_well(self.nodes[2], joined(lines), "--key-field", "1", "--sinks", "2")
         self.end_well(*sinks)
         came = [line for directory in self.dirs[:2] for line in lines_in(directory)]
         self.assertEqual(sorted(map(hash, came)), sorted(map(hash, lines)))

@@ -50,22 +50,21 @@ class PlainSinks(Shared, Shares):
         self.attached(self.nodes[0], 3)
         self.attached(self.nodes[1], 2)
         lines = [*words(50000), b"long" * 500000]
-        self.assertEqual(self.send(self.nodes[0], joined(lines), "--sinks", "2").returncode, DONE)
+        self.send_well(self.nodes[0], joined(lines), "--sinks", "2")
         self.end_well(*sinks)
         self.check_shares([sink.lines() for sink in sinks], lines)
         self.assertTrue(all(sink.lines() and not sink.said() for sink in sinks))
 
     def test_csv(self):
         sinks = [self.recv(self.nodes[i % 2], "--workers", "2") for i in range(4)]
-        sent = self.send(self.nodes[0], joined([HEADER, *ROWS]), "--sinks", "2", *CSV)
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.send_well(self.nodes[0], joined([HEADER, *ROWS]), "--sinks", "2", *CSV)
         self.assertEqual(self.check_rows(sinks), 4)
 
     def test_json(self):
         sinks = [self.recv(self.nodes[1], "--workers", "3") for _ in range(3)]
         lines = [b'{"n":%d,"user":"u%d"}' % (i, i % 100) for i in range(5000)]
         lines.append(b'{"user":"u1","n":"%s"}' % (b"long" * 100000))
-        self.assertEqual(self.send(self.nodes[0], joined(lines), "--json", "user").returncode, DONE)
+        self.send_well(self.nodes[0], joined(lines), "--json", "user")
         self.end_well(*sinks)
         self.check_shares([s.lines() for s in sinks], lines, lambda r: json.loads(r)["user"])
 
@@ -103,8 +102,7 @@ class PlainSinks(Shared, Shares):
         restart()
         for flags, why in (("2", "limit of 2 sinks"), ("3", "a different number of workers")):
             further = self.recv(self.nodes[1], "--workers", flags, "--follow")
-            self.assertEqual(further.wait(), NO)
-            self.assertIn(why, further.said())
+            self.fails_with(further, why)
         source = self.source(self.nodes[0])
         source.write(words(1000))
         wait_until("all are there", lambda: sum(len(s.lines()) for s in sinks) == 1000)
@@ -112,7 +110,7 @@ class PlainSinks(Shared, Shares):
         restart()
         self.assertEqual(source.wait(), NO)
         wait_until("the other says why", lambda: "another sink on this node" in sinks[0].said())
-        self.assertEqual(self.send(self.nodes[0], joined(words(1000))).returncode, DONE)
+        self.send_well(self.nodes[0], joined(words(1000)))
         self.assertTrue(sinks[1].lines())
 
     def test_python_workers(self):
@@ -122,7 +120,7 @@ class PlainSinks(Shared, Shares):
                    for _ in range(2)]
         for worker in workers:
             self.addCleanup(worker.kill)
-        self.assertEqual(self.send(self.nodes[0], joined(words(2000))).returncode, DONE)
+        self.send_well(self.nodes[0], joined(words(2000)))
         shares = [worker.communicate(timeout=60)[0].split() for worker in workers]
         self.check_shares(shares, words(2000))
         self.assertTrue(all(shares))
@@ -146,8 +144,7 @@ class PlainSinks(Shared, Shares):
         first.process.kill()
         self.attached(self.nodes[1], 1)
         source.write(words(1000))
-        source.stdin.close()
-        self.end_well(source, second)
+        self.end_input(source, second)
         self.assertEqual(second.lines()[-1000:], words(1000))
 
     def test_a_killed_sink_with_records_fails_the_source(self):
@@ -165,8 +162,7 @@ class PlainSinks(Shared, Shares):
         self.recv(self.nodes[1], "--follow")
         self.attached(self.nodes[1], 1)
         second = self.recv(self.nodes[1])
-        self.assertEqual(second.wait(), NO)
-        self.assertIn("use the same for all", second.said())
+        self.fails_with(second, "use the same for all")
         self.recv(self.nodes[1], "--follow")
         self.attached(self.nodes[1], 2)
 
@@ -183,8 +179,7 @@ class BesideEarlierReleases(ClusterTest, Shares):
     def test_their_sinks_get_records_without_hashes(self):
         sinks = [self.recv(self.new, "--workers", "2") for _ in range(2)]
         sinks += [self.recv(node) for node in self.old]
-        sent = self.send(self.new, joined([HEADER, *ROWS]), "--sinks", "3", *CSV)
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.send_well(self.new, joined([HEADER, *ROWS]), "--sinks", "3", *CSV)
         self.assertEqual(self.check_rows(sinks), 4)
 
     def test_their_records_go_to_the_first_sink(self):
@@ -192,8 +187,7 @@ class BesideEarlierReleases(ClusterTest, Shares):
         source = self.source(self.old[1], *CSV)
         source.write([HEADER, *ROWS])
         wait_until("a sink says why", lambda: "an older version of Weft" in sinks[0].said())
-        source.stdin.close()
-        self.end_well(source)
+        self.end_input(source)
         self.assertEqual(self.check_rows(sinks), 1)
 
     def test_their_commands_share_a_new_node(self):
@@ -204,5 +198,5 @@ class BesideEarlierReleases(ClusterTest, Shares):
             sinks.append(self.recv(self.new))
         self.new.weft = weft
         self.attached(self.new, 2)
-        self.assertEqual(self.send(self.new, joined([HEADER, *ROWS]), *CSV).returncode, DONE)
+        self.send_well(self.new, joined([HEADER, *ROWS]), *CSV)
         self.assertEqual(self.check_rows(sinks), 2)

@@ -24,7 +24,7 @@ class FirstContact(ClusterTest, Stories):
         self.sinks_on(a, [b])
         self.assertEqual(self.connections(), [0, 0, 0])
         start = time.monotonic()
-        self.assertEqual(self.send(a, b"loom\n").returncode, DONE)
+        self.send_well(a, b"loom\n")
         print(f"    first contact: {1000 * (time.monotonic() - start):.0f} ms", flush=True)
         self.assertEqual(sink.wait(), DONE)
         self.assertEqual(sink.lines(), [b"loom"])
@@ -36,7 +36,7 @@ class FirstContact(ClusterTest, Stories):
     def test_a_peer_that_comes_back_elsewhere_is_found_again(self):
         a, b, c = self.cluster.start(3, **FAST)
         sink = self.recv(b)
-        self.assertEqual(self.send(a, b"first\n").returncode, DONE)
+        self.send_well(a, b"first\n")
         self.assertEqual(sink.wait(), DONE)
         was = b.info()["shuffle"]["addr"]
         b.kill()
@@ -44,7 +44,7 @@ class FirstContact(ClusterTest, Stories):
         agree([a, again, c], [1, 2, 3])
         self.assertNotEqual(again.info()["shuffle"]["addr"], was)
         sink = self.recv(again)
-        self.assertEqual(self.send(a, b"second\n").returncode, DONE)
+        self.send_well(a, b"second\n")
         self.assertEqual(sink.wait(), DONE)
         self.assertEqual(sink.lines(), [b"second"])
 
@@ -86,8 +86,7 @@ class BrokenConnections(ClusterTest, Stories):
             wait_until(
                 "the stream goes on", lambda: len(sink.lines()) == 1500 + 500 * round_
             )
-        source.stdin.close()
-        self.end_well(source, sink)
+        self.end_input(source, sink)
         self.assertEqual(sink.lines(), words(1000) + 3 * words(500))
 
     def test_what_was_not_confirmed_is_sent_again(self):
@@ -100,8 +99,7 @@ class BrokenConnections(ClusterTest, Stories):
         )
         proxy.break_all()
         proxy.release()
-        source.stdin.close()
-        self.end_well(source, sink)
+        self.end_input(source, sink)
         self.assertEqual(sink.lines(), words(1000) + words(700))
 
     def test_a_sink_that_cannot_be_reached_any_more(self):
@@ -135,16 +133,14 @@ class BrokenConnections(ClusterTest, Stories):
         wait_until("it is given up", lambda: proxy.accepted == 2)
         self.assertGreater(time.monotonic() - start, 2)
         proxy.release()
-        source.stdin.close()
-        self.end_well(source, sink)
+        self.end_input(source, sink)
         self.assertEqual(sink.lines(), words(1000) + words(300))
 
     def test_an_idle_stream_outlives_the_silence(self):
         a, _, proxy, source, sink = self.started(**{"shuffle.peer_timeout": "3s"})
         time.sleep(7)
         source.write(words(300))
-        source.stdin.close()
-        self.end_well(source, sink)
+        self.end_input(source, sink)
         self.assertEqual(proxy.accepted, 1)
 
     def test_a_peer_that_accepts_and_says_nothing(self):
@@ -158,7 +154,7 @@ class BrokenConnections(ClusterTest, Stories):
         self.assertGreater(a.info()["shuffle"]["dropped"]["greet_late"], 0)
         proxy.break_all()
         proxy.release()
-        self.assertEqual(self.send(a, b"b\n").returncode, DONE)
+        self.send_well(a, b"b\n")
         self.assertEqual(sink.wait(), DONE)
         self.assertEqual(sink.lines(), [b"b"])
 
@@ -195,29 +191,17 @@ class EndsOfNodes(ClusterTest, Stories):
     def test_the_node_of_a_source_is_killed(self):
         (a, b, c), source, sinks = self.running()
         a.kill()
-        self.assertEqual(source.wait(), NO)
-        self.assertIn("the node closed the connection", source.said())
-        total = 0
-        for sink in sinks:
-            self.assertEqual(sink.wait(), NO)
-            self.assertEqual(self.lost(sink.said()), [(1, len(sink.lines()))])
-            total += len(sink.lines())
-        self.assertEqual(total, 1000)
+        self.fails_with(source, "the node closed the connection")
+        self.check_lost(sinks, 1000)
 
     def test_sigterm_at_the_node_of_a_source(self):
         (a, b, c), source, sinks = self.running()
         start = time.monotonic()
         self.assertEqual(a.stop(), DONE)
         self.assertGreater(time.monotonic() - start, 5)
-        self.assertEqual(source.wait(), NO)
-        self.assertIn("node 1 is shutting down", source.said())
+        self.fails_with(source, "node 1 is shutting down")
         self.assertEqual(self.counts(source.said()), (0, 1000))
-        total = 0
-        for sink in sinks:
-            self.assertEqual(sink.wait(), NO)
-            self.assertEqual(self.lost(sink.said()), [(1, len(sink.lines()))])
-            total += len(sink.lines())
-        self.assertEqual(total, 1000)
+        self.check_lost(sinks, 1000)
 
     def test_sigterm_at_the_node_of_a_sink(self):
         """Its keys move to the other one at a checkpoint."""
@@ -245,8 +229,7 @@ class EndsOfNodes(ClusterTest, Stories):
         wait_until("what runs goes on", lambda: len(leaving.lines()) == 1500)
         stopper.join()
         self.assertEqual(b.process.returncode, DONE)
-        self.assertEqual(source.wait(), NO)
-        self.assertIn("node 2", source.said())
+        self.fails_with(source, "node 2")
         self.assertEqual(self.counts(source.said()), (0, 1500))
         self.assertEqual(leaving.wait(), NO)
 
@@ -254,8 +237,7 @@ class EndsOfNodes(ClusterTest, Stories):
         (a, b, _), source, (leaving,) = self.running(at=(1,))
         stopper = self.draining(a, b)
         source.write(words(500))
-        source.stdin.close()
-        self.end_well(source, leaving)
+        self.end_input(source, leaving)
         self.assertEqual(len(leaving.lines()), 1500)
         stopper.join()
         self.assertEqual(b.process.returncode, DONE)

@@ -83,7 +83,7 @@ class EveryLineOnce(Shared):
     def test_order_is_kept_on_the_way_to_a_sink(self):
         sink = self.recv(self.nodes[1])
         sent = [b"%d" % i for i in range(50000)]
-        self.assertEqual(self.send(self.nodes[0], joined(sent)).returncode, DONE)
+        self.send_well(self.nodes[0], joined(sent))
         self.assertEqual(sink.wait(), DONE)
         self.assertEqual(sink.lines(), sent)
 
@@ -91,8 +91,7 @@ class EveryLineOnce(Shared):
         sinks = [self.recv(n) for n in self.nodes]
         self.sinks_on(self.nodes[2], self.nodes)
         sent = words(5000)
-        result = self.send(self.nodes[2], joined(sent), "--sinks", "3", "-o", "json")
-        self.assertEqual(result.returncode, DONE, result.stderr)
+        result = self.send_well(self.nodes[2], joined(sent), "--sinks", "3", "-o", "json")
         report = json.loads(result.stdout)
         self.assertEqual(report["records"], 5000)
         self.assertEqual(report["confirmed"], 5000)
@@ -105,10 +104,8 @@ class EveryLineOnce(Shared):
     def test_a_key_field_decides_the_owner(self):
         sinks = [self.recv(n) for n in self.nodes]
         sent = [b"%d,k%d,%d" % (i, i % 53, i) for i in range(4000)] + [b"no field"]
-        result = self.send(
-            self.nodes[0], joined(sent), "--sinks", "3", "--key-field", "2", "--delimiter", ","
-        )
-        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.send_well(self.nodes[0], joined(sent), "--sinks", "3", "--key-field", "2",
+                       "--delimiter", ",")
         outputs = []
         for sink in sinks:
             self.assertEqual(sink.wait(), DONE)
@@ -128,8 +125,7 @@ class KeysInFiles(Shared):
         """What each node's sink wrote, and what the source said."""
         stage = f"{self.stage()}-{name}"
         sinks = [self.recv(n, stage=stage) for n in self.nodes]
-        result = self.send(self.nodes[0], data, "--sinks", "3", *args, stage=stage)
-        self.assertEqual(result.returncode, DONE, result.stderr)
+        result = self.send_well(self.nodes[0], data, "--sinks", "3", *args, stage=stage)
         self.end_well(*sinks)
         return [sink.out().decode(errors="replace") for sink in sinks], result.stderr.decode()
 
@@ -193,16 +189,13 @@ class KeysInFiles(Shared):
             with self.subTest(name):
                 sink = self.recv(self.nodes[1], "--sources", "2", stage=name)
                 for node, data in zip(self.nodes, (first, second)):
-                    sent = self.send(node, data, "--csv", "--key-field", "customer", stage=name)
-                    self.assertEqual(sent.returncode, DONE, sent.stderr)
+                    self.send_well(node, data, "--csv", "--key-field", "customer", stage=name)
                 self.end_well(sink)
                 self.assertEqual(joined(sink.lines()), first + second)
                 self.assertEqual("has different columns" in sink.said(), is_other, sink.said())
 
     def test_a_wrong_column_of_a_file_is_reported_before_any_sink_is_there(self):
-        path = self.path("towns.csv")
-        with open(path, "w", encoding="utf-8") as f:
-            f.write("id,town\n1,a\n")
+        path = self.path("towns.csv", "id,town\n1,a\n")
         result = self.nodes[0].run("send", self.stage(), path, "--csv", "--key-field", "city")
         self.assertEqual(result.returncode, NO)
         self.assertIn('no column "city"; its columns are "id", "town"', result.stderr.decode())
@@ -231,8 +224,7 @@ class KeysInFiles(Shared):
 class Lines(Shared):
     def carried(self, data, *args):
         sink = self.recv(self.nodes[1], *args)
-        result = self.send(self.nodes[0], data)
-        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.send_well(self.nodes[0], data)
         self.assertEqual(sink.wait(), DONE, sink.said())
         return sink.out()
 
@@ -337,7 +329,7 @@ class Waiting(Shared):
     def test_sources_in_turn_end_one_by_one(self):
         sink = self.recv(self.nodes[1], "--sources", "2")
         for line in (b"a", b"b"):
-            self.assertEqual(self.send(self.nodes[0], line + b"\n").returncode, DONE)
+            self.send_well(self.nodes[0], line + b"\n")
         self.assertEqual(sink.wait(), DONE, sink.said())
         self.assertEqual(sink.lines(), [b"a", b"b"])
 
@@ -365,7 +357,7 @@ class Waiting(Shared):
     def test_a_follower_takes_one_source_after_another(self):
         sink = self.recv(self.nodes[1], "--follow")
         for i in range(3):
-            self.assertEqual(self.send(self.nodes[i], b"%d\n" % i).returncode, DONE)
+            self.send_well(self.nodes[i], b"%d\n" % i)
         self.assertEqual(sink.lines(), [b"0", b"1", b"2"])
         self.assertIsNone(sink.process.poll())
 
@@ -381,15 +373,6 @@ class EndsOfPrograms(Shared):
             "its lines are there", lambda: sum(len(r.lines()) for r in receivers) == count
         )
         return source, receivers
-
-    def check_lost(self, receivers, count):
-        """Each sink kept what came, and says how much of the source that was."""
-        total = 0
-        for receiver in receivers:
-            self.assertEqual(receiver.wait(), NO)
-            self.assertEqual(self.lost(receiver.said()), [(1, len(receiver.lines()))])
-            total += len(receiver.lines())
-        self.assertEqual(total, count)
 
     def test_a_source_that_is_killed(self):
         source, receivers = self.running(sinks=2)
@@ -452,8 +435,7 @@ class EndsOfPrograms(Shared):
         source, (killed, other) = self.running(sinks=2)
         kept = len(killed.lines())
         killed.process.kill()
-        self.assertEqual(source.wait(), NO)
-        self.assertIn("on node 2 exited", source.said())
+        self.fails_with(source, "on node 2 exited")
         missing, sent = self.counts(source.said())
         self.assertLessEqual(missing, sent)
         self.assertLessEqual(sent - missing, kept if sent < 1000 else 1000)
@@ -534,8 +516,7 @@ class EndsOfPrograms(Shared):
         threading.Thread(target=EveryLineOnce.feed, args=(blocked, data)).start()
         time.sleep(1)
         awake = self.recv(self.nodes[1], stage="awake")
-        result = self.send(self.nodes[0], joined(data), stage="awake")
-        self.assertEqual(result.returncode, DONE, result.stderr)
+        self.send_well(self.nodes[0], joined(data), stage="awake")
         self.assertEqual(awake.wait(), DONE)
         self.assertEqual(awake.lines(), data)
         self.assertIsNone(blocked.process.poll())
@@ -669,8 +650,7 @@ class UnderLoad(ClusterTest, Stories):
         self.assertIn("node 2", source.said())
         self.assertLessEqual(rows[3]["confirmed"], len(self.check_kept(kept)))
         b.signal(signal.SIGCONT)
-        self.assertEqual(stopped.wait(), NO)
-        self.assertIn("node 2 was declared dead", stopped.said())
+        self.fails_with(stopped, "node 2 was declared dead")
         self.assertLessEqual(rows[2]["confirmed"], len(stopped.lines()))
 
 
@@ -735,7 +715,7 @@ class Chance(Shared):
             sink.end()
 
     def check_round(self, fault, sources, lines, sinks):
-        came = {number_: self.whole_lines(sink) for number_, sink in sinks.items()}
+        came = {number_: sink.lines() for number_, sink in sinks.items()}
         for s, (source, part) in enumerate(zip(sources, lines)):
             prefix = b"%d " % s
             of_source = {k: [x for x in v if x.startswith(prefix)] for k, v in came.items()}
@@ -753,10 +733,6 @@ class Chance(Shared):
                     self.assertLessEqual(row["confirmed"], len(of_source[int(row["node"])]))
         if fault == "none":
             self.assertEqual({p.process.returncode for p in (*sources, *sinks.values())}, {DONE})
-
-    @staticmethod
-    def whole_lines(sink):
-        return lines_of(sink.out())
 
 
 class Crosswise(ClusterTest, Stories):

@@ -13,8 +13,8 @@ READ_SECONDS = 10
 
 
 def port_of(node):
-    """The port in the node's log."""
-    return int(re.search(r"admin HTTP at http://\S+:(\d+)", node.log()).group(1))
+    """The port that the node has logged at its latest start."""
+    return int(re.findall(r"admin HTTP at http://\S+:(\d+)", node.log())[-1])
 
 
 class Answer:

@@ -33,11 +33,7 @@ class Barriers(Stories):
 
     def asking(self, node, *args):
         """A `weft barrier` that goes on; `answer` ends it."""
-        asking = node.spawn("barrier", "-o", "json", *args)
-        self.addCleanup(asking.stderr.close)
-        self.addCleanup(asking.stdout.close)
-        self.addCleanup(asking.kill)
-        return asking
+        return self.spawn(node, "barrier", "-o", "json", *args)
 
     @staticmethod
     def answer(asking, timeout=30):

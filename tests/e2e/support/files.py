@@ -7,7 +7,7 @@ import time
 
 from support.cluster import REPEAT, ClusterTest, agree, freeze, seeded, wait_until
 from support.flow import Flow
-from support.programs import DONE, Stories
+from support.programs import DONE, Stories, joined
 from support.programs import FAST as QUICK
 
 FAST = {**QUICK, "checkpoint.align_timeout": "3s"}
@@ -68,6 +68,9 @@ class Files(ClusterTest, Stories):
         for node in self.nodes:
             self.sinks_on(node, on, key="weft:commits")
 
+    def input(self, lines):
+        return self.path("input", joined(lines))
+
     def flow(self, number, **kwargs):
         return Flow(self, self.nodes[number - 1], self.stage(), **kwargs)
 
@@ -76,6 +79,11 @@ class Files(ClusterTest, Stories):
         wait_until("an epoch commits", lambda: os.path.isdir(directory)
                    and len(final_names(directory)) > more_than)
         return len(final_names(directory))
+
+    def commits_more(self, directory, count=1):
+        """Waits until the directory has `count` more committed files than it has now."""
+        before = len(final_names(directory)) if os.path.isdir(directory) else 0
+        self.commits(directory, before + count - 1)
 
     def check(self, flow, dirs):
         """Each line of the flow is in one file, and no unfinished file is left."""
@@ -99,7 +107,6 @@ class Files(ClusterTest, Stories):
         self.assertEqual(flow.finish(), DONE, flow.said())
         self.end_well(*sinks)
 
-
     def random_ends(self, places, dirs):
         """Each of `places` is the node of a sink, with its directory in `dirs`."""
         chance = seeded()
@@ -122,11 +129,10 @@ class Files(ClusterTest, Stories):
                 self.restart(self.nodes[places[at] - 1])
                 ended = [i for i, place in enumerate(places) if place == places[at]]
             for i in ended:
-                sinks[i].process.kill()
-                sinks[i].wait()
+                sinks[i].kill()
                 sinks[i] = self.sink(places[i], dirs[i])
         agree(self.nodes, (1, 2, 3))
         for directory in dirs:
-            self.commits(directory, len(final_names(directory)) if os.path.isdir(directory) else 0)
+            self.commits_more(directory)
         self.ends(flow, sinks)
         self.check(flow, sorted(set(dirs)))

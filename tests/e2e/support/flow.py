@@ -14,7 +14,7 @@ import threading
 import time
 
 from support.cluster import LIMIT_S
-from support.programs import DONE, Program, lines_of
+from support.programs import Program
 
 KEYS = 199
 EVERY_S = 0.03  # each write wakes the source, its node, and every sink and its node
@@ -106,15 +106,10 @@ class Flow(Program):
         return [int(line.rsplit(b"\t", 1)[1]) for line in lines if mine in line]
 
 
-def whole(sink):
-    """The lines of a sink, without what it was writing when it was killed."""
-    return lines_of(sink.out())
-
-
 def epochs_of(sink):
     """Its lines, each with the cuts that it lies between: the epochs that have
     committed before and behind it, as far as this sink has heard of them."""
-    lines = whole(sink)
+    lines = sink.lines()
     begin, before = 0, None
     for mark in committed(sink.said()):
         yield from ((line, before, mark.epoch) for line in lines[begin:mark.records])
@@ -124,7 +119,7 @@ def epochs_of(sink):
 
 def check_whole(test, flows, sinks):
     """Each line of each source once, in one of the sinks, in order."""
-    outputs = [whole(sink) for sink in sinks]
+    outputs = [sink.lines() for sink in sinks]
     for flow in flows:
         came = [flow.numbers(lines) for lines in outputs]
         for kept in came:
@@ -139,7 +134,7 @@ def cut_at(sink, epoch):
     """Its lines before that cut and behind it; None if it has not heard of it."""
     for mark in committed(sink.said()):
         if mark.epoch == epoch:
-            lines = whole(sink)
+            lines = sink.lines()
             return lines[:mark.records], lines[mark.records:]
     return None
 
@@ -177,8 +172,3 @@ def check_owners(test, sinks):
             owners[line.split(b"\t", 1)[0], before, behind].add(i)
     doubles = {k: v for k, v in owners.items() if len(v) > 1}
     test.assertFalse(doubles, f"keys with two owners: {list(doubles.items())[:5]}")
-
-
-def check_done(test, programs, timeout=60):
-    for program in programs:
-        test.assertEqual(program.wait(timeout), DONE, program.said())

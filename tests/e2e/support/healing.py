@@ -9,7 +9,7 @@ import time
 
 from support.checkpoints import Barriers
 from support.cluster import INTERVAL_MS, LIMIT_S, agree, wait_until
-from support.flow import Flow, check_done, check_owners, check_whole, whole
+from support.flow import Flow, check_owners, check_whole
 from support.programs import DONE, NO, number
 
 INTERVAL_S = INTERVAL_MS / 1000
@@ -62,7 +62,7 @@ class Streaming:
     def check_whole(self):
         """Without a failure: each line arrived once, as both ends report."""
         self.flow.enough.set()
-        check_done(self.story, [self.flow, *self.sinks.values()])
+        self.story.end_well(self.flow, *self.sinks.values())
         check_whole(self.story, [self.flow], list(self.sinks.values()))
 
     def check_told(self, killed=()):
@@ -77,7 +77,7 @@ class Streaming:
         test.assertEqual(sum(r["confirmed"] for r in rows.values()), report["confirmed"])
         for on, sink in self.sinks.items():
             code = sink.wait()
-            kept = self.flow.numbers(whole(sink))
+            kept = self.flow.numbers(sink.lines())
             test.assertTrue(all(a < b for a, b in zip(kept, kept[1:])), "order")
             test.assertLessEqual(rows[on]["confirmed"], len(kept), f"node {on}")
             test.assertLessEqual(len(kept), rows[on]["records"], f"node {on}")
@@ -163,6 +163,6 @@ class Healing(Barriers):
         wait_until("lines are written", lambda: all(f.written >= count for f in flows))
         for flow in flows:
             flow.enough.set()
-        check_done(self, [*flows, *sinks])
+        self.end_well(*flows, *sinks)
         check_whole(self, flows, sinks)
         check_owners(self, sinks)

@@ -5,7 +5,7 @@ import pathlib
 
 from support.cluster import ClusterTest, wait_until
 from support.files import Files, lines_in
-from support.programs import DONE, Program, joined
+from support.programs import Program
 
 
 class Piped(Files):
@@ -21,20 +21,9 @@ class Piped(Files):
     def lines(self):
         return lines_in(self.dirs[0]) if os.path.isdir(self.dirs[0]) else []
 
-    def input(self, lines):
-        path = self.path("input")
-        with open(path, "wb") as f:
-            f.write(joined(lines))
-        return path
-
     def sink(self, number, directory=None, *args):
         return self.recv(self.nodes[number - 1], "--commit-to",
                          directory or self.dirs[number - 1], *args, stage=self.stage() + ".out")
-
-    def pipes_on(self, *numbers):
-        on = [self.nodes[number - 1] for number in numbers]
-        for node in self.nodes:
-            self.sinks_on(node, on, key="weft:commits")
 
     def status(self, number):
         return [row["status"] for row in self.nodes[number - 1].info().get("programs", ())
@@ -50,9 +39,8 @@ class OneNode(Piped):
         self.dirs = [self.path("files1")]
 
     def feed(self, data, *flags):
-        self.pipes_on(1)
-        sent = self.send(self.nodes[0], data, *flags)
-        self.assertEqual(sent.returncode, DONE, sent.stderr)
+        self.placed(1)
+        self.send_well(self.nodes[0], data, *flags)
 
 
 class Reported(OneNode):

@@ -6,8 +6,8 @@ import subprocess
 import sys
 import tempfile
 import textwrap
-import urllib.request
 
+from support.admin import ask, served
 from support.cluster import Cluster, ClusterTest, wait_until
 from support.machine import needs
 from support.postgres import PYTHONPATH, Postgres
@@ -38,7 +38,6 @@ def function(batch, db):
 """
 GRANT = ("GRANT SELECT, INSERT, UPDATE, DELETE ON weft_format, weft_stages, weft_batches, "
          "weft_commits, weft_inserts, weft_failed TO {0}")
-TOKEN = "0123456789abcdef" * 4
 
 
 def python(*arguments, path=PYTHONPATH, **options):
@@ -165,12 +164,8 @@ class SharedPostgresTest(PostgresTest):
         cls.postgres = Postgres(cls.cluster.dir, fsync="off", **cls.postgres_settings)
         cls.addClassCleanup(cls.postgres.close)
         cls.postgres.start()
-        token = os.path.join(cls.cluster.dir, "token")
-        with open(os.open(token, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
-            file.write(TOKEN)
-        cls.nodes = cls.cluster.start(1, **{
-            "node.data_dir": os.path.join(cls.cluster.dir, "data"), "admin.bind": "127.0.0.1:0",
-            "admin.token_file": token})
+        data = {"node.data_dir": os.path.join(cls.cluster.dir, "data")}
+        cls.nodes = cls.cluster.start(1, **served(cls.cluster, **data))
 
     def setUp(self):
         print(f"\n  {self.id().split('.')[-1]}", flush=True)
@@ -224,12 +219,9 @@ class SharedPostgresTest(PostgresTest):
                         lambda: text in (self.stage().get(field) or ""))
 
     def metrics(self):
-        address = re.findall(r"admin HTTP at (http://\S+:\d+)", self.nodes[0].log())[-1]
-        request = urllib.request.Request(f"{address}/metrics",
-                                         headers={"Authorization": f"Bearer {TOKEN}"})
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with opener.open(request, timeout=30) as answer:
-            return answer.read().decode()
+        answer = ask(self.nodes[0], "GET", "/metrics")
+        self.assertEqual(answer.status, 200)
+        return answer.text
 
     def expect_metric(self, name, value):
         line = f'weft_{name}{{stage="{self.name}"}} {value}\n'

@@ -70,6 +70,10 @@ class Program:
         except subprocess.TimeoutExpired as goes_on:
             raise AssertionError(f"{goes_on}\n{self.said()}\n{everything()}") from None
 
+    def kill(self):
+        self.process.kill()
+        self.wait()
+
     def end(self):
         if self.process.poll() is None:
             self.process.kill()
@@ -105,6 +109,21 @@ class Stories:
     def send(self, node, data, *args, stage=None, timeout=120):
         return node.run("send", stage or self.stage(), *args, input=data, timeout=timeout)
 
+    def send_well(self, *args, **kwargs):
+        """Like `send`, but the command must succeed."""
+        result = self.send(*args, **kwargs)
+        self.assertEqual(result.returncode, DONE, result.stderr)
+        return result
+
+    def fails_with(self, program, message):
+        self.assertEqual(program.wait(), NO, program.said())
+        self.assertIn(message, program.said())
+
+    def end_input(self, source, *sinks):
+        """Closes the input of the source. It must then succeed, and so must the sinks."""
+        source.stdin.close()
+        self.end_well(source, *sinks)
+
     def end_well(self, *programs):
         """They end by themselves, in this order, with success."""
         for program in programs:
@@ -136,6 +155,13 @@ class Stories:
     def lost(self, text):
         """(node, records) of each source that a sink says was lost."""
         return [(int(f[1]), number(f[2])) for f in LOST.findall(text)]
+
+    def check_lost(self, sinks, count):
+        """Each sink reports how many of the `count` records of node 1's lost source it has."""
+        for sink in sinks:
+            self.assertEqual(sink.wait(), NO)
+            self.assertEqual(self.lost(sink.said()), [(1, len(sink.lines()))])
+        self.assertEqual(sum(len(sink.lines()) for sink in sinks), count)
 
 
 class Shared(SharedClusterTest, Stories):

@@ -34,6 +34,5 @@ class Voters:
         self.sinks_on(node, [node], key="weft:commits")
         source = self.source(node, *args)
         source.write([record])
-        source.stdin.close()
-        self.end_well(source, sink)
+        self.end_input(source, sink)
         return directory
