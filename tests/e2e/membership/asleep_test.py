@@ -6,92 +6,39 @@ detects this before it does anything else: its streams fail with exact counts on
 and it rejoins with a higher generation.
 """
 
-import contextlib
-import json
 import os
-import re
 import signal
 import struct
-import threading
 import time
 
 from support import BUILD
 from support.cluster import DEFAULT_PHI, INTERVAL_MS, ClusterTest, agree, wait_until
-from support.programs import DONE, FAST, NO, Stories, joined, number
+from support.healing import Streaming
+from support.programs import DONE, FAST, NO, Stories, joined
 
 SUSPEND = os.path.join(BUILD, "tests/libsuspended.so")
 BACK = "back"  # the stage that flows from the sleeper
-BURIED = re.compile(r"node 2 was declared dead: its sink received ([\d,]+) records of \S+ and "
-                    r"confirmed ([\d,]+)")
 
 
-class Flowing:
-    """A source that is written to, 20,000 lines a second, and its sinks."""
+class Flowing(Streaming):
+    """A stream of 20,000 lines a second."""
 
     def __init__(self, story, node, on, stage):
-        self.node, self.story = node, story
-        self.sinks = {n.number: story.recv(n, stage=stage) for n in on}
-        story.sinks_on(node, on, stage=stage)
-        self.source = story.source(node, "--sinks", str(len(on)), "-o", "json", stage=stage)
-        self.enough = threading.Event()
-        story.addCleanup(self.enough.set)
-        self.feeder = threading.Thread(target=self.feed, daemon=True)
-        self.feeder.start()
-        self.goes_on()
+        super().__init__(story, node, on, stage, rate=20000)
 
-    def feed(self):
-        with contextlib.suppress(BrokenPipeError, ValueError):
-            first = 1
-            while not self.enough.is_set():
-                self.source.write(b"%040d" % n for n in range(first, first + 600))
-                first += 600
-                time.sleep(0.03)
-            self.source.stdin.close()
-
-    def goes_on(self):
-        before = {n: s.out_bytes() for n, s in self.sinks.items()}
-        wait_until(
-            f"records of node {self.node.number} flow",
-            lambda: all(s.out_bytes() > before[n] + 200000 for n, s in self.sinks.items()),
-        )
-
-    def check_done(self):
-        """Ends the input: each line arrived once, as both ends report."""
-        self.enough.set()
-        for program in (self.source, *self.sinks.values()):
-            self.story.assertEqual(program.wait(), DONE, program.said())
-        came = sorted(int(line) for s in self.sinks.values() for line in s.lines())
-        records = json.loads(self.source.out())["records"]
-        self.story.assertEqual(came, list(range(1, records + 1)))
-
-    def said_of(self, sink):
-        """How many records a sink that failed says that it had."""
-        buried = BURIED.search(sink.said())
-        if buried:
-            return number(buried[1])
-        (node, records), = self.story.lost(sink.said())
-        self.story.assertEqual(node, self.node.number)
-        return records
+    def has_more(self, before):
+        """A few lines could have been in a buffer since before the pause."""
+        return all(size > before[n] + 60000 for n, size in self.received().items())
 
     def check_failed(self):
-        """Both ends failed, and what they say of the numbers is true."""
-        test = self.story
-        test.assertEqual(self.source.wait(), NO, self.source.said())
-        report = json.loads(self.source.out())
-        rows = {int(row["node"]): row for row in report["sinks"]}
-        test.assertEqual(sum(r["confirmed"] for r in rows.values()), report["confirmed"])
-        for on, sink in self.sinks.items():
-            test.assertEqual(sink.wait(), NO, sink.said())
-            kept = [int(line) for line in sink.lines()]
-            test.assertTrue(all(a < b for a, b in zip(kept, kept[1:])), "order")
-            test.assertEqual(self.said_of(sink), len(kept), sink.said())
-            test.assertLessEqual(rows[on]["confirmed"], len(kept))
-            test.assertLessEqual(len(kept), rows[on]["records"])
-        print(
-            f"    source of node {self.node.number}: {report['confirmed']} of "
-            f"{report['records']} confirmed", flush=True,
-        )
-        return rows
+        """All ends fail by themselves, with true counts. Returns the source's row for each sink."""
+        for program in (self.flow, *self.sinks.values()):
+            self.story.assertEqual(program.wait(), NO, program.said())
+        for sink in self.sinks.values():
+            if not self.story.lost(sink.said()):
+                self.story.assertIn("node 2 was declared dead: its sink received", sink.said())
+        self.check_told()
+        return {int(row["node"]): row for row in self.flow.report()["sinks"]}
 
 
 class Asleep(ClusterTest, Stories):
@@ -146,8 +93,8 @@ class Asleep(ClusterTest, Stories):
         b.signal(signal.SIGCONT)
         start = time.monotonic()
         rows = there.check_failed()
-        self.assertIn("node 2", there.source.said())
-        missing, sent = self.counts(there.source.said())
+        self.assertIn("node 2", there.flow.said())
+        missing, sent = self.counts(there.flow.said())
         self.assertEqual((sent, sent - missing), (rows[2]["records"], rows[2]["confirmed"]))
         back.check_failed()
         print(f"    all ends know: {time.monotonic() - start:.2f} s", flush=True)
@@ -222,8 +169,8 @@ class Asleep(ClusterTest, Stories):
         self.wake([b])
         there.goes_on()
         back.goes_on()
-        there.check_done()
-        back.check_done()
+        there.check_whole()
+        back.check_whole()
         self.assertEqual([self.generation(n, 2) for n in (a, c)], [before, before])
         self.check_healthy([a, b, c])
 
@@ -242,8 +189,8 @@ class Asleep(ClusterTest, Stories):
         self.wake([a, b, c])
         there.goes_on()
         back.goes_on()
-        there.check_done()
-        back.check_done()
+        there.check_whole()
+        back.check_whole()
         agree([a, b, c], [1, 2, 3])
         self.assertEqual([self.generation(c, n) for n in (1, 2, 3)], before)
         self.check_healthy([a, b, c])

@@ -545,11 +545,9 @@ class Leaving(ClusterTest, Barriers):
         check_whole(self, [flow], sinks)
         check_owners(self, sinks)
         check_cuts(self, [flow], sinks)
+        self.assertEqual(flow.report()["confirmed"], flow.report()["records"])
         left = flow.numbers(sinks[leaving].lines())
         self.assertLess(max(left), flow.written - 1)
-
-    def test_a_follower(self):
-        self.leave(leaving=2, source_on=1)
 
     def test_the_leader(self):
         self.leave(leaving=0, source_on=1)

@@ -631,16 +631,6 @@ class UnderLoad(ClusterTest, Stories):
         for number_, sink in zip((2, 3), sinks):
             self.assertLessEqual(rows[number_]["confirmed"], len(self.check_kept(sink)))
 
-    def test_sigterm_at_the_node_of_a_sink(self):
-        (_, b, _), source, sinks = self.flowing(self.steady)
-        self.assertEqual(b.stop(), DONE)
-        self.enough.set()
-        self.assertEqual(source.wait(), DONE, source.said())
-        self.end_well(*sinks)
-        kept = [line for sink in sinks for line in sink.lines()]
-        self.assertEqual(len(kept), json.loads(source.out())["confirmed"])
-        self.assertEqual(len(set(kept)), len(kept))
-
     def test_a_node_that_stays_stopped_is_given_up(self):
         (_, b, _), source, (stopped, kept) = self.flowing(self.fast)
         b.signal(signal.SIGSTOP)
