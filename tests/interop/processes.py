@@ -69,7 +69,27 @@ def write_all(pipe, data):
         unwritten = unwritten[pipe.write(unwritten):]
 
 
-class Peer:
+class Process:
+    """A child process, which the subclass starts and stores in `process`."""
+
+    def pause(self):
+        self.process.send_signal(signal.SIGSTOP)
+
+    def resume(self):
+        self.process.send_signal(signal.SIGCONT)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def close(self):
+        self.kill()
+        for pipe in (self.process.stdin, self.process.stdout, self.process.stderr):
+            if pipe is not None:
+                pipe.close()
+
+
+class Peer(Process):
     """A foreign program: reads a command per line, answers a JSON object per line."""
 
     def __init__(self, program, identity, *flags):
@@ -165,16 +185,6 @@ class Peer:
         """Live generations, its own included: one may outlive its node a while."""
         return len(self.ask("live")["live"])
 
-    def pause(self):
-        self.process.send_signal(signal.SIGSTOP)
-
-    def resume(self):
-        self.process.send_signal(signal.SIGCONT)
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
     def describe(self):
         """Its view of the cluster, for the report of a failure."""
         yield f"{self}: {json.dumps(self.counters())}"
@@ -185,11 +195,10 @@ class Peer:
             self.process.stdin.close()  # the end of the input is a quit
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(timeout=2)
-        self.kill()
-        self.process.stdout.close()
+        super().close()
 
 
-class Weft:
+class Weft(Process):
     """A `weft run`, and the commands that speak to it."""
 
     def __init__(
@@ -308,18 +317,6 @@ class Weft:
         done = self.run("kv", "get", key, "--node", str(node_id))
         return done.stdout.decode()[:-1] if done.returncode == 0 else None
 
-    def pause(self):
-        self.process.send_signal(signal.SIGSTOP)
-
-    def resume(self):
-        self.process.send_signal(signal.SIGCONT)
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    close = kill
-
     def describe(self):
         """Its view of the cluster, for the report of a failure."""
         if self.process.poll() is not None:
@@ -331,8 +328,7 @@ class Weft:
         yield from (f"{self}: {row}" for row in self.members())
 
 
-
-class Barrier:
+class Barrier(Process):
     """A running `weft barrier`."""
 
     def __init__(self, weft):
@@ -353,13 +349,8 @@ class Barrier:
         check(f"weft barrier answers; it ends with {code}", printed)
         return {"exit": code, **json.loads(printed)}
 
-    def close(self):
-        self.process.kill()
-        self.process.wait()
-        self.process.stdout.close()
 
-
-class RawRecv:
+class RawRecv(Process):
     """A running `weft recv laminar --raw --marks`."""
 
     def __init__(self, weft):
@@ -391,13 +382,8 @@ class RawRecv:
         del self.unread[:size]
         return taken
 
-    def close(self):
-        self.process.kill()
-        self.process.wait()
-        self.process.stdout.close()
 
-
-class RawSend:
+class RawSend(Process):
     """A running `weft send laminar --raw` to one node."""
 
     def __init__(self, weft, node_id):
@@ -422,12 +408,6 @@ class RawSend:
     def said(self):
         """On standard error, to its end."""
         return self.process.stderr.read().decode()
-
-    def close(self):
-        self.process.kill()
-        self.process.wait()
-        self.process.stdin.close()
-        self.process.stderr.close()
 
 
 class World:

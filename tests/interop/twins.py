@@ -12,7 +12,7 @@ import subprocess
 import time
 
 import peers
-from processes import PATIENCE, Failure, read_some, write_all
+from processes import PATIENCE, Failure, Process, read_some, write_all
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -27,7 +27,7 @@ def add_places(parser):
                         default=peers.TARGET_DIR, help="where cargo builds chitchat's")
 
 
-class Program:
+class Program(Process):
     """A twin program: a command a line in, a JSON object a line out."""
 
     def __init__(self, path):
@@ -52,12 +52,6 @@ class Program:
             pieces.append(read_some(self.process.stdout, deadline, self.name))
         line, self.unread = b"".join(pieces).split(b"\n", 1)
         return line
-
-    def close(self):
-        self.process.kill()
-        self.process.wait()
-        self.process.stdin.close()
-        self.process.stdout.close()
 
 
 class Difference(Failure):

@@ -115,7 +115,7 @@ class RoomOfBatches(Room, BusyWorker):
     def test_status_is_reported_to_a_node_that_restarts(self):
         self.start(1, 1, self.path("batches"))
         self.send_until("the sink is detached")
-        self.restart(self.nodes[0])
+        self.nodes[0].restart()
         wait_until("the node has the status", lambda: self.says("the sink is detached"))
 
 

@@ -23,10 +23,9 @@ from support import PYTHON_LIBRARY
 from support.batches import EXAMPLE
 from support.c_programs import CLIENT, TOTALS
 from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, freeze, seeded, wait_until
+from support.files import FAST
 from support.machine import needs
 
-FAST = {"shuffle.connect_timeout": "1s", "shuffle.reconnect_max": "1s",
-        "checkpoint.align_timeout": "3s"}
 RANDOM_S = 10 * REPEAT
 
 
@@ -96,11 +95,6 @@ class Batches(ClusterTest):
         return [name for name in os.listdir(self.directory)
                 if not name.endswith((".latest", ".removed", ".lock"))]
 
-    def restart(self, node):
-        node.kill()
-        node.seeds = self.cluster.seeds()
-        node.start()
-
     def send(self, *records, stage="orders"):
         with weft.connect(self.nodes[2].socket).source(stage, timeout=30) as source:
             source.send_many(list(records))
@@ -110,9 +104,11 @@ class RandomKills(Batches):
     """The program and its node are killed at any time. It also moves to another node, with its
     directory."""
 
+    command = [sys.executable, EXAMPLE]
+
     def start_program(self, node):
-        environment = {**os.environ, "WEFT_NODE_SOCKET": node.socket, "PYTHONPATH": PYTHON_LIBRARY}
-        return subprocess.Popen([sys.executable, EXAMPLE], cwd=self.cluster.dir, env=environment)
+        return self.start_process(self.command, {"WEFT_NODE_SOCKET": node.socket},
+                                  cwd=self.cluster.dir)
 
     def check(self, orders):
         with contextlib.closing(sqlite3.connect(self.path("totals.db"))) as db:
@@ -127,7 +123,6 @@ class RandomKills(Batches):
         chance = seeded()
         at = 0
         program = self.start_program(self.nodes[at])
-        self.addCleanup(lambda: program.kill())
         orders = Orders(self, self.nodes[2])
         end = time.monotonic() + RANDOM_S
         while time.monotonic() < end:
@@ -142,7 +137,7 @@ class RandomKills(Batches):
             if what != "node":
                 self.kill(program)
             if what in ("node", "both"):
-                self.restart(self.nodes[at])
+                self.nodes[at].restart()
             if what == "move":
                 at = 1 - at
             if what != "node":
@@ -167,9 +162,7 @@ class RandomKills(Batches):
 class RandomKillsOfC(RandomKills):
     """The same for the example in C, which CMake builds if there is SQLite."""
 
-    def start_program(self, node):
-        return subprocess.Popen([TOTALS], cwd=self.cluster.dir,
-                                env={**os.environ, "WEFT_NODE_SOCKET": node.socket})
+    command = [TOTALS]
 
 
 class Loops(Batches):
@@ -493,9 +486,7 @@ class Failures(Batches):
 
     def test_file_that_no_batch_has_written_is_refused(self):
         os.mkdir(self.directory)
-        name = os.path.join(self.directory, "orders-000000000001-2")
-        with open(name, "w", encoding="ascii") as file:
-            file.write("1,a,1\n")
+        name = self.path("orders.batches/orders-000000000001-2", "1,a,1\n")
         batches = self.batches()
         with self.assertRaisesRegex(weft.WeftError, f"{name} is damaged or is not a batch file"):
             list(next(batches))
@@ -510,9 +501,8 @@ class Failures(Batches):
     def test_file_whose_outcome_is_no_longer_known_is_reported(self):
         path = self.path("mock")
         os.mkdir(self.directory)
-        name = os.path.join(self.directory, ".orders-000000000003-2.77")
-        with open(name, "wb") as file:
-            file.write(b"\x89WB\x01\0\0\0\0\3\0\0\0one")
+        name = self.path("orders.batches/.orders-000000000003-2.77",
+                         b"\x89WB\x01\0\0\0\0\3\0\0\0one")
         with Mock(path, {"outcome": "unknown", "decided": "9", "node": "1"}):
             advice = "rename it to orders-000000000003-2 if its records are missing"
             self.assertIn(advice, self.run_c(path))
@@ -554,10 +544,8 @@ class Failures(Batches):
                 end()
 
     def start_c(self, path):
-        program = subprocess.Popen([CLIENT, "batches", path, "orders", "1", self.directory,
-                                    self.path("results")])
-        self.addCleanup(program.wait)
-        return program
+        return self.start_process([CLIENT, "batches", path, "orders", "1", self.directory,
+                                   self.path("results")])
 
 
 class Mock(socketserver.ThreadingUnixStreamServer):

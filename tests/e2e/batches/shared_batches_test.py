@@ -71,7 +71,7 @@ class SharedBatches(Piped):
             what = chance.choice([*COMMANDS, *COMMANDS, "node"])
             print(f"    {what}", flush=True)
             if what == "node":
-                self.restart(self.nodes[1])
+                self.nodes[1].restart()
             else:
                 programs[what].kill()
                 programs[what].wait()

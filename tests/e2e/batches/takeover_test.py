@@ -54,8 +54,7 @@ class Locks(ClusterTest):
 
     def setUp(self):
         super().setUp()
-        self.node = self.cluster.node(1, **{"node.data_dir": self.path("data")}).start()
-        agree([self.node], (1,))
+        (self.node,) = self.start_nodes(1)
 
     def hold(self, path):
         os.makedirs(os.path.dirname(path), exist_ok=True)

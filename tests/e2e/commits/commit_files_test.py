@@ -124,7 +124,7 @@ class CommittedFiles(Files):
     def test_a_node_is_killed_and_starts_again(self):
         sinks, flow = self.flow_to_two_sinks()
         self.commits(self.dirs[1])
-        self.restart(self.nodes[1])
+        self.nodes[1].restart()
         self.assertEqual(sinks[1].wait(), NO, sinks[1].said())
         agree(self.nodes, (1, 2, 3))
         sinks[1] = self.sink(2)

@@ -62,7 +62,7 @@ class WholeWay(Files):
             self.filters[what] = self.filter(what)
 
     def kill_node(self, number):
-        self.restart(self.nodes[number - 1])
+        self.nodes[number - 1].restart()
         self.kill("program" if number == 3 else number)
         agree(self.nodes, (1, 2, 3))
 

@@ -2,6 +2,7 @@
 find their words in our sentences, and our clients must derive the codes from a released node's."""
 
 import os
+import pathlib
 import socket
 import sys
 
@@ -29,13 +30,10 @@ with weft.connect(sys.argv[1]).source(sys.argv[2]) as source:
 class ReasonCodes(PartitionTest):
     def launch(self, *command, **kwargs):
         """Starts a program, whose attribute `said` returns its messages so far."""
-        with open(self.path(f"messages-{len(os.listdir(self.cluster.dir))}"), "wb") as messages:
+        path = pathlib.Path(self.path(f"messages-{len(os.listdir(self.cluster.dir))}"))
+        with path.open("wb") as messages:
             program = self.start_process(command, stderr=messages, **kwargs)
-
-        def said():
-            with open(messages.name, encoding="utf-8") as f:
-                return f.read()
-        program.said = said
+        program.said = path.read_text
         return program
 
     def is_rejected(self, node, **options):

@@ -23,9 +23,7 @@ class LongWaits(ClusterTest):
         wait_until("the sink is known", lambda: a.get("weft:sinks", 2))
         freeze(sink)
         lines = b"madder\n" * 1000  # less than anybody has credit for
-        with open(f"{self.cluster.dir}/lines", "wb") as f:
-            f.write(lines)
-        source = self.spawn(a, "send", "orders", f.name)
+        source = self.spawn(a, "send", "orders", self.path("lines", lines))
         cause = "waiting for the sink of stage orders on node 2, which is not reading its records"
         for node in (a, b):
             wait_until("the log says so", lambda n=node: cause in n.log())
@@ -40,8 +38,7 @@ class LongWaits(ClusterTest):
             self.assertEqual(node.log().count(cause), 1)
 
     def test_a_rotation_that_waits_for_a_disk(self):
-        file = self.key_file()
-        nodes = self.start_keyed(2, file)
+        nodes = self.start_keyed(2)
         a, b = nodes
         os.mkdir(f"{self.cluster.dir}/data2/keys.new")  # where the next keys are written
         rotation = self.spawn(a, "keys", "rotate", "--timeout", "60s")

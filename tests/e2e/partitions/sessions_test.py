@@ -159,9 +159,7 @@ class Sessions(ClusterTest):
     def kill_node(self):
         """Workers wait for their node, whereas a source exits with it."""
         node = self.chance.choice(self.nodes)
-        node.kill()
-        node.seeds = self.cluster.seeds()
-        node.start()
+        node.restart()
         if self.source.node is node:
             self.source.end()
             self.source = Source(self, self.chance.choice(self.nodes))

@@ -3,10 +3,10 @@
 import pathlib
 
 from support.cluster import wait_until
-from support.pipes import Reported
+from support.pipes import OneNode
 
 
-class ChangingColumns(Reported):
+class ChangingColumns(OneNode):
     def start(self, *flags):
         """Each line of the input is a line of the output, with slashes for line feeds."""
         return self.pipe(1, "tr", "/", r"\n", flags=["--follow", "--max-failures", "1", *flags])

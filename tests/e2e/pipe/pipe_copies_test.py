@@ -18,9 +18,6 @@ class Copies(OneNode):
     def feed(self, data, *flags):
         self.send_well(self.nodes[0], data, *flags)
 
-    def arrives(self, *lines):
-        wait_until("the output is committed", lambda: self.lines() == list(lines))
-
     def has(self, pattern):
         return list(pathlib.Path(self.cluster.dir).glob(pattern))
 

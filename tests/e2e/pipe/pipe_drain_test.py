@@ -3,11 +3,11 @@
 import pathlib
 
 from support.cluster import wait_until
-from support.pipes import Reported
+from support.pipes import OneNode
 from support.programs import NO
 
 
-class InputErrors(Reported):
+class InputErrors(OneNode):
     def test_output_of_earlier_batches_is_committed_before_the_pipe_exits(self):
         pipe = self.pipe(1, "false", flags=["--follow"])
         self.feed(b"intact\n")

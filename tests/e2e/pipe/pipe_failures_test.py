@@ -8,7 +8,7 @@ import signal
 from support.cluster import WEFT, wait_until
 from support.disks import on_small_disk
 from support.machine import needs
-from support.pipes import Reported
+from support.pipes import OneNode
 from support.programs import DONE, NO, joined
 from support.released import THIRD, released_weft
 
@@ -16,15 +16,14 @@ from support.released import THIRD, released_weft
 PICKY = ("awk", "/bad/ { exit 2 } { print }")
 
 
-class ExitCodes(Reported):
+class ExitCodes(OneNode):
     def test_grep_without_a_match_needs_ok_exit(self):
         self.output()
         pipe = self.pipe(1, "grep", "ERROR", flags=["--follow"])
         self.feed(b"all is well\n")
         self.says(pipe, "add --max-failures")
         self.assertRegex(pipe.said(), r"retrying in 1 s;.* use --ok-exit 1\n")
-        pipe.process.terminate()
-        pipe.wait()
+        pipe.stop()
         pipe = self.pipe(1, "grep", "ERROR", flags=["--follow", "--ok-exit", "3,1"])
         self.feed(b"ERROR 1\n")
         self.arrives(b"ERROR 1")
@@ -57,12 +56,11 @@ class ExitCodes(Reported):
         self.assertEqual(re.findall(r"without reading (.*?);", pipe.said()),
                          ["the last 4 B of its input (2 records, 6 B)"])
         self.assertNotIn("more run", pipe.said())
-        pipe.process.terminate()
-        pipe.wait()
+        pipe.stop()
         self.assertIn("sh left input unread in 2 more runs, 5 B in total", pipe.said())
 
 
-class SettingAside(Reported):
+class SettingAside(OneNode):
     def test_input_is_set_aside_with_its_header_and_the_pipe_continues(self):
         self.output()
         csv = ["--csv", "--key-field", "id"]
@@ -122,8 +120,7 @@ class SettingAside(Reported):
         self.nodes[0].weft = WEFT
         self.feed(b"bad\n", "--name", "once")
         self.says(pipe, "awk has exited with 2")
-        pipe.process.terminate()
-        pipe.wait()
+        pipe.stop()
         self.assertEqual(self.pipe(1, *PICKY, flags=["--max-failures", "1"]).wait(), NO)
         self.end_well(sink)
         self.assertEqual(self.failed(), [b"bad\n"])

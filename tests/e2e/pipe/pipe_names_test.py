@@ -12,12 +12,9 @@ class StageNames(OneNode):
         return Program(self, self.nodes[0], "pipe", stage, self.stage() + ".out",
                        "--dir", self.path("pipe"), *args)
 
-    def sends(self, stage, data):
-        self.send_well(self.nodes[0], data, stage=stage)
-
     def leaves_a_batch(self, stage):
         pipe = self.pipe_of(stage, "--follow", "--", "false")
-        self.sends(stage, b"kept\n")
+        self.send_well(self.nodes[0], b"kept\n", stage=stage)
         wait_until("the program has failed", lambda: "retrying" in pipe.said())
         pipe.end()
 
@@ -34,7 +31,7 @@ class StageNames(OneNode):
         self.leaves_a_batch(".logs")
         pipe = self.pipe_of(".logs", "--follow", "--max-failures", "1", "--", "grep", "kept")
         wait_until("the batch is passed on", lambda: self.lines() == [b"kept"])
-        self.sends(".logs", b"bad\n")
+        self.send_well(self.nodes[0], b"bad\n", stage=".logs")
         wait_until("the input is set aside", lambda: "set aside 1" in pipe.said())
         pipe.end()
         pipe = self.pipe_of(".logs", "--follow", "--", "cat")

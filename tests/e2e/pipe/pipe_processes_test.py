@@ -127,16 +127,14 @@ class Processes(OneNode):
         wait_until("the run has finished", lambda: self.lines() == [b"a"])
         background = self.started(1)
         self.assertTrue(all(map(is_running, background)))
-        pipe.process.terminate()
-        pipe.wait()
+        pipe.stop()
         self.assertFalse(any(map(is_running, background)))
 
     def test_background_process_that_holds_the_output_is_reported(self):
         sink = self.sink(1)
         pipe = self.run_script(f"{SLEEPER} & cat")
         wait_until("it is reported", lambda: "start it with >/dev/null" in pipe.said())
-        pipe.process.terminate()
-        pipe.wait()
+        pipe.stop()
         self.all_exit(self.started(1))
         self.end_well(self.pipe(1, "sh", "-c", f"{SLEEPER} >/dev/null & cat", self.pids), sink)
         os.kill(self.started(2)[1], signal.SIGKILL)

@@ -25,9 +25,6 @@ class Standby(OneNode):
     def feed(self, data, *flags):
         self.assertEqual(self.send(self.nodes[0], data, *flags).returncode, 0)
 
-    def arrives(self, *lines):
-        wait_until("the output is committed", lambda: self.lines() == list(lines))
-
     def contents(self):
         paths = pathlib.Path(self.path("pipe")).rglob("*")
         return {path: path.read_bytes() for path in paths if path.is_file()}

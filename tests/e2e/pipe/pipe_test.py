@@ -49,8 +49,7 @@ class Pipes(Piped):
             for row in self.nodes[1].info().get("programs", ())))
         self.assertRegex(self.nodes[0].run("info", "--node", "2").stdout.decode(),
                          rf"\n{self.stage()}, for [\d.]+ m?s: sleep is running\n")
-        pipe.process.terminate()
-        self.assertEqual(pipe.wait(), -signal.SIGTERM)
+        self.assertEqual(pipe.stop(), -signal.SIGTERM)
         wait_until("info has no status", lambda: self.status(2) == [])
 
     def test_long_status_is_cut_and_needs_a_stage(self):
@@ -70,8 +69,7 @@ class Pipes(Piped):
         self.placed(2, 3)
         part = LINES // KILLS
         for kill in range(KILLS):
-            with open(path, "wb") as f:
-                f.write(joined(lines[:(kill + 1) * part]))
+            self.input(lines[:(kill + 1) * part])
             source = Program(self, self.nodes[chance.randrange(3)], "send", self.stage(), path,
                              "--name", "import")
             time.sleep(chance.random())
@@ -86,12 +84,11 @@ class Pipes(Piped):
             else:
                 pipes[number].kill()
                 if what == "node":
-                    self.restart(self.nodes[number - 1])
+                    self.nodes[number - 1].restart()
                     agree(self.nodes, (1, 2, 3))
                 pipes[number] = self.pipe(number, "sed", "s/^/x/", flags=flags[number])
             source.wait()
-        with open(path, "wb") as f:
-            f.write(joined(lines))
+        self.input(lines)
         last = Program(self, self.nodes[0], "send", self.stage(), path, "--name", "import")
         self.assertEqual(last.wait(), DONE, last.said())
         wait_until("all output is committed", lambda: len(self.lines()) >= LINES)
@@ -177,8 +174,7 @@ class Programs(Piped):
         self.placed(2)
         self.send_well(self.nodes[0], b"a\n")
         wait_until("it has begun", lambda: os.path.exists(started))
-        pipe.process.terminate()
-        self.assertEqual(pipe.wait(), -signal.SIGTERM)
+        self.assertEqual(pipe.stop(), -signal.SIGTERM)
 
     def test_end_passes_through_a_pipe_that_is_killed_behind_it(self):
         pipe = self.pipe(2, "cat")

@@ -64,10 +64,13 @@ class Following(ClusterTest):
         self.assertEqual(self.follower.wait(60), 1)
         self.assertIn(text, self.messages())
 
-    def send_and_stop(self, *lines, flags=()):
+    def send_lines(self, *lines, flags=()):
         self.append("".join(f"{line}\n" for line in lines))
         self.follow(*flags)
         self.expect(*lines)
+
+    def send_and_stop(self, *lines, flags=()):
+        self.send_lines(*lines, flags=flags)
         self.kill()
 
 
@@ -89,9 +92,7 @@ class FollowedFile(Following):
         self.assertIn("resuming at line 3 of", self.messages())
 
     def test_renamed_file_is_read_until_the_next_has_a_record_and_later_lines_are_a_gap(self):
-        self.append("a\n")
-        self.follow()
-        self.expect("a")
+        self.send_lines("a")
         self.log.rename(self.beside(".1"))
         self.log.touch()
         time.sleep(1.5)
@@ -154,9 +155,7 @@ class FollowedFile(Following):
         self.expect("a", "b")
 
     def test_deleted_file_is_read_to_its_end(self):
-        self.append("a\n")
-        self.follow()
-        self.expect("a")
+        self.send_lines("a")
         freeze(self.follower)
         self.append("b\n")
         self.log.unlink()
@@ -343,9 +342,7 @@ class RotatedWhileDown(Following):
 
     @needs("releases")
     def test_each_release_resumes_from_the_position_of_the_other(self):
-        self.append("a\n")
-        self.follow()
-        self.expect("a")
+        self.send_lines("a")
         self.log.rename(self.beside(".1"))
         time.sleep(1.5)  # The position now says that the file is finished.
         self.kill()

@@ -4,7 +4,7 @@ import os
 import sys
 import time
 
-from support import PYTHON_LIBRARY
+import weft
 from support.c_programs import build_example
 from support.cluster import REPEAT, agree, seeded, wait_until
 from support.files import Files, final_names, lines_in
@@ -13,7 +13,6 @@ from support.programs import DONE, Program, joined
 
 LINES = 400000
 KILLS = 8 * REPEAT
-import weft
 
 
 class NamedSources(Files):
@@ -39,7 +38,7 @@ class NamedSources(Files):
             time.sleep(chance.random())
             source.kill()
             if kill % 3 == 2:
-                self.restart(self.nodes[0])
+                self.nodes[0].restart()
                 agree(self.nodes, (1, 2, 3))
         self.assertEqual(self.import_at(2, path).wait(), DONE)
         self.end_well(*sinks)
@@ -63,8 +62,7 @@ class NamedSources(Files):
         wait_until("it is committed", lambda: self.committed() == [b"a"])
         first.process.kill()
         second = self.import_at(3, self.input([b"a"]))
-        self.assertEqual(second.wait(), DONE, second.said())
-        self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(second, sink)
         self.assertEqual(self.committed(), [b"a"])
 
     def test_a_second_command_waits_for_the_first(self):
@@ -75,9 +73,7 @@ class NamedSources(Files):
         wait_until("it is committed", lambda: self.committed() == [b"a"])
         second = self.import_at(3, path)
         wait_until("it says so", lambda: "the source on node 1" in second.said())
-        first.stdin.close()
-        self.assertEqual(first.wait(), DONE, first.said())
-        self.assertEqual(second.wait(), DONE, second.said())
+        self.end_input(first, second)
         self.assertEqual(self.committed(), [b"a"])
 
     def test_a_header_is_no_record(self):
@@ -102,8 +98,7 @@ class NamedProgram(Files):
 
     def start_program(self, number):
         """It reads `orders.txt`, by name or as its standard input."""
-        environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY,
-                       "WEFT_NODE_SOCKET": self.nodes[number - 1].socket}
+        environment = {"WEFT_NODE_SOCKET": self.nodes[number - 1].socket}
         with open(self.path("orders.txt"), "rb+", buffering=0) as orders:
             return self.start_process(self.command, cwd=self.cluster.dir, env=environment,
                                       stdin=orders)

@@ -23,10 +23,6 @@ class Import(ClusterTest, Stories):
     def start_sink(self):
         return self.recv(self.node, "--follow", "--commit-to", self.out)
 
-    def stop_sink(self):
-        self.sink.process.terminate()
-        self.sink.wait()
-
     def start_send(self, files, *args, name="import"):
         paths = [self.path(f"file{n}", data) for n, data in enumerate(files)]
         return Program(self, self.node, "send", self.stage(), *paths, "--name", name, *args)
@@ -87,7 +83,7 @@ class LongLines(Import):
                                     "--name", "import", "--skip-long")
         subprocess.run([released_weft(THIRD), *command[1:]], check=True, capture_output=True,
                        timeout=30)
-        self.stop_sink()
+        self.sink.stop()
         send = self.start_send([text + b"c\n"], "--skip-long")
         wait_until("the source waits", lambda: "waiting for a sink" in send.said())
         self.start_sink()
@@ -101,7 +97,7 @@ class Endings(Import):
         files += [b""] * 9
         args = "-q", "--csv", "--key-field", "id", "--skip-lines", "1"
         self.expect(DONE, files, *args)
-        self.stop_sink()
+        self.sink.stop()
         self.assertIn("skipped 2 records", self.expect(DONE, files, *args))
 
     def test_a_log_that_is_truncated_meanwhile_is_an_error(self):

@@ -45,8 +45,7 @@ class Spool(Files):
         for name, lines in (("b", [b"3"]), ("a", [b"1", b"2"]), ("empty", [])):
             self.put(name, lines)
         source = self.send_from(1)
-        self.assertEqual(source.wait(), DONE, source.said())
-        self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_well(source, sink)
         self.assertEqual(lines_in(self.dirs[1]), [b"1", b"2", b"3"])
         self.assertEqual(self.left(), [])
 

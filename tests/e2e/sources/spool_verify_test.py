@@ -27,18 +27,13 @@ class Spooling(ClusterTest, Stories):
         self.out = self.path("out")
         os.mkdir(self.spool)
         os.mkdir(self.out)
-        data_dir = self.path("data")
-        settings = {**FAST, "node.data_dir": data_dir, "checkpoint.expect": "1"}
-        self.node = self.cluster.node(1, **settings).start()
+        self.node = self.start_node(1, **FAST, **{"checkpoint.expect": 1})
 
     def sink(self, *args):
         return self.recv(self.node, "--commit-to", self.out, *args)
 
     def put(self, name, content):
-        path = os.path.join(self.spool, name)
-        with open(path, "wb") as f:
-            f.write(content)
-        return path
+        return self.path(f"spool/{name}", content)
 
     def left(self, prefix=""):
         return sorted(name for name in os.listdir(self.spool)

@@ -136,8 +136,7 @@ class Asking(Shared):
         slow.process.send_signal(signal.SIGCONT)
         after = self.barrier(self.nodes[0])
         self.assertEqual(int(after["epoch"]), int(answer["epoch"]) + 1)
-        source.stdin.close()
-        self.end_well(source, slow)
+        self.end_input(source, slow)
         self.assertEqual(slow.lines(), lines)
         self.assertEqual([(m.epoch, m.outcome, m.records) for m in marks(slow.said())],
                          [(int(after["epoch"]), "committed", len(lines))])

@@ -302,9 +302,7 @@ class Waiting(Shared):
         wait_until("a record is there", lambda: sink.lines() == [b"a"])
         time.sleep(2.5)
         source.write([b"b"])
-        source.stdin.close()
-        self.assertEqual(source.wait(), DONE)
-        self.assertEqual(sink.wait(), DONE, sink.said())
+        self.end_input(source, sink)
         self.assertEqual(sink.lines(), [b"a", b"b"])
 
     def test_a_sink_that_comes_late_gets_its_share(self):
@@ -521,8 +519,7 @@ class EndsOfPrograms(Shared):
         self.assertEqual(awake.lines(), data)
         self.assertIsNone(blocked.process.poll())
         asleep.process.send_signal(signal.SIGCONT)
-        self.assertEqual(blocked.wait(), DONE, blocked.said())
-        self.assertEqual(asleep.wait(), DONE)
+        self.end_well(blocked, asleep)
         self.assertEqual(asleep.lines(), data)
 
 

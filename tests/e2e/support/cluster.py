@@ -200,6 +200,12 @@ class Node:
                 f"node {self.number} ended with {code} before it was killed:\n{self.log()}")
         self.cluster.delivered["killed"] += 1
 
+    def restart(self):
+        """Kills the node and starts it again, with the other nodes as its seeds."""
+        self.kill()
+        self.seeds = self.cluster.seeds()
+        self.start()
+
     def freeze(self):
         freeze(self.process)
         self.cluster.delivered["frozen"] += 1

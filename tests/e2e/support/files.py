@@ -97,12 +97,6 @@ class Files(ClusterTest, Stories):
         self.assertGreater(records, 0)
         self.assertEqual(sorted(numbers), list(range(records)))
 
-    def restart(self, node):
-        """The node is killed and starts again; its seeds are the others."""
-        node.kill()
-        node.seeds = self.cluster.seeds()
-        node.start()
-
     def ends(self, flow, sinks):
         self.assertEqual(flow.finish(), DONE, flow.said())
         self.end_well(*sinks)
@@ -126,7 +120,7 @@ class Files(ClusterTest, Stories):
                 continue
             ended = [at]
             if what == "node":
-                self.restart(self.nodes[places[at] - 1])
+                self.nodes[places[at] - 1].restart()
                 ended = [i for i, place in enumerate(places) if place == places[at]]
             for i in ended:
                 sinks[i].kill()

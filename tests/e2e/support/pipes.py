@@ -42,8 +42,6 @@ class OneNode(Piped):
         self.placed(1)
         self.send_well(self.nodes[0], data, *flags)
 
-
-class Reported(OneNode):
     def says(self, pipe, text, times=1):
         wait_until(f"the pipe says {text!r}", lambda: pipe.said().count(text) >= times)
 

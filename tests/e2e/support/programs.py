@@ -70,6 +70,11 @@ class Program:
         except subprocess.TimeoutExpired as goes_on:
             raise AssertionError(f"{goes_on}\n{self.said()}\n{everything()}") from None
 
+    def stop(self):
+        """Sends SIGTERM, and returns the exit code."""
+        self.process.terminate()
+        return self.wait()
+
     def kill(self):
         self.process.kill()
         self.wait()
