@@ -222,13 +222,6 @@ class CsvFiles(Files):
             rows = [row for text in self.texts() for row in text.splitlines()[1:]]
             self.assertTrue(rows == table.splitlines()[1:] * (number + 1))
 
-    def test_header_that_is_too_long_is_reported(self):
-        self.sink(1)
-        sent = self.send(self.nodes[1], b"id," + b"x" * 70_000 + b"\n1,2\n", "--csv",
-                         "--key-field", "id")
-        self.assertEqual(sent.returncode, DONE)
-        self.assertIn(b"the header is larger than 64 KiB", sent.stderr)
-
     def test_records_that_are_sent_again_have_their_header(self):
         """The source is interrupted while the stage has no sink."""
         sink = self.sink(1, None, "--follow")

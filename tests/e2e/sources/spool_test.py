@@ -1,6 +1,5 @@
 """`weft send --from`: the files of a directory, each record once."""
 
-import gzip
 import lzma
 import os
 import re
@@ -141,19 +140,6 @@ class Spool(Files):
                       other)
         self.assertEqual(lines_in(self.dirs[1]), [b"id,price", b"1,2"])
         self.assertEqual(lines_in(self.dirs[2]), [b"id,weight", b"5,6"])
-
-    def test_gzip_file_is_sent_once_it_is_complete(self):
-        self.sink(2, None, "--follow")
-        lines = [b"line %d" % n for n in range(LINES)]
-        packed = gzip.compress(joined(lines))
-        with open(os.path.join(self.spool, "day.gz"), "wb") as f:
-            f.write(packed[:len(packed) // 2])
-        self.assertIn("truncated", self.fails())
-        with open(os.path.join(self.spool, "day.gz"), "wb") as f:
-            f.write(packed)
-        resumed = self.send_from(1)
-        self.end_well(resumed)
-        self.assertEqual((lines_in(self.dirs[1]), self.left()), (lines, []))
 
     def test_xz_file_is_replaced_as_advised(self):
         self.sink(2, None, "--follow")

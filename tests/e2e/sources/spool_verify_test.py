@@ -127,7 +127,7 @@ class Contents(Spooling):
     def test_long_header_reaches_only_at_most_once_sinks(self):
         table = b"k," + b"x" * 70_000 + b"\n1,2\n"
         sink = self.sink()
-        sent = self.send(self.node, table, "--csv", "--key-field", "k")
+        sent = self.send_well(self.node, table, "--csv", "--key-field", "k")
         self.assertIn(b"the header is larger than 64 KiB", sent.stderr)
         self.end_well(sink)
         self.assertEqual(lines_in(self.out), [b"1,2"])
@@ -151,8 +151,11 @@ class Contents(Spooling):
             self.put("day.gz", damaged)
             self.run_spool(NO)
             self.assertEqual((self.left(), lines_in(self.out)), (["day.gz"], []))
+        self.put("day.gz", packed[:len(packed) // 2])
+        self.assertIn("truncated", self.run_spool(NO))
         self.put("day.gz", packed)
         self.run_spool(DONE)
+        self.assertEqual(self.left(), [])
         self.arrives(ROWS)
 
 
