@@ -1,36 +1,50 @@
-"""`weft send --name` verifies the committed part of its input before it skips it."""
+"""`weft send --name` verifies the committed part of its input before it skips it, and resumes
+without a gap or a duplicate after crashes and changed flags."""
 
 import gzip
+import os
+import subprocess
 
 import weft
 from support.cluster import REPEAT, ClusterTest, seeded, wait_until
 from support.files import FAST, lines_in
-from support.programs import DONE, NO, Stories, joined
+from support.machine import needs
+from support.programs import DONE, NO, Program, Stories, joined
+from support.released import THIRD, released_weft
+
+LONG = b"x" * (2 << 20)  # exceeds the limit of the nodes below
 
 
-class Resume(ClusterTest, Stories):
+class Import(ClusterTest, Stories):
     def setUp(self):
         super().setUp()
         self.node = self.start_node(1, **FAST, **{"shuffle.max_frame": "1MiB"})
         self.out = self.path("out")
-        self.recv(self.node, "--follow", "--commit-to", self.out)
-        self.name = "import"
+        self.sink = self.start_sink()
 
-    def run_send(self, files, *args):
-        """Sends files with these contents, and returns the exit code and the messages."""
+    def start_sink(self):
+        return self.recv(self.node, "--follow", "--commit-to", self.out)
+
+    def start_send(self, files, *args, name="import"):
         paths = [self.path(f"file{n}", data) for n, data in enumerate(files)]
-        result = self.node.run("send", self.stage(), *paths, "--name", self.name, *args)
-        return result.returncode, result.stderr.decode()
+        return Program(self, self.node, "send", self.stage(), *paths, "--name", name, *args)
+
+    def expect(self, code, files, *args, name="import"):
+        """Sends files with these contents, and returns the messages."""
+        send = self.start_send(files, *args, name=name)
+        self.assertEqual(send.wait(30), code, send.said())
+        return send.said()
+
+
+class Resume(Import):
+    name = "import"
 
     def sends(self, files, *args):
-        code, said = self.run_send(files, *args)
-        self.assertEqual(code, DONE, said)
-        return said
+        return self.expect(DONE, files, *args, name=self.name)
 
     def refuses(self, files, reason, *args):
         before = lines_in(self.out)
-        code, said = self.run_send(files, *args)
-        self.assertEqual(code, NO, said)
+        said = self.expect(NO, files, *args, name=self.name)
         self.assertIn(reason, said)
         self.assertIn(f"weft forget source {self.stage()} {self.name}", said)
         self.assertEqual(lines_in(self.out), before)
@@ -66,7 +80,7 @@ class Resume(ClusterTest, Stories):
 
     def test_a_bad_line_can_be_corrected(self):
         good = [b'{"k":%d}' % n for n in range(90000)]  # more than is checked at first
-        self.assertEqual(self.run_send([joined(good) + b"oops\n"], "--json", "k")[0], NO)
+        self.expect(NO, [joined(good) + b"oops\n"], "--json", "k")
         wait_until("the good lines are committed", lambda: lines_in(self.out) == good)
         self.assertNotIn("cannot verify", self.sends([joined(good) + b'{"k":0}\n'], "--json", "k"))
         self.assertEqual(lines_in(self.out), good + [b'{"k":0}'])
@@ -74,7 +88,7 @@ class Resume(ClusterTest, Stories):
     def test_a_truncated_download_can_be_repeated(self):
         lines = [b"line %d" % n for n in range(50000)]
         packed = gzip.compress(joined(lines))
-        self.assertEqual(self.run_send([packed[:len(packed) // 2]])[0], NO)
+        self.expect(NO, [packed[:len(packed) // 2]])
         self.sends([packed])
         self.assertEqual(lines_in(self.out), lines)
 
@@ -104,3 +118,93 @@ class Resume(ClusterTest, Stories):
             ids = [line.split(b",")[0] for line in lines_in(self.out)
                    if line.startswith(b"%d-" % attempt)]
             self.assertEqual(ids, [row.split(b",")[0] for row in rows])
+
+
+class ChangedFlags(Import):
+    def test_flags_that_change_the_records_are_refused(self):
+        text = b'id,text\n1,"a\nb"\n'
+        for n, (before, after) in enumerate([
+            (["--skip-lines", "1"], []),
+            ([], ["--skip-lines", "1"]),
+            ([], ["--csv", "--key-field", "1"]),
+            (["--csv", "--key-field", "id"], ["--csv", "--key-field", "1"]),
+            ([], ["-0"]),
+        ]):
+            with self.subTest(before=before, after=after):
+                self.expect(DONE, [text], *before, name=f"n{n}")
+                lines = lines_in(self.out)
+                said = self.expect(NO, [text + b"2,c\n"], *after, name=f"n{n}")
+                self.assertIn("16 bytes match, but are now divided into other records", said)
+                self.expect(DONE, [text + b"2,c\n"], *before, name=f"n{n}")
+                self.assertEqual([x for x in lines_in(self.out) if x != b"id,text"],
+                                 [x for x in lines if x != b"id,text"] + [b"2,c"])
+
+    def test_line_ends_and_byte_order_marks_resume(self):
+        for n, (first, more, args) in enumerate([
+            (b"\xef\xbb\xbfa\r\n\r\nb\r", b"\nc\r\n", []),
+            (b"a\0b", b"\0c\0", ["-0"]),
+            (b"\xef\xbb\xbfid,v\r\n\r\n1,a\r\n", b"2,b\r\n", ["--csv", "--key-field", "id"]),
+        ]):
+            with self.subTest(first):
+                self.expect(DONE, [first], *args, name=f"n{n}")
+                self.assertNotIn("verify", self.expect(DONE, [first + more], *args, name=f"n{n}"))
+                self.assertIn(b"skipped %d " % (4, 3, 3)[n],
+                              self.expect(DONE, [first + more], *args, name=f"n{n}").encode())
+
+
+class LongLines(Import):
+    def test_a_long_line_that_was_left_out_is_not_parsed(self):
+        text = b'{"k":1}\n' + LONG + b'\n{"k":2}\n'
+        self.expect(DONE, [text], "--json", "k", "--skip-long")
+        said = self.expect(DONE, [text], "--json", "k", "--skip-long")
+        self.assertIn("1 line was longer than 1,0", said)
+        self.expect(DONE, [text + b'{"k":3}\n'], "--json", "k", "--skip-long")
+        self.assertEqual(lines_in(self.out), [b'{"k":%d}' % n for n in (1, 2, 3)])
+
+    @needs("releases")
+    def test_a_long_line_is_not_counted_before_the_limit_is_known(self):
+        """Release 0.3 stores no position, so the next command resumes by count."""
+        text = b"a\n" + LONG + b"\nb\n"
+        command = self.node.command("send", self.stage(), self.path("old", text),
+                                    "--name", "import", "--skip-long")
+        subprocess.run([released_weft(THIRD), *command[1:]], check=True, capture_output=True,
+                       timeout=30)
+        self.sink.stop()
+        send = self.start_send([text + b"c\n"], "--skip-long")
+        wait_until("the source waits", lambda: "waiting for a sink" in send.said())
+        self.start_sink()
+        self.end_well(send)
+        self.assertEqual(lines_in(self.out), [b"a", b"b", b"c"])
+
+
+class Endings(Import):
+    def test_a_finished_input_needs_no_sink(self):
+        files = [b"title\nid\n1\n", b"", gzip.compress(b"title\nid\n2"), gzip.compress(b"")]
+        files += [b""] * 9
+        args = "-q", "--csv", "--key-field", "id", "--skip-lines", "1"
+        self.expect(DONE, files, *args)
+        self.sink.stop()
+        self.assertIn("skipped 2 records", self.expect(DONE, files, *args))
+
+    def test_a_log_that_is_truncated_meanwhile_is_an_error(self):
+        """The frozen node keeps the source in the middle of its file."""
+        lines = [b"%07d " % n + b"x" * 991 + b"." for n in range(8000)]
+        send = self.source(self.node, "-", self.path("log", joined(lines)), "--name", "import")
+        send.write([b"first."])
+        wait_until("the source has started", lambda: lines_in(self.out))
+        self.node.freeze()
+        send.stdin.close()
+        wait_until("the log is being read", lambda: self.offset_in(send, self.path("log")) > 0)
+        os.truncate(self.path("log"), 0)
+        self.node.thaw()
+        self.fails_with(send, "was truncated while it was being read")
+        self.assertEqual([line for line in lines_in(self.out) if not line.endswith(b".")], [])
+
+    @staticmethod
+    def offset_in(program, path):
+        proc = f"/proc/{program.process.pid}"
+        for fd in os.listdir(f"{proc}/fd"):
+            if os.path.realpath(f"{proc}/fd/{fd}") == os.path.realpath(path):
+                with open(f"{proc}/fdinfo/{fd}", encoding="ascii") as info:
+                    return int(info.readline().split()[1])
+        return 0
