@@ -5,7 +5,10 @@
  *
  * One node sends an order to add, use or remove a key to all others, in a CONTROL message and
  * only over encrypted connections. A node publishes the result after it has stored it. Orders
- * are idempotent, and are repeated until all nodes have carried them out. */
+ * are idempotent, and are repeated until all nodes have carried them out.
+ *
+ * The log reports who ordered a change, and which node is delaying it. A node that cannot store its
+ * keys publishes the reason in `weft:keys-obstacle`, and retries every second. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -22,6 +25,10 @@ enum node_key_relation {
 };
 
 enum node_key_relation node_key_relation(const struct gossip_member *m, uint64_t key);
+
+/* Reads the fingerprint of one of the member's cluster keys; index 0 is its primary key. Returns
+ * false if the member has no key at that index. */
+bool node_key_at(const struct gossip_member *m, size_t index, uint64_t *key);
 
 /* Returns true if `key` is among the last KEYRING_MAX cluster keys that this process has
  * removed. */
@@ -59,3 +66,23 @@ bool node_key_order_is_done(const struct gossip_member *m, enum node_key_verb ve
 /* Carries out an order that another node has sent. */
 void node_receive_key_order(
         struct node *n, const struct shuffle_pool_action *action, struct bytes text);
+
+/* --- the progress of changes --- */
+
+enum {
+    NODE_OBSTACLE_BYTES = 400,
+};
+
+/* Reports that the cluster keys could not be stored, and schedules a retry. */
+void node_note_keys_write_failed(struct node *n, const char *why);
+
+/* Reports that the cluster keys were stored, which ends any retries. */
+void node_note_keys_written(struct node *n);
+
+/* Writes a sentence that explains why the member has not carried out an order. */
+void node_key_obstacle(
+        const struct node *n, const struct gossip_member *m, char text[static NODE_OBSTACLE_BYTES]);
+
+/* Runs at each tick. Retries a failed write of the cluster keys, and logs rotations and blocked
+ * orders. */
+void node_check_keys(struct node *n);

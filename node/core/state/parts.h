@@ -94,7 +94,7 @@ struct node_totals {
 
 /* --- the cluster --- */
 
-/* How the next datagrams are encrypted (cluster/encrypt.c). */
+/* How the next datagrams are encrypted (encrypt.c). */
 struct node_encryption {
     /* The sender of the datagram that is being handled, and the fingerprint of the key that it
      * used, or 0 if it was unencrypted. A reply uses the same key. */
@@ -163,7 +163,7 @@ struct node_key_wait {
     bool is_reported; /* The node has logged what blocks the order. */
 };
 
-/* The progress of changes to the cluster keys (cluster/key_changes.c). */
+/* The progress of changes to the cluster keys (cluster/cluster_keys.c). */
 struct node_key_changes {
     uint64_t retry_ms; /* When to retry storing the keys, or 0 if they are stored. */
     uint64_t logged_key; /* The primary key, as the log last reported it. */
@@ -171,7 +171,7 @@ struct node_key_changes {
     struct node_key_wait wait;
 };
 
-/* Past changes to the cluster keys (cluster/keys.c). */
+/* Past changes to the cluster keys (cluster/cluster_keys.c). */
 struct node_key_history {
     uint64_t ordered_by; /* The node that ordered the latest change, or 0 for this node. */
     uint64_t removed[KEYRING_MAX]; /* A ring buffer of the fingerprints of removed keys. */

@@ -6,7 +6,6 @@
 #include "base/text/read_json.h"
 #include "node/api/request.h"
 #include "node/core/cluster/cluster_keys.h"
-#include "node/core/cluster/key_changes.h"
 
 static void add_fingerprint(struct json_object *object, uint64_t key)
 {
