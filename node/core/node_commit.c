@@ -7,16 +7,27 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
+#include "node/commit/state/stages.h"
 #include "node/control/compat.h"
 #include "node/core/cluster/joining.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/cluster/stream_use.h"
 #include "node/core/requests/forget.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/programs/source_reports.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/named.h"
+#include "shuffle/endpoint/sink.h"
+#include "shuffle/flow/instream.h"
+#include "shuffle/flow/outstream.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
+
+enum {
+    /* A stream is stalled when it has made no progress for this long. */
+    STALLED_MS = 2000,
+};
 
 static_assert((int)SHUFFLE_CLAIMS_MAX <= (int)CONTROL_PARTITIONS_MAX, "all claims can be listed");
 
@@ -144,6 +155,83 @@ uint64_t node_commit_deadline_ms(const struct node *n)
                                                                                     : due_ms;
 }
 
+/* --- what the local streams need --- */
+
+static void add_stalled(
+        struct stage_reasons *stalled, const struct shuffle_stage *stage, uint64_t peer)
+{
+    stage_reasons_add(stalled, bytes_text(stage->name),
+            &(struct shuffle_reason){.code = SHUFFLE_WAIT_DISCONNECTED, .node = peer});
+}
+
+/* A source does not know the mode of its stage before it has learned the placement. */
+static bool needs_epochs(const struct node *n, const struct shuffle_source *source)
+{
+    return !shuffle_source_is_lingering(source) &&
+           (source->mode->is_exactly_once || (!shuffle_source_is_established(source) &&
+                                                     commit_stages_lack_placement(&n->commit)));
+}
+
+static bool is_stalled(const struct node *n, const struct shuffle_outstream *out)
+{
+    if (out->state != SHUFFLE_OUT_OPEN) {
+        return out->state != SHUFFLE_OUT_DONE;
+    }
+    return out->acked_records < out->routed_records && n->now_ms >= out->progress_ms + STALLED_MS;
+}
+
+/* Adds the stages with a stalled outgoing stream, and returns whether any source needs epochs. */
+static bool check_sources(const struct node *n, struct stage_reasons *stalled)
+{
+    bool is_in_use = false;
+
+    for (const struct shuffle_source *s = n->streams.sources; s != NULL; s = s->next) {
+        if (!needs_epochs(n, s)) {
+            continue;
+        }
+        is_in_use = true;
+        for (size_t i = 0; i < s->streams_count; i++) {
+            if (s->streams[i]->sink.node != n->options.id && is_stalled(n, s->streams[i])) {
+                add_stalled(stalled, s->stage, s->streams[i]->sink.node);
+            }
+        }
+    }
+    return is_in_use;
+}
+
+/* A sink cannot tell a quiet source from a stalled one, unless the source's node reports this node
+ * as unreachable. Returns whether any sink needs epochs. */
+static bool check_sinks(const struct node *n, struct stage_reasons *stalled)
+{
+    bool is_in_use = false;
+
+    for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
+        if (!sink->mode->is_exactly_once) {
+            continue;
+        }
+        is_in_use |= shuffle_sink_has_open_stream(sink) || !shuffle_sink_is_fully_committed(sink);
+        for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+            if (n->now_ms >= sink->stage->last_commit_ms + STALLED_MS &&
+                    commit_links_is_reported_by(&n->commit, in->source.node)) {
+                add_stalled(stalled, sink->stage, in->source.node);
+            }
+        }
+    }
+    return is_in_use;
+}
+
+/* Tells the commit core what the local sources and sinks need from other nodes, so that it probes
+ * those nodes and can name a broken link (node/commit/state/links.h). */
+static void report_stream_use(struct node *n)
+{
+    struct stage_reasons stalled = {.items = NULL};
+    bool has_source = check_sources(n, &stalled);
+    bool has_sink = check_sinks(n, &stalled);
+
+    commit_set_stream_use(&n->commit, has_source || has_sink, &stalled);
+    stage_reasons_clear(&stalled);
+}
+
 /* Tells the commit core which partitioned stages have a source on this node. */
 static void report_source_stages(struct node *n)
 {
@@ -167,7 +255,7 @@ void node_commit_tick(struct node *n)
     node_repeat_forgetting(n);
     report_source_stages(n);
     if (n->now_ms >= n->commit.links.round_ms) {
-        node_report_stream_use(n);
+        report_stream_use(n);
     }
     commit_tick(&n->commit, n->now_ms);
     shuffle_streams_allow_intervals(&n->streams, n->commit.supports_intervals);
@@ -225,6 +313,26 @@ static void begin_cut(struct node *n, const struct commit_action *action)
                     .sink_timeout_ms = action->sink_timeout_ms});
 }
 
+/* Tells the streams which stages are left after new placements may have evicted others. */
+static void pass_on_evictions(struct node *n, const struct epoch_value *value)
+{
+    struct bytes stages[COMMIT_STAGES_MAX];
+    char why[STAGE_REASON_BYTES];
+
+    if (value == NULL || value->placements_count == 0 ||
+            n->commit.decided.placements_count < COMMIT_STAGES_MAX) {
+        return;
+    }
+    for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
+        stages[i] = bytes_text(n->commit.decided.placements[i].stage);
+    }
+    (void)snprintf(why, sizeof(why),
+            "its stage had no sink and was dropped to make room for another, because a cluster has "
+            "at most %d exactly-once stages",
+            COMMIT_STAGES_MAX);
+    shuffle_streams_evict_stages_except(&n->streams, n->now_ms, stages, COMMIT_STAGES_MAX, why);
+}
+
 static void apply_outcome(struct node *n, const struct commit_action *action)
 {
     const struct epoch_value *value = action->value;
@@ -273,9 +381,11 @@ bool node_perform_commit_action(
         break;
     case COMMIT_OUTCOME:
         apply_outcome(n, action);
+        pass_on_evictions(n, action->value);
         break;
     case COMMIT_INSTALL_PLACEMENTS:
         install_placements(n, action->value);
+        pass_on_evictions(n, action->value);
         break;
     case COMMIT_MISSED:
         shuffle_streams_on_missed_epochs(&n->streams, n->now_ms, action->spared,

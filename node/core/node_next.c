@@ -20,8 +20,6 @@
  * and stops after its last answer. */
 #include "node/core/node_internal.h"
 
-#include <stdio.h>
-
 #include "base/macros.h"
 #include "node/core/encrypt.h"
 #include "node/core/requests/events.h"
@@ -103,25 +101,6 @@ static enum step next_of_placement(struct node *n, struct node_action *action)
     return node_drain_placement(n) ? PASSED_ON : QUIET;
 }
 
-/* Tells the streams which stages are left after new placements may have evicted others. */
-static void pass_on_evictions(struct node *n)
-{
-    struct bytes stages[COMMIT_STAGES_MAX];
-    char why[STAGE_REASON_BYTES];
-
-    if (n->commit.decided.placements_count < COMMIT_STAGES_MAX) {
-        return;
-    }
-    for (size_t i = 0; i < COMMIT_STAGES_MAX; i++) {
-        stages[i] = bytes_text(n->commit.decided.placements[i].stage);
-    }
-    (void)snprintf(why, sizeof(why),
-            "its stage had no sink and was dropped to make room for another, because a cluster has "
-            "at most %d exactly-once stages",
-            COMMIT_STAGES_MAX);
-    shuffle_streams_evict_stages_except(&n->streams, n->now_ms, stages, COMMIT_STAGES_MAX, why);
-}
-
 static enum step next_of_commit(struct node *n, struct node_action *action)
 {
     struct commit_action next;
@@ -130,14 +109,7 @@ static enum step next_of_commit(struct node *n, struct node_action *action)
     if (!commit_next(&n->commit, &next)) {
         return QUIET;
     }
-    if (node_perform_commit_action(n, &next, action)) {
-        return RETURNED;
-    }
-    if ((next.type == COMMIT_OUTCOME || next.type == COMMIT_INSTALL_PLACEMENTS) &&
-            next.value != NULL && next.value->placements_count > 0) {
-        pass_on_evictions(n);
-    }
-    return PASSED_ON;
+    return node_perform_commit_action(n, &next, action) ? RETURNED : PASSED_ON;
 }
 
 static enum step next_of_checkpoint(struct node *n, struct node_action *action)
