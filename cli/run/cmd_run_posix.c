@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "cli/common/settings_posix.h"
-#include "node/daemon/node_run.h"
+#include "node/daemon/process_uv.h"
 
 extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 
@@ -19,7 +19,7 @@ int cmd_run(const struct cli *cli)
     settings_check_key_file(s);
     code = settings_check(s);
     if (code == CLI_EXIT_DONE) {
-        code = node_run(&s->conf, &err);
+        code = process_run(&s->conf, &err);
     }
     if (err.text[0] != '\0' && code != CLI_EXIT_DONE) {
         (void)cmd_fail(code, "%s", err.text);

@@ -1,10 +1,12 @@
 #include "node/daemon/seeds_uv.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/addr_posix.h"
-#include "node/daemon/search_domains_posix.h"
+
+#define BLANKS " \t\r\n"
 
 #ifdef __GLIBC__
 static const bool needs_fallback = false;
@@ -20,7 +22,104 @@ enum {
     PERIOD_JOINING_MS = 5000,
     PERIOD_JOINED_MS = 30000,
     PATIENCE_MS = 60000, /* Name servers commonly cache a negative answer for 30 s. */
+    LINE_BYTES = 2048, /* The longest line of resolv.conf. */
+    NAME_BYTES = 256,
 };
+
+/* --- search domains --- */
+
+/* Expansion of a host name with the search domains of resolv.conf(5).
+ *
+ * The order is that of glibc. A name with at least `ndots` dots is tried as it is, and then
+ * with each search domain. A name with fewer dots is tried with each search domain first. A
+ * name that ends in a dot is never expanded. */
+
+struct resolver_settings {
+    char domains[LINE_BYTES]; /* The search domains, separated by blanks. */
+    size_t ndots;
+};
+
+/* The last `search` or `domain` line takes precedence. */
+static void read_settings(struct resolver_settings *settings)
+{
+    FILE *file = fopen("/etc/resolv.conf", "re");
+    char line[LINE_BYTES];
+
+    *settings = (struct resolver_settings){.ndots = 1};
+    if (file == NULL) {
+        return;
+    }
+    while (fgets(line, sizeof(line), file) != NULL) {
+        char *values = line + strcspn(line, BLANKS);
+        const char *ndots;
+
+        if (*values != '\0') {
+            *values++ = '\0';
+        }
+        ndots = strstr(values, "ndots:");
+        if (strcmp(line, "search") == 0 || strcmp(line, "domain") == 0) {
+            (void)snprintf(settings->domains, sizeof(settings->domains), "%s", values);
+        } else if (strcmp(line, "options") == 0 && ndots != NULL) {
+            settings->ndots = strtoul(ndots + strlen("ndots:"), NULL, 10);
+        }
+    }
+    (void)fclose(file);
+}
+
+static size_t count_dots(const char *host)
+{
+    size_t dots = 0;
+
+    for (; *host != '\0'; host++) {
+        dots += *host == '.';
+    }
+    return dots;
+}
+
+/* Writes "HOST.DOMAIN.", or "HOST." if the domain is empty. Returns false if the result is too
+ * long for a DNS name. */
+static bool join(const char *host, const char *domain, char name[static NAME_BYTES])
+{
+    int size = snprintf(name, NAME_BYTES, "%s.%s.", host, domain);
+
+    if (size < 0 || size >= NAME_BYTES) {
+        return false;
+    }
+    while (size > 1 && name[size - 2] == '.') {
+        name[--size] = '\0';
+    }
+    return true;
+}
+
+/* Writes the candidate number `index` for `host`, counted from 0, as an absolute name with a
+ * trailing dot. Returns false if there are no more candidates. Each call reads
+ * /etc/resolv.conf, and treats a missing file like an empty one. */
+static bool find_candidate(const char *host, size_t index, char name[static NAME_BYTES])
+{
+    struct resolver_settings settings;
+    const char *last_dot = strrchr(host, '.');
+    size_t position = 0;
+    bool is_bare_first;
+    char *rest = NULL;
+
+    if (last_dot != NULL && last_dot[1] == '\0') {
+        return index == 0 && join(host, "", name);
+    }
+    read_settings(&settings);
+    is_bare_first = count_dots(host) >= settings.ndots;
+    if (is_bare_first && position++ == index) {
+        return join(host, "", name);
+    }
+    for (const char *domain = strtok_r(settings.domains, BLANKS, &rest); domain != NULL;
+            domain = strtok_r(NULL, BLANKS, &rest)) {
+        if (join(host, domain, name) && position++ == index) {
+            return true;
+        }
+    }
+    return !is_bare_first && position == index && join(host, "", name);
+}
+
+/* --- lookups --- */
 
 void seeds_uv_init(struct seeds_uv *self, uv_loop_t *loop, const struct conf_list *seeds)
 {
@@ -119,9 +218,9 @@ static int query(struct seeds_uv_name *name, size_t slot, const char *host, int 
 /* Starts the queries for the next candidate name. Returns false if none was started. */
 static bool query_next_candidate(struct seeds_uv_name *name)
 {
-    char host[SEARCH_DOMAINS_NAME_BYTES];
+    char host[NAME_BYTES];
 
-    if (search_domains_candidate(name->seed->host, name->next_candidate++, host)) {
+    if (find_candidate(name->seed->host, name->next_candidate++, host)) {
         (void)query(name, 0, host, AF_INET);
         (void)query(name, 1, host, AF_INET6);
     }

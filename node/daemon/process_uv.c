@@ -1,10 +1,9 @@
-#include "node/daemon/node_run.h"
+#include "node/daemon/process_uv.h"
 
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 
-#include "node/daemon/node_uv.h"
 #include "node/daemon/notify_posix.h"
 
 enum {
@@ -450,7 +449,7 @@ static void exit_immediately(struct process *p, int exit_code)
     _exit(exit_code);
 }
 
-int node_run(const struct conf *conf, struct error *err)
+int process_run(const struct conf *conf, struct error *err)
 {
     struct process *p = calloc(1, sizeof(*p));
     int exit_code;

@@ -1,5 +1,5 @@
-/* Daemon process: the event loop, its adaptors and the node. This interface is internal to
- * node/daemon.
+/* Daemon process: the event loop, its adaptors and the node. Everything except
+ * process_run is internal to node/daemon.
  *
  * The process has an event loop, the adaptors on it, and the node. The adaptors pass events to the
  * node, and after each event process_drain performs the node's actions. At the end of a turn,
@@ -84,7 +84,11 @@ struct process {
     struct node node;
 };
 
-/* --- node_uv.c: event loop --- */
+/* Runs the node in the foreground until it has left. Returns the exit code. If that is not 0, `err`
+ * may hold a message that has not been logged yet. */
+int process_run(const struct conf *conf, struct error *err);
+
+/* --- process_uv.c: event loop --- */
 
 /* Returns the total time for which the machine has been suspended. That is the difference between
  * CLOCK_BOOTTIME and the loop's clock, whose current value is `now_us`. */
@@ -107,7 +111,7 @@ void process_on_path(void *owner, const char *why);
 void process_on_stored(void *owner, enum store_writer_kind kind, const char *why);
 void process_on_adaptor_closed(void *owner);
 
-/* --- node_start_uv.c: start --- */
+/* --- process_start_uv.c: start --- */
 
 /* Prepares the process, and starts the node as soon as its addresses are known. That may happen
  * immediately or later from the loop. Failures to start the node go to process_fail. */

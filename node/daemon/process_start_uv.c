@@ -1,4 +1,4 @@
-#include "node/daemon/node_uv.h"
+#include "node/daemon/process_uv.h"
 
 #include <inttypes.h>
 #include <fcntl.h>
