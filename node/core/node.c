@@ -262,13 +262,12 @@ void node_set_has_seeds(struct node *n, bool has_seeds, bool has_unresolved_seed
     n->options.has_unresolved_seeds = has_unresolved_seeds;
 }
 
-void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
+static void on_keys_stored(struct node *n, const char *why)
 {
     size_t next = 0;
     const struct gossip_member *m;
     uint64_t id;
 
-    node_set_time(n, now_ms);
     if (why != NULL) {
         node_note_keys_write_failed(n, why);
         return;
@@ -282,10 +281,28 @@ void node_keys_stored(struct node *n, uint64_t now_ms, const char *why)
     }
 }
 
-void node_values_stored(struct node *n, uint64_t now_ms, const char *why)
+void node_stored(struct node *n, uint64_t now_ms, enum node_action_type kind, const char *why)
 {
     node_set_time(n, now_ms);
-    node_values_written(n, why);
+    switch (kind) {
+    case NODE_STORE_DECISION:
+        checkpoint_decision_stored(&n->checkpoint, node_now_us(n), why);
+        break;
+    case NODE_STORE_RESERVATION:
+        checkpoint_epochs_reserved(&n->checkpoint, node_now_us(n), why);
+        break;
+    case NODE_STORE_COMMITS:
+        commit_on_stored(&n->commit, now_ms, why);
+        break;
+    case NODE_STORE_VALUES:
+        node_values_written(n, why);
+        break;
+    case NODE_STORE_KEYS:
+        on_keys_stored(n, why);
+        break;
+    default:
+        assert(false);
+    }
 }
 
 void node_stop(struct node *n, uint64_t now_ms)

@@ -99,13 +99,9 @@ size_t node_client_output(
         struct node *n, uint32_t client, struct bytes pieces[], size_t pieces_max);
 void node_client_written(struct node *n, uint32_t client, size_t bytes);
 
-/* Each of the following five functions reports the end of the NODE_STORE action of the same
- * name. `why` is NULL on success, and otherwise the system's error message. */
-void node_decision_stored(struct node *n, uint64_t now_ms, const char *why);
-void node_reservation_stored(struct node *n, uint64_t now_ms, const char *why);
-void node_on_commits_stored(struct node *n, uint64_t now_ms, const char *why);
-void node_values_stored(struct node *n, uint64_t now_ms, const char *why);
-void node_keys_stored(struct node *n, uint64_t now_ms, const char *why);
+/* Reports the end of a NODE_STORE action, other than NODE_STORE_GENERATION. `why` is NULL on
+ * success, and otherwise the system's error message. */
+void node_stored(struct node *n, uint64_t now_ms, enum node_action_type kind, const char *why);
 
 /* Sets the time in microseconds, on the same clock as `now_ms`, for the checkpoint log. This
  * call is optional, and comes before all other calls of a turn. */

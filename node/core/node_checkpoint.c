@@ -318,15 +318,3 @@ bool node_perform_checkpoint_action(
     }
     return false;
 }
-
-void node_decision_stored(struct node *n, uint64_t now_ms, const char *why)
-{
-    node_set_time(n, now_ms);
-    checkpoint_decision_stored(&n->checkpoint, node_now_us(n), why);
-}
-
-void node_reservation_stored(struct node *n, uint64_t now_ms, const char *why)
-{
-    node_set_time(n, now_ms);
-    checkpoint_epochs_reserved(&n->checkpoint, node_now_us(n), why);
-}

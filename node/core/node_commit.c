@@ -436,9 +436,3 @@ void node_receive_commit(struct node *n, uint64_t peer, struct bytes text)
         node_count_invalid_control(n);
     }
 }
-
-void node_on_commits_stored(struct node *n, uint64_t now_ms, const char *why)
-{
-    node_set_time(n, now_ms);
-    commit_on_stored(&n->commit, now_ms, why);
-}

@@ -50,7 +50,7 @@ static void store_cluster_keys(struct process *p)
     struct error err;
     int code = store_write_keys(&p->store, &p->node.keys, &err);
 
-    node_keys_stored(&p->node, uv_now(&p->loop), code == 0 ? NULL : err.text);
+    node_stored(&p->node, uv_now(&p->loop), NODE_STORE_KEYS, code == 0 ? NULL : err.text);
 }
 
 static void stop_process(struct process *p, int exit_code)
@@ -99,16 +99,10 @@ static void perform_action(struct process *p, const struct node_action *action)
         save_generation(p, action->generation);
         break;
     case NODE_STORE_DECISION:
-        store_writer_decision(&p->store_writer, &action->decision);
-        break;
     case NODE_STORE_RESERVATION:
-        store_writer_reservation(&p->store_writer, action->epoch);
-        break;
     case NODE_STORE_COMMITS:
-        store_writer_commits(&p->store_writer, &action->write);
-        break;
     case NODE_STORE_VALUES:
-        store_writer_values(&p->store_writer, action->text);
+        store_writer_queue(&p->store_writer, action);
         break;
     case NODE_STORE_KEYS:
         store_cluster_keys(p);
@@ -307,7 +301,7 @@ void process_on_path(void *owner, const char *why)
 
 /* If the outcome of a write is uncertain, the process ends without announcing the
  * decision; the next start reads it from disk. */
-void process_on_stored(void *owner, enum store_writer_kind kind, const char *why)
+void process_on_stored(void *owner, enum node_action_type kind, const char *why)
 {
     struct process *p = owner;
     struct error err;
@@ -315,26 +309,13 @@ void process_on_stored(void *owner, enum store_writer_kind kind, const char *why
     if (p->phase != RUNNING) {
         return;
     }
-    if (kind == STORE_WRITER_DECISION && p->store.in_doubt) {
+    if (kind == NODE_STORE_DECISION && p->store.in_doubt) {
         (void)error_set(&err, ERR_IO, "%s", why);
         process_fail(p, 1, &err);
         return;
     }
     update_clock(p);
-    switch (kind) {
-    case STORE_WRITER_DECISION:
-        node_decision_stored(&p->node, uv_now(&p->loop), why);
-        break;
-    case STORE_WRITER_RESERVATION:
-        node_reservation_stored(&p->node, uv_now(&p->loop), why);
-        break;
-    case STORE_WRITER_COMMITS:
-        node_on_commits_stored(&p->node, uv_now(&p->loop), why);
-        break;
-    case STORE_WRITER_VALUES:
-        node_values_stored(&p->node, uv_now(&p->loop), why);
-        break;
-    }
+    node_stored(&p->node, uv_now(&p->loop), kind, why);
     process_drain(p);
 }
 
@@ -404,12 +385,12 @@ static void close_handles(struct process *p)
 static void finish_commits(struct process *p)
 {
     const struct store_writer *writer = &p->store_writer;
-    struct commit_write write;
+    struct node_action action = {.type = NODE_STORE_COMMITS};
 
-    if (!p->has_stopped || !commit_last_write(&p->node.commit, &write)) {
+    if (!p->has_stopped || !commit_last_write(&p->node.commit, &action.write)) {
         return;
     }
-    store_writer_commits(&p->store_writer, &write);
+    store_writer_queue(&p->store_writer, &action);
     uv_update_time(&p->loop);
     uv_timer_start(&p->retry, on_close_timeout, LAST_WRITE_MS, 0);
     while (writer->count > 0 && uv_is_active((uv_handle_t *)&p->retry)) {

@@ -108,7 +108,7 @@ void process_on_input(void *owner);
 void process_on_http(void *owner);
 void process_on_http_failed(void *owner, const char *why);
 void process_on_path(void *owner, const char *why);
-void process_on_stored(void *owner, enum store_writer_kind kind, const char *why);
+void process_on_stored(void *owner, enum node_action_type kind, const char *why);
 void process_on_adaptor_closed(void *owner);
 
 /* --- process_start_uv.c: start --- */

@@ -22,21 +22,23 @@ void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store 
 static void on_work(uv_work_t *work)
 {
     struct store_writer *self = work->data;
-    const struct store_writer_job *job = &self->waiting[self->first];
+    const struct node_action *job = &self->waiting[self->first].action;
 
-    switch (job->kind) {
-    case STORE_WRITER_DECISION:
+    switch (job->type) {
+    case NODE_STORE_DECISION:
         self->code = store_write_decision(self->store, &job->decision, &self->err);
         break;
-    case STORE_WRITER_RESERVATION:
+    case NODE_STORE_RESERVATION:
         self->code = store_write_reservation(self->store, job->epoch, &self->err);
         break;
-    case STORE_WRITER_COMMITS:
+    case NODE_STORE_COMMITS:
         self->code = store_write_commits(self->store, &job->write, &self->err);
         break;
-    case STORE_WRITER_VALUES:
+    case NODE_STORE_VALUES:
         self->code = store_write_values(self->store, job->text, &self->err);
         break;
+    default:
+        assert(false);
     }
 }
 
@@ -56,9 +58,9 @@ static void on_work_done(uv_work_t *work, int status)
     struct store_writer *self = work->data;
     struct error err = self->err;
     int code = self->code;
-    enum store_writer_kind kind = self->waiting[self->first].kind;
+    enum node_action_type kind = self->waiting[self->first].action.type;
 
-    free(self->waiting[self->first].text);
+    free(self->waiting[self->first].copy);
     self->first = (self->first + 1) % STORE_WRITER_JOBS_MAX;
     self->count--;
     if (self->count > 0) {
@@ -72,46 +74,33 @@ static void on_work_done(uv_work_t *work, int status)
     self->on_stored(self->owner, kind, code == 0 ? NULL : err.text);
 }
 
-static void queue_write(struct store_writer *self, const struct store_writer_job *job)
+void store_writer_queue(struct store_writer *self, const struct node_action *action)
 {
+    struct store_writer_job *job =
+            &self->waiting[(self->first + self->count) % STORE_WRITER_JOBS_MAX];
+
     assert(self->count < STORE_WRITER_JOBS_MAX);
-    self->waiting[(self->first + self->count) % STORE_WRITER_JOBS_MAX] = *job;
+    *job = (struct store_writer_job){.action = *action};
+    if (action->type == NODE_STORE_COMMITS) {
+        struct bytes data = action->write.data;
+
+        job->copy = memcpy(xmalloc(data.size), data.data, data.size);
+        job->action.write.data.data = job->copy;
+    } else if (action->type == NODE_STORE_VALUES) {
+        job->copy = strcpy(xmalloc(strlen(action->text) + 1), action->text);
+        job->action.text = job->copy;
+    }
     self->count++;
     if (self->count == 1) {
         start_next_write(self);
     }
 }
 
-void store_writer_decision(struct store_writer *self, const struct checkpoint_decision *decision)
-{
-    queue_write(self, &(struct store_writer_job){.decision = *decision});
-}
-
-void store_writer_reservation(struct store_writer *self, uint64_t epoch)
-{
-    queue_write(self, &(struct store_writer_job){.kind = STORE_WRITER_RESERVATION, .epoch = epoch});
-}
-
-void store_writer_commits(struct store_writer *self, const struct commit_write *write)
-{
-    struct store_writer_job job = {
-            .kind = STORE_WRITER_COMMITS, .write = *write, .text = xmalloc(write->data.size)};
-
-    job.write.data.data = memcpy(job.text, write->data.data, write->data.size);
-    queue_write(self, &job);
-}
-
-void store_writer_values(struct store_writer *self, const char *text)
-{
-    queue_write(self, &(struct store_writer_job){.kind = STORE_WRITER_VALUES,
-                              .text = strcpy(xmalloc(strlen(text) + 1), text)});
-}
-
 void store_writer_close(struct store_writer *self)
 {
     if (!self->closing && self->count > 0) {
         for (size_t i = 1; i < self->count; i++) {
-            free(self->waiting[(self->first + i) % STORE_WRITER_JOBS_MAX].text);
+            free(self->waiting[(self->first + i) % STORE_WRITER_JOBS_MAX].copy);
         }
         self->count = 1;
         (void)uv_cancel((uv_req_t *)&self->work); /* This fails if the job has already started. */

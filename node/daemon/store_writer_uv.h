@@ -15,25 +15,16 @@
 #include <uv.h>
 
 #include "base/error.h"
+#include "node/core/node.h"
 #include "node/daemon/store_posix.h"
 
 enum {
     STORE_WRITER_JOBS_MAX = 8, /* This includes the running job. */
 };
 
-enum store_writer_kind {
-    STORE_WRITER_DECISION,
-    STORE_WRITER_RESERVATION, /* Stores `epoch` as the reservation. */
-    STORE_WRITER_COMMITS, /* Performs `write` on the file STORE_COMMITS. */
-    STORE_WRITER_VALUES, /* Stores `text` in the file STORE_VALUES. */
-};
-
 struct store_writer_job {
-    enum store_writer_kind kind;
-    uint64_t epoch;
-    struct checkpoint_decision decision;
-    struct commit_write write;
-    char *text; /* The job owns this memory, which also holds the data of `write`. */
+    struct node_action action;
+    void *copy; /* The job owns this memory, which holds the data or the text of `action`. */
 };
 
 struct store_writer {
@@ -51,17 +42,15 @@ struct store_writer {
     /* Called when the oldest job has finished. `why` is NULL on success, and the error message
      * otherwise. If a decision failed, `in_doubt` in the store tells whether it may be on disk
      * anyway. */
-    void (*on_stored)(void *owner, enum store_writer_kind kind, const char *why);
+    void (*on_stored)(void *owner, enum node_action_type kind, const char *why);
 };
 
 /* The caller must set `owner` and `on_stored` first. The store is borrowed until the loop has
  * ended, and the caller must not write decisions to it in the meantime. */
 void store_writer_init(struct store_writer *self, uv_loop_t *loop, struct store *store);
 
-void store_writer_decision(struct store_writer *self, const struct checkpoint_decision *decision);
-void store_writer_reservation(struct store_writer *self, uint64_t epoch);
-void store_writer_commits(struct store_writer *self, const struct commit_write *write);
-void store_writer_values(struct store_writer *self, const char *text);
+/* Queues a copy of the action, which is NODE_STORE_DECISION, _RESERVATION, _COMMITS or _VALUES. */
+void store_writer_queue(struct store_writer *self, const struct node_action *action);
 
 /* Drops the waiting jobs. The loop ends once the running job has finished. It may be called
  * twice. A job that is queued afterwards still runs. Its result is not reported, but is in `code`

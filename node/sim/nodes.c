@@ -337,11 +337,6 @@ static void store(struct world_store *s, struct world_write *write)
 
 static void on_written(struct world *w, const struct world_event *event)
 {
-    static void (*const report_stored[])(struct node *, uint64_t, const char *) = {
-            [NODE_STORE_DECISION] = node_decision_stored,
-            [NODE_STORE_RESERVATION] = node_reservation_stored,
-            [NODE_STORE_COMMITS] = node_on_commits_stored,
-            [NODE_STORE_VALUES] = node_values_stored};
     struct world_node *n = w->nodes[event->node];
     struct world_write write = event->write;
     bool is_same_process = n->life == event->life;
@@ -363,8 +358,8 @@ static void on_written(struct world *w, const struct world_event *event)
     free(write.text);
     if (is_running) {
         world_set_clock(w, n);
-        report_stored[write.type](
-                &n->core, world_clock_ms(n), event->is_good ? NULL : "no space left on device");
+        node_stored(&n->core, world_clock_ms(n), write.type,
+                event->is_good ? NULL : "no space left on device");
         world_settle(w, n);
     }
 }

@@ -81,11 +81,11 @@ enum node_action_type {
     NODE_LOCAL, /* Pass `local` to the adaptor of the local socket. */
     NODE_LOG, /* Log `text` at the level `urgency`. */
     NODE_STORE_GENERATION, /* Store `generation` before sending the next datagram. */
-    NODE_STORE_DECISION, /* Store `decision`, then call node_decision_stored. */
-    NODE_STORE_RESERVATION, /* Store `epoch`, then call node_reservation_stored. */
-    NODE_STORE_COMMITS, /* Perform `write`, then call node_on_commits_stored. */
-    NODE_STORE_VALUES, /* Store `text`, then call node_values_stored. */
-    NODE_STORE_KEYS, /* Store the node's cluster keys, then call node_keys_stored. */
+    NODE_STORE_DECISION, /* Store `decision`, then call node_stored. */
+    NODE_STORE_RESERVATION, /* Store `epoch`, then call node_stored. */
+    NODE_STORE_COMMITS, /* Perform `write`, then call node_stored. */
+    NODE_STORE_VALUES, /* Store `text`, then call node_stored. */
+    NODE_STORE_KEYS, /* Store the node's cluster keys, then call node_stored. */
     NODE_READY, /* The node has become active. */
     NODE_DRAINING_BEGAN, /* The node rejects new streams from now on. */
     NODE_STOPPED, /* Exit with `exit_code`. */

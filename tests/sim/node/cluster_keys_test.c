@@ -108,7 +108,7 @@ TEST(failure_to_store_keys_is_logged_and_retried)
     struct world *w = begin(true);
     struct node *n = world_node(w, 1);
 
-    node_keys_stored(n, n->now_ms, "cannot write the keys: the disk is full");
+    node_stored(n, n->now_ms, NODE_STORE_KEYS, "cannot write the keys: the disk is full");
     world_run(w, 3000);
     assert_int_equal(logged(1, "the cluster keys are now stored"), 1);
     assert_true(logged(1, "the disk is full") > 0);

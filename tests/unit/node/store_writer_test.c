@@ -36,10 +36,11 @@ static void keep(struct fixture *f, uint64_t epoch)
     const struct checkpoint_decision decision = {
             .leader = 1, .generation = 1000, .epoch = epoch, .is_committed = true};
 
-    store_writer_decision(&f->keeper, &decision);
+    store_writer_queue(
+            &f->keeper, &(struct node_action){.type = NODE_STORE_DECISION, .decision = decision});
 }
 
-static void on_stored(void *owner, enum store_writer_kind kind, const char *why)
+static void on_stored(void *owner, enum node_action_type kind, const char *why)
 {
     struct fixture *f = owner;
     uint64_t next = f->next_epoch;
@@ -49,7 +50,7 @@ static void on_stored(void *owner, enum store_writer_kind kind, const char *why)
         (void)error_set(&f->answers[f->answered], 0, "%s", why);
     }
     f->answered++;
-    f->promised += kind == STORE_WRITER_RESERVATION;
+    f->promised += kind == NODE_STORE_RESERVATION;
     f->next_epoch = 0;
     if (next != 0) {
         keep(f, next);
@@ -191,7 +192,8 @@ FIXTURE_TEST(a_reservation_is_written_in_order)
     struct fixture *f = *state;
 
     keep(f, 1);
-    store_writer_reservation(&f->keeper, 1024);
+    store_writer_queue(
+            &f->keeper, &(struct node_action){.type = NODE_STORE_RESERVATION, .epoch = 1024});
     keep(f, 2);
     run_until_answered(f, 3);
     assert_int_equal(f->promised, 1);
