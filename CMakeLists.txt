@@ -167,7 +167,7 @@ set(console_scripts dom.js format.js api.js rates.js timeline.js layout.js graph
     cluster.js verdict.js main.js)
 list(TRANSFORM console_scripts PREPEND node/http/console/)
 weft_embed(console.js ${console_scripts})
-set_source_files_properties(node/http/resource.c cli/run/cmd_version_posix.c PROPERTIES
+set_source_files_properties(node/http/resource.c cli/run/cmd_version_uv.c PROPERTIES
     INCLUDE_DIRECTORIES ${PROJECT_BINARY_DIR})
 
 set_source_files_properties(node/core/version.c PROPERTIES COMPILE_DEFINITIONS
@@ -180,7 +180,7 @@ set(find_commit ${CMAKE_COMMAND} -D SOURCE=${PROJECT_SOURCE_DIR} -D HEADER=${com
     -D COMMIT=${WEFT_COMMIT} -P ${PROJECT_SOURCE_DIR}/cli/run/version.cmake)
 execute_process(COMMAND ${find_commit} COMMAND_ERROR_IS_FATAL ANY)
 add_custom_target(weft_commit COMMAND ${find_commit} BYPRODUCTS ${commit_header} VERBATIM)
-set_source_files_properties(cli/run/build_uv.c PROPERTIES
+set_source_files_properties(cli/run/cmd_version_uv.c PROPERTIES
     COMPILE_DEFINITIONS
     "WEFT_INIH_VERSION=\"${WEFT_INIH_VERSION}\";WEFT_LIBRARIES=\"${WEFT_LIBRARIES}\""
     COMPILE_OPTIONS "-include;${commit_header}")

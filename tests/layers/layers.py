@@ -90,13 +90,13 @@ ARROWS = {
 LIBRARIES = {
     r"uv\.h": r".*_uv\.[ch]",
     r"ini\.h": r"conf/ini\.c",
-    r"json-c/.*|json\.h": r".*_json\.[ch]|cli/run/build_uv\.c",
-    r"sodium\.h|sodium/.*": r".*_sodium\.[ch]|cli/run/build_uv\.c",
+    r"json-c/.*|json\.h": r".*_json\.[ch]|cli/run/cmd_version_uv\.c",
+    r"sodium\.h|sodium/.*": r".*_sodium\.[ch]|cli/run/cmd_version_uv\.c",
     r"microhttpd\.h": r"node/http/microhttpd_posix\.h",
-    r"zstd.*\.h": r"gossip/wire/blocks\.c|cli/formats/decompress\.c|cli/run/build_uv\.c",
-    r"zlib\.h": r"node/http/gzip\.[ch]|cli/formats/decompress\.c|cli/run/build_uv\.c",
+    r"zstd.*\.h": r"gossip/wire/blocks\.c|cli/formats/decompress\.c|cli/run/cmd_version_uv\.c",
+    r"zlib\.h": r"node/http/gzip\.[ch]|cli/formats/decompress\.c|cli/run/cmd_version_uv\.c",
     r"arpa/inet\.h": r"base/addr\.c|.*_(posix|uv)\.c",
-    r"xxhash\.h|xxh3\.h": r"base/hash\.c|clients/c/packer\.c|cli/run/build_uv\.c",
+    r"xxhash\.h|xxh3\.h": r"base/hash\.c|clients/c/packer\.c|cli/run/cmd_version_uv\.c",
 }
 
 # What a core may have of ISO C. Not here: errno, locale, setjmp, signal,

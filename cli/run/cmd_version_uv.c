@@ -1,0 +1,128 @@
+/* `weft version`: the release, the commit, the libraries and the licenses.
+ *
+ * WEFT_COMMIT comes from a header that cli/run/version.cmake writes. It is the Git commit that was
+ * built, such as "1a2b3c4d5e6f", or "unknown". The suffix "-dirty" means that the sources had
+ * uncommitted changes. Only the program contains it, so that a new commit relinks no test. */
+#include "cli/run/run.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include <json-c/json.h>
+#include <sodium.h>
+#include <uv.h>
+#include <xxhash.h>
+#include <zlib.h>
+#include <zstd.h>
+
+#include "base/text/write_json.h"
+#include "node/core/version.h"
+#include "node/http/microhttpd_posix.h"
+
+/* The license notices, which packaging/notices.cmake collects. */
+static const unsigned char notices[] = {
+#include "NOTICES.txt.inc"
+};
+
+enum {
+    LIBRARIES_BYTES = 512,
+};
+
+/* Lists the loaded libraries, one per line, as in "libuv 1.44.2\n…". inih cannot report its
+ * version, so the version that Weft was built with is listed. A static executable reports the
+ * versions of the Debian packages that it was built from, which show whether it includes a security
+ * update. */
+#ifdef WEFT_STATIC
+
+static const char *list_libraries(char text[static LIBRARIES_BYTES])
+{
+    (void)text;
+    return WEFT_LIBRARIES;
+}
+
+#else
+
+static const char *list_libraries(char text[static LIBRARIES_BYTES])
+{
+    unsigned xxhash = XXH_versionNumber(); /* For example, 801 means 0.8.1. */
+    struct microhttpd mhd;
+    bool has_mhd = microhttpd_load(&mhd, NULL) == 0;
+
+    (void)snprintf(text, LIBRARIES_BYTES,
+            "libuv %s\n"
+            "inih %s\n"
+            "libzstd %s\n"
+            "zlib %s\n"
+            "libxxhash %u.%u.%u\n"
+            "json-c %s\n"
+            "libsodium %s\n"
+            "libmicrohttpd %s\n",
+            uv_version_string(), WEFT_INIH_VERSION, ZSTD_versionString(), zlibVersion(),
+            xxhash / 10000, xxhash / 100 % 100, xxhash % 100, json_c_version(),
+            sodium_version_string(), has_mhd ? mhd.get_version() : "missing");
+    return text;
+}
+
+#endif
+
+/* Prints lines of the form "name version" as the members of a JSON object. */
+static void print_libraries_json(const char *lines)
+{
+    const char *comma = "";
+
+    while (*lines != '\0') {
+        size_t name = strcspn(lines, " ");
+        size_t size = strcspn(lines, "\n");
+
+        (void)printf("%s\"%.*s\":\"%.*s\"", comma, (int)name, lines, (int)(size - name - 1),
+                lines + name + 1);
+        comma = ",";
+        lines += size + 1;
+    }
+}
+
+static void print_notices_json(void)
+{
+    /* JSON needs at most six bytes for each byte of text. */
+    char quoted[6 * sizeof(notices) + 3];
+
+    (void)printf(",\"licenses\":%s",
+            json_quote(bytes_of(notices, sizeof(notices)), quoted, sizeof(quoted)));
+}
+
+static void print_json(bool is_verbose, bool with_licenses)
+{
+    char libraries[LIBRARIES_BYTES];
+
+    (void)printf("{\"version\":\"%s\"", version_text());
+    if (is_verbose) {
+        (void)printf(",\"commit\":\"%s\",\"libraries\":{", WEFT_COMMIT);
+        print_libraries_json(list_libraries(libraries));
+        (void)putchar('}');
+    }
+    if (with_licenses) {
+        print_notices_json();
+    }
+    (void)puts("}");
+}
+
+int cmd_version(const struct cli *cli)
+{
+    bool is_verbose = cli->flag[CLI_VERBOSE].given;
+    bool with_licenses = cli->flag[CLI_LICENSES].given;
+    char libraries[LIBRARIES_BYTES];
+
+    if (cli_is_json(cli)) {
+        print_json(is_verbose, with_licenses);
+    } else {
+        (void)printf("weft %s\n", version_text());
+        if (is_verbose) {
+            (void)printf("commit %s\n%s", WEFT_COMMIT, list_libraries(libraries));
+        }
+        if (with_licenses) {
+            (void)putchar('\n');
+            (void)fwrite(notices, 1, sizeof(notices), stdout);
+        }
+    }
+    return cmd_finish(CLI_EXIT_DONE);
+}
