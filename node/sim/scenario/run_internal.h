@@ -144,7 +144,7 @@ const char *run_nodes_text(const struct scenario_nodes *nodes, char text[static 
 /* An observer has up to three entry points: _on_gossip handles a gossip event, _observe runs every
  * 20 ms, and _end runs at the end of the scenario. */
 
-/* --- run_members.c: members, leaders and checkpoints --- */
+/* --- observers.c: members, leaders and checkpoints --- */
 
 void run_members_on_gossip(struct run *r, uint64_t node, const struct gossip_action *event);
 void run_members_observe(struct run *r);
