@@ -45,11 +45,12 @@ target_compile_options(weft_flags INTERFACE
     -Wstrict-prototypes -Wmissing-prototypes -Wvla
     -UNDEBUG -fno-omit-frame-pointer
     $<$<BOOL:${WEFT_WERROR}>:-Werror>
-    $<$<BOOL:${WEFT_FUZZ}>:-fsanitize=fuzzer-no-link>
-    $<$<OR:$<BOOL:${WEFT_SANITIZE}>,$<BOOL:${WEFT_FUZZ}>>:-fsanitize=address,undefined>
-    $<$<OR:$<BOOL:${WEFT_SANITIZE}>,$<BOOL:${WEFT_FUZZ}>>:-fno-sanitize-recover=all>)
-target_link_options(weft_flags INTERFACE
-    $<$<OR:$<BOOL:${WEFT_SANITIZE}>,$<BOOL:${WEFT_FUZZ}>>:-fsanitize=address,undefined>)
+    $<$<BOOL:${WEFT_FUZZ}>:-fsanitize=fuzzer-no-link>)
+if(WEFT_SANITIZE OR WEFT_FUZZ)
+    target_compile_options(weft_flags INTERFACE
+        -fsanitize=address,undefined -fno-sanitize-recover=all)
+    target_link_options(weft_flags INTERFACE -fsanitize=address,undefined)
+endif()
 
 # What distributions add to their packages: a build from source has it, too.
 if(CMAKE_BUILD_TYPE MATCHES "^Rel" AND NOT WEFT_SANITIZE AND NOT WEFT_FUZZ)
@@ -72,11 +73,18 @@ endif()
 # adaptor may see the system. (`*_json.c` and `*_sodium.c` only compute: they are part
 # of a core.)
 set(ADAPTOR_PATTERN "[/_](uv|ini|posix)\\.c$")
+set(CMAKE_C_STANDARD 11)
+set(CMAKE_C_STANDARD_REQUIRED ON)
+set(CMAKE_C_EXTENSIONS OFF)
 
-# The libraries of clients/c are weft_clients_c and weft_clients_c_adaptors.
+# The libraries of clients/c are weft_clients_c and weft_clients_c_adaptors, unless NAME is given.
 function(weft_folder folder)
-    cmake_parse_arguments(ARG "" "WITHOUT" "CORE;ADAPTORS" ${ARGN})
+    cmake_parse_arguments(ARG "" "NAME;WITHOUT" "CORE;ADAPTORS" ${ARGN})
     string(REPLACE "/" "_" name ${folder})
+    if(ARG_NAME)
+        set(name ${ARG_NAME})
+    endif()
+    set(CMAKE_POSITION_INDEPENDENT_CODE ON) # for libweft.so
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.c)
     if(ARG_WITHOUT)
         list(FILTER sources EXCLUDE REGEX "/${folder}/(${ARG_WITHOUT})")
@@ -96,13 +104,6 @@ function(weft_folder folder)
             PRIVATE weft_flags
             PUBLIC $<TARGET_NAME_IF_EXISTS:weft_${name}> ${ARG_ADAPTORS})
     endif()
-    foreach(library weft_${name} weft_${name}_adaptors)
-        if(TARGET ${library})
-            set_target_properties(${library} PROPERTIES
-                C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF
-                POSITION_INDEPENDENT_CODE ON) # for libweft.so
-        endif()
-    endforeach()
 endfunction()
 
 weft_folder(base
@@ -133,19 +134,7 @@ target_include_directories(weft_node_adaptors SYSTEM PUBLIC ${WEFT_HTTP_HEADER_I
 # The simulator of whole nodes is a library of its own, as strict as a core: it
 # drives the node's core where the adaptors over libuv would. Its own adaptors
 # are what `weft sim` needs: files, and processes.
-file(GLOB_RECURSE sim_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/node/sim/*.c)
-set(sim_adaptors ${sim_sources})
-list(FILTER sim_adaptors INCLUDE REGEX "${ADAPTOR_PATTERN}")
-list(FILTER sim_sources EXCLUDE REGEX "${ADAPTOR_PATTERN}")
-add_library(weft_sim ${sim_sources})
-add_library(weft_sim_adaptors ${sim_adaptors})
-set_target_properties(weft_sim weft_sim_adaptors PROPERTIES
-    C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF)
-target_compile_definitions(weft_sim_adaptors PRIVATE
-    _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
-target_link_libraries(weft_sim PRIVATE weft_flags PUBLIC weft_node)
-target_link_libraries(weft_sim_adaptors
-    PRIVATE weft_flags PUBLIC weft_sim weft_conf_adaptors)
+weft_folder(node/sim NAME sim CORE weft_node ADAPTORS weft_conf_adaptors)
 
 # weft_embed(NAME FILE...): writes the bytes of the files, one after another, to NAME.inc as the
 # initializer of a C array.
@@ -187,8 +176,6 @@ set_source_files_properties(cli/run/cmd_version_uv.c PROPERTIES
 
 file(GLOB program_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/cli/run/*.c)
 add_executable(weft cli/main_posix.c ${program_sources})
-set_target_properties(weft PROPERTIES
-    C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF)
 target_compile_definitions(weft PRIVATE _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
 target_link_libraries(weft PRIVATE
     weft_flags weft_node_adaptors weft_cli_adaptors weft_sim_adaptors)
@@ -250,8 +237,6 @@ endif()
 # the manual page, and conf/weft.ini, which is kept in the repository and made
 # again by `cmake --build BUILD --target sample`.
 add_executable(weft_docs conf/manual/settings.c conf/manual/settings_text.c)
-set_target_properties(weft_docs PROPERTIES
-    C_STANDARD 11 C_STANDARD_REQUIRED ON C_EXTENSIONS OFF)
 target_link_libraries(weft_docs PRIVATE weft_flags weft_conf)
 add_custom_command(OUTPUT ${PROJECT_BINARY_DIR}/weft.1
     COMMAND weft_docs manual ${PROJECT_SOURCE_DIR}/docs/weft.1.in
