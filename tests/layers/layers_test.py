@@ -106,6 +106,13 @@ class Layers(unittest.TestCase):
                 self.assertTrue(found[0].startswith(f"{path}:2: {sentence}"),
                                 found[0])
 
+    def test_no_arrows_lead_from_the_node_or_the_libraries_to_their_users(self):
+        users = {"node": {"clients", "cli"}, "clients": {"cli"}}
+        for folder, allowed in layers.ALLOWED.items():
+            with self.subTest(folder=folder):
+                forbidden = users.get(folder.split("/")[0], set())
+                self.assertEqual([end for end in allowed if end.split("/")[0] in forbidden], [])
+
     def test_a_folder_without_arrows_is_found(self):
         self.assertEqual(list(layers.violations(self.tree({"gossip/new/x.c": "int x;"}))),
                          ["gossip/new/x.c:1: gossip/new has no arrows"])
