@@ -33,9 +33,17 @@ int fsync(int fd)
 struct fixture {
     char base[32]; /* a directory of the test's own */
     char dir[64]; /* what the store is given; not there yet */
+    char path[96];
     struct store s;
     struct error err;
 };
+
+/* Returns the path of a file in the data directory, which is valid until the next call. */
+static const char *path_of(struct fixture *f, const char *name)
+{
+    snprintf(f->path, sizeof(f->path), "%s/%s", f->dir, name);
+    return f->path;
+}
 
 static int make_directory(void **context)
 {
@@ -55,12 +63,10 @@ static int remove_directory(void **context)
     static const char *const NAMES[] = {"identity", "identity.new", "decisions", "decisions.new",
             "promise", "promise.new", "lock", "commits", "commits.new", "backup"};
     struct fixture *f = *context;
-    char path[96];
 
     store_close(&f->s);
     for (size_t i = 0; i < COUNT_OF(NAMES); i++) {
-        snprintf(path, sizeof(path), "%s/%s", f->dir, NAMES[i]);
-        (void)unlink(path);
+        (void)unlink(path_of(f, NAMES[i]));
     }
     (void)rmdir(f->dir);
     (void)rmdir(f->base);
@@ -70,17 +76,25 @@ static int remove_directory(void **context)
 
 #define FIXTURE_TEST(name) TEST_WITH(name, make_directory, remove_directory)
 
-static void write_file(const struct fixture *f, const char *name, struct bytes text)
+static void write_file(struct fixture *f, const char *name, struct bytes text)
 {
-    char path[96];
     FILE *file;
 
     (void)mkdir(f->dir, 0700);
-    snprintf(path, sizeof(path), "%s/%s", f->dir, name);
-    file = fopen(path, "w");
+    file = fopen(path_of(f, name), "w");
     assert_non_null(file);
     assert_int_equal(fwrite(text.data, 1, text.size, file), text.size);
     fclose(file);
+}
+
+/* Checks that the store does not open with this content of a file, and names the file. */
+static void assert_rejected(struct fixture *f, const char *name, struct bytes text)
+{
+    write_file(f, name, text);
+    assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
+    assert_contains(f->err.text, path_of(f, name));
+    assert_int_equal(f->s.dir_fd, -1);
+    assert_int_equal(f->s.lock_fd, -1);
 }
 
 /* Opens the store, after the end of the node that had it. */
@@ -193,12 +207,7 @@ FIXTURE_TEST(an_invalid_file_is_rejected_by_name)
 
     for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i].name);
-        write_file(f, "identity", bytes_of(ROWS[i].text, ROWS[i].size));
-        assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
-        assert_contains(f->err.text, f->dir);
-        assert_contains(f->err.text, "identity");
-        assert_int_equal(f->s.dir_fd, -1);
-        assert_int_equal(f->s.lock_fd, -1);
+        assert_rejected(f, "identity", bytes_of(ROWS[i].text, ROWS[i].size));
     }
 }
 
@@ -236,17 +245,14 @@ FIXTURE_TEST(a_second_node_finds_the_directory_locked)
 FIXTURE_TEST(system_errors_are_reported)
 {
     struct fixture *f = *state;
-    char path[96];
 
-    snprintf(path, sizeof(path), "%s/not/there", f->base);
-    assert_int_equal(store_open(&f->s, path, &f->err), ERR_IO);
-    assert_contains(f->err.text, path);
+    assert_int_equal(store_open(&f->s, path_of(f, "not/there"), &f->err), ERR_IO);
+    assert_contains(f->err.text, path_of(f, "not/there"));
     open_store(f);
     assert_int_equal(store_write_identity(&f->s, 7, 1000, &f->err), 0);
-    snprintf(path, sizeof(path), "%s/identity.new", f->dir);
-    assert_int_equal(mkdir(path, 0700), 0); /* in the way of the next one */
+    assert_int_equal(mkdir(path_of(f, "identity.new"), 0700), 0); /* in the way of the next one */
     assert_int_equal(store_write_identity(&f->s, 7, 1001, &f->err), ERR_IO);
-    assert_int_equal(rmdir(path), 0);
+    assert_int_equal(rmdir(path_of(f, "identity.new")), 0);
     open_store(f);
     assert_int_equal(f->s.generation, 1000);
 }
@@ -268,6 +274,16 @@ static void keep_decision(struct fixture *f, uint64_t epoch, bool is_committed)
     }
 }
 
+static void assert_stored(struct fixture *f, const char *name, const char *expected)
+{
+    size_t size;
+    char *text = store_read_file(&f->s, name, &size, &f->err);
+
+    assert_non_null(text);
+    assert_string_equal(text, expected);
+    free(text);
+}
+
 static void assert_decision(const struct store *s, size_t i, uint64_t epoch, bool is_committed)
 {
     assert_true(i < s->decisions_count);
@@ -285,22 +301,13 @@ FIXTURE_TEST(decisions_are_read_again_in_their_order)
                                "committed\n";
     struct fixture *f = *state;
     struct checkpoint_decision largest = {UINT64_MAX, UINT64_MAX, UINT64_MAX, true};
-    char path[96];
-    char text[256] = "";
-    FILE *file;
 
     open_store(f);
     assert_int_equal(f->s.decisions_count, 0);
     keep_decision(f, 1, true);
     keep_decision(f, 2, false);
     assert_int_equal(store_write_decision(&f->s, &largest, &f->err), 0);
-    store_close(&f->s);
-    snprintf(path, sizeof(path), "%s/decisions", f->dir);
-    file = fopen(path, "r");
-    assert_non_null(file);
-    assert_true(fread(text, 1, sizeof(text) - 1, file) > 0);
-    fclose(file);
-    assert_string_equal(text, TEXT);
+    assert_stored(f, "decisions", TEXT);
     open_store(f);
     assert_int_equal(f->s.decisions_count, 3);
     assert_decision(&f->s, 0, 1, true);
@@ -382,11 +389,7 @@ FIXTURE_TEST(invalid_decisions_are_rejected_by_name)
 
     for (size_t i = 0; i < COUNT_OF(ROWS); i++) {
         printf("%s\n", ROWS[i].name);
-        write_file(f, "decisions", bytes_text(ROWS[i].text));
-        assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
-        assert_contains(f->err.text, f->dir);
-        assert_contains(f->err.text, "/decisions ");
-        assert_int_equal(f->s.dir_fd, -1);
+        assert_rejected(f, "decisions", bytes_text(ROWS[i].text));
     }
 }
 
@@ -438,21 +441,19 @@ FIXTURE_TEST(a_failed_decision_is_not_written_later)
 {
     static const char *const IN_THE_WAY[] = {"decisions.new", "decisions"};
     struct fixture *f = *state;
-    char path[96];
 
     for (size_t i = 0; i < 2; i++) {
         struct checkpoint_decision refused = decision_of(7, true);
 
         printf("%s\n", IN_THE_WAY[i]);
         open_store(f);
-        snprintf(path, sizeof(path), "%s/%s", f->dir, IN_THE_WAY[i]);
-        (void)unlink(path);
-        assert_int_equal(mkdir(path, 0700), 0);
+        (void)unlink(path_of(f, IN_THE_WAY[i]));
+        assert_int_equal(mkdir(path_of(f, IN_THE_WAY[i]), 0700), 0);
         assert_int_equal(store_write_decision(&f->s, &refused, &f->err), ERR_IO);
         assert_contains(f->err.text, "epoch 7");
         assert_contains(f->err.text, "data_dir");
         assert_false(f->s.in_doubt);
-        assert_int_equal(rmdir(path), 0);
+        assert_int_equal(rmdir(path_of(f, IN_THE_WAY[i])), 0);
         /* the opposite, which was never announced */
         keep_decision(f, 7, false);
         keep_decision(f, 8, true);
@@ -460,8 +461,7 @@ FIXTURE_TEST(a_failed_decision_is_not_written_later)
         assert_int_equal(f->s.decisions_count, 2);
         assert_decision(&f->s, 0, 7, false);
         store_close(&f->s);
-        snprintf(path, sizeof(path), "%s/decisions", f->dir);
-        assert_int_equal(unlink(path), 0);
+        assert_int_equal(unlink(path_of(f, "decisions")), 0);
     }
 }
 
@@ -524,26 +524,21 @@ FIXTURE_TEST(an_invalid_reservation_is_rejected_by_name)
 
     for (size_t i = 0; i < COUNT_OF(TEXTS); i++) {
         printf("%zu: %s\n", i, TEXTS[i]);
-        write_file(f, "promise", bytes_text(TEXTS[i]));
-        assert_int_equal(store_open(&f->s, f->dir, &f->err), ERR_INVALID);
-        assert_contains(f->err.text, "/promise ");
-        assert_int_equal(f->s.dir_fd, -1);
+        assert_rejected(f, "promise", bytes_text(TEXTS[i]));
     }
 }
 
 FIXTURE_TEST(a_failed_reservation_leaves_the_old_one)
 {
     struct fixture *f = *state;
-    char path[96];
 
     open_store(f);
     assert_int_equal(store_write_reservation(&f->s, 1024, &f->err), 0);
-    snprintf(path, sizeof(path), "%s/promise.new", f->dir);
-    assert_int_equal(mkdir(path, 0700), 0);
+    assert_int_equal(mkdir(path_of(f, "promise.new"), 0700), 0);
     assert_int_equal(store_write_reservation(&f->s, 2048, &f->err), ERR_IO);
     assert_contains(f->err.text, "data_dir");
     assert_int_equal(f->s.reserved_epoch, 1024);
-    assert_int_equal(rmdir(path), 0);
+    assert_int_equal(rmdir(path_of(f, "promise.new")), 0);
     open_store(f);
     assert_int_equal(f->s.reserved_epoch, 1024);
 }
@@ -555,16 +550,6 @@ FIXTURE_TEST(decisions_without_a_directory_are_forgotten)
     assert_int_equal(store_open(&f->s, "", &f->err), 0);
     keep_decision(f, 1, true);
     assert_int_equal(f->s.decisions_count, 0);
-}
-
-static void assert_stored(struct fixture *f, const char *name, const char *expected)
-{
-    size_t size;
-    char *text = store_read_file(&f->s, name, &size, &f->err);
-
-    assert_non_null(text);
-    assert_string_equal(text, expected);
-    free(text);
 }
 
 static int begin_commits(struct fixture *f, const char *text, size_t file_bytes)

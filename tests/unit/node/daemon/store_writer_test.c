@@ -18,6 +18,7 @@ enum {
 struct fixture {
     char base[32];
     char dir[64];
+    char new_file[96]; /* The temporary name of the next decisions. */
     uv_loop_t loop;
     uv_timer_t patience;
     uv_timer_t ticks;
@@ -88,6 +89,7 @@ static int setup(void **context)
     strcpy(f->base, "/tmp/weft-keeper-XXXXXX");
     assert_non_null(mkdtemp(f->base));
     snprintf(f->dir, sizeof(f->dir), "%s/kept", f->base);
+    snprintf(f->new_file, sizeof(f->new_file), "%s/decisions.new", f->dir);
     open_store(f);
     assert_int_equal(uv_loop_init(&f->loop), 0);
     assert_int_equal(uv_timer_init(&f->loop, &f->patience), 0);
@@ -144,27 +146,16 @@ static void assert_on_disk(struct fixture *f, size_t count)
     assert_int_equal(f->store.decisions_count, count);
 }
 
-static void path_of_new(const struct fixture *f, char path[static 96])
-{
-    snprintf(path, 96, "%s/decisions.new", f->dir);
-}
-
 /* From now on writes block until the test reads. */
 static void hang_disk(const struct fixture *f)
 {
-    char path[96];
-
-    path_of_new(f, path);
-    assert_int_equal(mkfifo(path, 0600), 0);
+    assert_int_equal(mkfifo(f->new_file, 0600), 0);
 }
 
 static int release_disk(const struct fixture *f)
 {
-    char path[96];
-    int fd;
+    int fd = open(f->new_file, O_RDONLY | O_NONBLOCK);
 
-    path_of_new(f, path);
-    fd = open(path, O_RDONLY | O_NONBLOCK);
     assert_true(fd >= 0);
     return fd;
 }
@@ -215,17 +206,15 @@ FIXTURE_TEST(a_result_may_queue_the_next_decision)
 FIXTURE_TEST(a_failed_write_is_reported_with_its_reason)
 {
     struct fixture *f = *state;
-    char path[96];
 
-    path_of_new(f, path);
-    assert_int_equal(mkdir(path, 0700), 0);
+    assert_int_equal(mkdir(f->new_file, 0700), 0);
     keep(f, 1);
     keep(f, 2);
     run_until_answered(f, 2);
     assert_contains(f->answers[0].text, "epoch 1");
     assert_contains(f->answers[1].text, "epoch 2");
     assert_false(f->store.in_doubt);
-    assert_int_equal(rmdir(path), 0);
+    assert_int_equal(rmdir(f->new_file), 0);
     keep(f, 3);
     run_until_answered(f, 3);
     assert_string_equal(f->answers[2].text, "");

@@ -95,6 +95,13 @@ static void feed_whole(struct fixture *f, uint32_t client, const uint8_t *data, 
     assert_int_equal(frames, 1);
 }
 
+static void attach_as(struct fixture *f, uint32_t client, uint8_t role)
+{
+    uint8_t bytes[64];
+
+    feed_whole(f, client, bytes, attach_into(bytes, role));
+}
+
 /* The next action is of this type, for this client. */
 static struct local_action expect(struct fixture *f, enum local_action_type type, uint32_t client)
 {
@@ -244,10 +251,9 @@ FIXTURE_TEST(a_sources_frame_beyond_its_bound_is_reported)
     static const uint8_t BYTES[] = {0xff, 0xff, 0xff, 0xff, SHUFFLE_TAG_DATA};
     struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
-    uint8_t attach[64];
     size_t frames;
 
-    feed_whole(f, client, attach, attach_into(attach, SHUFFLE_ROLE_SOURCE));
+    attach_as(f, client, SHUFFLE_ROLE_SOURCE);
     assert_int_equal(feed(f, client, bytes_of(BYTES, sizeof(BYTES)), &frames), LOCAL_TOO_LONG);
     assert_int_equal(feed(f, client, bytes_of(BYTES, sizeof(BYTES)), &frames), LOCAL_NEED_MORE);
     expect(f, LOCAL_READ, client);
@@ -266,13 +272,12 @@ FIXTURE_TEST(a_long_frame_waits_for_memory)
     uint8_t *bytes = malloc(FRAME_HEADER_BYTES + PAYLOAD);
     uint8_t buffer[READ]; /* one for all clients, as the adaptor has it */
     size_t taken_bytes = f->budget.max_bytes - f->budget.used_bytes;
-    uint8_t attach[64];
     struct frame frame;
     size_t frames;
     size_t size;
 
     assert_non_null(bytes);
-    feed_whole(f, client, attach, attach_into(attach, SHUFFLE_ROLE_SOURCE));
+    attach_as(f, client, SHUFFLE_ROLE_SOURCE);
     size = frame_into(bytes, SHUFFLE_TAG_DATA, bytes_of(NULL, 0), PAYLOAD);
     for (size_t i = FRAME_HEADER_BYTES; i < size; i++) {
         bytes[i] = (uint8_t)(i * 7);
@@ -303,11 +308,10 @@ FIXTURE_TEST(record_of_a_stream_does_not_wait_for_memory)
     struct fixture *f = *state;
     uint32_t client = connect_at(f, 0);
     size_t taken_bytes = f->budget.max_bytes - f->budget.used_bytes;
-    uint8_t attach[64];
     size_t size = frame_into(
             bytes, SHUFFLE_TAG_DATA, bytes_of(NULL, 0), sizeof(bytes) - FRAME_HEADER_BYTES);
 
-    feed_whole(f, client, attach, attach_into(attach, SHUFFLE_ROLE_SOURCE));
+    attach_as(f, client, SHUFFLE_ROLE_SOURCE);
     assert_true(budget_take(&f->budget, taken_bytes));
     feed_whole(f, client, bytes, size);
     expect_nothing(f);
@@ -353,14 +357,13 @@ FIXTURE_TEST(long_lived_clients_leave_slots_for_requests)
 {
     struct fixture *f = *state;
     uint32_t first = connect_at(f, 0);
-    uint8_t bytes[64];
     uint32_t late;
 
     for (uint32_t i = 0; i < LOCAL_LONG_LIVED_MAX; i++) {
         uint32_t client = i == 0 ? first : connect_at(f, 0);
 
         assert_true(local_has_long_lived_slot(&f->local, client, LOCAL_WAIT_NONE));
-        feed_whole(f, client, bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
+        attach_as(f, client, SHUFFLE_ROLE_SINK);
     }
     assert_false(local_is_full(&f->local));
     late = connect_at(f, 0);
@@ -373,7 +376,6 @@ FIXTURE_TEST(long_lived_clients_leave_slots_for_requests)
 FIXTURE_TEST(every_program_may_have_a_status_connection)
 {
     struct fixture *f = *state;
-    uint8_t bytes[64];
     uint32_t client;
 
     for (uint32_t i = 0; i < 2 * LOCAL_LONG_LIVED_MAX; i++) {
@@ -386,7 +388,7 @@ FIXTURE_TEST(every_program_may_have_a_status_connection)
             f->local.clients[client].role = LOCAL_CALLER;
             f->local.clients[client].wait = wait;
         } else {
-            feed_whole(f, client, bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
+            attach_as(f, client, SHUFFLE_ROLE_SINK);
         }
     }
     client = connect_at(f, 0);
@@ -424,9 +426,8 @@ FIXTURE_TEST(an_idle_caller_is_closed_for_a_new_client)
 FIXTURE_TEST(idle_programs_are_on_no_list)
 {
     struct fixture *f = *state;
-    uint8_t bytes[64];
 
-    feed_whole(f, connect_at(f, 0), bytes, attach_into(bytes, SHUFFLE_ROLE_SINK));
+    attach_as(f, connect_at(f, 0), SHUFFLE_ROLE_SINK);
     call(f, connect_at(f, 0));
     expect_nothing(f);
     assert_int_equal(f->local.lists[LOCAL_CHANGED].first, LOCAL_NO_CLIENT);
@@ -502,9 +503,8 @@ FIXTURE_TEST(a_caller_that_takes_no_answer_is_ended)
 FIXTURE_TEST(slow_clients_end_earlier_while_all_slots_are_taken)
 {
     struct fixture *f = *state;
-    uint8_t bytes[64];
 
-    feed_whole(f, connect_at(f, 0), bytes, attach_into(bytes, SHUFFLE_ROLE_SOURCE));
+    attach_as(f, connect_at(f, 0), SHUFFLE_ROLE_SOURCE);
     call(f, connect_at(f, 0));
     push_answer(f, 1);
     local_tick(&f->local, 0);
@@ -525,10 +525,9 @@ FIXTURE_TEST(client_that_holds_the_memory_is_closed_instead_of_a_source_that_rea
     uint32_t source = connect_at(f, 0);
     uint8_t *part = calloc(1, MIB);
     struct local_action action;
-    uint8_t attach[64];
 
     assert_non_null(part);
-    feed_whole(f, source, attach, attach_into(attach, SHUFFLE_ROLE_SOURCE));
+    attach_as(f, source, SHUFFLE_ROLE_SOURCE);
     call(f, connect_at(f, 0));
     call(f, connect_at(f, 0));
     for (uint32_t i = 0; f->local.answers.used_bytes <= LOCAL_ANSWERS_BYTES / 8 * 7; i++) {
