@@ -295,7 +295,7 @@ static void queue_report(struct status_reporter *r, struct request_report report
     json_write_text(&w, bytes_text(r->subject.stage));
     json_write(&w, ",\"value\":");
     json_write_text(&w, bytes_text(text));
-    request_report_write(&w, report, REQUEST_REPORT_STATUS);
+    request_report_write(&w, report, ROW_STATUS);
     json_write(&w, report.is_final ? ",\"is_final\":true}" : "}");
     client_call_json(&r->node, writer_bytes(&w));
 }

@@ -106,23 +106,23 @@ static int read_hash(struct request *r, struct json_object *object, struct error
                              "string of digits from 0 to 2^64-1");
 }
 
-static int read_report_field(struct request_report *report,
-        const struct request_report_field *field, struct json_object *value, struct error *err)
+static int read_report_field(struct request_report *report, const struct row_field *field,
+        struct json_object *value, struct error *err)
 {
     int64_t number = json_object_get_int64(value);
 
-    if (field->is_text) {
+    if (field->type == ROW_TEXT) {
         if (!json_object_is_type(value, json_type_string)) {
             return error_set(err, ERR_INVALID, "\"%s\" must be a string", field->name);
         }
-        *request_report_text(report, field) = json_string(value);
+        *row_text(report, field) = json_string(value);
         return 0;
     }
     if (!json_object_is_type(value, json_type_int) || number < 0 || number > REPORT_NUMBER_MAX) {
         return error_set(
                 err, ERR_INVALID, "\"%s\" must be a whole number from 0 to 2^53-1", field->name);
     }
-    *request_report_number(report, field) = (uint64_t)number;
+    *row_number(report, field) = (uint64_t)number;
     return 0;
 }
 
@@ -142,10 +142,8 @@ static int check_partition(struct request_progress *p, struct error *err)
 int request_read_report(
         struct request_report *report, struct json_object *object, struct error *err)
 {
-    const struct request_report_field *field = NULL;
-
     *report = request_report_empty();
-    while ((field = request_report_next_field(REQUEST_REPORT_STATUS, field)) != NULL) {
+    for (const struct row_field *field = request_report_fields; field->name != NULL; field++) {
         struct json_object *value = json_field(object, field->name);
 
         if (value != NULL && read_report_field(report, field, value, err) != 0) {

@@ -1,69 +1,70 @@
 #include "node/api/request_report.h"
 
-#include <assert.h>
 #include <stddef.h>
 
-#include "base/macros.h"
 #include "base/text/write_json.h"
 
-#define TEXT(member) true, offsetof(struct request_report, member)
-#define NUMBER(member) false, offsetof(struct request_report, member)
+#define FIELD(member, kind)                                                                        \
+    .name = #member, .type = (kind), .offset = offsetof(struct request_report, member)
+#define PROGRESS(member, kind)                                                                     \
+    .name = #member, .type = (kind), .offset = offsetof(struct request_report, progress.member)
 
-static const struct request_report_field fields[] = {
-        {"directory", REQUEST_REPORT_GOSSIP, TEXT(directory)},
-        {"kind", REQUEST_REPORT_GOSSIP, TEXT(kind)},
-        {"to", REQUEST_REPORT_GOSSIP, TEXT(to)},
-        {"partition", REQUEST_REPORT_GOSSIP, NUMBER(progress.partition)},
-        {"partitions", REQUEST_REPORT_GOSSIP, NUMBER(progress.partitions)},
-        {"records", REQUEST_REPORT_INFO, NUMBER(progress.records)},
-        {"batches", REQUEST_REPORT_GOSSIP, NUMBER(progress.batches)},
-        {"bytes", REQUEST_REPORT_GOSSIP, NUMBER(progress.bytes)},
-        {"oldest_ms", REQUEST_REPORT_GOSSIP, NUMBER(progress.oldest_ms)},
-        {"error", REQUEST_REPORT_GOSSIP, TEXT(error)},
-        {"error_kind", REQUEST_REPORT_GOSSIP, TEXT(error_kind)},
-        {"error_ms", REQUEST_REPORT_GOSSIP, NUMBER(progress.error_ms)},
-        {"failures", REQUEST_REPORT_INFO, NUMBER(progress.failures)},
-        {"failed_records", REQUEST_REPORT_INFO, NUMBER(progress.failed_records)},
-        {"worker", REQUEST_REPORT_INFO, NUMBER(worker)},
-        {"destination", REQUEST_REPORT_INFO, NUMBER(destination)},
-        {"status_ms", REQUEST_REPORT_STATUS, NUMBER(status_ms)},
-        {"reported_failures", REQUEST_REPORT_STATUS, NUMBER(reported_failures)},
+enum {
+    KEPT = ROW_STATUS | ROW_INFO | ROW_SUMMARY,
+    GOSSIPED = KEPT | ROW_GOSSIP,
 };
 
-const struct request_report_field *request_report_next_field(
-        enum request_report_form form, const struct request_report_field *field)
-{
-    for (field = field == NULL ? fields : field + 1; field < fields + COUNT_OF(fields); field++) {
-        if (field->form <= form) {
-            return field;
-        }
-    }
-    return NULL;
-}
-
-struct bytes *request_report_text(
-        struct request_report *report, const struct request_report_field *field)
-{
-    assert(field->is_text);
-    return (void *)((char *)report + field->offset);
-}
-
-uint64_t *request_report_number(
-        struct request_report *report, const struct request_report_field *field)
-{
-    assert(!field->is_text);
-    return (void *)((char *)report + field->offset);
-}
+/* In `pipeline`, a sink's row begins with its identity and its records, in an order of their own.
+ * The fields with ROW_PIPELINE follow. A field with a metric needs ROW_BACKLOG or ROW_TOTAL. */
+const struct row_field request_report_fields[] = {
+        {FIELD(directory, ROW_TEXT), .uses = GOSSIPED},
+        {FIELD(kind, ROW_TEXT), .uses = GOSSIPED},
+        {FIELD(to, ROW_TEXT), .uses = GOSSIPED},
+        {PROGRESS(partition, ROW_NUMBER), .uses = GOSSIPED},
+        {PROGRESS(partitions, ROW_NUMBER), .uses = GOSSIPED},
+        {PROGRESS(records, ROW_NUMBER), .uses = KEPT},
+        {PROGRESS(batches, ROW_NUMBER), .uses = GOSSIPED | ROW_PIPELINE | ROW_BACKLOG,
+                .metric = {"stage_backlog_batches",
+                        "Committed batches that local programs have not finished.", NULL},
+                .database_metric = {"database_backlog_batches",
+                        "Unprocessed batches in the stage's database. All nodes report the same "
+                        "ones.",
+                        NULL}},
+        {PROGRESS(bytes, ROW_NUMBER), .uses = GOSSIPED | ROW_PIPELINE | ROW_BACKLOG,
+                .metric = {"stage_backlog_bytes",
+                        "Size of the batches that local programs have not finished.", NULL},
+                .database_metric = {"database_backlog_bytes",
+                        "Size of the unprocessed batches in the database.", NULL}},
+        {PROGRESS(oldest_ms, ROW_AGE), .uses = GOSSIPED | ROW_PIPELINE | ROW_BACKLOG,
+                .metric = {"stage_backlog_age_seconds", "Age of the oldest unfinished batch.",
+                        NULL},
+                .database_metric = {"database_backlog_age_seconds",
+                        "Age of the oldest batch in the database.", NULL}},
+        {FIELD(error, ROW_TEXT), .uses = GOSSIPED | ROW_PIPELINE},
+        {FIELD(error_kind, ROW_TEXT), .uses = GOSSIPED},
+        {PROGRESS(error_ms, ROW_AGE), .uses = GOSSIPED | ROW_PIPELINE},
+        {PROGRESS(failures, ROW_NUMBER), .uses = KEPT},
+        {PROGRESS(failed_records, ROW_NUMBER), .uses = KEPT | ROW_TOTAL,
+                .metric = {"stage_failed_records", "Records that local pipes have set aside.",
+                        NULL},
+                .database_metric = {"database_failed_records",
+                        "Records of the stage in the table weft_failed.", NULL}},
+        {FIELD(worker, ROW_NUMBER), .uses = KEPT},
+        {FIELD(destination, ROW_NUMBER), .uses = KEPT},
+        {FIELD(status_ms, ROW_NUMBER), .uses = ROW_STATUS},
+        {FIELD(reported_failures, ROW_NUMBER), .uses = ROW_STATUS},
+        {.name = NULL},
+};
 
 struct request_report request_report_empty(void)
 {
     struct request_report report = {.is_final = false};
 
-    for (size_t i = 0; i < COUNT_OF(fields); i++) {
-        if (fields[i].is_text) {
-            *request_report_text(&report, &fields[i]) = bytes_text("");
+    for (const struct row_field *field = request_report_fields; field->name != NULL; field++) {
+        if (field->type == ROW_TEXT) {
+            *row_text(&report, field) = bytes_text("");
         } else {
-            *request_report_number(&report, &fields[i]) = REQUEST_UNKNOWN;
+            *row_number(&report, field) = REQUEST_UNKNOWN;
         }
     }
     return report;
@@ -85,25 +86,22 @@ bool request_report_kind_is_database(struct bytes kind)
     return bytes_equal_text(kind, "postgres");
 }
 
-static void write_name(struct writer *w, const char *name)
+void request_report_write(struct writer *w, struct request_report report, enum row_use use)
 {
-    json_write(w, ",\"");
-    json_write(w, name);
-    json_write(w, "\":");
-}
+    const struct row_field *table = request_report_fields;
+    const struct row_field *field;
 
-void request_report_write(
-        struct writer *w, struct request_report report, enum request_report_form form)
-{
-    const struct request_report_field *field = NULL;
-
-    while ((field = request_report_next_field(form, field)) != NULL) {
-        if (field->is_text && request_report_text(&report, field)->size > 0) {
-            write_name(w, field->name);
-            json_write_text(w, *request_report_text(&report, field));
-        } else if (!field->is_text && *request_report_number(&report, field) != REQUEST_UNKNOWN) {
-            write_name(w, field->name);
-            json_write_number(w, *request_report_number(&report, field));
+    while ((field = row_next(&table, use)) != NULL) {
+        if (!row_has(&report, field)) {
+            continue;
+        }
+        json_write(w, ",\"");
+        json_write(w, field->name);
+        json_write(w, "\":");
+        if (field->type == ROW_TEXT) {
+            json_write_text(w, *row_text(&report, field));
+        } else {
+            json_write_number(w, *row_number(&report, field));
         }
     }
 }

@@ -1,14 +1,15 @@
 /* The report of an exactly-once sink: its directory, its backlog and its latest error.
  *
  * A report occurs as JSON in the request `status` (docs/reference/requests.md), in the rows of
- * `info`, and in the KV entries with which nodes gossip about backlogs. One table of fields
- * describes all three forms. To add a field, give it a member here and a row in that table. */
+ * `info` and `pipeline`, and in the KV entries with which nodes gossip about backlogs. To add a
+ * number, give it a member in struct request_progress and an entry in request_report_fields. */
 #pragma once
 
 #include "base/writer.h"
+#include "node/api/row.h"
 
 /* The value of a number that a report leaves out. A text that is left out is empty. */
-#define REQUEST_UNKNOWN UINT64_MAX
+#define REQUEST_UNKNOWN ROW_UNKNOWN
 
 /* The numbers that a node keeps. Each may be REQUEST_UNKNOWN. */
 struct request_progress {
@@ -39,30 +40,7 @@ struct request_report {
     bool is_final; /* The job has ended, so the report can be dropped. Only requests contain it. */
 };
 
-/* The JSON forms of a report. Each contains all fields of the forms before it. */
-enum request_report_form {
-    REQUEST_REPORT_GOSSIP,
-    REQUEST_REPORT_INFO,
-    REQUEST_REPORT_STATUS,
-};
-
-struct request_report_field {
-    const char *name;
-    enum request_report_form form; /* The first form that contains the field. */
-    bool is_text; /* The member is a struct bytes if this is set, and otherwise a uint64_t. */
-    size_t offset; /* The member's offset in struct request_report. */
-};
-
-/* Iterates over the fields of a form, in the order in which they are written. Start with `field`
- * set to NULL. Returns NULL after the last field. */
-const struct request_report_field *request_report_next_field(
-        enum request_report_form form, const struct request_report_field *field);
-
-/* These functions return the member of `report` that a field describes. */
-struct bytes *request_report_text(
-        struct request_report *report, const struct request_report_field *field);
-uint64_t *request_report_number(
-        struct request_report *report, const struct request_report_field *field);
+extern const struct row_field request_report_fields[];
 
 /* Returns a report that leaves out every field. */
 struct request_report request_report_empty(void);
@@ -75,7 +53,6 @@ bool request_report_has_disk_error(const struct request_report *report);
  * that database, and its backlog is that of the whole stage. */
 bool request_report_kind_is_database(struct bytes kind);
 
-/* Appends the fields of a form to a JSON object that is open and already has a field. It omits
+/* Appends the fields with this use to a JSON object that is open and already has a field. It omits
  * empty texts and unknown numbers. */
-void request_report_write(
-        struct writer *w, struct request_report report, enum request_report_form form);
+void request_report_write(struct writer *w, struct request_report report, enum row_use use);

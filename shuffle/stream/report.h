@@ -12,8 +12,8 @@ size_t shuffle_streams_list_sinks(const struct shuffle_streams *st, bool commits
 struct shuffle_stage_info {
     const struct shuffle_stage *stage;
     struct bytes name; /* borrowed until the next call into the streams */
-    size_t sources; /* attached to this node */
-    size_t sinks; /* programs that read the stage on this node */
+    uint64_t sources; /* attached to this node */
+    uint64_t sinks; /* programs that read the stage on this node */
     struct shuffle_wire_sinks placement; /* in force on this node; may be empty */
     uint32_t partitions; /* the number of fixed partitions, or 0 */
     const bool *is_held; /* for each partition, whether this node holds it; may be NULL if none */

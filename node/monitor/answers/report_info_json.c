@@ -9,6 +9,7 @@
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/metrics/counters.h"
+#include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/link/info.h"
 
@@ -162,12 +163,7 @@ static void add_stage(
     if (stage->partitions > 0) {
         add_partitions(object, stage);
     }
-    json_add_number(object, "records_in", stage->records_in);
-    json_add_number(object, "records_out", stage->records_out);
-    json_add_number(object, "bytes_in", stage->bytes_in);
-    json_add_number(object, "bytes_out", stage->bytes_out);
-    json_add_number(object, "waiting_bytes", stage->waiting_bytes);
-    json_add_number(object, "longest_without_credit_ms", stage->longest_without_credit_ms);
+    rows_write(rows_stage_fields, ROW_INFO, stage, object);
     json_add_digits_or_null(object, "waits_for", stage->waits_for);
     add_wait(object, n, stage->name);
     json_add_text_or_null(object, "mode", stage->mode);

@@ -394,7 +394,8 @@ static bool find_slow_sink(const struct node *n, struct shuffle_stage_info *stag
     return false;
 }
 
-/* Appends clauses about slow disks and a slow local sink to the reason of a healthy node. `reason` may be NULL. */
+/* Appends clauses about slow disks and a slow local sink to the reason of a healthy node. `reason`
+ * may be NULL. */
 static void mention_slow_disks(const struct node *n, struct error *reason)
 {
     struct shuffle_stage_info stage = {.stage = NULL};

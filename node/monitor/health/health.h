@@ -41,5 +41,6 @@ void node_note_connected(struct node *n);
 void node_check_health(struct node *n);
 
 /* Writes a clause that names the live nodes whose data_dir is on a slow disk. Returns the first of
- * these nodes, or 0 if there is none. A slow disk delays commits but does not stop them, so it does not make a node unhealthy. */
+ * these nodes, or 0 if there is none. A slow disk delays commits but does not stop them, so it does
+ * not make a node unhealthy. */
 uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SLOW_DISKS_BYTES]);

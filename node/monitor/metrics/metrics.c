@@ -15,6 +15,7 @@
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/metrics/counters.h"
+#include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/sampling/sample_json.h"
 #include "shuffle/link/info.h"
@@ -342,37 +343,32 @@ static void put_peers(struct writer *w, const struct node *n)
 
 /* --- stages --- */
 
-/* A metric with one series for each stage. A metric that distinguishes two directions takes two
- * rows of the table, and the second row has no help text. */
-struct stage_metric {
-    const char *name;
-    const char *type;
-    const char *help;
-    const char *direction; /* An additional label, or an empty string. */
-    size_t at; /* The offset of a uint64_t in the struct that describes the stage. */
-    double unit;
-};
+/* Writes one stage's value of a field, if it is known. Stage names contain no characters that need
+ * escaping in a label. */
+static void put_field(struct writer *w, const struct row_metric *metric, struct bytes stage,
+        const void *row, const struct row_field *field)
+{
+    double divisor = strstr(metric->name, "_seconds") != NULL ? 1e3 : 1;
 
-#define AT(field) offsetof(struct shuffle_stage_info, field)
+    if (!row_has(row, field)) {
+        return;
+    }
+    put(w, "weft_%s{stage=\"%.*s\"", metric->name, (int)stage.size, (const char *)stage.data);
+    if (metric->direction != NULL) {
+        put(w, ",direction=\"%s\"", metric->direction);
+    }
+    put(w, "} %.15g\n", (double)*row_number(row, field) / divisor);
+}
 
-static const struct stage_metric stage_metrics[] = {
-        {"stage_records_total", "counter",
-                "Records from local sources (in) and to the local sink (out).", ",direction=\"in\"",
-                AT(records_in), 1},
-        {"stage_records_total", NULL, NULL, ",direction=\"out\"", AT(records_out), 1},
-        {"stage_bytes_total", "counter",
-                "Bytes of records from local sources (in) and to the local sink (out).",
-                ",direction=\"in\"", AT(bytes_in), 1},
-        {"stage_bytes_total", NULL, NULL, ",direction=\"out\"", AT(bytes_out), 1},
-        {"stage_waiting_bytes", "gauge", "Bytes of records buffered in this node.", "",
-                AT(waiting_bytes), 1},
-        {"stage_credit_wait_seconds_total", "counter",
-                "Time that local sources spent waiting for a sink to accept more records.", "",
-                AT(without_credit_ms), 1e3},
-        {"stage_lost_records_total", "counter",
-                "Records of failed local sources that no sink had acknowledged.", "",
-                AT(lost_records), 1},
-};
+/* Begins a metric's family, unless the previous field has begun it. Returns false if the field has
+ * no such metric. */
+static bool begin_metric(struct writer *w, const struct row_metric *metric)
+{
+    if (metric->name != NULL && metric->help != NULL) {
+        put_family(w, metric->name, type_of(metric->name), metric->help);
+    }
+    return metric->name != NULL;
+}
 
 static bool has_stage(const struct bytes names[], size_t count, struct bytes name)
 {
@@ -408,76 +404,65 @@ static void put_unused_stages(struct writer *w, const struct node *n)
     }
 }
 
-/* Stage names contain no characters that need escaping in a label. */
 static void put_stages(struct writer *w, const struct node *n)
 {
-    struct shuffle_stage_info stage;
-    uint64_t value;
+    for (const struct row_field *field = rows_stage_fields; field->name != NULL; field++) {
+        struct shuffle_stage_info stage = {.stage = NULL};
 
-    for (size_t m = 0; m < COUNT_OF(stage_metrics); m++) {
-        const struct stage_metric *metric = &stage_metrics[m];
-
-        if (metric->help != NULL) {
-            put_family(w, metric->name, metric->type, metric->help);
+        if (!begin_metric(w, &field->metric)) {
+            continue;
         }
-        stage.stage = NULL;
         while (shuffle_streams_next_stage(&n->streams, &stage)) {
-            memcpy(&value, (const char *)&stage + metric->at, sizeof(value));
-            put(w, "weft_%s{stage=\"%.*s\"%s} %.15g\n", metric->name, (int)stage.name.size,
-                    (const char *)stage.name.data, metric->direction, (double)value / metric->unit);
+            put_field(w, &field->metric, stage.name, &stage, field);
+        }
+        if (field->offset == offsetof(struct shuffle_stage_info, lost_records)) {
+            put_unused_stages(w, n);
         }
     }
-    put_unused_stages(w, n); /* These series belong to the last metric in the table. */
 }
 
-#define SUM_AT(field) offsetof(struct node_stage_backlog, field)
+/* `sums` has an item for each stage whose programs have reported. */
+static void put_sums(struct writer *w, const struct node *n, const struct node_stage_backlog *sums,
+        unsigned uses, bool of_database)
+{
+    const struct row_field *table = request_report_fields;
+    const struct row_field *field;
 
-static const struct stage_metric backlog_metrics[] = {
-        {"stage_backlog_batches", "gauge",
-                "Committed batches that local programs have not finished.", "", SUM_AT(batches), 1},
-        {"stage_backlog_bytes", "gauge",
-                "Size of the batches that local programs have not finished.", "", SUM_AT(bytes), 1},
-        {"stage_backlog_age_seconds", "gauge", "Age of the oldest unfinished batch.", "",
-                SUM_AT(oldest_ms), 1000},
-        {"stage_failures_total", "counter", "Failures that local programs have reported.", "",
-                SUM_AT(failures), 1},
-        {"stage_failing", "gauge", "1 while a local program reports an error.", "", SUM_AT(failing),
-                1},
-        {"stage_failed_records", "gauge", "Records that local pipes have set aside.", "",
-                SUM_AT(failed_records), 1},
-        {"database_backlog_batches", "gauge",
-                "Unprocessed batches in the stage's database. All nodes report the same ones.", "",
-                SUM_AT(database.batches), 1},
-        {"database_backlog_bytes", "gauge", "Size of the unprocessed batches in the database.", "",
-                SUM_AT(database.bytes), 1},
-        {"database_backlog_age_seconds", "gauge", "Age of the oldest batch in the database.", "",
-                SUM_AT(database.oldest_ms), 1000},
-        {"database_failed_records", "gauge", "Records of the stage in the table weft_failed.", "",
-                SUM_AT(database.failed_records), 1},
-};
+    while ((field = row_next(&table, uses)) != NULL) {
+        const struct row_metric *metric = of_database ? &field->database_metric : &field->metric;
+
+        if (!begin_metric(w, metric)) {
+            continue;
+        }
+        for (size_t i = 0; i < n->programs.stages_count; i++) {
+            put_field(w, metric, bytes_text(n->programs.stages[i].name),
+                    of_database ? &sums[i].database : &sums[i].directories, field);
+        }
+    }
+}
 
 /* A stage whose programs have never reported has no series, because its backlog is unknown. */
 static void put_backlogs(struct writer *w, const struct node *n)
 {
+    const struct node_reported_stage *stages = n->programs.stages;
     size_t count = n->programs.stages_count;
     struct node_stage_backlog *sums = xcalloc(count, sizeof(*sums));
-    uint64_t value;
 
     for (size_t i = 0; i < count; i++) {
-        sums[i] = node_sum_reports(n, &n->programs.stages[i]);
+        sums[i] = node_sum_reports(n, &stages[i]);
     }
-    for (size_t m = 0; m < COUNT_OF(backlog_metrics); m++) {
-        const struct stage_metric *metric = &backlog_metrics[m];
-
-        put_family(w, metric->name, metric->type, metric->help);
-        for (size_t i = 0; i < count; i++) {
-            memcpy(&value, (const char *)&sums[i] + metric->at, sizeof(value));
-            if (value != REQUEST_UNKNOWN) {
-                put(w, "weft_%s{stage=\"%s\"} %.15g\n", metric->name, n->programs.stages[i].name,
-                        (double)value / metric->unit);
-            }
-        }
+    put_sums(w, n, sums, ROW_BACKLOG, false);
+    put_family(w, "stage_failures_total", "counter", "Failures that local programs have reported.");
+    for (size_t i = 0; i < count; i++) {
+        put(w, "weft_stage_failures_total{stage=\"%s\"} %.15g\n", stages[i].name,
+                (double)stages[i].failures);
     }
+    put_family(w, "stage_failing", "gauge", "1 while a local program reports an error.");
+    for (size_t i = 0; i < count; i++) {
+        put(w, "weft_stage_failing{stage=\"%s\"} %d\n", stages[i].name, sums[i].is_failing);
+    }
+    put_sums(w, n, sums, ROW_TOTAL, false);
+    put_sums(w, n, sums, ROW_BACKLOG | ROW_TOTAL, true);
     free(sums);
 }
 

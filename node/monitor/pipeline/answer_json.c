@@ -6,8 +6,8 @@
 #include "base/text/build_json.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
+#include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/diagnose.h"
-#include "node/monitor/pipeline/sources_json.h"
 
 static void add_identity(struct json_object *row, const struct node *n, uint64_t id)
 {
@@ -24,29 +24,28 @@ static void add_node(
     add_identity(row, n, node->id);
     json_add_digits(row, "generation", node->generation);
     json_add_flag(row, "live", true);
-    json_add_number(row, "sources", node->sources);
-    json_add_number(row, "sinks", node->sinks);
-    json_add_number(row, "records_in", node->records_in);
-    json_add_number(row, "records_out", node->records_out);
+    rows_write(rows_stage_fields, ROW_PIPELINE, &node->counters, row);
 }
 
 static void add_sink(
         struct json_object *row, const struct node *n, const struct pipeline_sink *sink)
 {
+    struct request_report report = sink->report;
+    const struct request_progress *p = &report.progress;
+
+    if (!sink->has_backlog) {
+        row_fill(request_report_fields, ROW_BACKLOG, &report, ROW_UNKNOWN);
+    }
     add_identity(row, n, sink->node);
     json_add_flag(row, "live", sink->presence != PIPELINE_DEAD && sink->presence != PIPELINE_LEFT);
-    json_add_bytes_or_null(row, "kind", sink->kind);
-    json_add_bytes_or_null(row, "to", sink->to);
-    json_add_number_or_null(row, "partition", sink->has_partition, sink->partition);
-    json_add_bytes_or_null(row, "directory", sink->directory);
-    json_add_number_or_null(row, "worker", sink->has_worker, sink->worker);
-    json_add_number_or_null(row, "records", sink->has_records, sink->records);
-    json_add_number_or_null(row, "age_ms", sink->has_records, sink->age_ms);
-    json_add_number_or_null(row, "batches", sink->has_backlog, sink->backlog.batches);
-    json_add_number_or_null(row, "bytes", sink->has_backlog, sink->backlog.bytes);
-    json_add_number_or_null(row, "oldest_ms", sink->has_backlog, sink->backlog.oldest_ms);
-    json_add_bytes_or_null(row, "error", sink->error);
-    json_add_number_or_null(row, "error_ms", sink->error.size > 0, sink->error_ms);
+    json_add_bytes_or_null(row, "kind", report.kind);
+    json_add_bytes_or_null(row, "to", report.to);
+    json_add_number_or_null(row, "partition", p->partition != ROW_UNKNOWN, p->partition);
+    json_add_bytes_or_null(row, "directory", report.directory);
+    json_add_number_or_null(row, "worker", report.worker != ROW_UNKNOWN, report.worker);
+    json_add_number_or_null(row, "records", p->records != ROW_UNKNOWN, p->records);
+    json_add_number_or_null(row, "age_ms", p->records != ROW_UNKNOWN, sink->age_ms);
+    rows_write(request_report_fields, ROW_PIPELINE, &report, row);
     json_add_flag(row, "is_stale", sink->is_stale);
     json_add_flag(row, "is_missing", sink->is_missing);
 }
@@ -86,34 +85,102 @@ static size_t add_sinks(struct json_object *rows, const struct node *n,
     return stage->sinks_count - MIN(stage->sinks_count, limit);
 }
 
+/* A node of an earlier release reports no sources, so the table of names is all that is known about
+ * them. That table cannot show a crash. */
+static struct pipeline_source describe_name(const struct node *n, const struct pipeline_view *view,
+        const struct pipeline_stage *stage, const struct shuffle_name *name)
+{
+    const struct pipeline_source *reported = pipeline_find_source(stage, name->name);
+    struct pipeline_source source = {.row.node = name->node, .state = NODE_SOURCE_STOPPED};
+
+    if (reported != NULL) {
+        source = *reported;
+    } else if (commit_participants_hold_name(&n->commit, name) &&
+               pipeline_presence_of(n, view, name->node) != PIPELINE_LEFT) {
+        source.state = NODE_SOURCE_RUNNING;
+    }
+    if (source.state < NODE_SOURCE_CRASHED) {
+        source.state = name->ended != 0 ? NODE_SOURCE_ENDED : NODE_SOURCE_STOPPED;
+        source.row.node = 0;
+    }
+    return source;
+}
+
+static void add_source(struct json_object *rows, const struct shuffle_name *name,
+        const struct pipeline_source *source)
+{
+    struct source_row row = source->row;
+
+    row.name = name->name;
+    row.records = name->records;
+    row.ended = name->ended != 0;
+    row.state = bytes_text(node_source_state_name(source->state));
+    row.error_ms = row.error.size > 0 ? row_known_or_zero(row.error_ms) : ROW_UNKNOWN;
+    rows_write(rows_source_fields, ROW_PIPELINE, &row, json_append_object(rows));
+}
+
+/* Adds at most `limit` rows, and returns how many it left out. The standbys come last, so that the
+ * first row of a name is always that of its holder. */
+static size_t add_sources(struct json_object *rows, const struct node *n,
+        const struct pipeline_view *view, const struct pipeline_stage *stage, size_t limit)
+{
+    const struct shuffle_names *names = &n->commit.decided.named_sources;
+    struct bytes stage_name = bytes_text(stage->name);
+    size_t count = 0;
+
+    for (size_t i = 0; i < names->count; i++) {
+        if (bytes_equal(names->items[i].stage, stage_name) && count++ < limit) {
+            struct pipeline_source source = describe_name(n, view, stage, &names->items[i]);
+
+            add_source(rows, &names->items[i], &source);
+        }
+    }
+    for (size_t i = 0; i < stage->sources_count; i++) {
+        const struct pipeline_source *source = &stage->sources[i];
+        const struct shuffle_name *name =
+                source->state == NODE_SOURCE_STANDBY
+                        ? shuffle_names_find(names, stage_name, source->row.name)
+                        : NULL;
+
+        if (name != NULL && count++ < limit) {
+            add_source(rows, name, source);
+        }
+    }
+    return count - MIN(count, limit);
+}
+
 static void add_backlog(struct json_object *object, const struct pipeline_stage *stage)
 {
     struct json_object *backlog;
 
-    if (!stage->is_exactly_once || (stage->has_unknown_backlog && stage->backlog.batches == 0)) {
+    if (!stage->is_exactly_once ||
+            (stage->has_unknown_backlog && stage->reported.progress.batches == 0)) {
         json_add(object, "backlog", NULL);
         return;
     }
     backlog = json_add_object(object, "backlog");
-    json_add_number(backlog, "batches", stage->backlog.batches);
-    json_add_number(backlog, "bytes", stage->backlog.bytes);
-    json_add_number(backlog, "oldest_ms", stage->backlog.oldest_ms);
+    rows_write(request_report_fields, ROW_BACKLOG, &stage->reported, backlog);
     json_add_flag(backlog, "is_partial", stage->has_unknown_backlog);
 }
 
 static struct bytes newest_error(const struct pipeline_stage *stage)
 {
-    const struct pipeline_source *source = pipeline_sources_find_fault(stage);
+    const struct pipeline_source *source = pipeline_find_faulty_source(stage);
     const struct pipeline_sink *newest = NULL;
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
         const struct pipeline_sink *sink = &stage->sinks[i];
 
-        if (sink->error.size > 0 && (newest == NULL || sink->error_ms < newest->error_ms)) {
+        if (sink->report.error.size > 0 &&
+                (newest == NULL ||
+                        sink->report.progress.error_ms < newest->report.progress.error_ms)) {
             newest = sink;
         }
     }
-    return newest != NULL ? newest->error : bytes_text(source == NULL ? "" : source->error);
+    if (newest != NULL) {
+        return newest->report.error;
+    }
+    return source == NULL ? bytes_text("") : source->row.error;
 }
 
 static void add_stage(struct json_object *object, const struct node *n,
@@ -130,21 +197,16 @@ static void add_stage(struct json_object *object, const struct node *n,
     json_add_text_or_null(object, "cause", diagnosis.cause);
     json_add_digits_or_null(object, "cause_node", diagnosis.node);
     json_add_bytes_or_null(object, "error", newest_error(stage));
-    json_add_number(object, "sources", stage->total.sources);
-    json_add_number(object, "sinks", stage->total.sinks);
-    json_add_number(object, "records_in", stage->total.records_in);
-    json_add_number(object, "records_out", stage->total.records_out);
+    rows_write(rows_stage_fields, ROW_TOTAL, &stage->total, object);
     json_add_digits(object, "counters_id", stage->counters_id);
     json_add_digits_or_null(object, "last_commit_epoch", stage->last_commit_epoch);
     json_add_number_or_null(
             object, "last_commit_ms", stage->last_commit_epoch != 0, stage->last_commit_ms);
     add_backlog(object, stage);
-    json_add_number_or_null(
-            object, "failed_records", stage->has_failed_records, stage->failed_records);
+    rows_write(request_report_fields, ROW_TOTAL, &stage->reported, object);
     left_out += add_nodes(json_add_array(object, "nodes"), n, stage, limit);
     left_out += add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);
-    left_out +=
-            pipeline_sources_write(json_add_array(object, "source_rows"), n, view, stage, limit);
+    left_out += add_sources(json_add_array(object, "source_rows"), n, view, stage, limit);
     json_add_number(object, "rows_left_out", left_out);
 }
 

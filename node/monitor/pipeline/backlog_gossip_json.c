@@ -1,10 +1,11 @@
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 
 #include <inttypes.h>
-#include <json-c/json.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include <json-c/json.h>
 
 #include "base/hash.h"
 #include "base/macros.h"
@@ -16,6 +17,7 @@
 #include "node/api/request_json.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
+#include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/stream/stalled.h"
 #include "shuffle/wire/released_texts.h"
@@ -60,7 +62,7 @@ static void write_report(struct writer *w, const struct node *n, const struct no
     }
     json_write(w, "{\"stage\":");
     json_write_text(w, bytes_text(report->stage));
-    request_report_write(w, now, REQUEST_REPORT_GOSSIP);
+    request_report_write(w, now, ROW_GOSSIP);
     json_write(w, node_report_is_stale(n, report) ? ",\"is_stale\":true}" : "}");
 }
 
@@ -220,10 +222,10 @@ static void read_entry(const struct node *n, const struct gossip_member *m, cons
                 (!is_running && is_forgotten(n, stage, report.progress.partition, silence_ms))) {
             continue;
         }
-        report.progress = node_age_progress(report.progress, silence_ms);
+        node_age_report(&report, silence_ms);
         row = json_append_object(rows);
         json_add_bytes(row, "stage", stage);
-        node_add_report_fields(row, report);
+        rows_write(request_report_fields, ROW_INFO, &report, row);
         json_add_flag(row, "is_stale", !is_running || json_flag(item, "is_stale"));
     }
     json_close(published);

@@ -31,8 +31,7 @@ enum pipeline_presence pipeline_presence_of(
 static void add_announced_sink(struct pipeline_view *view, uint64_t node,
         enum pipeline_presence presence, const struct shuffle_member_sink *announced)
 {
-    const struct pipeline_sink sink = {
-            .node = node, .presence = presence, .is_stale = presence != PIPELINE_SILENT};
+    struct pipeline_sink sink = pipeline_sink_of(node, presence);
     struct pipeline_stage *stage;
 
     if (presence != PIPELINE_SILENT && !announced->commits) {
@@ -44,6 +43,7 @@ static void add_announced_sink(struct pipeline_view *view, uint64_t node,
     }
     stage->is_exactly_once |= announced->commits;
     if (stage->sinks_count == 0 || stage->sinks[stage->sinks_count - 1].node != node) {
+        sink.is_stale = presence != PIPELINE_SILENT;
         pipeline_view_add_sink(view, stage, &sink);
     }
 }
@@ -77,7 +77,7 @@ static struct pipeline_sink *find_report(
     for (size_t i = 0; i < stage->sinks_count; i++) {
         struct pipeline_sink *sink = &stage->sinks[i];
 
-        if (sink->is_standby || !sink->has_partition || sink->partition != partition->index) {
+        if (sink->is_standby || sink->report.progress.partition != partition->index) {
             continue;
         }
         /* A running worker has precedence, even if its claim has not been granted yet. */
@@ -104,13 +104,12 @@ static void add_partition(struct pipeline_view *view, const struct node *n,
         report->is_missing = is_missing && report->is_stale;
     } else if (is_missing || presence == PIPELINE_DEAD ||
                (is_held && presence == PIPELINE_SILENT)) {
-        pipeline_view_add_sink(view, stage,
-                &(struct pipeline_sink){.node = partition->holder.node,
-                        .presence = presence,
-                        .has_partition = true,
-                        .partition = partition->index,
-                        .is_missing = is_missing,
-                        .is_stale = !is_held});
+        struct pipeline_sink sink = pipeline_sink_of(partition->holder.node, presence);
+
+        sink.report.progress.partition = partition->index;
+        sink.is_missing = is_missing;
+        sink.is_stale = !is_held;
+        pipeline_view_add_sink(view, stage, &sink);
     }
 }
 
@@ -159,8 +158,10 @@ static int compare_sinks(const void *a, const void *b)
 {
     const struct pipeline_sink *left = a;
     const struct pipeline_sink *right = b;
-    uint32_t left_partition = left->has_partition ? left->partition : UINT32_MAX;
-    uint32_t right_partition = right->has_partition ? right->partition : UINT32_MAX;
+    uint64_t left_partition = left->report.progress.partition;
+    uint64_t right_partition = right->report.progress.partition;
+    uint64_t left_worker = row_known_or_zero(left->report.worker);
+    uint64_t right_worker = row_known_or_zero(right->report.worker);
 
     if (left_partition != right_partition) {
         return left_partition < right_partition ? -1 : 1;
@@ -168,10 +169,10 @@ static int compare_sinks(const void *a, const void *b)
     if (left->node != right->node) {
         return left->node < right->node ? -1 : 1;
     }
-    if (bytes_equal(left->directory, right->directory)) {
-        return (left->worker > right->worker) - (left->worker < right->worker);
+    if (bytes_equal(left->report.directory, right->report.directory)) {
+        return (left_worker > right_worker) - (left_worker < right_worker);
     }
-    return bytes_compare(left->directory, right->directory);
+    return bytes_compare(left->report.directory, right->report.directory);
 }
 
 void pipeline_complete(struct pipeline_view *view, const struct node *n)

@@ -10,7 +10,6 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/complete.h"
-#include "node/monitor/pipeline/sources_json.h"
 #include "shuffle/wire/released_texts.h"
 
 enum {
@@ -87,16 +86,18 @@ static bool has_running_sink(const struct pipeline_stage *stage)
 static enum fault fault_of(
         const struct pipeline_stage *stage, const struct pipeline_sink *sink, bool has_sink)
 {
-    bool has_error = sink->error.size > 0;
+    bool has_error = sink->report.error.size > 0;
+    bool has_partition = sink->report.progress.partition != ROW_UNKNOWN;
     bool is_waiting = has_waited(stage, EXPLAINED_WAIT_MS);
 
-    if (has_error && sink->is_disk_error && !sink->is_stale) {
+    if (has_error && request_report_has_disk_error(&sink->report) && !sink->is_stale) {
         return FAULT_DISK;
     }
-    if (sink->backlog.batches > 0 && is_gone(sink->presence)) {
+    if (sink->report.progress.batches > 0 && is_gone(sink->presence)) {
         return FAULT_STRANDED;
     }
-    if (sink->backlog.batches > 0 && sink->is_stale && sink->presence == PIPELINE_ANSWERED) {
+    if (sink->report.progress.batches > 0 && sink->is_stale &&
+            sink->presence == PIPELINE_ANSWERED) {
         /* The error of a running worker explains better why a database's backlog remains. */
         return sink->is_database && stage->has_database_worker ? FAULT_LEFT_BEHIND
                                                                : FAULT_ABANDONED;
@@ -115,13 +116,13 @@ static enum fault fault_of(
     }
     /* A free partition may belong to a finished job, but any other row shows that a sink was still
      * attached when its node died. */
-    if (!has_sink && sink->presence == PIPELINE_DEAD && !sink->has_partition) {
+    if (!has_sink && sink->presence == PIPELINE_DEAD && !has_partition) {
         return FAULT_LAST_SINK;
     }
-    if (sink->presence == PIPELINE_DEAD && sink->has_partition && !sink->has_backlog) {
+    if (sink->presence == PIPELINE_DEAD && has_partition && !sink->has_backlog) {
         return FAULT_UNKNOWN_BACKLOG;
     }
-    return sink->backlog.oldest_ms > PIPELINE_BEHIND_MS ? FAULT_BEHIND : FAULT_NONE;
+    return sink->report.progress.oldest_ms > PIPELINE_BEHIND_MS ? FAULT_BEHIND : FAULT_NONE;
 }
 
 /* Of several sinks with the same fault, the one with the oldest batch is chosen. */
@@ -141,11 +142,11 @@ static struct finding find_fault(const struct pipeline_stage *stage)
 
         if (fault > found.fault ||
                 (fault == found.fault && found.sink != NULL &&
-                        sink->backlog.oldest_ms > found.sink->backlog.oldest_ms)) {
+                        sink->report.progress.oldest_ms > found.sink->report.progress.oldest_ms)) {
             found = (struct finding){fault, sink};
         }
     }
-    if (found.fault < FAULT_SOURCE && pipeline_sources_find_fault(stage) != NULL) {
+    if (found.fault < FAULT_SOURCE && pipeline_find_faulty_source(stage) != NULL) {
         found = (struct finding){FAULT_SOURCE, NULL};
     }
     return found;
@@ -184,7 +185,7 @@ static void say_node(
 }
 
 /* Appends, for example, "41 batches (88 MiB) are". */
-static void say_batches(struct pipeline_diagnosis *d, const struct pipeline_backlog *backlog)
+static void say_batches(struct pipeline_diagnosis *d, const struct request_progress *backlog)
 {
     char count[FORMAT_TEXT_BYTES];
     char size[FORMAT_TEXT_BYTES];
@@ -198,10 +199,10 @@ static void say_program(
         struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
 {
     say(d, "the %s",
-            bytes_equal_text(sink->kind, "pipe")   ? "pipe"
-            : bytes_equal_text(sink->kind, "recv") ? "sink"
-                                                   : "worker");
-    say_text(d, sink->is_database ? " of " : " in ", sink->directory);
+            bytes_equal_text(sink->report.kind, "pipe")   ? "pipe"
+            : bytes_equal_text(sink->report.kind, "recv") ? "sink"
+                                                          : "worker");
+    say_text(d, sink->is_database ? " of " : " in ", sink->report.directory);
     say_node(d, n, " on ", sink->node);
 }
 
@@ -216,13 +217,13 @@ static void describe_disk(
         struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_sink *sink)
 {
     say(d, "the disk");
-    say_text(d, " of ", sink->directory);
+    say_text(d, " of ", sink->report.directory);
     say_node(d, n, " on ", sink->node);
-    if (shuffle_released_is_disk_full(sink->error)) {
+    if (shuffle_released_is_disk_full(sink->report.error)) {
         say(d, " is full");
     } else {
         say(d, " cannot be written");
-        say_text(d, ": ", sink->error);
+        say_text(d, ": ", sink->report.error);
     }
     say(d, "%s", sink->is_stale ? "; its program has stopped, and must be started again" : "");
 }
@@ -235,7 +236,8 @@ static void describe_missing(struct pipeline_diagnosis *d, const struct node *n,
     for (size_t i = 0; i < stage->sinks_count; i++) {
         missing += stage->sinks[i].is_missing ? 1 : 0;
     }
-    say(d, "partition %" PRIu32 "/%" PRIu32 " has no worker", sink->partition, stage->partitions);
+    say(d, "partition %" PRIu64 "/%" PRIu32 " has no worker", sink->report.progress.partition,
+            stage->partitions);
     if (sink->node == 0) {
         say(d, ", and no node has held it yet");
     } else {
@@ -274,7 +276,7 @@ static void describe_error(
 {
     char duration[FORMAT_TEXT_BYTES];
 
-    if (sink->is_disk_error) {
+    if (request_report_has_disk_error(&sink->report)) {
         describe_disk(d, n, sink);
         return;
     }
@@ -282,21 +284,21 @@ static void describe_error(
     if (sink->is_stale) {
         say(d, " has stopped after an error");
     } else {
-        say(d, " has been failing for %s", format_ms(sink->error_ms, duration));
+        say(d, " has been failing for %s", format_ms(sink->report.progress.error_ms, duration));
     }
-    say_text(d, ": ", sink->error);
+    say_text(d, ": ", sink->report.error);
 }
 
 /* A pipe falls behind through no fault of its own if its second stage does not accept records. */
 static void describe_behind(struct pipeline_diagnosis *d, const struct node *n,
         const struct pipeline_view *view, const struct pipeline_sink *sink)
 {
-    const struct pipeline_stage *next = pipeline_view_find(view, sink->to);
+    const struct pipeline_stage *next = pipeline_view_find(view, sink->report.to);
     char age[FORMAT_TEXT_BYTES];
 
     if (sink->is_database) {
         d->node = 0; /* Any of the workers may be the cause. */
-        say_text(d, "the workers of ", sink->directory);
+        say_text(d, "the workers of ", sink->report.directory);
         say(d, " are not keeping up, or one of them is stuck in its transaction: ");
     } else if (next != NULL && find_fault(next).fault >= FAULT_WAIT) {
         say_program(d, n, sink);
@@ -305,8 +307,8 @@ static void describe_behind(struct pipeline_diagnosis *d, const struct node *n,
         say_program(d, n, sink);
         say(d, " is not keeping up: ");
     }
-    say_batches(d, &sink->backlog);
-    say(d, " waiting, the oldest for %s", format_ms(sink->backlog.oldest_ms, age));
+    say_batches(d, &sink->report.progress);
+    say(d, " waiting, the oldest for %s", format_ms(sink->report.progress.oldest_ms, age));
 }
 
 static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
@@ -319,19 +321,19 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
     case FAULT_STRANDED:
         say_node(d, n, "", sink->node);
         say(d, " %s, and ", presence_text(sink->presence));
-        say_batches(d, &sink->backlog);
+        say_batches(d, &sink->report.progress);
         say(d, " stranded on it");
         break;
     case FAULT_LEFT_BEHIND:
     case FAULT_ABANDONED:
         say_program(d, n, sink);
         say(d, " has stopped, and ");
-        say_batches(d, &sink->backlog);
+        say_batches(d, &sink->report.progress);
         say(d, sink->is_database ? " waiting in its database" : " stranded in its directory");
-        if (bytes_equal_text(sink->kind, "batches")) {
+        if (bytes_equal_text(sink->report.kind, "batches")) {
             say(d, "; the last batch that it read may already be processed");
         }
-        say_text(d, "; its last error was: ", sink->error);
+        say_text(d, "; its last error was: ", sink->report.error);
         break;
     case FAULT_LAST_SINK:
         say_node(d, n, "", sink->node);
@@ -342,8 +344,8 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
         break;
     case FAULT_UNKNOWN_BACKLOG:
         say_node(d, n, "", sink->node);
-        say(d, " is dead, and the backlog of its partition %" PRIu32 "/%" PRIu32 " is unknown",
-                sink->partition, stage->partitions);
+        say(d, " is dead, and the backlog of its partition %" PRIu64 "/%" PRIu32 " is unknown",
+                sink->report.progress.partition, stage->partitions);
         break;
     case FAULT_MISSING:
         describe_missing(d, n, stage, sink);
@@ -366,28 +368,30 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
 static void describe_source(struct pipeline_diagnosis *d, const struct node *n,
         const struct pipeline_view *view, const struct pipeline_stage *stage)
 {
-    const struct pipeline_source *source = pipeline_sources_find_fault(stage);
-    enum pipeline_presence presence = pipeline_presence_of(n, view, source->node);
-    char peer[NODE_PEER_BYTES];
+    const struct pipeline_source *source = pipeline_find_faulty_source(stage);
+    enum pipeline_presence presence = pipeline_presence_of(n, view, source->row.node);
     char duration[FORMAT_TEXT_BYTES];
 
-    d->node = source->node;
-    say(d, "%s%s on %s", source->name[0] == '\0' ? "a source" : "the source ", source->name,
-            node_peer_text(n, source->node, peer));
+    d->node = source->row.node;
+    say(d, source->row.name.size == 0 ? "a source" : "the source");
+    say_text(d, " ", source->row.name);
+    say_node(d, n, " on ", source->row.node);
     if (is_gone(presence)) {
         say(d, ", which %s,", presence_text(presence));
     }
     if (source->state == NODE_SOURCE_RUNNING) {
-        say(d, " has been failing for %s", format_ms(source->error_ms, duration));
-    } else if (source->error[0] != '\0') {
+        say(d, " has been failing for %s",
+                format_ms(row_known_or_zero(source->row.error_ms), duration));
+    } else if (source->row.error.size > 0) {
         say(d, " has stopped after an error");
     } else {
         say(d, " has crashed before the end of its input");
     }
-    say_text(d, ": ", bytes_text(source->error));
+    say_text(d, ": ", source->row.error);
     if (source->state == NODE_SOURCE_CRASHED) {
-        say(d, "; start it again, or if it is no longer needed, run: weft forget source %s %s",
-                stage->name, source->name);
+        say(d, "; start it again, or if it is no longer needed, run: weft forget source %s",
+                stage->name);
+        say_text(d, " ", source->row.name);
     }
 }
 
@@ -415,23 +419,28 @@ static void describe_slow_disks(
 static void describe_failed_records(
         struct pipeline_diagnosis *d, const struct node *n, const struct pipeline_stage *stage)
 {
+    uint64_t total = stage->reported.progress.failed_records;
     const struct pipeline_sink *most = NULL;
+    uint64_t highest = 0;
     char count[FORMAT_TEXT_BYTES];
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        if (stage->sinks[i].failed_records > (most == NULL ? 0 : most->failed_records)) {
+        uint64_t records = row_known_or_zero(stage->sinks[i].report.progress.failed_records);
+
+        if (records > highest) {
+            highest = records;
             most = &stage->sinks[i];
         }
     }
-    say(d, "%s%s %s", d->cause[0] == '\0' ? "" : "; ", format_count(stage->failed_records, count),
-            stage->failed_records == 1 ? "record is" : "records are");
+    say(d, "%s%s %s", d->cause[0] == '\0' ? "" : "; ", format_count(total, count),
+            total == 1 ? "record is" : "records are");
     if (most == NULL) {
         say(d, " set aside");
     } else if (most->is_database) {
         say(d, " in the table weft_failed");
     } else {
-        say(d, " set aside%s", most->failed_records < stage->failed_records ? ", for example" : "");
-        say_text(d, " in ", most->directory);
+        say(d, " set aside%s", highest < total ? ", for example" : "");
+        say_text(d, " in ", most->report.directory);
         say_node(d, n, "/failed on ", most->node);
         d->node = d->node != 0 ? d->node : most->node;
     }
@@ -440,7 +449,7 @@ static void describe_failed_records(
 /* Where the time of the last commit is unknown, an attached source counts as activity. */
 static bool is_active(const struct pipeline_stage *stage)
 {
-    if (stage->backlog.batches > 0) {
+    if (stage->reported.progress.batches > 0) {
         return true;
     }
     return stage->last_commit_epoch != 0 ? stage->last_commit_ms <= RECENT_COMMIT_MS
@@ -451,7 +460,8 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         const struct pipeline_stage *stage, struct pipeline_diagnosis *result)
 {
     struct finding found = find_fault(stage);
-    bool is_failing = found.fault >= FAULT_SOURCE || stage->failed_records > 0;
+    bool has_failed_records = row_known_or_zero(stage->reported.progress.failed_records) > 0;
+    bool is_failing = found.fault >= FAULT_SOURCE || has_failed_records;
 
     result->node = 0;
     result->cause[0] = '\0';
@@ -473,7 +483,7 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
             stage->total.sources + stage->total.sinks > 0) {
         describe_slow_disks(result, n, stage);
     }
-    if (stage->failed_records > 0) {
+    if (has_failed_records) {
         describe_failed_records(result, n, stage);
     }
 }

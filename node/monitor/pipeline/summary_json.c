@@ -1,16 +1,11 @@
 #include "node/monitor/pipeline/summary_json.h"
 
-#include <stdio.h>
-#include <string.h>
-
 #include <json-c/json.h>
 
-#include "base/macros.h"
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
-#include "node/monitor/pipeline/sources_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/wire/released_texts.h"
@@ -37,12 +32,11 @@ static void add_stage(
         struct json_object *row, const struct node *n, const struct shuffle_stage_info *stage)
 {
     const struct stage_reason *wait = stage_reasons_find(&n->streams.waits, stage->name);
+    struct shuffle_stage_info counters = *stage;
 
+    counters.sources = count_attached_sources(stage);
     json_add_bytes(row, "name", stage->name);
-    json_add_number(row, "sources", count_attached_sources(stage));
-    json_add_number(row, "sinks", stage->sinks);
-    json_add_number(row, "records_in", stage->records_in);
-    json_add_number(row, "records_out", stage->records_out);
+    rows_write(rows_stage_fields, ROW_SUMMARY, &counters, row);
     json_add_text_or_null(row, "mode", stage->mode);
     if (stage->partitions > 0) {
         json_add_number(row, "partitions", stage->partitions);
@@ -77,19 +71,9 @@ static bool copy_rows(struct json_object *to, struct json_object *from, bool fau
 
     for (size_t i = 0; i < json_count(from); i++) {
         struct json_object *row = json_item(from, i);
-        size_t size;
 
-        if (shows_fault(row) != faults) {
-            continue;
-        }
-        size = strlen(json_object_to_json_string_ext(
-                       row, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE)) +
-               1;
-        if (size <= *room) {
-            *room -= size;
-            (void)json_object_array_add(to, json_object_get(row));
-        } else {
-            has_all = false;
+        if (shows_fault(row) == faults) {
+            has_all &= rows_append(to, json_object_get(row), room);
         }
     }
     return has_all;
@@ -151,44 +135,44 @@ static void read_partitions(struct pipeline_stage *stage, struct json_object *ro
     }
 }
 
+/* The numbers of a backlog count only if it has batches, and the age of an error only if there is
+ * an error. */
+static void normalize_report(struct request_report *report)
+{
+    const struct request_report received = *report;
+    struct request_progress *progress = &report->progress;
+
+    row_fill(request_report_fields, ROW_BACKLOG, report, 0);
+    if (node_report_has_backlog(&received.progress)) {
+        row_merge(request_report_fields, ROW_BACKLOG, report, &received);
+    }
+    progress->error_ms =
+            report->error.size > 0 ? row_known_or_zero(progress->error_ms) : ROW_UNKNOWN;
+    if (progress->partition >= SHUFFLE_PARTITIONS_MAX) {
+        progress->partition = ROW_UNKNOWN;
+    }
+}
+
 /* A program without a directory belongs to an earlier release, and reports only a text. It is
  * listed with the other sinks whose backlog is unknown. */
 static void read_program(struct pipeline_view *view, uint64_t node, enum pipeline_presence presence,
         struct json_object *row)
 {
-    struct pipeline_sink sink = {.node = node,
-            .presence = presence,
-            .kind = json_text(row, "kind"),
-            .to = json_text(row, "to"),
-            .directory = json_text(row, "directory"),
-            .error = json_text(row, "error"),
-            .is_database = request_report_kind_is_database(json_text(row, "kind")),
-            .tables = json_number(row, "destination"),
-            .is_standby = bytes_equal_text(json_text(row, "kind"), NODE_REPORT_STANDBY),
-            .has_worker = has_number(row, "worker"),
-            .worker = json_number(row, "worker"),
-            .is_disk_error = bytes_equal_text(json_text(row, "error_kind"), "disk"),
-            .error_ms = json_number(row, "error_ms"),
-            .has_partition = has_number(row, "partition") &&
-                             json_number(row, "partition") < SHUFFLE_PARTITIONS_MAX,
-            .partition = (uint32_t)json_number(row, "partition"),
-            .has_records = has_number(row, "records"),
-            .records = json_number(row, "records"),
-            .age_ms = json_number(row, "report_age_ms"),
-            .has_backlog = has_number(row, "batches"),
-            .has_failed_records = has_number(row, "failed_records"),
-            .failed_records = json_number(row, "failed_records"),
-            .is_stale = json_flag(row, "is_stale")};
-    struct pipeline_stage *stage =
-            sink.directory.size == 0 ? NULL : pipeline_view_stage(view, json_text(row, "stage"));
+    struct pipeline_sink sink = pipeline_sink_of(node, presence);
+    struct pipeline_stage *stage;
 
+    (void)rows_read(request_report_fields, ROW_SUMMARY, &sink.report, row);
+    stage = sink.report.directory.size == 0 ? NULL
+                                            : pipeline_view_stage(view, json_text(row, "stage"));
     if (stage == NULL) {
         return;
     }
-    if (json_number(row, "batches") > 0) {
-        sink.backlog = (struct pipeline_backlog){json_number(row, "batches"),
-                json_number(row, "bytes"), json_number(row, "oldest_ms")};
-    }
+    sink.age_ms = json_number(row, "report_age_ms");
+    sink.has_backlog = sink.report.progress.batches != ROW_UNKNOWN;
+    sink.is_database = request_report_kind_is_database(sink.report.kind);
+    sink.is_standby = bytes_equal_text(sink.report.kind, NODE_REPORT_STANDBY);
+    sink.is_stale = json_flag(row, "is_stale");
+    normalize_report(&sink.report);
     stage->is_exactly_once = true;
     pipeline_view_add_sink(view, stage, &sink);
 }
@@ -220,14 +204,16 @@ static void read_wait(struct pipeline_stage *stage, uint64_t node, struct json_o
 static void add_unreported(struct pipeline_view *view, struct pipeline_stage *stage,
         const struct pipeline_node *node, uint64_t *allowance)
 {
-    const struct pipeline_sink sink = {
-            .node = node->id, .has_records = node->sinks == 1, .records = node->records_out};
+    struct pipeline_sink sink = pipeline_sink_of(node->id, PIPELINE_ANSWERED);
     uint64_t reported = 0;
 
+    if (node->counters.sinks == 1) {
+        sink.report.progress.records = node->counters.records_out;
+    }
     for (size_t i = stage->sinks_count; i > 0 && stage->sinks[i - 1].node == node->id; i--) {
         reported += stage->sinks[i - 1].is_stale ? 0 : 1;
     }
-    for (; reported<node->sinks && * allowance> 0; reported++, (*allowance)--) {
+    for (; *allowance > 0 && reported < node->counters.sinks; reported++, (*allowance)--) {
         pipeline_view_add_sink(view, stage, &sink);
     }
 }
@@ -241,10 +227,7 @@ static void read_stage(struct pipeline_view *view, struct pipeline_node node,
     if (stage == NULL) {
         return;
     }
-    node.sources = json_number(row, "sources");
-    node.sinks = json_number(row, "sinks");
-    node.records_in = json_number(row, "records_in");
-    node.records_out = json_number(row, "records_out");
+    (void)rows_read(rows_stage_fields, ROW_SUMMARY, &node.counters, row);
     pipeline_view_add_node(view, stage, &node);
     add_unreported(view, stage, &node, allowance);
     stage->is_exactly_once |= bytes_equal_text(json_text(row, "mode"), "exactly-once");
@@ -256,6 +239,41 @@ static void read_stage(struct pipeline_view *view, struct pipeline_node node,
     if (epoch > stage->last_commit_epoch) {
         stage->last_commit_epoch = epoch;
         stage->last_commit_ms = json_number(row, "last_commit_ms");
+    }
+}
+
+static bool read_state(struct bytes text, enum node_source_state *state)
+{
+    for (*state = NODE_SOURCE_STOPPED; *state < NODE_SOURCE_STANDBY; (*state)++) {
+        if (bytes_equal_text(text, node_source_state_name(*state))) {
+            return true;
+        }
+    }
+    return bytes_equal_text(text, node_source_state_name(NODE_SOURCE_STANDBY));
+}
+
+static bool read_source(struct json_object *row, struct pipeline_source *source)
+{
+    *source = (struct pipeline_source){.state = NODE_SOURCE_STOPPED};
+    return rows_read(rows_source_fields, ROW_SUMMARY, &source->row, row) &&
+           read_state(source->row.state, &source->state) &&
+           (shuffle_wire_is_stage(source->row.name) ||
+                   (source->row.name.size == 0 && source->state == NODE_SOURCE_FAILED));
+}
+
+/* Adds the rows that node_add_source_rows has written, on any node. */
+static void read_sources(struct pipeline_view *view, struct json_object *rows)
+{
+    for (size_t i = 0; i < json_count(rows); i++) {
+        struct json_object *row = json_item(rows, i);
+        struct pipeline_source source;
+        struct pipeline_stage *stage;
+
+        if (read_source(row, &source) &&
+                (stage = pipeline_view_stage(view, json_text(row, "stage"))) != NULL) {
+            stage->is_exactly_once |= source.state != NODE_SOURCE_FAILED;
+            pipeline_view_add_source(view, stage, &source);
+        }
     }
 }
 
@@ -274,7 +292,7 @@ bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct byt
     for (size_t i = 0; i < json_count(stages); i++) {
         read_stage(view, identity, json_item(stages, i), &allowance);
     }
-    pipeline_sources_read(view, is_valid ? json_field(summary, "source_rows") : NULL);
+    read_sources(view, is_valid ? json_field(summary, "source_rows") : NULL);
     view->is_truncated |= is_valid && json_flag(summary, "is_truncated");
     json_close(summary);
     return is_valid;
@@ -307,7 +325,7 @@ void pipeline_summary_read_gossip(struct pipeline_view *view, const struct node 
     if (presence == PIPELINE_SILENT) {
         struct json_object *sources = node_read_source_rows(node_member(n, node));
 
-        pipeline_sources_read(view, sources);
+        read_sources(view, sources);
         json_close(sources);
     }
 }

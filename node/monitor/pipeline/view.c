@@ -19,25 +19,37 @@ struct pipeline_view *pipeline_view_new(uint64_t now_ms)
     return view;
 }
 
-static void free_text(struct bytes text)
+/* Replaces the borrowed texts of a row with copies, which are cut to PIPELINE_TEXT_BYTES. */
+static void copy_texts(const struct row_field *table, void *row)
 {
-    if (text.size > 0) {
-        free((void *)(uintptr_t)text.data);
+    for (const struct row_field *field = table; field->name != NULL; field++) {
+        if (field->type == ROW_TEXT) {
+            struct bytes text = pipeline_cut_text(*row_text(row, field));
+
+            *row_text(row, field) =
+                    text.size == 0
+                            ? bytes_text("")
+                            : bytes_of(memcpy(xmalloc(text.size), text.data, text.size), text.size);
+        }
     }
 }
 
-static void free_sink(const struct pipeline_sink *sink)
+static void free_texts(const struct row_field *table, const void *row)
 {
-    free_text(sink->kind);
-    free_text(sink->to);
-    free_text(sink->directory);
-    free_text(sink->error);
+    for (const struct row_field *field = table; field->name != NULL; field++) {
+        if (field->type == ROW_TEXT && row_has(row, field)) {
+            free((void *)(uintptr_t)row_text(row, field)->data);
+        }
+    }
 }
 
 static void free_stage(struct pipeline_stage *stage)
 {
     for (size_t i = 0; i < stage->sinks_count; i++) {
-        free_sink(&stage->sinks[i]);
+        free_texts(request_report_fields, &stage->sinks[i].report);
+    }
+    for (size_t i = 0; i < stage->sources_count; i++) {
+        free_texts(rows_source_fields, &stage->sources[i].row);
     }
     free(stage->sinks);
     free(stage->sources);
@@ -98,14 +110,10 @@ struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct by
     }
     stage = xcalloc(1, sizeof(*stage));
     memcpy(stage->name, name.data, name.size);
+    row_fill(request_report_fields, ROW_TOTAL, &stage->reported, ROW_UNKNOWN);
     view->stages[at] = stage;
     view->stages_count++;
     return stage;
-}
-
-static void add_saturating(uint64_t *sum, uint64_t value)
-{
-    *sum = value > UINT64_MAX - *sum ? UINT64_MAX : *sum + value;
 }
 
 /* Makes room for one more item. An array is full whenever its length is 0 or a power of two. */
@@ -134,10 +142,7 @@ void pipeline_view_add_node(
 {
     const uint64_t identity[] = {node->id, node->generation};
 
-    add_saturating(&stage->total.sources, node->sources);
-    add_saturating(&stage->total.sinks, node->sinks);
-    add_saturating(&stage->total.records_in, node->records_in);
-    add_saturating(&stage->total.records_out, node->records_out);
+    row_merge(rows_stage_fields, ROW_TOTAL, &stage->total, &node->counters);
     stage->counters_id ^= hash_words(identity, COUNT_OF(identity));
     if (view->node_rows == PIPELINE_NODE_ROWS_MAX) {
         stage->rows_left_out++;
@@ -153,27 +158,30 @@ struct bytes pipeline_cut_text(struct bytes text)
     return bytes_trim_partial_utf8(bytes_of(text.data, MIN(text.size, PIPELINE_TEXT_BYTES - 1)));
 }
 
-static struct bytes copy_text(struct bytes text)
+struct pipeline_sink pipeline_sink_of(uint64_t node, enum pipeline_presence presence)
 {
-    text = pipeline_cut_text(text);
-    return text.size == 0 ? bytes_text("")
-                          : bytes_of(memcpy(xmalloc(text.size), text.data, text.size), text.size);
+    struct pipeline_sink sink = {
+            .node = node, .presence = presence, .report = request_report_empty()};
+
+    row_fill(request_report_fields, ROW_BACKLOG, &sink.report, 0);
+    return sink;
+}
+
+static bool holds_records(const struct pipeline_sink *sink)
+{
+    return sink->report.progress.batches > 0 ||
+           row_known_or_zero(sink->report.progress.failed_records) > 0;
 }
 
 bool pipeline_sink_needs_attention(const struct pipeline_sink *sink)
 {
-    return sink->backlog.batches > 0 || sink->error.size > 0 || sink->failed_records > 0 ||
-           sink->is_missing;
+    return holds_records(sink) || sink->report.error.size > 0 || sink->is_missing;
 }
 
 static void add_backlog(struct pipeline_stage *stage, const struct pipeline_sink *sink)
 {
-    add_saturating(&stage->backlog.batches, sink->backlog.batches);
-    add_saturating(&stage->backlog.bytes, sink->backlog.bytes);
-    stage->backlog.oldest_ms = MAX(stage->backlog.oldest_ms, sink->backlog.oldest_ms);
+    row_merge(request_report_fields, ROW_BACKLOG | ROW_TOTAL, &stage->reported, &sink->report);
     stage->has_unknown_backlog |= !sink->has_backlog;
-    stage->has_failed_records |= sink->has_failed_records;
-    add_saturating(&stage->failed_records, sink->failed_records);
 }
 
 void pipeline_view_add_sink(
@@ -197,17 +205,15 @@ void pipeline_view_add_sink(
     stage->sinks = grow(stage->sinks, stage->sinks_count, sizeof(*sink));
     copy = &stage->sinks[stage->sinks_count++];
     *copy = *sink;
-    copy->kind = copy_text(sink->kind);
-    copy->to = copy_text(sink->to);
-    copy->directory = copy_text(sink->directory);
-    copy->error = copy_text(sink->error);
+    copy_texts(request_report_fields, &copy->report);
     view->sink_rows++;
 }
 
 static bool has_measured(const struct pipeline_sink *sink, uint64_t tables)
 {
-    return sink->is_database && (sink->has_backlog || sink->has_failed_records) &&
-           node_may_be_same_tables(sink->tables, tables);
+    return sink->is_database &&
+           (sink->has_backlog || sink->report.progress.failed_records != ROW_UNKNOWN) &&
+           node_may_be_same_tables(row_known_or_zero(sink->report.destination), tables);
 }
 
 /* A running worker reports every change, so its report is newer than that of a stopped worker. */
@@ -231,31 +237,88 @@ static const struct pipeline_sink *find_newest(const struct pipeline_stage *stag
 void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables)
 {
     const struct pipeline_sink *newest_row = find_newest(stage, tables);
-    const struct pipeline_sink newest = *newest_row;
+    const struct pipeline_sink newest =
+            newest_row->is_database ? *newest_row : pipeline_sink_of(0, PIPELINE_ANSWERED);
     size_t kept = 0;
 
     add_backlog(stage, &newest);
-    stage->has_unknown_backlog |= newest.is_stale && newest.backlog.batches > 0;
+    stage->has_unknown_backlog |= newest.is_stale && newest.report.progress.batches > 0;
     for (size_t i = 0; i < stage->sinks_count; i++) {
         struct pipeline_sink sink = stage->sinks[i];
         bool is_newest = &stage->sinks[i] == newest_row;
 
-        if (!is_newest && has_measured(&sink, tables != 0 ? tables : newest.tables)) {
+        if (!is_newest &&
+                has_measured(&sink,
+                        tables != 0 ? tables : row_known_or_zero(newest.report.destination))) {
             sink.has_backlog &= !sink.is_stale;
-            sink.backlog = sink.is_stale ? (struct pipeline_backlog){0} : newest.backlog;
-            sink.failed_records = sink.is_stale ? 0 : newest.failed_records;
-        } else if (!is_newest && sink.is_database && sink.is_stale &&
-                   (sink.backlog.batches > 0 || sink.failed_records > 0)) {
+            row_fill(request_report_fields, ROW_BACKLOG | ROW_TOTAL, &sink.report, 0);
+            if (!sink.is_stale) {
+                row_merge(request_report_fields, ROW_BACKLOG | ROW_TOTAL, &sink.report,
+                        &newest.report);
+            }
+        } else if (!is_newest && sink.is_database && sink.is_stale && holds_records(&sink)) {
             add_backlog(stage, &sink); /* The stage has moved, and left these records behind. */
         }
         if (sink.is_database && sink.is_stale && !pipeline_sink_needs_attention(&sink) &&
                 (!is_newest || sink.has_backlog)) {
-            free_sink(&sink);
+            free_texts(request_report_fields, &sink.report);
         } else {
             stage->sinks[kept++] = sink;
         }
     }
     stage->sinks_count = kept;
+}
+
+struct pipeline_source *pipeline_find_source(const struct pipeline_stage *stage, struct bytes name)
+{
+    for (size_t i = 0; i < stage->sources_count; i++) {
+        struct pipeline_source *source = &stage->sources[i];
+
+        if (source->state != NODE_SOURCE_STANDBY && bytes_equal(name, source->row.name)) {
+            return source;
+        }
+    }
+    return NULL;
+}
+
+/* Several nodes report a source whose node has died, and they may disagree for a moment after it
+ * has returned. */
+void pipeline_view_add_source(struct pipeline_view *view, struct pipeline_stage *stage,
+        const struct pipeline_source *source)
+{
+    struct pipeline_source *known = source->state == NODE_SOURCE_STANDBY
+                                            ? NULL
+                                            : pipeline_find_source(stage, source->row.name);
+
+    if (known != NULL) {
+        if (source->state > known->state) {
+            free_texts(rows_source_fields, &known->row);
+            *known = *source;
+            copy_texts(rows_source_fields, &known->row);
+        }
+    } else if (view->source_rows == PIPELINE_SOURCE_ROWS_MAX) {
+        view->is_truncated = true;
+    } else {
+        stage->sources = xreallocarray(stage->sources, stage->sources_count + 1, sizeof(*source));
+        stage->sources[stage->sources_count] = *source;
+        copy_texts(rows_source_fields, &stage->sources[stage->sources_count++].row);
+        view->source_rows++;
+    }
+}
+
+const struct pipeline_source *pipeline_find_faulty_source(const struct pipeline_stage *stage)
+{
+    const struct pipeline_source *found = NULL;
+
+    for (size_t i = 0; i < stage->sources_count; i++) {
+        const struct pipeline_source *source = &stage->sources[i];
+
+        if (source->state == NODE_SOURCE_CRASHED) {
+            return source;
+        }
+        found = found == NULL && source->row.error.size > 0 ? source : found;
+    }
+    return found;
 }
 
 void pipeline_view_note_wait(struct pipeline_stage *stage, uint64_t node, uint64_t duration_ms,

@@ -13,7 +13,9 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/source_reports.h"
+#include "shuffle/stream/report.h"
 #include "shuffle/wire/wire.h"
 
 enum {
@@ -37,58 +39,30 @@ enum pipeline_presence {
     PIPELINE_LEFT,
 };
 
-struct pipeline_backlog {
-    uint64_t batches;
-    uint64_t bytes;
-    uint64_t oldest_ms;
-};
-
 /* A program that reads a stage, or a partition that lacks such a program. */
 struct pipeline_sink {
     uint64_t node; /* 0 for a partition that was never held. */
     enum pipeline_presence presence;
-    /* An absent text is empty. The view owns the texts of the sinks that it contains. */
-    struct bytes kind;
-    struct bytes to;
-    struct bytes directory;
-    struct bytes error;
+    struct request_report report;
+    uint64_t age_ms; /* The age of the report. Valid only if it contains `records`. */
+    bool has_backlog; /* If this is false, the backlog is unknown, although its numbers are set. */
     bool is_database; /* The backlog is shared with the stage's other workers of this kind. */
-    uint64_t tables; /* The id of that database's tables, or 0 if it is unknown. */
     bool is_standby; /* The program is waiting to take over from another program. */
-    bool has_worker;
-    uint64_t worker; /* Distinguishes the sinks that share a directory or a database. */
-    bool is_disk_error;
-    uint64_t error_ms;
-    bool has_partition;
-    uint32_t partition;
     bool is_missing; /* No running program holds the partition. */
-    bool has_records;
-    uint64_t records;
-    uint64_t age_ms; /* The age of the report. Valid only if `has_records` is set. */
-    bool has_backlog; /* If this is false, the backlog is unknown. */
-    struct pipeline_backlog backlog;
-    bool has_failed_records; /* If this is false, `failed_records` is unknown. */
-    uint64_t failed_records; /* Records that the program has set aside. */
     bool is_stale; /* The program has exited or no longer reports. */
 };
 
-/* A source that a node has reported (sources_json.h). */
+/* A source that a node has reported. */
 struct pipeline_source {
-    char name[SHUFFLE_STAGE_MAX + 1]; /* Empty if the source has no name. */
-    uint64_t node;
+    struct source_row row;
     enum node_source_state state;
-    char error[PIPELINE_TEXT_BYTES];
-    uint64_t error_ms;
 };
 
 /* The programs and counters of one stage on one node. */
 struct pipeline_node {
     uint64_t id;
     uint64_t generation;
-    uint64_t sources;
-    uint64_t sinks;
-    uint64_t records_in;
-    uint64_t records_out;
+    struct shuffle_stage_info counters; /* Only the fields with ROW_SUMMARY are set. */
 };
 
 /* The reason why a node is waiting for a stage. */
@@ -103,16 +77,14 @@ struct pipeline_stage {
     char name[SHUFFLE_STAGE_MAX + 1];
     bool is_exactly_once;
     uint32_t partitions; /* 0 if the stage has no fixed partitions. */
-    struct pipeline_node total; /* The sums of all nodes; `id` and `generation` are unused. */
+    struct shuffle_stage_info total; /* The sums of the counters of all nodes. */
     uint64_t counters_id; /* A checksum of the ids and generations of those nodes. */
     uint64_t last_commit_epoch; /* 0 if it is unknown. */
     uint64_t last_commit_ms;
-    struct pipeline_backlog backlog; /* The total of the known backlogs. */
+    struct request_report reported; /* The totals of the known numbers in the sinks' reports. */
     bool has_unknown_backlog;
     bool has_database; /* A worker of the stage keeps its batches in a database. */
     bool has_database_worker; /* Such a worker is running. */
-    bool has_failed_records; /* If this is false, `failed_records` is unknown. */
-    uint64_t failed_records;
     uint64_t slow_sink_node; /* A node whose sink is slow to write to disk, or 0. */
     struct pipeline_wait wait; /* The longest wait. */
     struct pipeline_node *nodes;
@@ -157,11 +129,22 @@ struct pipeline_stage *pipeline_view_find(const struct pipeline_view *view, stru
 /* Finds or adds the stage. Returns NULL if the name is invalid or the view is full. */
 struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct bytes name);
 
-/* These functions add a copy of a row to the stage, and update its totals. */
+/* Returns the row of a sink that has reported nothing. */
+struct pipeline_sink pipeline_sink_of(uint64_t node, enum pipeline_presence presence);
+
+/* These functions add a copy of a row and its texts to the stage, and update its totals. */
 void pipeline_view_add_node(
         struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_node *node);
 void pipeline_view_add_sink(
         struct pipeline_view *view, struct pipeline_stage *stage, const struct pipeline_sink *sink);
+void pipeline_view_add_source(struct pipeline_view *view, struct pipeline_stage *stage,
+        const struct pipeline_source *source);
+
+/* Returns the source with this name, or NULL. Standbys are skipped. */
+struct pipeline_source *pipeline_find_source(const struct pipeline_stage *stage, struct bytes name);
+
+/* Returns the source that is at fault, or NULL. A crash has precedence over other errors. */
+const struct pipeline_source *pipeline_find_faulty_source(const struct pipeline_stage *stage);
 
 /* Adds the backlog of the stage's database to the totals, once all sinks have been added. The
  * newest report of it replaces the backlog in the rows of the other running workers, and the rows of

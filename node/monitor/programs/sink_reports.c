@@ -10,6 +10,7 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "node/core/state/output.h"
+#include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/source_reports.h"
 #include "shuffle/stream/report.h"
 
@@ -19,14 +20,9 @@ enum {
 
 /* --- reading --- */
 
-static uint64_t known_or_zero(uint64_t number)
-{
-    return number == REQUEST_UNKNOWN ? 0 : number;
-}
-
 bool node_report_has_backlog(const struct request_progress *progress)
 {
-    return known_or_zero(progress->batches) > 0;
+    return row_known_or_zero(progress->batches) > 0;
 }
 
 bool node_report_is_stale(const struct node *n, const struct node_report *report)
@@ -48,7 +44,7 @@ bool node_may_be_same_tables(uint64_t a, uint64_t b)
 static bool holds_records(const struct node_report *report)
 {
     return node_report_has_backlog(&report->progress) ||
-           known_or_zero(report->progress.failed_records) > 0;
+           row_known_or_zero(report->progress.failed_records) > 0;
 }
 
 static bool needs_attention(const struct node *n, const struct node_report *report)
@@ -75,15 +71,15 @@ const struct node_report *node_next_report(const struct node *n, size_t *next)
     return NULL;
 }
 
-struct request_progress node_age_progress(struct request_progress progress, uint64_t elapsed_ms)
+/* An empty backlog does not age. */
+void node_age_report(struct request_report *report, uint64_t elapsed_ms)
 {
-    if (node_report_has_backlog(&progress) && progress.oldest_ms != REQUEST_UNKNOWN) {
-        progress.oldest_ms += elapsed_ms;
+    for (const struct row_field *field = request_report_fields; field->name != NULL; field++) {
+        if (field->type == ROW_AGE && row_has(report, field) &&
+                ((field->uses & ROW_BACKLOG) == 0 || node_report_has_backlog(&report->progress))) {
+            *row_number(report, field) += elapsed_ms;
+        }
     }
-    if (progress.error_ms != REQUEST_UNKNOWN) {
-        progress.error_ms += elapsed_ms;
-    }
-    return progress;
 }
 
 static uint64_t age_ms(const struct node *n, uint64_t since_ms)
@@ -99,13 +95,14 @@ struct request_report node_report_now(const struct node *n, const struct node_re
     now.kind = bytes_text(report->kind);
     now.to = bytes_text(report->to);
     request_report_set_error(&now, bytes_text(report->error), report->is_disk_error);
-    now.progress = node_age_progress(report->progress, age_ms(n, report->received_ms));
+    now.progress = report->progress;
+    node_age_report(&now, age_ms(n, report->received_ms));
     now.worker = report->worker;
     now.destination = report->tables != 0 ? report->tables : REQUEST_UNKNOWN;
     /* A worker that was killed may have stored batches after its last report. */
     if (node_report_is_of_database(report) && node_report_is_stale(n, report) &&
             !report->is_final && now.progress.batches == 0) {
-        now.progress.batches = now.progress.bytes = now.progress.oldest_ms = REQUEST_UNKNOWN;
+        row_fill(request_report_fields, ROW_BACKLOG, &now, ROW_UNKNOWN);
     }
     return now;
 }
@@ -113,33 +110,27 @@ struct request_report node_report_now(const struct node *n, const struct node_re
 struct node_stage_backlog node_sum_reports(
         const struct node *n, const struct node_reported_stage *stage)
 {
-    struct node_stage_backlog sum = {.failures = stage->failures,
-            .failing = node_has_failing_source(n, stage->name) ? 1 : 0,
-            .database = request_report_empty().progress};
+    struct node_stage_backlog sum = {.is_failing = node_has_failing_source(n, stage->name),
+            .database = request_report_empty()};
     const struct node_report *report;
     uint64_t newest_ms = 0;
     size_t next = 0;
 
     while ((report = node_next_report(n, &next)) != NULL) {
-        struct request_progress now;
+        struct request_report now;
 
         if (strcmp(report->stage, stage->name) != 0) {
             continue;
         }
-        now = node_report_now(n, report).progress;
-        sum.failing |= report->error[0] != '\0' ? 1 : 0;
+        now = node_report_now(n, report);
+        sum.is_failing |= report->error[0] != '\0';
         if (node_report_is_of_database(report)) {
             if (report->progress.batches != REQUEST_UNKNOWN && report->received_ms >= newest_ms) {
                 sum.database = now;
                 newest_ms = report->received_ms;
             }
-            continue;
-        }
-        sum.batches += known_or_zero(now.batches);
-        sum.failed_records += known_or_zero(now.failed_records);
-        sum.bytes += known_or_zero(now.bytes);
-        if (known_or_zero(now.oldest_ms) > sum.oldest_ms) {
-            sum.oldest_ms = now.oldest_ms;
+        } else {
+            row_merge(request_report_fields, ROW_BACKLOG | ROW_TOTAL, &sum.directories, &now);
         }
     }
     return sum;
@@ -315,10 +306,10 @@ void node_count_failures(struct node *n, const char *stage, uint64_t failures)
 static uint64_t new_failures(
         const struct node_report *last, uint32_t client, const struct request_report *latest)
 {
-    uint64_t failures = known_or_zero(latest->progress.failures);
-    uint64_t counted = last->client == client ? known_or_zero(last->progress.failures) : 0;
+    uint64_t failures = row_known_or_zero(latest->progress.failures);
+    uint64_t counted = last->client == client ? row_known_or_zero(last->progress.failures) : 0;
 
-    counted = MAX(counted, known_or_zero(latest->reported_failures));
+    counted = MAX(counted, row_known_or_zero(latest->reported_failures));
     return failures > counted ? failures - counted : 0;
 }
 
@@ -326,14 +317,15 @@ void node_supersede_reports(struct node *n, const char *stage, uint64_t tables, 
 {
     for (size_t i = 0; i < n->programs.count; i++) {
         struct node_report *report = &n->programs.reports[i];
-        struct request_progress *progress = &report->progress;
 
         if (node_report_is_stale(n, report) && node_report_is_of_database(report) &&
                 strcmp(report->stage, stage) == 0 &&
                 node_may_be_same_tables(report->tables, tables) &&
                 age_ms(n, report->received_ms) >= age_min_ms) {
-            progress->batches = progress->bytes = progress->oldest_ms = REQUEST_UNKNOWN;
-            progress->failed_records = REQUEST_UNKNOWN;
+            struct request_report rest = {.progress = report->progress};
+
+            row_fill(request_report_fields, ROW_BACKLOG | ROW_TOTAL, &rest, ROW_UNKNOWN);
+            report->progress = rest.progress;
         }
     }
 }
@@ -358,10 +350,10 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
     if (latest->error.size == 0) {
         report->progress.error_ms = REQUEST_UNKNOWN;
     }
-    report->status_ms = known_or_zero(latest->status_ms);
+    report->status_ms = row_known_or_zero(latest->status_ms);
     report->received_ms = n->now_ms;
     report->client = client;
-    report->tables = known_or_zero(latest->destination);
+    report->tables = row_known_or_zero(latest->destination);
     report->is_final = latest->is_final;
     log_change(n, report);
     if (node_report_is_of_database(report) && latest->progress.batches != REQUEST_UNKNOWN) {
@@ -392,7 +384,7 @@ void node_release_reports(struct node *n, uint32_t client)
 
 static void log_forgotten_backlog(struct node *n, const struct node_report *report)
 {
-    uint64_t batches = known_or_zero(node_report_now(n, report).progress.batches);
+    uint64_t batches = row_known_or_zero(node_report_now(n, report).progress.batches);
     char directory[LOGGED_DIRECTORY_BYTES];
 
     if (batches > 0) {
@@ -462,7 +454,7 @@ static bool is_outdated(const struct node *n, const struct node_report *report)
     }
     return report->client == LOCAL_NO_CLIENT &&
            age_ms(n, report->received_ms) >= NODE_REPORT_EXPIRY_MS &&
-           known_or_zero(report->progress.records) == 0 && !holds_records(report) &&
+           row_known_or_zero(report->progress.records) == 0 && !holds_records(report) &&
            !report->is_disk_error && !is_partition_free && node_stage_has_sink(n, report->stage);
 }
 
@@ -486,29 +478,16 @@ void node_programs_close(struct node *n)
 
 /* --- JSON --- */
 
-void node_add_report_fields(struct json_object *row, struct request_report report)
-{
-    const struct request_report_field *field = NULL;
-
-    while ((field = request_report_next_field(REQUEST_REPORT_INFO, field)) != NULL) {
-        if (field->is_text) {
-            json_add_bytes_or_null(row, field->name, *request_report_text(&report, field));
-        } else {
-            uint64_t number = *request_report_number(&report, field);
-
-            json_add_number_or_null(row, field->name, number != REQUEST_UNKNOWN, number);
-        }
-    }
-}
-
 static void add_report(
         struct json_object *row, const struct node *n, const struct node_report *report)
 {
+    struct request_report now = node_report_now(n, report);
+
     json_add_text(row, "stage", report->stage);
     json_add_text(row, "status", report->status);
     json_add_number(row, "age_ms", n->now_ms - report->received_ms + report->status_ms);
     json_add_number(row, "report_age_ms", n->now_ms - report->received_ms);
-    node_add_report_fields(row, node_report_now(n, report));
+    rows_write(request_report_fields, ROW_INFO, &now, row);
     json_add_flag(row, "is_stale", node_report_is_stale(n, report));
     json_add_flag(row, "is_gone", report->client == LOCAL_NO_CLIENT);
 }

@@ -71,32 +71,25 @@ bool node_report_is_stale(const struct node *n, const struct node_report *report
 bool node_report_is_of_database(const struct node_report *report);
 bool node_report_has_backlog(const struct request_progress *progress);
 
-/* Returns the numbers of a report as they are `elapsed_ms` later, if nothing else has changed. */
-struct request_progress node_age_progress(struct request_progress progress, uint64_t elapsed_ms);
+/* Advances the ages in a report by `elapsed_ms`. */
+void node_age_report(struct request_report *report, uint64_t elapsed_ms);
 
 /* Returns the report with its current ages. The texts are borrowed from `report`. */
 struct request_report node_report_now(const struct node *n, const struct node_report *report);
 
 /* The sum of a stage's reports. Numbers that a report leaves out add nothing. */
 struct node_stage_backlog {
-    uint64_t batches;
-    uint64_t bytes;
-    uint64_t oldest_ms;
-    uint64_t failed_records; /* Records that pipes have set aside. */
-    uint64_t failures; /* Since the node started. */
-    uint64_t failing; /* 1 if any report has an error, and otherwise 0. */
+    struct request_report directories; /* The totals of the sinks without a database. */
+    bool is_failing; /* A sink or source has an error. */
     /* The newest known backlog of the stage's database, which the sums above do not include. Its
      * numbers are REQUEST_UNKNOWN if there is none. */
-    struct request_progress database;
+    struct request_report database;
 };
 
 struct node_stage_backlog node_sum_reports(
         const struct node *n, const struct node_reported_stage *stage);
 
 struct json_object;
-
-/* Adds the fields of a report to a JSON object. Unknown values are null. */
-void node_add_report_fields(struct json_object *row, struct request_report report);
 
 /* Adds the field `programs`, unless no program has sent a status or a report. */
 void node_add_sink_rows(struct json_object *object, const struct node *n);

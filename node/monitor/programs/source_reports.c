@@ -158,14 +158,6 @@ static void drop(struct node *n, struct node_source *source)
     }
 }
 
-static void set_holder(struct node_source *source, const struct shuffle_name *holder)
-{
-    source->node = holder->node;
-    source->generation = holder->generation;
-    source->number = holder->number;
-    source->records = holder->records;
-}
-
 static void set_error(struct node_source *source, struct bytes error, uint64_t since_ms)
 {
     char text[sizeof(source->error)];
@@ -194,22 +186,26 @@ void node_note_source_granted(struct node *n, const struct shuffle_name *name)
         source->error[0] = '\0'; /* The source has lost its node, and did not fail by itself. */
     }
     if (source != NULL) {
-        set_holder(source, name);
+        source->node = name->node;
+        source->generation = name->generation;
+        source->number = name->number;
+        source->records = name->records;
         source->is_watched = false;
         source->changed_ms = n->now_ms;
     }
 }
 
-void node_adopt_source(
-        struct node *n, const struct shuffle_name *holder, struct bytes error, uint64_t age_ms)
+void node_adopt_source(struct node *n, const struct source_row *holder, uint64_t age_ms)
 {
     struct node_source *source = find(n, holder->stage, holder->name, true) == NULL
                                          ? add(n, holder->stage, holder->name, true)
                                          : NULL;
 
     if (source != NULL) {
-        set_holder(source, holder);
-        set_error(source, error, n->now_ms - MIN(age_ms, n->now_ms));
+        source->node = holder->node;
+        source->generation = holder->generation;
+        source->number = holder->number;
+        set_error(source, holder->error, n->now_ms - MIN(age_ms, n->now_ms));
         source->is_watched = true;
         drop(n, node_source_is_current(n, source) ? NULL : source);
     }

@@ -21,6 +21,7 @@
 #pragma once
 
 #include "node/core/state/state.h"
+#include "node/monitor/programs/rows_json.h"
 
 #define NODE_SOURCES_KEY "load:sources"
 
@@ -56,8 +57,7 @@ void node_note_source_granted(struct node *n, const struct shuffle_name *name);
 
 /* Adds a source of another node or of an earlier session as crashed, unless it is not current or
  * the table already has an entry for its name. */
-void node_adopt_source(
-        struct node *n, const struct shuffle_name *holder, struct bytes error, uint64_t age_ms);
+void node_adopt_source(struct node *n, const struct source_row *holder, uint64_t age_ms);
 
 /* Drops the entries that were adopted from this session of another node. */
 void node_drop_adopted_sources(struct node *n, uint64_t node, uint64_t session);

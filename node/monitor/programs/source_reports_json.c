@@ -1,8 +1,10 @@
 /* Exchanges the table of sources with other nodes and with later runs. See source_reports.h. */
 #include "node/monitor/programs/source_reports.h"
 
-#include <json-c/json.h>
+#include <stdlib.h>
 #include <string.h>
+
+#include <json-c/json.h>
 
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
@@ -17,74 +19,62 @@ enum {
 
 /* --- writing --- */
 
-static struct json_object *new_row(
-        const char *stage, const char *name, uint64_t node, enum node_source_state state)
+static struct source_row row_of(const struct node *n, const struct node_source *source)
 {
-    struct json_object *row = json_object_new_object();
-
-    json_add_text(row, "stage", stage);
-    json_add_text(row, "name", name);
-    json_add_digits(row, "node", node);
-    json_add_text(row, "state", node_source_state_name(state));
-    return row;
+    return (struct source_row){.stage = bytes_text(source->stage),
+            .name = bytes_text(source->name),
+            .node = source->node,
+            .state = bytes_text(node_source_state_name(node_source_state(n, source))),
+            .error = bytes_text(source->error),
+            .error_ms =
+                    source->error[0] != '\0' ? n->now_ms - source->failing_since_ms : ROW_UNKNOWN,
+            .generation = source->generation,
+            .number = source->number};
 }
 
-static struct json_object *row_of(const struct node *n, const struct node_source *source)
+static struct json_object *write_row(struct source_row row, enum row_use use)
 {
-    struct json_object *row =
-            new_row(source->stage, source->name, source->node, node_source_state(n, source));
+    struct json_object *object = json_object_new_object();
 
-    if (source->error[0] != '\0') {
-        json_add_text(row, "error", source->error);
-    }
-    return row;
+    /* A row begins with these two fields even if the source has no name. */
+    json_add_bytes(object, "stage", row.stage);
+    json_add_bytes(object, "name", row.name);
+    rows_write_known(rows_source_fields, use, &row, object);
+    return object;
 }
 
 void node_add_source_rows(struct json_object *rows, const struct node *n)
 {
     for (size_t i = 0; i < n->sources.count; i++) {
         const struct node_source *source = &n->sources.items[i];
-        struct json_object *row;
 
-        if (!node_source_is_current(n, source)) {
-            continue;
+        if (node_source_is_current(n, source)) {
+            (void)json_object_array_add(rows, write_row(row_of(n, source), ROW_SUMMARY));
         }
-        row = row_of(n, source);
-        if (source->error[0] != '\0') {
-            json_add_number(row, "error_ms", n->now_ms - source->failing_since_ms);
-        }
-        (void)json_object_array_add(rows, row);
     }
     for (const struct shuffle_source *s = n->streams.sources; s != NULL; s = s->next) {
         if (s->name.is_standby) {
-            (void)json_object_array_add(rows,
-                    new_row(s->stage->name, s->name.text, n->options.id, NODE_SOURCE_STANDBY));
+            struct source_row row = {.stage = bytes_text(s->stage->name),
+                    .name = bytes_text(s->name.text),
+                    .node = n->options.id,
+                    .state = bytes_text(node_source_state_name(NODE_SOURCE_STANDBY)),
+                    .error_ms = ROW_UNKNOWN};
+
+            (void)json_object_array_add(rows, write_row(row, ROW_SUMMARY));
         }
     }
 }
 
-/* Appends the watched sources that are in this state, as far as they fit. The rows have no ages, so
- * that the entry changes only when a source does. */
-static void write_watched(struct writer *w, const struct node *n, enum node_source_state state)
+/* Appends the watched sources that are in this state, as far as they fit. */
+static void append_watched(
+        struct json_object *rows, const struct node *n, enum node_source_state state, size_t *room)
 {
     for (size_t i = 0; i < n->sources.count; i++) {
         const struct node_source *source = &n->sources.items[i];
-        struct json_object *row;
-        struct bytes text;
 
-        if (!source->is_watched || node_source_state(n, source) != state) {
-            continue;
+        if (source->is_watched && node_source_state(n, source) == state) {
+            (void)rows_append(rows, write_row(row_of(n, source), ROW_GOSSIP), room);
         }
-        row = row_of(n, source);
-        json_add_digits(row, "generation", source->generation);
-        json_add_digits(row, "number", source->number);
-        text = bytes_text(json_object_to_json_string_ext(
-                row, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
-        if (w->size + strlen(",]") + text.size <= NODE_SOURCES_ENTRY_BYTES) {
-            writer_put(w, bytes_text(w->size > 1 ? "," : ""));
-            writer_put(w, text);
-        }
-        json_close(row);
     }
 }
 
@@ -93,18 +83,20 @@ static void write_watched(struct writer *w, const struct node *n, enum node_sour
 bool node_publish_sources(struct node *n)
 {
     struct bytes published = node_member_value(n->gossip.self, NODE_SOURCES_KEY);
-    char text[NODE_SOURCES_ENTRY_BYTES + 1] = "";
-    struct writer w = writer_of(text, NODE_SOURCES_ENTRY_BYTES);
+    struct json_object *rows = json_object_new_array();
+    size_t room = NODE_SOURCES_ENTRY_BYTES - strlen("[");
+    bool has_changed;
+    char *text;
 
-    writer_put(&w, bytes_text("["));
-    write_watched(&w, n, NODE_SOURCE_CRASHED);
-    write_watched(&w, n, NODE_SOURCE_RUNNING);
-    writer_put(&w, bytes_text("]"));
-    if (bytes_equal_text(published.size == 0 ? bytes_text("[]") : published, text)) {
-        return false;
+    append_watched(rows, n, NODE_SOURCE_CRASHED, &room);
+    append_watched(rows, n, NODE_SOURCE_RUNNING, &room);
+    text = json_finish(rows);
+    has_changed = !bytes_equal_text(published.size == 0 ? bytes_text("[]") : published, text);
+    if (has_changed) {
+        node_publish(n, NODE_SOURCES_KEY, text);
     }
-    node_publish(n, NODE_SOURCES_KEY, text);
-    return true;
+    free(text);
+    return has_changed;
 }
 
 /* --- reading --- */
@@ -119,24 +111,21 @@ struct json_object *node_read_source_rows(const struct gossip_member *m)
     return parse_entry(node_member_value(m, NODE_SOURCES_KEY));
 }
 
-static bool read_holder(struct json_object *row, struct shuffle_name *holder)
+static bool read_holder(struct json_object *object, struct source_row *holder)
 {
-    *holder =
-            (struct shuffle_name){.stage = json_text(row, "stage"), .name = json_text(row, "name")};
-    return shuffle_wire_is_stage(holder->stage) && shuffle_wire_is_stage(holder->name) &&
-           bytes_to_u64(json_text(row, "node"), &holder->node) &&
-           bytes_to_u64(json_text(row, "generation"), &holder->generation) &&
-           bytes_to_u64(json_text(row, "number"), &holder->number) && holder->generation != 0;
+    return rows_read(rows_source_fields, ROW_GOSSIP, holder, object) &&
+           shuffle_wire_is_stage(holder->stage) && shuffle_wire_is_stage(holder->name) &&
+           holder->generation != 0;
 }
 
 void node_restore_sources(struct node *n, struct bytes stored)
 {
     struct json_object *rows = parse_entry(stored);
-    struct shuffle_name holder;
+    struct source_row holder;
 
     for (size_t i = 0; i < json_count(rows); i++) {
         if (read_holder(json_item(rows, i), &holder)) {
-            node_adopt_source(n, &holder, json_text(json_item(rows, i), "error"), 0);
+            node_adopt_source(n, &holder, 0);
         }
     }
     json_close(rows);
@@ -146,7 +135,7 @@ void node_restore_sources(struct node *n, struct bytes stored)
 static void adopt_from(struct node *n, const struct gossip_member *m, uint64_t id, uint64_t session)
 {
     struct json_object *rows = node_read_source_rows(m);
-    struct shuffle_name holder;
+    struct source_row holder;
     uint64_t silence_ms;
 
     if (!gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
@@ -156,7 +145,7 @@ static void adopt_from(struct node *n, const struct gossip_member *m, uint64_t i
         struct json_object *row = json_item(rows, i);
 
         if (read_holder(row, &holder) && holder.node == id && holder.generation == session) {
-            node_adopt_source(n, &holder, json_text(row, "error"), silence_ms);
+            node_adopt_source(n, &holder, silence_ms);
         }
     }
     json_close(rows);

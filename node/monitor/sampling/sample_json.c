@@ -61,25 +61,12 @@ static struct json_object *write_stage(
     json_add_digits(row, "counters_id", stage->counters_id);
     json_add_number(row, "records_in", stage->total.records_in);
     json_add_number(row, "records_out", stage->total.records_out);
-    if (stage->is_exactly_once && (!stage->has_unknown_backlog || stage->backlog.batches > 0)) {
-        json_add_number(row, "batches", stage->backlog.batches);
-        json_add_number(row, "bytes", stage->backlog.bytes);
+    if (stage->is_exactly_once &&
+            (!stage->has_unknown_backlog || stage->reported.progress.batches > 0)) {
+        json_add_number(row, "batches", stage->reported.progress.batches);
+        json_add_number(row, "bytes", stage->reported.progress.bytes);
     }
     return row;
-}
-
-/* Appends the row if it fits into `room`, and otherwise frees it. */
-static void append_row(struct json_object *rows, struct json_object *row, size_t *room)
-{
-    size_t size = strlen(json_object_to_json_string_ext(
-            row, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
-
-    if (size < *room) {
-        *room -= size + 1;
-        (void)json_object_array_add(rows, row);
-    } else {
-        json_close(row);
-    }
 }
 
 /* Appends the stages that have a fault, or those that have none, as far as they fit. */
@@ -91,7 +78,7 @@ static void append_stages(struct json_object *rows, const struct node *n,
     for (size_t i = 0; i < view->stages_count; i++) {
         pipeline_diagnose(n, view, view->stages[i], &diagnosis);
         if (pipeline_state_is_fault(diagnosis.state) == faults) {
-            append_row(rows, write_stage(view->stages[i], &diagnosis), room);
+            (void)rows_append(rows, write_stage(view->stages[i], &diagnosis), room);
         }
     }
 }

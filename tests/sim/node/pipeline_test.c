@@ -497,7 +497,7 @@ TEST(pipeline_finds_one_fault_among_512_stages_on_many_nodes)
     };
     struct world *w = begin_with_disks(1, NULL);
     struct pipeline_view *view = pipeline_view_new(0);
-    struct pipeline_sink sink = {.has_backlog = true};
+    struct pipeline_sink sink = pipeline_sink_of(0, PIPELINE_ANSWERED);
     struct json_object *answer;
     struct json_object *first;
     char name[16];
@@ -507,9 +507,11 @@ TEST(pipeline_finds_one_fault_among_512_stages_on_many_nodes)
         for (size_t i = 0; i < STAGES; i++) {
             (void)snprintf(name, sizeof(name), "s%zu", i);
             sink.node = node;
-            sink.error = bytes_text(node == 1 + NODES && i == 0 ? "exit 1" : "");
+            sink.has_backlog = true;
+            sink.report.progress.error_ms = 0;
+            sink.report.error = bytes_text(node == 1 + NODES && i == 0 ? "exit 1" : "");
             pipeline_view_add_node(view, pipeline_view_stage(view, bytes_text(name)),
-                    &(struct pipeline_node){.id = node, .sinks = 1});
+                    &(struct pipeline_node){.id = node, .counters.sinks = 1});
             pipeline_view_add_sink(view, pipeline_view_stage(view, bytes_text(name)), &sink);
         }
     }

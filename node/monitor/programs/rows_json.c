@@ -1,0 +1,155 @@
+#include "node/monitor/programs/rows_json.h"
+
+#include <stddef.h>
+#include <string.h>
+
+#include <json-c/json.h>
+
+#include "base/text/build_json.h"
+#include "base/text/read_json.h"
+#include "shuffle/stream/report.h"
+
+#define SOURCE(member, kind)                                                                       \
+    .name = #member, .type = (kind), .offset = offsetof(struct source_row, member)
+#define STAGE(member)                                                                              \
+    .name = #member, .type = ROW_COUNT, .offset = offsetof(struct shuffle_stage_info, member)
+
+enum {
+    GATHERED = ROW_SUMMARY | ROW_PIPELINE,
+};
+
+/* Ages are not gossiped, so that the KV entry changes only when a source does. */
+const struct row_field rows_source_fields[] = {
+        {SOURCE(stage, ROW_TEXT), .uses = ROW_GOSSIP | ROW_SUMMARY},
+        {SOURCE(name, ROW_TEXT), .uses = ROW_GOSSIP | GATHERED},
+        {SOURCE(node, ROW_ID), .uses = ROW_GOSSIP | GATHERED},
+        {SOURCE(records, ROW_COUNT), .uses = ROW_PIPELINE},
+        {SOURCE(ended, ROW_FLAG), .uses = ROW_PIPELINE},
+        {SOURCE(state, ROW_TEXT), .uses = ROW_GOSSIP | GATHERED},
+        {SOURCE(error, ROW_TEXT), .uses = ROW_GOSSIP | GATHERED},
+        {SOURCE(error_ms, ROW_AGE), .uses = GATHERED},
+        {SOURCE(generation, ROW_ID), .uses = ROW_GOSSIP},
+        {SOURCE(number, ROW_ID), .uses = ROW_GOSSIP},
+        {.name = NULL},
+};
+
+/* In `info`, a stage's row begins with its programs and its placement. The fields with ROW_INFO
+ * follow. */
+const struct row_field rows_stage_fields[] = {
+        {STAGE(sources), .uses = GATHERED | ROW_TOTAL},
+        {STAGE(sinks), .uses = GATHERED | ROW_TOTAL},
+        {STAGE(records_in), .uses = ROW_INFO | GATHERED | ROW_TOTAL,
+                .metric = {"stage_records_total",
+                        "Records from local sources (in) and to the local sink (out).", "in"}},
+        {STAGE(records_out), .uses = ROW_INFO | GATHERED | ROW_TOTAL,
+                .metric = {"stage_records_total", NULL, "out"}},
+        {STAGE(bytes_in), .uses = ROW_INFO,
+                .metric = {"stage_bytes_total",
+                        "Bytes of records from local sources (in) and to the local sink (out).",
+                        "in"}},
+        {STAGE(bytes_out), .uses = ROW_INFO, .metric = {"stage_bytes_total", NULL, "out"}},
+        {STAGE(waiting_bytes), .uses = ROW_INFO,
+                .metric = {"stage_waiting_bytes", "Bytes of records buffered in this node.", NULL}},
+        {STAGE(longest_without_credit_ms), .uses = ROW_INFO},
+        {STAGE(without_credit_ms),
+                .metric = {"stage_credit_wait_seconds_total",
+                        "Time that local sources spent waiting for a sink to accept more records.",
+                        NULL}},
+        {STAGE(lost_records),
+                .metric = {"stage_lost_records_total",
+                        "Records of failed local sources that no sink had acknowledged.", NULL}},
+        {.name = NULL},
+};
+
+static void write_field(const struct row_field *field, const void *row, struct json_object *object)
+{
+    switch (field->type) {
+    case ROW_TEXT:
+        json_add_bytes_or_null(object, field->name, *row_text(row, field));
+        break;
+    case ROW_FLAG:
+        json_add_flag(object, field->name, *row_flag(row, field));
+        break;
+    case ROW_ID:
+        json_add_digits_or_null(object, field->name, *row_number(row, field));
+        break;
+    case ROW_COUNT:
+    case ROW_NUMBER:
+    case ROW_AGE:
+        json_add_number_or_null(object, field->name, row_has(row, field), *row_number(row, field));
+        break;
+    }
+}
+
+void rows_write(
+        const struct row_field *table, unsigned uses, const void *row, struct json_object *object)
+{
+    const struct row_field *field;
+
+    while ((field = row_next(&table, uses)) != NULL) {
+        write_field(field, row, object);
+    }
+}
+
+void rows_write_known(
+        const struct row_field *table, unsigned uses, const void *row, struct json_object *object)
+{
+    const struct row_field *field;
+
+    while ((field = row_next(&table, uses)) != NULL) {
+        if (row_has(row, field)) {
+            write_field(field, row, object);
+        }
+    }
+}
+
+static bool read_field(const struct row_field *field, void *row, struct json_object *object)
+{
+    struct json_object *value = json_field(object, field->name);
+
+    switch (field->type) {
+    case ROW_TEXT:
+        *row_text(row, field) = json_string(value);
+        break;
+    case ROW_FLAG:
+        *row_flag(row, field) = json_flag(object, field->name);
+        break;
+    case ROW_ID:
+        return bytes_to_u64(json_string(value), row_number(row, field));
+    case ROW_COUNT:
+        *row_number(row, field) = json_number(object, field->name);
+        break;
+    case ROW_NUMBER:
+    case ROW_AGE:
+        *row_number(row, field) = json_object_is_type(value, json_type_int)
+                                          ? json_object_get_uint64(value)
+                                          : ROW_UNKNOWN;
+        break;
+    }
+    return true;
+}
+
+bool rows_read(const struct row_field *table, unsigned uses, void *row, struct json_object *object)
+{
+    const struct row_field *field;
+    bool is_valid = true;
+
+    while ((field = row_next(&table, uses)) != NULL) {
+        is_valid &= read_field(field, row, object);
+    }
+    return is_valid;
+}
+
+bool rows_append(struct json_object *array, struct json_object *object, size_t *room)
+{
+    size_t size = strlen(json_object_to_json_string_ext(
+            object, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE));
+
+    if (size >= *room) {
+        json_close(object);
+        return false;
+    }
+    *room -= size + 1;
+    (void)json_object_array_add(array, object);
+    return true;
+}

@@ -1,0 +1,41 @@
+/* The rows of sources and stages, and the conversion of any row (node/api/row.h) to and from JSON.
+ * The formats are in docs/reference/requests.md and in docs/internals/wire.md, "Queries". */
+#pragma once
+
+#include "node/api/row.h"
+
+struct json_object;
+
+/* A source, as nodes report it to each other and to clients. */
+struct source_row {
+    struct bytes stage;
+    struct bytes name; /* Empty if the source has no name. */
+    uint64_t node;
+    uint64_t records; /* The records that are committed under the name. */
+    bool ended;
+    struct bytes state; /* The name of an enum node_source_state. */
+    struct bytes error;
+    uint64_t error_ms;
+    /* Together with `node`, these two fields identify the holder of the name. */
+    uint64_t generation;
+    uint64_t number;
+};
+
+extern const struct row_field rows_source_fields[]; /* Describes struct source_row. */
+extern const struct row_field rows_stage_fields[]; /* Describes struct shuffle_stage_info. */
+
+/* Adds the fields to a JSON object. Empty texts, unknown numbers and the id 0 become null. */
+void rows_write(
+        const struct row_field *table, unsigned uses, const void *row, struct json_object *object);
+
+/* Like rows_write, but omits empty texts and unknown numbers. */
+void rows_write_known(
+        const struct row_field *table, unsigned uses, const void *row, struct json_object *object);
+
+/* Reads the fields from a JSON object, and borrows its texts. A value of the wrong type counts as
+ * left out. Returns false if an id is left out or invalid. */
+bool rows_read(const struct row_field *table, unsigned uses, void *row, struct json_object *object);
+
+/* Appends the object to the array if it fits into `*room` bytes together with a comma, and reduces
+ * `*room`. Otherwise releases the object and returns false. */
+bool rows_append(struct json_object *array, struct json_object *object, size_t *room);
