@@ -4,7 +4,7 @@
 #include <poll.h>
 #include <stdlib.h>
 
-#include "cli/admin/stages.h"
+#include "cli/admin/stages_json.h"
 #include "node/api/client_posix.h"
 
 enum {

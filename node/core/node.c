@@ -28,7 +28,7 @@
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/programs/sink_reports.h"
-#include "node/monitor/programs/source_reports.h"
+#include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sampling.h"
 
 enum {

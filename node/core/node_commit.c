@@ -14,7 +14,7 @@
 #include "node/core/requests/forget.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/fault_log.h"
-#include "node/monitor/programs/source_reports.h"
+#include "node/monitor/programs/source_reports_json.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/named.h"
 #include "shuffle/endpoint/sink.h"

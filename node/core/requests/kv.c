@@ -14,7 +14,7 @@
 #include "node/core/requests/events.h"
 #include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
-#include "node/monitor/programs/source_reports.h"
+#include "node/monitor/programs/source_reports_json.h"
 
 enum {
     RETRY_MS = 1000,

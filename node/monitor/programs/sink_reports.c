@@ -11,7 +11,7 @@
 #include "base/xmalloc.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/rows_json.h"
-#include "node/monitor/programs/source_reports.h"
+#include "node/monitor/programs/source_reports_json.h"
 #include "shuffle/stream/report.h"
 
 enum {

@@ -2,7 +2,7 @@
 #include "tests/sim/node/requests.h"
 
 #include "node/monitor/programs/sink_reports.h"
-#include "node/monitor/programs/source_reports.h"
+#include "node/monitor/programs/source_reports_json.h"
 #include "tests/sim/commits/commits.h"
 
 #define ORDERS "{\"cmd\":\"pipeline\",\"stage\":\"orders\"}"

@@ -1,5 +1,5 @@
 /* The rates and tables of `weft stages`, and the backlog in `weft info`. */
-#include "cli/admin/stages.h"
+#include "cli/admin/stages_json.h"
 
 #include <stdlib.h>
 

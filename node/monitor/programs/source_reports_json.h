@@ -47,35 +47,16 @@ enum node_source_state {
 
 const char *node_source_state_name(enum node_source_state state);
 
-/* --- source_reports.c --- */
-
 /* Handles the request `source_status`. The names in the request must be valid. */
 void node_store_source_status(struct node *n, const struct request *r);
 
 /* Notes that the name has a new holder, on any node. */
 void node_note_source_granted(struct node *n, const struct shuffle_name *name);
 
-/* Adds a source of another node or of an earlier session as crashed, unless it is not current or
- * the table already has an entry for its name. */
-void node_adopt_source(struct node *n, const struct source_row *holder, uint64_t age_ms);
-
-/* Drops the entries that were adopted from this session of another node. */
-void node_drop_adopted_sources(struct node *n, uint64_t node, uint64_t session);
-
-/* Drops the entries and the errors that no longer apply. */
-void node_expire_sources(struct node *n);
-
-/* Returns false if the source has ended, has a successor or is forgotten, or if the error of a
- * source without a name has expired. */
-bool node_source_is_current(const struct node *n, const struct node_source *source);
-enum node_source_state node_source_state(const struct node *n, const struct node_source *source);
-
 /* Returns true if a source of the stage has an error on this node. */
 bool node_has_failing_source(const struct node *n, const char *stage);
 
 void node_sources_close(struct node *n);
-
-/* --- source_reports_json.c --- */
 
 struct json_object;
 
