@@ -280,8 +280,8 @@ static struct request_report build_report(
     }
     report.progress.records = facts->records;
     report.progress.failures = facts->failures;
-    report.worker = facts->worker > 1 ? facts->worker : REQUEST_UNKNOWN;
-    report.reported_failures = r->reported_failures > 0 ? r->reported_failures : REQUEST_UNKNOWN;
+    report.worker = facts->worker > 1 ? facts->worker : ROW_UNKNOWN;
+    report.reported_failures = r->reported_failures > 0 ? r->reported_failures : ROW_UNKNOWN;
     report.is_final = facts->is_final && r->failed_records == 0;
     return report;
 }

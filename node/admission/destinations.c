@@ -132,7 +132,7 @@ static enum node_lease_state local_state(const struct node *n, const struct node
 
         if (strcmp(report->stage, d->stage) == 0 && is_of_running_worker(report) &&
                 node_may_be_same_tables(report->tables, d->lease.tables)) {
-            if (!node_report_is_stale(n, report) && report->progress.batches != REQUEST_UNKNOWN) {
+            if (!node_report_is_stale(n, report) && report->progress.batches != ROW_UNKNOWN) {
                 return NODE_LEASE_REPORTING;
             }
             state = NODE_LEASE_RUNNING;

@@ -128,9 +128,8 @@ static int read_report_field(struct request_report *report, const struct row_fie
 
 static int check_partition(struct request_progress *p, struct error *err)
 {
-    if (p->partitions == 0 ||
-            (p->partition == REQUEST_UNKNOWN && p->partitions == REQUEST_UNKNOWN)) {
-        p->partition = p->partitions = REQUEST_UNKNOWN;
+    if (p->partitions == 0 || (p->partition == ROW_UNKNOWN && p->partitions == ROW_UNKNOWN)) {
+        p->partition = p->partitions = ROW_UNKNOWN;
     } else if (p->partition >= p->partitions || p->partitions > SHUFFLE_PARTITIONS_MAX) {
         return error_set(err, ERR_INVALID,
                 "\"partition\" must be less than \"partitions\", which can be at most %d",

@@ -64,7 +64,7 @@ struct request_report request_report_empty(void)
         if (field->type == ROW_TEXT) {
             *row_text(&report, field) = bytes_text("");
         } else {
-            *row_number(&report, field) = REQUEST_UNKNOWN;
+            *row_number(&report, field) = ROW_UNKNOWN;
         }
     }
     return report;

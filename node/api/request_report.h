@@ -8,10 +8,7 @@
 #include "base/writer.h"
 #include "node/api/row.h"
 
-/* The value of a number that a report leaves out. A text that is left out is empty. */
-#define REQUEST_UNKNOWN ROW_UNKNOWN
-
-/* The numbers that a node keeps. Each may be REQUEST_UNKNOWN. */
+/* The numbers that a node keeps. Each may be ROW_UNKNOWN. */
 struct request_progress {
     uint64_t partition;
     uint64_t partitions;
@@ -32,10 +29,10 @@ struct request_report {
     struct bytes error; /* Empty unless the program is failing. */
     struct bytes error_kind; /* "disk" or "program", or empty if there is no error. */
     struct request_progress progress;
-    uint64_t worker; /* Distinguishes sinks that share a directory. It may be REQUEST_UNKNOWN. */
-    uint64_t destination; /* The id of a PostgreSQL worker's tables, or REQUEST_UNKNOWN. */
-    uint64_t status_ms; /* The age of the request's `value`, or REQUEST_UNKNOWN. */
-    /* How many of `failures` were in earlier reports of this process, or REQUEST_UNKNOWN. */
+    uint64_t worker; /* Distinguishes sinks that share a directory. It may be ROW_UNKNOWN. */
+    uint64_t destination; /* The id of a PostgreSQL worker's tables, or ROW_UNKNOWN. */
+    uint64_t status_ms; /* The age of the request's `value`, or ROW_UNKNOWN. */
+    /* How many of `failures` were in earlier reports of this process, or ROW_UNKNOWN. */
     uint64_t reported_failures;
     bool is_final; /* The job has ended, so the report can be dropped. Only requests contain it. */
 };

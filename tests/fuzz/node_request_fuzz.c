@@ -37,7 +37,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
         assert(r.report.directory.data[0] == '/' || request_report_kind_is_database(r.report.kind));
         assert(bytes_is_utf8(r.report.directory) && bytes_is_utf8(r.report.error));
-        assert(p->partition < p->partitions || p->partitions == REQUEST_UNKNOWN);
+        assert(p->partition < p->partitions || p->partitions == ROW_UNKNOWN);
     }
     ask_again(&r);
     request_close(&r);

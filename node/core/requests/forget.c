@@ -169,7 +169,7 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
         return false;
     }
     if (is_done) {
-        node_forget_reports(n, stage, forget->is_whole_stage ? REQUEST_UNKNOWN : forget->index);
+        node_forget_reports(n, stage, forget->is_whole_stage ? ROW_UNKNOWN : forget->index);
         node_end_waiting(n, client, 0, report_forgotten_partitions(forget));
     }
     return !is_done;

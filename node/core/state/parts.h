@@ -216,7 +216,7 @@ struct node_report {
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t key; /* Identifies the report: a hash of its stage, whole path and worker. */
     char directory[NODE_DIRECTORY_BYTES];
-    uint64_t worker; /* REQUEST_UNKNOWN if the report has no such field. */
+    uint64_t worker; /* ROW_UNKNOWN if the report has no such field. */
     uint64_t tables; /* The field `destination` of a PostgreSQL worker, or 0 if it is unknown. */
     char kind[NODE_KIND_BYTES];
     char to[SHUFFLE_STAGE_MAX + 1];
@@ -314,7 +314,7 @@ struct node_report_entry {
 /* An order to forget the stale reports of a stage. */
 struct node_forgotten {
     char stage[SHUFFLE_STAGE_MAX + 1];
-    uint64_t partition; /* REQUEST_UNKNOWN for the whole stage. */
+    uint64_t partition; /* ROW_UNKNOWN for the whole stage. */
     uint64_t at_ms;
 };
 

@@ -73,7 +73,7 @@ static uint64_t backlog_rank(const struct node *n, const struct node_report *rep
 {
     struct request_progress now = node_report_now(n, report).progress;
 
-    return node_report_has_backlog(&now) && now.oldest_ms != REQUEST_UNKNOWN &&
+    return node_report_has_backlog(&now) && now.oldest_ms != ROW_UNKNOWN &&
                            now.oldest_ms > NODE_BACKLOG_OLD_MS
                    ? now.oldest_ms
                    : 0;
@@ -173,7 +173,7 @@ static bool is_forgotten(
         const struct node_forgotten *order = &n->backlog.forgotten[i];
 
         if (bytes_equal_text(stage, order->stage) && order->at_ms + silence_ms >= n->now_ms &&
-                (order->partition == REQUEST_UNKNOWN || order->partition == partition)) {
+                (order->partition == ROW_UNKNOWN || order->partition == partition)) {
             return true;
         }
     }
@@ -183,7 +183,7 @@ static bool is_forgotten(
 bool node_has_forgotten_stage(
         const struct node *n, const struct gossip_member *m, struct bytes stage)
 {
-    return is_forgotten(n, stage, REQUEST_UNKNOWN, silence_of(n, m));
+    return is_forgotten(n, stage, ROW_UNKNOWN, silence_of(n, m));
 }
 
 static bool is_listed(struct json_object *rows, struct bytes stage, struct bytes directory)
@@ -344,7 +344,7 @@ static void forget_locally(struct node *n, struct bytes stage, uint64_t partitio
     assert(shuffle_wire_is_stage(stage));
     *order = (struct node_forgotten){.partition = partition, .at_ms = n->now_ms};
     memcpy(order->stage, stage.data, stage.size);
-    if (partition == REQUEST_UNKNOWN) {
+    if (partition == ROW_UNKNOWN) {
         node_log(n, NODE_NOTICE, "stage %s was forgotten on request", order->stage);
         node_forget_destination(n, stage);
     } else {
@@ -361,7 +361,7 @@ void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition)
     struct error err;
 
     forget_locally(n, stage, partition);
-    if (partition != REQUEST_UNKNOWN) {
+    if (partition != ROW_UNKNOWN) {
         (void)snprintf(number, sizeof(number), "/%" PRIu64, partition);
     }
     (void)snprintf(key, sizeof(key), FORGET_PREFIX "%.*s%s", (int)stage.size,
@@ -376,7 +376,7 @@ void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition)
 
 void node_backlog_read_entry(struct node *n, const struct kv_entry *entry)
 {
-    uint64_t partition = REQUEST_UNKNOWN;
+    uint64_t partition = ROW_UNKNOWN;
     struct bytes rest;
     struct bytes stage;
 

@@ -40,7 +40,7 @@ bool node_has_forgotten_stage(
         const struct node *n, const struct gossip_member *m, struct bytes stage);
 
 /* Makes all nodes drop the stale reports of one partition, or of the whole stage if `partition` is
- * REQUEST_UNKNOWN. */
+ * ROW_UNKNOWN. */
 void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition);
 
 /* Handles a changed KV entry of another node, which may be an order to forget reports. */

@@ -50,7 +50,7 @@ static bool holds_records(const struct node_report *report)
 static bool needs_attention(const struct node *n, const struct node_report *report)
 {
     if (node_report_is_of_database(report)) {
-        return report->progress.batches != REQUEST_UNKNOWN ||
+        return report->progress.batches != ROW_UNKNOWN ||
                (report->error[0] != '\0' &&
                        n->now_ms < report->received_ms + NODE_REPORT_EXPIRY_MS);
     }
@@ -98,7 +98,7 @@ struct request_report node_report_now(const struct node *n, const struct node_re
     now.progress = report->progress;
     node_age_report(&now, age_ms(n, report->received_ms));
     now.worker = report->worker;
-    now.destination = report->tables != 0 ? report->tables : REQUEST_UNKNOWN;
+    now.destination = report->tables != 0 ? report->tables : ROW_UNKNOWN;
     /* A worker that was killed may have stored batches after its last report. */
     if (node_report_is_of_database(report) && node_report_is_stale(n, report) &&
             !report->is_final && now.progress.batches == 0) {
@@ -125,7 +125,7 @@ struct node_stage_backlog node_sum_reports(
         now = node_report_now(n, report);
         sum.is_failing |= report->error[0] != '\0';
         if (node_report_is_of_database(report)) {
-            if (report->progress.batches != REQUEST_UNKNOWN && report->received_ms >= newest_ms) {
+            if (report->progress.batches != ROW_UNKNOWN && report->received_ms >= newest_ms) {
                 sum.database = now;
                 newest_ms = report->received_ms;
             }
@@ -215,7 +215,7 @@ static void drop_predecessors(struct node_programs *table, const struct request 
         if (report->client == LOCAL_NO_CLIENT && bytes_equal_text(r->key, report->stage) &&
                 bytes_equal_text(r->report.directory, report->directory)) {
             if (node_report_is_of_database(report) && holds_records(report) &&
-                    r->report.progress.batches == REQUEST_UNKNOWN) {
+                    r->report.progress.batches == ROW_UNKNOWN) {
                 report->error[0] = '\0';
                 report->tables = 0; /* A restore may have changed the id. */
             } else {
@@ -348,7 +348,7 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
     report->is_disk_error = request_report_has_disk_error(latest);
     report->progress = latest->progress;
     if (latest->error.size == 0) {
-        report->progress.error_ms = REQUEST_UNKNOWN;
+        report->progress.error_ms = ROW_UNKNOWN;
     }
     report->status_ms = row_known_or_zero(latest->status_ms);
     report->received_ms = n->now_ms;
@@ -356,7 +356,7 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
     report->tables = row_known_or_zero(latest->destination);
     report->is_final = latest->is_final;
     log_change(n, report);
-    if (node_report_is_of_database(report) && latest->progress.batches != REQUEST_UNKNOWN) {
+    if (node_report_is_of_database(report) && latest->progress.batches != ROW_UNKNOWN) {
         node_supersede_reports(n, report->stage, report->tables, 0);
         if (latest->is_final) {
             report->error[0] = '\0'; /* The worker was stopped, and has not died of its error. */
@@ -401,7 +401,7 @@ void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partit
         const struct node_report *report = &n->programs.reports[i];
 
         if (bytes_equal_text(stage, report->stage) && node_report_is_stale(n, report) &&
-                (partition == REQUEST_UNKNOWN || partition == report->progress.partition)) {
+                (partition == ROW_UNKNOWN || partition == report->progress.partition)) {
             log_forgotten_backlog(n, report);
             drop(&n->programs, i);
         }

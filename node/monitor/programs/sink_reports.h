@@ -49,7 +49,7 @@ void node_count_failures(struct node *n, const char *stage, uint64_t failures);
 void node_release_reports(struct node *n, uint32_t client);
 
 /* Drops the stale reports of one partition, or of the whole stage if `partition` is
- * REQUEST_UNKNOWN. */
+ * ROW_UNKNOWN. */
 void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partition);
 
 /* Returns the node whose sink holds the partition in the decided table, or 0 if there is none. */
@@ -82,7 +82,7 @@ struct node_stage_backlog {
     struct request_report directories; /* The totals of the sinks without a database. */
     bool is_failing; /* A sink or source has an error. */
     /* The newest known backlog of the stage's database, which the sums above do not include. Its
-     * numbers are REQUEST_UNKNOWN if there is none. */
+     * numbers are ROW_UNKNOWN if there is none. */
     struct request_report database;
 };
 

@@ -113,7 +113,7 @@ static bool read_state(struct bytes name, enum pipeline_state *state)
 
 static uint64_t read_optional(struct json_object *row, const char *name)
 {
-    return json_field(row, name) == NULL ? SAMPLE_UNKNOWN : json_number(row, name);
+    return json_field(row, name) == NULL ? ROW_UNKNOWN : json_number(row, name);
 }
 
 static bool read_stage(struct json_object *row, struct sample_stage *stage)

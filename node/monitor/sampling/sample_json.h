@@ -16,9 +16,6 @@ enum {
     SAMPLE_EXPIRY_MS = 20000,
 };
 
-/* The value of a number that is not known. */
-#define SAMPLE_UNKNOWN UINT64_MAX
-
 struct sample_stage {
     char name[SHUFFLE_STAGE_MAX + 1];
     enum pipeline_state state;
@@ -26,7 +23,7 @@ struct sample_stage {
     uint64_t counters_id; /* Counters can be compared only between samples with the same id. */
     uint64_t records_in;
     uint64_t records_out;
-    uint64_t backlog_batches; /* This number and the next may be SAMPLE_UNKNOWN. */
+    uint64_t backlog_batches; /* This number and the next may be ROW_UNKNOWN. */
     uint64_t backlog_bytes;
 };
 

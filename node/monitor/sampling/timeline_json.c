@@ -121,7 +121,7 @@ static struct timeline_series *begin_series(
 static uint64_t rate_of(uint64_t first, uint64_t last, uint64_t elapsed_ms)
 {
     if (last < first || last - first > UINT64_MAX / 2000) {
-        return SAMPLE_UNKNOWN;
+        return ROW_UNKNOWN;
     }
     return ((last - first) * 1000 + elapsed_ms / 2) / elapsed_ms;
 }
@@ -130,7 +130,7 @@ static struct timeline_point point_of(
         const struct sample *before, const struct sample *sample, const struct sample_stage *stage)
 {
     const struct sample_stage *was = sample_find(before, stage->name);
-    struct timeline_point point = {sample->taken_ms, SAMPLE_UNKNOWN, SAMPLE_UNKNOWN,
+    struct timeline_point point = {sample->taken_ms, ROW_UNKNOWN, ROW_UNKNOWN,
             stage->backlog_batches, stage->backlog_bytes};
 
     if (before != NULL && was != NULL && was->counters_id == stage->counters_id) {
@@ -168,7 +168,7 @@ void timeline_add(struct timeline *t, const struct sample *before, const struct 
 
 static void add_value(struct json_object *row, const char *name, uint64_t value)
 {
-    json_add_number_or_null(row, name, value != SAMPLE_UNKNOWN, value);
+    json_add_number_or_null(row, name, value != ROW_UNKNOWN, value);
 }
 
 static struct json_object *list_points(const struct timeline_series *series, uint64_t now_ms)

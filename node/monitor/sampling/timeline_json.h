@@ -15,7 +15,7 @@ enum {
     TIMELINE_EVENTS_MAX = 64,
 };
 
-/* Each number except the time may be SAMPLE_UNKNOWN. Rates are in records per second. */
+/* Each number except the time may be ROW_UNKNOWN. Rates are in records per second. */
 struct timeline_point {
     uint64_t at_ms;
     uint64_t rate_in;
