@@ -20,16 +20,6 @@ enum {
 
 static const char error_head[] = "{\"error\"";
 
-static void answer_error(struct node *n, uint32_t client, const struct error *err)
-{
-    struct local_client *c = &n->local.clients[client];
-    char *report = report_error(err->text);
-
-    c->wait = LOCAL_WAIT_NONE;
-    node_answer(n, client, c->wait_call, 1, true, report);
-    free(report);
-}
-
 void node_query_member(struct node *n, uint32_t client, uint64_t peer)
 {
     struct local_client *c = &n->local.clients[client];
@@ -43,7 +33,7 @@ void node_query_member(struct node *n, uint32_t client, uint64_t peer)
     if (shuffle_pool_control(
                 &n->pool, n->now_ms, peer, SHUFFLE_CONTROL_ASK_INFO, bytes_text(text), &err) != 0) {
         (void)error_prefix(&err, ERR_IO, "cannot query node %" PRIu64 ": ", peer);
-        answer_error(n, client, &err);
+        node_end_waiting(n, client, 1, report_error(err.text));
     }
 }
 
@@ -70,17 +60,14 @@ void node_answer_query(struct node *n, uint64_t peer, struct bytes question)
 
 void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
 {
-    const uint8_t *space = text.size == 0 ? NULL : memchr(text.data, ' ', text.size);
-    size_t at = space == NULL ? 0 : (size_t)(space - text.data);
     uint64_t number;
     char *json;
 
-    if (!bytes_to_u64(bytes_of(text.data, at), &number)) {
+    if (!bytes_to_u64(bytes_cut(&text, ' '), &number)) {
         node_count_invalid_control(n);
         return;
     }
     node_note_connected(n);
-    text = bytes_skip(text, at + 1);
     if (number == NODE_QUERY_SAMPLE) {
         node_receive_sample(n, text);
         return;
@@ -96,7 +83,7 @@ void node_receive_query_answer(struct node *n, uint64_t peer, struct bytes text)
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         struct local_client *c = &n->local.clients[i];
 
-        if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE && c->wait_number == number &&
+        if (node_is_waiting(n, i, LOCAL_WAIT_NODE) && c->wait_number == number &&
                 c->wait_node == peer) {
             c->wait = LOCAL_WAIT_NONE;
             node_answer(n, i, c->wait_call, strncmp(json, error_head, sizeof(error_head) - 1) == 0,
@@ -112,13 +99,12 @@ void node_expire_queries(struct node *n)
         const struct local_client *c = &n->local.clients[i];
         struct error err;
 
-        if (c->role == LOCAL_CALLER && c->wait == LOCAL_WAIT_NODE &&
-                n->now_ms >= c->wait_until_ms) {
+        if (node_is_waiting(n, i, LOCAL_WAIT_NODE) && n->now_ms >= c->wait_until_ms) {
             (void)error_set(&err, ERR_IO,
                     "node %" PRIu64
                     " did not answer: it is busy or down, or runs an older version of Weft",
                     c->wait_node);
-            answer_error(n, i, &err);
+            node_end_waiting(n, i, 1, report_error(err.text));
         }
     }
 }

@@ -168,10 +168,8 @@ static void add_stage(
     add_wait(object, n, stage->name);
     json_add_text_or_null(object, "mode", stage->mode);
     json_add_digits_or_null(object, "last_commit_epoch", stage->last_commit_epoch);
-    json_add(object, "last_commit_ms",
-            stage->last_commit_epoch == 0
-                    ? NULL
-                    : json_object_new_uint64(n->now_ms - stage->last_commit_ms));
+    json_add_number_or_null(object, "last_commit_ms", stage->last_commit_epoch != 0,
+            n->now_ms - stage->last_commit_ms);
 }
 
 /* Adds the reasons why stages cannot commit as one text, such as "orders waits for node 3, which

@@ -29,14 +29,14 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     if (n->options.checkpoint.has_disk || commit_head(&n->commit) > 0) {
         json_add_digits(object, "decided", commit_head(&n->commit));
     } else {
-        json_object_object_add(object, "decided", NULL);
+        json_add(object, "decided", NULL);
     }
     json_add_digits_or_null(object, "history", n->commit.decided.roster.history);
     json_add_digits(object, "node", n->options.id);
     /* This tells the client that the node supports SHUFFLE_ROLE_WORKER. */
     json_add_text(object, "sinks", "shared");
     /* This tells the client that the node supports SHUFFLE_ROLE_PARTITION. */
-    json_object_object_add(object, "partitions", json_object_new_boolean(true));
+    json_add_flag(object, "partitions", true);
     /* This tells the client that the request `status` accepts reports. */
     json_add_flag(object, "reports", true);
     /* This tells the client that ATTACH accepts a destination. */
@@ -65,11 +65,7 @@ char *report_owner(const struct node *n, struct bytes stage,
         json_add(object, "partitions", NULL);
     }
     json_add_digits_or_null(object, "node", node);
-    if (name.size > 0) {
-        json_add_bytes(object, "node_name", name);
-    } else {
-        json_add(object, "node_name", NULL);
-    }
+    json_add_bytes_or_null(object, "node_name", name);
     if (partition != NULL && node == 0) {
         json_add_digits(object, "epoch", partition->epoch);
     }

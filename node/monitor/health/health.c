@@ -265,8 +265,7 @@ static void add_lost(struct lost *lost, const char *name)
 
 static bool is_lost(const struct node *n, const struct gossip_member *m)
 {
-    return m->is_dead && !gossip_member_is_unconfirmed(m) &&
-           !bytes_equal_text(node_member_value(m, "node:state"), "left") &&
+    return m->is_dead && !gossip_member_is_unconfirmed(m) && !node_member_has_left(m) &&
            gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
 }
 

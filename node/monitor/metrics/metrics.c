@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/dead_members.h"
@@ -66,9 +65,18 @@ static const char *label(struct bytes text, char out[static LABEL_BYTES])
     return out;
 }
 
-static void put_family(struct writer *w, const char *name, const char *type, const char *help)
+static void put_typed_family(struct writer *w, const char *name, const char *type, const char *help)
 {
     put(w, "# HELP weft_%s %s\n# TYPE weft_%s %s\n", name, help, name, type);
+}
+
+/* Begins a counter if the name ends in _total, and otherwise a gauge. */
+static void put_family(struct writer *w, const char *name, const char *help)
+{
+    const char *suffix = strrchr(name, '_');
+    bool is_counter = suffix != NULL && strcmp(suffix, "_total") == 0;
+
+    put_typed_family(w, name, is_counter ? "counter" : "gauge", help);
 }
 
 /* These metrics have the standard names that Prometheus client libraries use. */
@@ -93,13 +101,6 @@ static void put_process(struct writer *w, const struct node_process_stats *p)
             p->start_s, p->cpu_s, p->resident_bytes, p->descriptors, p->descriptors_max);
 }
 
-static const char *type_of(const char *metric)
-{
-    const char *suffix = strrchr(metric, '_');
-
-    return suffix != NULL && strcmp(suffix, "_total") == 0 ? "counter" : "gauge";
-}
-
 /* Writes the counters from `first` to `last` that have a metric. */
 static void put_counters(
         struct writer *w, const struct node *n, enum counter_id first, enum counter_id last)
@@ -108,7 +109,7 @@ static void put_counters(
         struct counter c = counters_read(n, id);
 
         if (c.metric != NULL) {
-            put_family(w, c.metric, type_of(c.metric), c.help);
+            put_family(w, c.metric, c.help);
             put(w, "weft_%s %.15g\n", c.metric, (double)c.value / c.divisor);
         }
     }
@@ -119,7 +120,7 @@ static void put_drops(struct writer *w, const struct node *n, enum counters_laye
 {
     struct counters_drops drops = counters_drops(n, layer);
 
-    put_family(w, name, "counter", help);
+    put_family(w, name, help);
     for (size_t i = 0; i < drops.count; i++) {
         put(w, "weft_%s{reason=\"%s\"} %" PRIu64 "\n", name, drops.rows[i].reason,
                 drops.rows[i].count);
@@ -133,20 +134,17 @@ static void put_node(struct writer *w, const struct node *n)
     char name[LABEL_BYTES];
     char cluster[LABEL_BYTES];
 
-    put_family(w, "node_info", "gauge",
-            "Identity of this node, in the labels; the value is always 1.");
+    put_family(w, "node_info", "Identity of this node, in the labels; the value is always 1.");
     put(w, "weft_node_info{id=\"%" PRIu64 "\",name=\"%s\",cluster=\"%s\",version=\"%s\"} 1\n",
             n->options.id, label(bytes_text(n->options.name), name),
             label(bytes_text(n->options.cluster), cluster), n->options.version);
-    put_family(w, "node_state", "gauge", "1 for the state that the node is in.");
+    put_family(w, "node_state", "1 for the state that the node is in.");
     for (enum node_state s = NODE_JOINING; s <= NODE_LEFT; s++) {
         put(w, "weft_node_state{state=\"%s\"} %d\n", node_state_name(s), n->state == s);
     }
-    put_family(w, "node_healthy", "gauge",
-            "1 if the node is healthy; otherwise weft health shows why not.");
+    put_family(w, "node_healthy", "1 if the node is healthy; otherwise weft health shows why not.");
     put(w, "weft_node_healthy %d\n", node_is_healthy(n, NULL));
-    put_family(w, "node_alone", "gauge",
-            "1 if this node sees no other live node. It may still be healthy.");
+    put_family(w, "node_alone", "1 if this node sees no other live node. It may still be healthy.");
     put(w, "weft_node_alone %d\n", node_is_alone(n));
 }
 
@@ -219,7 +217,7 @@ static size_t put_member_states(struct writer *w, const struct node *n)
     size_t count = 0;
     char id[24];
 
-    put_family(w, "member_state", "gauge",
+    put_family(w, "member_state",
             "1 for each member that is dead or suspended. A dead member is listed until it "
             "returns, is replaced or is forgotten, for at most a week.");
     for (size_t i = 0; i < n->gossip.members.count; i++) {
@@ -258,15 +256,15 @@ static void put_members(struct writer *w, const struct node *n)
         }
     }
     counts[MEMBER_DEAD] += put_member_states(w, n);
-    put_family(w, "members", "gauge", "Members of the cluster, by state.");
+    put_family(w, "members", "Members of the cluster, by state.");
     for (size_t s = 0; s < MEMBER_STATES; s++) {
         put(w, "weft_members{state=\"%s\"} %zu\n", member_states[s], counts[s]);
     }
-    put_family(w, "gossip_phi_max", "gauge",
+    put_family(w, "gossip_phi_max",
             "The highest suspicion level (phi) of a live member; a member is declared dead when it "
             "reaches gossip.phi.");
     put(w, "weft_gossip_phi_max %.2f\n", phi);
-    put_family(w, "gossip_detection_seconds", "summary",
+    put_typed_family(w, "gossip_detection_seconds", "summary",
             "How long members had been silent when they were declared dead.");
     put(w,
             "weft_gossip_detection_seconds_sum %.15g\n"
@@ -294,50 +292,31 @@ static void put_shuffle(struct writer *w, const struct node *n)
             "Frames and connections that were dropped, by reason.");
 }
 
-/* A metric with one series for each peer that this node sends to. */
-struct peer_metric {
-    const char *name;
-    const char *type;
-    const char *help;
-    uint64_t (*value)(const struct node *n, const struct shuffle_info *peer);
-};
-
-static uint64_t queued_bytes(const struct node *n, const struct shuffle_info *peer)
+/* A peer has series only if this node sends to it. */
+static void put_peer(
+        struct writer *w, const char *name, const struct shuffle_info *peer, uint64_t value)
 {
-    (void)n;
-    return peer->queued_bytes;
-}
-
-static uint64_t unacked_records(const struct node *n, const struct shuffle_info *peer)
-{
-    return shuffle_streams_count_flow(&n->streams, peer->id).unacked_records;
-}
-
-static uint64_t reconnects(const struct node *n, const struct shuffle_info *peer)
-{
-    (void)n;
-    return peer->reconnects;
+    if (peer->outgoing) {
+        put(w, "weft_%s{peer=\"%" PRIu64 "\"} %" PRIu64 "\n", name, peer->id, value);
+    }
 }
 
 static void put_peers(struct writer *w, const struct node *n)
 {
-    static const struct peer_metric metrics[] = {
-            {"peer_queued_bytes", "gauge", "Bytes queued for sending.", queued_bytes},
-            {"peer_unacked_records", "gauge", "Records that the peer has not acknowledged.",
-                    unacked_records},
-            {"peer_reconnects_total", "counter", "Connections that replaced a broken one.",
-                    reconnects},
-    };
     struct shuffle_info peer;
 
-    for (size_t m = 0; m < COUNT_OF(metrics); m++) {
-        put_family(w, metrics[m].name, metrics[m].type, metrics[m].help);
-        for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
-            if (peer.outgoing) {
-                put(w, "weft_%s{peer=\"%" PRIu64 "\"} %" PRIu64 "\n", metrics[m].name, peer.id,
-                        metrics[m].value(n, &peer));
-            }
-        }
+    put_family(w, "peer_queued_bytes", "Bytes queued for sending.");
+    for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
+        put_peer(w, "peer_queued_bytes", &peer, peer.queued_bytes);
+    }
+    put_family(w, "peer_unacked_records", "Records that the peer has not acknowledged.");
+    for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
+        put_peer(w, "peer_unacked_records", &peer,
+                shuffle_streams_count_flow(&n->streams, peer.id).unacked_records);
+    }
+    put_family(w, "peer_reconnects_total", "Connections that replaced a broken one.");
+    for (size_t i = 0; shuffle_info_at(&n->pool, i, &peer); i++) {
+        put_peer(w, "peer_reconnects_total", &peer, peer.reconnects);
     }
 }
 
@@ -365,7 +344,7 @@ static void put_field(struct writer *w, const struct row_metric *metric, struct 
 static bool begin_metric(struct writer *w, const struct row_metric *metric)
 {
     if (metric->name != NULL && metric->help != NULL) {
-        put_family(w, metric->name, type_of(metric->name), metric->help);
+        put_family(w, metric->name, metric->help);
     }
     return metric->name != NULL;
 }
@@ -452,12 +431,12 @@ static void put_backlogs(struct writer *w, const struct node *n)
         sums[i] = node_sum_reports(n, &stages[i]);
     }
     put_sums(w, n, sums, ROW_BACKLOG, false);
-    put_family(w, "stage_failures_total", "counter", "Failures that local programs have reported.");
+    put_family(w, "stage_failures_total", "Failures that local programs have reported.");
     for (size_t i = 0; i < count; i++) {
         put(w, "weft_stage_failures_total{stage=\"%s\"} %.15g\n", stages[i].name,
                 (double)stages[i].failures);
     }
-    put_family(w, "stage_failing", "gauge", "1 while a local program reports an error.");
+    put_family(w, "stage_failing", "1 while a local program reports an error.");
     for (size_t i = 0; i < count; i++) {
         put(w, "weft_stage_failing{stage=\"%s\"} %d\n", stages[i].name, sums[i].is_failing);
     }
@@ -473,7 +452,7 @@ static void put_stage_states(struct writer *w, const struct node *n)
     size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
     char cluster[LABEL_BYTES];
 
-    put_family(w, "stage_state", "gauge",
+    put_family(w, "stage_state",
             "1 for the state that weft stages shows for the stage. All nodes report the same one.");
     for (size_t i = 0; i < count; i++) {
         for (enum pipeline_state s = PIPELINE_IDLE; s <= PIPELINE_STALLED; s++) {
@@ -496,7 +475,7 @@ static void put_trouble(struct writer *w, const struct node *n)
     };
     enum commit_trouble trouble = node_find_trouble(n, NULL);
 
-    put_family(w, "commit_trouble", "gauge",
+    put_family(w, "commit_trouble",
             "1 if this node cannot write to its disk, lacks a majority of the voters, sees a "
             "second commit history, or cannot commit because of a broken link; weft health has the "
             "details.");
@@ -510,15 +489,15 @@ static void put_disks(struct writer *w, const struct node *n)
     const struct commit_disk_speed *speed = &n->commit.disk_speed;
     struct shuffle_stage_info stage = {.stage = NULL};
 
-    put_family(w, "disk_sync_duration_seconds", "summary",
+    put_typed_family(w, "disk_sync_duration_seconds", "summary",
             "Time to write and sync a change of the commit state in node.data_dir.");
     put(w,
             "weft_disk_sync_duration_seconds_sum %.3f\n"
             "weft_disk_sync_duration_seconds_count %" PRIu64 "\n",
             (double)speed->total_ms / 1e3, speed->writes);
-    put_family(w, "disk_slow", "gauge", "1 while the disk of node.data_dir counts as slow.");
+    put_family(w, "disk_slow", "1 while the disk of node.data_dir counts as slow.");
     put(w, "weft_disk_slow %d\n", speed->is_slow);
-    put_family(w, "stage_sink_slow", "gauge",
+    put_family(w, "stage_sink_slow",
             "1 for each stage whose local sink needs seconds to write its records to disk.");
     while (shuffle_streams_next_stage(&n->streams, &stage)) {
         if (stage.has_slow_sink) {
@@ -533,7 +512,7 @@ static void put_commits(struct writer *w, const struct node *n)
     const struct stage_reasons *waiting = &n->streams.without_epochs;
     char cluster[LABEL_BYTES];
 
-    put_family(w, "commits_waiting", "gauge",
+    put_family(w, "commits_waiting",
             "1 for each exactly-once stage that cannot commit; weft info shows why.");
     for (size_t i = 0; i < waiting->count; i++) {
         struct bytes stage = waiting->items[i].stage;
@@ -580,20 +559,19 @@ static void put_checkpoints(struct writer *w, const struct node *n)
     const struct node_totals *t = &n->totals;
     uint64_t count = 0;
 
-    put_family(w, "checkpoints_total", "counter",
-            "Checkpoints that this node took part in, by outcome.");
+    put_family(w, "checkpoints_total", "Checkpoints that this node took part in, by outcome.");
     for (size_t i = SHUFFLE_OUTCOME_COMMITTED; i < NODE_OUTCOMES; i++) {
         put(w, "weft_checkpoints_total{outcome=\"%s\"} %" PRIu64 "\n",
                 shuffle_outcome_name((enum shuffle_outcome_code)i), t->outcomes[i]);
         count += t->outcomes[i];
     }
-    put_family(w, "checkpoints_aborted_in_a_row", "gauge",
+    put_family(w, "checkpoints_aborted_in_a_row",
             "Checkpoints aborted since the last committed checkpoint. Only the leader reports "
             "this.");
     if (checkpoint_leader(&n->checkpoint) == n->options.id) {
         put(w, "weft_checkpoints_aborted_in_a_row %zu\n", aborted_in_a_row(n));
     }
-    put_family(w, "checkpoint_duration_seconds", "histogram",
+    put_typed_family(w, "checkpoint_duration_seconds", "histogram",
             "Time from the start of a checkpoint until this node knew its outcome.");
     for (size_t i = 0; i < NODE_DURATION_BUCKETS; i++) {
         put(w, "weft_checkpoint_duration_seconds_bucket{le=\"%g\"} %" PRIu64 "\n", bucket_bounds[i],
