@@ -1,5 +1,5 @@
 """The clients tell their node how a source has ended, so that `weft stages` can tell a crash from a
-clean stop. tests/sim/node/sources_test.c checks what the nodes make of these reports."""
+clean stop. tests/sim/monitor/source_reports_test.c checks what the nodes make of these reports."""
 
 import json
 import os
