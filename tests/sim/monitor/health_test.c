@@ -3,7 +3,6 @@
 #include "base/macros.h"
 #include "node/core/node_internal.h"
 #include "node/monitor/health/dead_members.h"
-#include "node/monitor/metrics/metrics.h"
 #include "tests/sim/node/requests.h"
 
 enum {
@@ -314,18 +313,9 @@ TEST(questions_for_connections_take_few_of_them)
 
 /* --- metrics --- */
 
-static bool has(struct world *w, uint64_t node, const char *line)
-{
-    char *text = node_metrics(world_node(w, node));
-    bool is_found = strstr(text, line) != NULL;
-
-    free(text);
-    return is_found;
-}
-
 static bool shows_dead(struct world *w)
 {
-    return has(w, 1,
+    return exports(w, 1,
             "weft_member_state{cluster=\"weft\",id=\"3\",name=\"loom\",state="
             "\"dead\"} 1\n");
 }
@@ -353,14 +343,14 @@ TEST(dead_member_is_listed_until_it_returns)
     struct world *w = lose_third();
 
     assert_true(shows_dead(w));
-    assert_true(has(w, 1, "weft_members{state=\"dead\"} 1\n"));
+    assert_true(exports(w, 1, "weft_members{state=\"dead\"} 1\n"));
     world_restart(w, 3, false);
     world_run(w, 10 * INTERVAL_MS);
-    assert_false(has(w, 1, "state=\"dead\"} 1\n"));
+    assert_false(exports(w, 1, "state=\"dead\"} 1\n"));
     world_apply(w, 3, WORLD_STOP);
     world_run(w, DETECTION_MS + 2 * GRACE_MS);
     assert_null(node_member(world_node(w, 1), 3));
-    assert_false(has(w, 1, "state=\"dead\"} 1\n"));
+    assert_false(exports(w, 1, "state=\"dead\"} 1\n"));
     story_end(w);
 }
 
@@ -386,10 +376,10 @@ TEST(new_node_with_the_same_name_replaces_a_dead_member)
         world_run(w, delays_ms[i]);
         story_start(w, 5, 5);
         world_run(w, DETECTION_MS);
-        assert_false(has(w, 1, "weft_member_state{"));
-        assert_false(has(w, 5, "weft_member_state{"));
+        assert_false(exports(w, 1, "weft_member_state{"));
+        assert_false(exports(w, 5, "weft_member_state{"));
         world_run(w, 2 * GRACE_MS);
-        assert_false(has(w, 1, "weft_member_state{"));
+        assert_false(exports(w, 1, "weft_member_state{"));
         story_end(w);
     }
 }
@@ -404,7 +394,7 @@ TEST(new_node_replaces_one_member_and_a_restarted_node_replaces_none)
     world_run(w, DETECTION_MS);
     story_start(w, 5, 5);
     world_run(w, 10 * INTERVAL_MS);
-    assert_false(has(w, 1, "id=\"4\""));
+    assert_false(exports(w, 1, "id=\"4\""));
     assert_true(shows_dead(w));
     world_apply(w, 2, WORLD_KILL);
     world_restart(w, 2, false);
@@ -422,8 +412,8 @@ TEST(forgotten_member_is_listed_again_only_if_it_dies_again)
     assert_true(shows_dead(w));
     (void)call(w, 2, "{\"cmd\":\"forget_node\",\"nodes\":[\"3\"]}");
     world_run(w, 10 * INTERVAL_MS);
-    assert_false(has(w, 1, "weft_member_state{"));
-    assert_false(has(w, 2, "weft_member_state{"));
+    assert_false(exports(w, 1, "weft_member_state{"));
+    assert_false(exports(w, 2, "weft_member_state{"));
     world_restart(w, 3, false);
     world_run(w, 10 * INTERVAL_MS);
     world_apply(w, 3, WORLD_KILL);
@@ -461,10 +451,10 @@ TEST(lost_records_of_a_known_stage_begin_at_0)
     static const char line[] = "weft_stage_lost_records_total{stage=\"words\"} 0\n";
     struct world *w = story_begin(2, NULL);
 
-    assert_false(has(w, 1, line));
+    assert_false(exports(w, 1, line));
     (void)attach_sink(w, 2, "words");
     world_run(w, 10 * INTERVAL_MS);
-    assert_true(has(w, 1, line));
+    assert_true(exports(w, 1, line));
     story_end(w);
 }
 
@@ -475,11 +465,11 @@ TEST(aborted_checkpoints_count_until_a_committed_one)
     world_apply(w, 3, WORLD_LOSE);
     (void)call(w, 1, "{\"cmd\":\"barrier\"}"); /* waits for the dead node */
     world_run(w, DETECTION_MS);
-    assert_true(has(w, 1, "weft_checkpoints_aborted_in_a_row 1\n"));
-    assert_false(has(w, 2, "\nweft_checkpoints_aborted_in_a_row "));
+    assert_true(exports(w, 1, "weft_checkpoints_aborted_in_a_row 1\n"));
+    assert_false(exports(w, 2, "\nweft_checkpoints_aborted_in_a_row "));
     (void)call(w, 1, "{\"cmd\":\"barrier\"}");
     world_run(w, DETECTION_MS);
-    assert_true(has(w, 1, "weft_checkpoints_aborted_in_a_row 0\n"));
+    assert_true(exports(w, 1, "weft_checkpoints_aborted_in_a_row 0\n"));
     story_end(w);
 }
 
@@ -487,10 +477,10 @@ TEST(health_is_a_metric)
 {
     struct world *w = story_begin(1, NULL);
 
-    assert_true(has(w, 1, "weft_node_healthy 1\n"));
-    assert_true(has(w, 1, "weft_node_alone 1\n"));
+    assert_true(exports(w, 1, "weft_node_healthy 1\n"));
+    assert_true(exports(w, 1, "weft_node_alone 1\n"));
     world_apply(w, 1, WORLD_STOP);
     world_run(w, 10);
-    assert_true(has(w, 1, "weft_node_healthy 0\n"));
+    assert_true(exports(w, 1, "weft_node_healthy 0\n"));
     story_end(w);
 }

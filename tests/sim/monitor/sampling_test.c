@@ -3,20 +3,10 @@
 
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
-#include "node/monitor/metrics/metrics.h"
 #include "node/monitor/sampling/sampling.h"
 #include "node/monitor/sampling/timeline_json.h"
 
 #define STATE(state) "weft_stage_state{cluster=\"weft\",stage=\"s\",state=\"" state "\"} 1\n"
-
-static bool exports(struct world *w, uint64_t node, const char *text)
-{
-    char *metrics = node_metrics(world_node(w, node));
-    bool is_found = strstr(metrics, text) != NULL;
-
-    free(metrics);
-    return is_found;
-}
 
 TEST(cluster_without_stages_is_not_sampled)
 {
@@ -70,16 +60,6 @@ TEST(records_that_a_pipe_has_set_aside_are_exported)
     story_end(w);
 }
 
-static void cut_off(struct world *w, uint64_t node, bool is_cut)
-{
-    for (uint64_t other = 1; other <= 3; other++) {
-        if (other != node) {
-            world_set_cut(w, node, other, is_cut);
-            world_set_cut(w, other, node, is_cut);
-        }
-    }
-}
-
 TEST(each_side_of_a_partition_samples_until_it_heals)
 {
     struct world *w = begin_with_disks(3, NULL);
@@ -88,13 +68,13 @@ TEST(each_side_of_a_partition_samples_until_it_heals)
     world_sink(w, &(struct world_sink_options){.node = 1, .stage = "s"});
     world_sink(w, &(struct world_sink_options){.node = 3, .stage = "s"});
     world_run(w, SAMPLE_EXPIRY_MS);
-    cut_off(w, 1, true);
+    world_isolate(w, 1);
     world_run(w, 2 * SAMPLE_EXPIRY_MS);
     for (uint64_t node = 1; node <= 3; node++) {
         assert_true(exports(w, node, "weft_stage_state{"));
         assert_int_equal(world_node(w, node)->gatherings_count > 0, node != 3);
     }
-    cut_off(w, 1, false);
+    world_heal(w);
     world_run(w, 2 * SAMPLE_EXPIRY_MS);
     gatherings = world_node(w, 2)->gatherings_count;
     world_run(w, 2 * SAMPLE_EXPIRY_MS);
@@ -134,16 +114,6 @@ static struct sample *sample_of(size_t stages, enum pipeline_state state, uint64
     return sample;
 }
 
-static size_t count_in(const char *text, const char *part)
-{
-    size_t count = 0;
-
-    for (const char *at = strstr(text, part); at != NULL; at = strstr(at + 1, part)) {
-        count++;
-    }
-    return count;
-}
-
 /* Returns the answer after `samples` samples, in which all stages fail and recover in turn. */
 static char *answer_after(size_t stages, size_t samples)
 {
@@ -169,8 +139,8 @@ TEST(full_timeline_keeps_the_latest_points_and_events)
 {
     char *json = answer_after(1, 2 * TIMELINE_POINTS_MAX);
 
-    assert_int_equal(count_in(json, "\"rate_in\""), TIMELINE_POINTS_MAX);
-    assert_int_equal(count_in(json, "\"previous\""), TIMELINE_EVENTS_MAX);
+    assert_int_equal(times(json, "\"rate_in\""), TIMELINE_POINTS_MAX);
+    assert_int_equal(times(json, "\"previous\""), TIMELINE_EVENTS_MAX);
     assert_contains(json, "\"events\":[{\"age_ms\":0,\"stage\":\"s000\",\"state\":\"ok\"");
     assert_contains(json, "\"is_truncated\":false");
     free(json);
@@ -180,7 +150,7 @@ TEST(timeline_with_too_many_stages_says_that_it_is_truncated)
 {
     char *json = answer_after(TIMELINE_STAGES_MAX + 1, 2);
 
-    assert_int_equal(count_in(json, "\"samples\""), TIMELINE_STAGES_MAX);
+    assert_int_equal(times(json, "\"samples\""), TIMELINE_STAGES_MAX);
     assert_contains(json, "\"is_truncated\":true");
     free(json);
 }

@@ -252,16 +252,10 @@ TEST(uncommitted_records_of_a_named_source_are_not_counted_as_lost)
     struct world *w = begin_cluster(&c, 3);
     size_t first = start_source(w, 1);
 
-    for (uint64_t node = 2; node <= 3; node++) {
-        world_set_cut(w, 1, node, true);
-        world_set_cut(w, node, 1, true);
-    }
+    world_isolate(w, 1);
     (void)start_silent_source(w, 2);
     world_run(w, 2 * SETTLE_MS);
-    for (uint64_t node = 2; node <= 3; node++) {
-        world_set_cut(w, 1, node, false);
-        world_set_cut(w, node, 1, false);
-    }
+    world_heal(w);
     assert_true(world_within(w, world_program_has_ended, first, 4 * SETTLE_MS));
     assert_int_equal(world_program(w, first)->state, WORLD_FAILED);
     expect_answer(w, 1, METRICS, 0, "lost_records_total{stage=\"orders\"} 0\n");

@@ -1,6 +1,7 @@
 /* Helpers for tests that send requests to simulated nodes and check the answers. */
 #pragma once
 
+#include "node/monitor/metrics/metrics.h"
 #include "tests/sim/stories.h"
 
 /* Starts a cluster whose nodes have data directories, and waits until all nodes are active. */
@@ -43,4 +44,14 @@ static inline const char *expect_answer(
 
     world_run(w, 100);
     return expect_reply(w, program, exit_code, part);
+}
+
+/* Returns true if the node's metrics contain the text. */
+static inline bool exports(struct world *w, uint64_t node, const char *text)
+{
+    char *metrics = node_metrics(world_node(w, node));
+    bool is_found = strstr(metrics, text) != NULL;
+
+    free(metrics);
+    return is_found;
 }
