@@ -1,6 +1,6 @@
 /* The parts of struct node (state.h), and their limits.
  *
- * One file writes each part. Its path, relative to node/core, is in the part's comment. Times are
+ * One file writes each part. The part's comment has its path, without any node/core/. Times are
  * monotonic milliseconds. A field that ends in `logged_ms` limits the rate of one log message (see
  * node_may_log_again), and is 0 until that message is first logged. */
 #pragma once
@@ -83,7 +83,7 @@ struct node_loop_stats {
     uint64_t accept; /* Failed accepts. */
 };
 
-/* Totals since the node started (report/metrics.c). */
+/* Totals since the node started (node/monitor/metrics/metrics.c). */
 struct node_totals {
     uint64_t detections; /* Members that were declared dead. */
     uint64_t detection_ms; /* How long those members had been silent, in total. */
@@ -123,7 +123,7 @@ struct node_dismissal {
     uint64_t heartbeat;
 };
 
-/* The removed members, oldest first (cluster/gone.c). */
+/* The removed members, oldest first (node/monitor/health/dead_members.c). */
 struct node_gone_members {
     struct node_gone members[NODE_GONE_MAX];
     size_t count;
@@ -138,7 +138,7 @@ struct node_refusal {
     uint64_t at_ms; /* 0 in an unused row. */
 };
 
-/* The observations on which the health check is based (cluster/health.c). */
+/* The observations on which the health check is based (node/monitor/health/health.c). */
 struct node_health {
     struct node_refusal refusals[NODE_REFUSALS_MAX];
     /* The latest peer that was challenged because its gossip used an unknown cluster key. */
@@ -185,7 +185,7 @@ struct node_trouble {
     bool is_logged;
 };
 
-/* What the log has reported about commits (cluster/trouble.c). */
+/* What the log has reported about commits (node/monitor/health/fault_log.c). */
 struct node_commit_watch {
     struct node_trouble trouble;
     struct commit_roster roster;
@@ -205,7 +205,7 @@ struct node_unknown_senders {
     uint64_t unlogged_count; /* Refusals since the latest log message. */
 };
 
-/* Stalled stages (cluster/waits.c). */
+/* Stalled stages (node/monitor/health/fault_log.c). */
 struct node_waits {
     struct stage_reasons logged; /* The stages that the log has reported as stalled. */
     uint64_t check_ms; /* When to check the stages again. */
@@ -240,7 +240,7 @@ struct node_reported_stage {
     uint64_t failures;
 };
 
-/* The reports of local sinks, oldest first (cluster/programs.c). */
+/* The reports of local sinks, oldest first (node/monitor/programs/sink_reports.c). */
 struct node_programs {
     struct node_report *reports;
     size_t count;
@@ -256,7 +256,7 @@ enum node_lease_state {
     NODE_LEASE_REPORTING = 3, /* A running worker also knows the backlog. */
 };
 
-/* The right of some tables to all records of a stage (cluster/destinations.h). */
+/* The right of some tables to all records of a stage (node/admission/destinations.h). */
 struct node_lease {
     uint64_t tables; /* The id of the tables, or 0 if no worker has stated it. */
     uint64_t epoch; /* The latest epoch when the lease began. */
@@ -298,7 +298,7 @@ struct node_source {
     uint64_t error_kept_ms; /* Until then, a running source keeps its error. */
 };
 
-/* The table of sources (cluster/source_reports.c and cluster/source_reports_json.c). */
+/* The table of sources (node/monitor/programs/source_reports_json.c). */
 struct node_sources {
     struct node_source *items;
     size_t count;
@@ -318,7 +318,7 @@ struct node_forgotten {
     uint64_t at_ms;
 };
 
-/* The reports that nodes gossip (cluster/backlog_json.c). */
+/* The reports that nodes gossip (node/monitor/pipeline/backlog_gossip_json.c). */
 struct node_backlog {
     uint64_t check_ms; /* When to check the reports again. */
     struct node_report_entry backlogs;
@@ -342,7 +342,7 @@ struct node_events {
     uint64_t leader;
 };
 
-/* The periodic samples of the cluster's stages (requests/sampling.c). */
+/* The periodic samples of the cluster's stages (node/monitor/sampling/sampling.c). */
 struct node_sampling {
     bool is_candidate;
     uint64_t check_ms; /* When to check the candidacy and `due_ms` again. */

@@ -107,7 +107,7 @@ struct node_action {
 };
 
 /* Fields are grouped by the file that writes them, apart from their initial values. All files may
- * read them. Paths are relative to node/core. */
+ * read them. Paths leave out node/core/. */
 struct node {
     /* The node updates the generation, the address and the facts about seeds when they change. */
     struct node_options options;
@@ -141,20 +141,20 @@ struct node {
     struct actions own; /* Actions of the node itself that node_next has yet to return. */
 
     /* cluster/: each part belongs to the file of the same name, unless it says otherwise. */
-    struct node_backlog backlog;
-    struct node_destinations destinations;
     struct node_encryption encryption;
-    struct node_gone_members gone;
-    struct node_health health;
     struct node_key_changes key_changes;
     struct node_key_history key_history;
+    struct node_unknown_senders unknown_senders;
+
+    /* node/monitor and node/admission: parts.h names the file of each part. */
+    struct node_backlog backlog;
+    struct node_destinations destinations;
+    struct node_gone_members gone;
+    struct node_health health;
     struct node_programs programs;
     struct node_sources sources;
     struct node_commit_watch commit_watch;
-    struct node_unknown_senders unknown_senders;
     struct node_waits waits;
-
-    /* report/metrics.c */
     struct node_totals totals;
 
     /* requests/answer.c */
@@ -163,7 +163,7 @@ struct node {
     /* requests/events.c */
     struct node_events events;
 
-    /* requests/pipeline.c */
+    /* node/monitor/pipeline/gather.c */
     struct node_gathering *gathering; /* NULL unless summaries are being gathered. */
     uint64_t gatherings_count;
 
@@ -173,7 +173,7 @@ struct node {
     /* requests/forget.c */
     uint64_t forget_ms; /* When to repeat requests to forget a name or node, or UINT64_MAX. */
 
-    /* requests/sampling.c */
+    /* node/monitor/sampling/sampling.c */
     struct node_sampling sampling;
 
     /* requests/kv.c */
