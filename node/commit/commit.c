@@ -2,6 +2,7 @@
 #include "node/commit/commit.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,27 +10,26 @@
 #include "base/error.h"
 #include "node/commit/acceptor/acceptor.h"
 #include "node/commit/acceptor/disk.h"
-#include "node/commit/acceptor/disk_speed.h"
 #include "node/commit/acceptor/local_cut.h"
 #include "node/commit/acceptor/messenger.h"
-#include "node/commit/acceptor/postponed.h"
 #include "node/commit/acceptor/probes.h"
 #include "node/commit/diagnosis/waiting.h"
-#include "node/commit/leader/leader_events.h"
+#include "node/commit/leader/leader.h"
 #include "node/commit/leader/phases.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
-#include "node/commit/learner/recovery.h"
 #include "node/commit/partition_claims.h"
 #include "node/commit/policy/blocked.h"
 #include "node/commit/policy/keeper.h"
+#include "node/commit/policy/name_plan.h"
 #include "node/commit/policy/voters.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
-#include "node/commit/state/kept_value.h"
 #include "node/commit/state/leadership.h"
+#include "node/commit/state/node_wait.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/stages.h"
+#include "node/commit/state/state.h"
 #include "node/control/compat.h"
 
 enum {
@@ -77,7 +77,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
     if (c->text == NULL || c->log_text == NULL) {
         return error_set(err, ERR_FULL, "not enough memory for the commit state");
     }
-    if (options->stored.data != NULL && !commit_recovery_restore(c, options->stored)) {
+    if (options->stored.data != NULL && !commit_disk_restore(c, options->stored)) {
         return error_set(err, ERR_INVALID,
                 "the file \"commits\" in node.data_dir is damaged; move it away to start without "
                 "it, but the node will forget what was committed");
@@ -92,7 +92,7 @@ void commit_close(struct commit *c)
 {
     commit_leadership_close(&c->lead);
     commit_blocked_close(c);
-    commit_postponed_close(c);
+    commit_messenger_drop_postponed(c);
     stage_reasons_clear(&c->local_cut.blocked);
     stage_set_clear(&c->local_cut.timed_stages);
     stage_reasons_clear(&c->waiting);
@@ -107,7 +107,7 @@ void commit_close(struct commit *c)
     free(c->links.items);
     stage_reasons_clear(&c->links.stalled);
     stage_set_clear(&c->diagnosis.source_stages);
-    commit_kept_value_clear(&c->acceptor.accepted);
+    commit_value_clear(&c->acceptor.accepted);
     commit_journal_close(&c->disk.journal);
     free(c->text);
     free(c->log_text);
@@ -137,7 +137,7 @@ static void members_changed(struct commit *c, uint64_t now_ms)
     if (c->startup.request_ms == DEADLINE_NEVER) {
         c->startup.request_ms = now_ms + ASK_MS;
     }
-    commit_leader_events_on_members_changed(c, now_ms);
+    commit_leader_on_members_changed(c, now_ms);
     commit_tick(c, now_ms);
 }
 
@@ -232,6 +232,43 @@ void commit_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     commit_messenger_report_lost_sink(c, now_ms, stage, sink);
+    commit_tick(c, now_ms);
+}
+
+void commit_request_source_name(struct commit *c, uint64_t now_ms,
+        const struct shuffle_name *wanted, struct shuffle_reason *why)
+{
+    const struct shuffle_name *known = commit_find_name(c, wanted);
+    uint64_t outdated = commit_participants_find_without_feature(c, compat_knows_names);
+    uint64_t leader = commit_leadership_find_leader(c);
+    int size = (int)wanted->name.size;
+    const char *name = (const char *)wanted->name.data;
+
+    if (outdated != 0) {
+        commit_node_wait_describe(
+                (struct commit_wait){COMMIT_WAIT_NAMES_UNSUPPORTED, outdated}, why);
+        why->code = SHUFFLE_WAIT_SOURCE_NAME;
+        return;
+    }
+    if (known != NULL && commit_participants_hold_name(c, known)) {
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_SOURCE_NAME, known->node,
+                "waiting for the source on node %" PRIu64
+                " that is already using the name \"%.*s\"",
+                known->node, size, name);
+    } else if (known == NULL && !commit_name_plan_has_room(c)) {
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_SOURCE_NAME, 0,
+                "waiting for room in the table of %d source names; list them with weft info -o "
+                "json, and remove one with: weft forget source STAGE NAME",
+                CONTROL_NAMES_MAX);
+    } else if (!commit_waiting_explain(c, now_ms, why)) {
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_SOURCE_NAME, leader,
+                "waiting for node %" PRIu64 ", the leader, to register the source name \"%.*s\"",
+                leader, size, name);
+    }
+    /* Whatever holds up the cluster, the source itself is waiting for its name. */
+    why->code = SHUFFLE_WAIT_SOURCE_NAME;
+    commit_messenger_ask_leader(
+            c, now_ms, &(struct epoch_message){EPOCH_WANT_NAMES, .want_names = {wanted, 1}});
     commit_tick(c, now_ms);
 }
 
@@ -382,14 +419,11 @@ void commit_tick(struct commit *c, uint64_t now_ms)
         return;
     }
     commit_disk_tick(c, now_ms);
-    if (commit_disk_speed_tick(c, now_ms)) {
-        commit_disk_mark_dirty(c, now_ms);
-    }
     commit_probes_tick(c, now_ms);
     update_published_facts(c, now_ms);
     commit_local_cut_report_disk(c, now_ms);
     commit_catch_up_tick(c, now_ms);
-    commit_leader_events_tick(c, now_ms);
+    commit_leader_tick(c, now_ms);
     commit_waiting_tick(c, now_ms);
     if (now_ms >= c->startup.request_ms) {
         ask_for_state(c, now_ms);
@@ -401,14 +435,12 @@ void commit_tick(struct commit *c, uint64_t now_ms)
 
 uint64_t commit_deadline_ms(const struct commit *c)
 {
-    uint64_t disk_ms = deadline_earlier(
-            deadline_earlier(commit_disk_deadline_ms(c), commit_disk_speed_deadline_ms(c)),
-            c->acceptor.keepalive_ms);
+    uint64_t disk_ms = deadline_earlier(commit_disk_deadline_ms(c), c->acceptor.keepalive_ms);
 
     if (!c->options.has_disk) {
         return DEADLINE_NEVER;
     }
-    return deadline_earlier(deadline_earlier(commit_leader_events_deadline_ms(c), disk_ms),
+    return deadline_earlier(deadline_earlier(commit_leader_deadline_ms(c), disk_ms),
             deadline_earlier(deadline_earlier(c->local_cut.keepalive_ms, c->claims.review_ms),
                     commit_probes_deadline_ms(c)));
 }

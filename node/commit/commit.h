@@ -62,7 +62,7 @@
  *   policy/      quorums, and what to propose; a policy returns its result and sends nothing
  *   diagnosis/   why stages wait, and what an operator can do
  *   acceptor/    promises and acceptances, the disk, this node's part in a cut, and sending
- *   learner/     applying decided epochs, catching up, and recovery after a restart
+ *   learner/     reacting to decided epochs, and catching up
  *   leader/      the phases of a term, and the requests of members
  *   this folder  the entry points, which alone call commit_tick, and this node's own requests
  *

@@ -5,9 +5,8 @@
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/acceptor/probes.h"
 #include "node/commit/diagnosis/waiting.h"
-#include "node/commit/leader/leader_events.h"
+#include "node/commit/leader/leader.h"
 #include "node/commit/leader/phases.h"
-#include "node/commit/leader/wants.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
 #include "node/commit/policy/blocked.h"
@@ -50,7 +49,7 @@ static void on_blocked(
     bool is_leader = commit_leadership_find_leader(c) == c->options.id;
 
     if (is_leader && msg->members_count == 0) {
-        commit_leader_events_on_blocked(c, now_ms, from, msg);
+        commit_leader_on_blocked(c, now_ms, from, msg);
     } else if (!is_leader && msg->members_count > 0) {
         commit_waiting_on_report(c, now_ms, msg);
         commit_action_queue_push_members(c, msg);
@@ -81,7 +80,7 @@ static void dispatch(
         commit_acceptor_on_cancel(c, &msg->cancel);
         break;
     case EPOCH_PROMISE:
-        commit_leader_events_on_promise(c, now_ms, from, &msg->promise);
+        commit_leader_on_promise(c, now_ms, from, &msg->promise);
         break;
     case EPOCH_WRITTEN:
         commit_phases_on_written(c, now_ms, from, &msg->written);
@@ -90,34 +89,34 @@ static void dispatch(
         commit_phases_on_accepted(c, now_ms, from, &msg->accepted);
         break;
     case EPOCH_REFUSE:
-        commit_leader_events_on_refuse(c, now_ms, from, &msg->refuse);
+        commit_leader_on_refuse(c, now_ms, from, &msg->refuse);
         break;
     case EPOCH_STATE:
         on_member_state(c, now_ms, &msg->state);
         break;
     case EPOCH_STATE_REQUEST:
-        commit_leader_events_on_state_request(c, now_ms, from, &msg->state_request);
+        commit_leader_on_state_request(c, now_ms, from, &msg->state_request);
         break;
     case EPOCH_BLOCKED:
         on_blocked(c, now_ms, from, &msg->blocked);
         break;
     case EPOCH_WANT_CUT:
-        commit_wants_on_cut(c, now_ms, from, &msg->want_cut);
+        commit_leader_on_want_cut(c, now_ms, from, &msg->want_cut);
         break;
     case EPOCH_WANT_OUTCOME:
-        commit_wants_on_outcome(c, now_ms, from, &msg->want_outcome);
+        commit_leader_on_want_outcome(c, now_ms, from, &msg->want_outcome);
         break;
     case EPOCH_WANT_NAMES:
-        commit_wants_on_names(c, from, &msg->want_names);
+        commit_leader_on_want_names(c, from, &msg->want_names);
         break;
     case EPOCH_WANT_PARTITIONS:
         commit_partition_plan_add_requests(c, from, &msg->want_partitions);
         break;
     case EPOCH_WANT_NEW_SINKS:
-        commit_wants_on_new_sinks(c, now_ms, &msg->want_new_sinks);
+        commit_leader_on_want_new_sinks(c, now_ms, &msg->want_new_sinks);
         break;
     case EPOCH_WANT_VOTER_REMOVAL:
-        commit_wants_on_voter_removal(c, now_ms, from, &msg->want_voter_removal);
+        commit_leader_on_want_voter_removal(c, now_ms, from, &msg->want_voter_removal);
         break;
     case EPOCH_STORING:
         commit_blocked_on_storing(c, now_ms, from);

@@ -12,7 +12,7 @@
  *             took to write the previous backlog
  *
  * Some programs take a long time for every mark, even without new records. The leader cuts
- * their stages less often (node/commit/policy/rest.h).
+ * their stages less often (node/commit/policy/proposal.h).
  *
  * A sink that stays in EMPTYING or SYNCING for almost `align_timeout` is evicted. A frozen sink
  * cannot be told from one that waits for a slow disk, so the node remembers that a sink of the

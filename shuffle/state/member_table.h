@@ -36,7 +36,7 @@ struct shuffle_member_epochs {
     /* The node supports commit intervals. */
     bool supports_intervals;
     bool is_disk_failing;
-    /* The member's disk works, but its writes take long (node/commit/acceptor/disk_speed.h). */
+    /* The member's disk works, but its writes take long (node/commit/acceptor/disk.h). */
     bool has_slow_disk;
     /* The id of the member's disk (node/commit/tables/roster.h). Weft 0.3 publishes none. */
     uint64_t disk;

@@ -5,7 +5,7 @@
 #include "node/commit/acceptor/local_cut.h"
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/state/history.h"
-#include "node/commit/state/kept_value.h"
+#include "node/commit/state/state.h"
 #include "node/control/compat.h"
 
 bool commit_acceptor_is_next(const struct commit *c, const struct epoch_value *value)
@@ -91,7 +91,7 @@ void commit_acceptor_on_accept(
     if (may_take_part(c, value) && is_being_stored(c, from, value)) {
         return;
     }
-    if (!may_take_part(c, value) || !commit_kept_value_set(c, &c->acceptor.accepted, value)) {
+    if (!may_take_part(c, value) || !commit_value_set(c, &c->acceptor.accepted, value)) {
         commit_messenger_refuse(c, from, value->attempt, "");
         return;
     }

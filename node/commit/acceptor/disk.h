@@ -1,4 +1,4 @@
-/* Stores the state, and holds back the answers that depend on it.
+/* Stores the state, holds back the answers that depend on it, and restores it after a restart.
  *
  * Each write appends an entry to the journal (node/commit/tables/journal.h), or begins a new file
  * with a snapshot. At most one write is running, and changes that are made meanwhile share the next
@@ -59,7 +59,38 @@ void commit_disk_answer_when_stored(struct commit *c, uint64_t to, enum epoch_ki
  * none. */
 struct commit_answer commit_disk_end_write(struct commit *c, uint64_t now_ms, const char *error);
 
-/* Begins a deferred write, retries a failed write, and notices a write that is overdue. */
+/* Begins a deferred write, retries a failed write, and notices a write that is slow or overdue. */
 void commit_disk_tick(struct commit *c, uint64_t now_ms);
 
 uint64_t commit_disk_deadline_ms(const struct commit *c);
+
+/* --- a slow disk --- */
+
+/* A slow disk is detected from the duration of the writes of the state, with hysteresis.
+ *
+ *   fast ──two consecutive writes take COMMIT_DISK_SLOW_MS together──► slow
+ *   slow ──all writes have been fast for COMMIT_DISK_RECOVERY_MS─────► fast
+ *
+ * The running write counts as well, so a disk that hangs is noticed. Only writes can show that a
+ * disk has recovered, so an idle node with a slow disk writes its state from time to time. */
+
+enum {
+    COMMIT_DISK_SLOW_MS = 2000,
+    /* A write that takes less than this is fast. */
+    COMMIT_DISK_FAST_MS = 500,
+    COMMIT_DISK_RECOVERY_MS = 30000,
+};
+
+/* --- recovery after a restart --- */
+
+/* Recovery rebuilds the state of an earlier run from the snapshot and the entries of its journal
+ * (node/commit/tables/journal.h).
+ *
+ * If entries are missing, the node may have forgotten a promise or an accepted value, so it takes a
+ * new disk id and thereby loses its vote. It keeps the epochs before the damage, like any node that
+ * lags. Without a history there are no voters and disk ids protect nothing, so it must not start. */
+
+/* Restores the contents of the file `commits` into a new core, and queues no action. The placements
+ * stay unconfirmed, because other nodes may have decided later epochs. Returns false if the node
+ * must not start with this file. */
+bool commit_disk_restore(struct commit *c, struct bytes file);

@@ -1,10 +1,64 @@
 #include "node/commit/acceptor/messenger.h"
 
 #include <assert.h>
+#include <stdlib.h>
+#include <string.h>
 
-#include "node/commit/acceptor/postponed.h"
+#include "base/deadline.h"
+#include "base/xmalloc.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/leadership.h"
+
+/* --- postponed decisions --- */
+
+void commit_messenger_postpone(struct commit *c, uint64_t now_ms, uint64_t peer)
+{
+    struct commit_postponed *p = &c->postponed;
+
+    if (p->peers_count == 0) {
+        size_t size = strlen(c->text) + 1;
+
+        p->text = memcpy(xcalloc(size, 1), c->text, size);
+        p->due_ms = now_ms + COMMIT_POSTPONE_MS;
+    }
+    p->peers = xreallocarray(p->peers, p->peers_count + 1, sizeof(*p->peers));
+    p->peers[p->peers_count++] = peer;
+}
+
+void commit_messenger_flush(struct commit *c)
+{
+    const struct commit_postponed *p = &c->postponed;
+
+    for (size_t i = 0; i < p->peers_count; i++) {
+        commit_action_queue_push(c,
+                (struct commit_action){.type = COMMIT_SEND, .peer = p->peers[i], .text = p->text});
+    }
+    commit_messenger_drop_postponed(c);
+}
+
+static bool is_postponed_for(const struct commit *c, uint64_t peer)
+{
+    for (size_t i = 0; i < c->postponed.peers_count; i++) {
+        if (c->postponed.peers[i] == peer) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t commit_messenger_deadline_ms(const struct commit *c)
+{
+    return c->postponed.peers_count == 0 ? DEADLINE_NEVER : c->postponed.due_ms;
+}
+
+void commit_messenger_drop_postponed(struct commit *c)
+{
+    free(c->postponed.text);
+    free(c->postponed.peers);
+    c->postponed = (struct commit_postponed){.text = NULL};
+}
+
+/* --- sending --- */
 
 bool commit_messenger_encode(struct commit *c, const struct epoch_message *msg)
 {
@@ -13,8 +67,8 @@ bool commit_messenger_encode(struct commit *c, const struct epoch_message *msg)
 
 void commit_messenger_send_encoded(struct commit *c, uint64_t peer)
 {
-    if (commit_postponed_includes(c, peer)) {
-        commit_postponed_flush(c);
+    if (is_postponed_for(c, peer)) {
+        commit_messenger_flush(c);
     }
     commit_action_queue_push(
             c, (struct commit_action){.type = COMMIT_SEND, .peer = peer, .text = c->text});

@@ -34,3 +34,31 @@ void commit_messenger_send_lost_sink(
 /* Like commit_messenger_ask_leader, for the report that a sink is lost. */
 void commit_messenger_report_lost_sink(
         struct commit *c, uint64_t now_ms, struct bytes stage, const struct shuffle_sink_id *sink);
+
+/* --- postponed decisions --- */
+
+/* Piggybacking of decisions for members that had no part in a commit.
+ *
+ * A stage with a short interval commits up to a hundred times a second, and each commit would wake
+ * every member twice. The leader therefore delays DECIDED for the members that do not need it.
+ * It sends the decision directly before its next message to one of them, usually PREPARE_CUT, so
+ * that both share a packet. If there is no such message, it sends the decision after
+ * COMMIT_POSTPONE_MS.
+ *
+ * The messages to a member keep their order, so to the member this is only a slow network. */
+
+enum {
+    COMMIT_POSTPONE_MS = 50,
+};
+
+/* Postpones the encoded decision in `c->text` for this peer. Call commit_messenger_flush before the
+ * first call for another decision. */
+void commit_messenger_postpone(struct commit *c, uint64_t now_ms, uint64_t peer);
+
+/* Sends the postponed decision, if there is one, to all of its peers. `c->text` is unchanged. */
+void commit_messenger_flush(struct commit *c);
+
+/* Returns when commit_messenger_flush must be called. */
+uint64_t commit_messenger_deadline_ms(const struct commit *c);
+
+void commit_messenger_drop_postponed(struct commit *c);

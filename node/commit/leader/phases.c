@@ -5,18 +5,17 @@
 
 #include "base/xmalloc.h"
 #include "node/commit/acceptor/messenger.h"
-#include "node/commit/acceptor/postponed.h"
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
 #include "node/commit/policy/blocked.h"
+#include "node/commit/policy/proposal.h"
 #include "node/commit/policy/quorum.h"
-#include "node/commit/policy/rest.h"
 #include "node/commit/policy/voters.h"
 #include "node/commit/state/history.h"
-#include "node/commit/state/kept_value.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
+#include "node/commit/state/state.h"
 #include "node/control/compat.h"
 
 enum {
@@ -117,7 +116,7 @@ static void end_election(struct commit *c, uint64_t now_ms)
             return;
         }
         next.term = c->lead.term;
-        (void)commit_kept_value_set(c, value, &next);
+        (void)commit_value_set(c, value, &next);
         commit_phases_begin_accepting(c, now_ms);
     }
 }
@@ -135,7 +134,7 @@ static void note_accepted(struct commit *c, const struct epoch_value *reported)
     if (c->lead.value.text == NULL || reported->epoch > best->epoch ||
             (reported->epoch == best->epoch &&
                     commit_compare_terms(reported->term, best->term) > 0)) {
-        (void)commit_kept_value_set(c, &c->lead.value, reported);
+        (void)commit_value_set(c, &c->lead.value, reported);
     }
 }
 
@@ -168,10 +167,10 @@ void commit_phases_on_promise(
     struct commit_value accepted = {.text = NULL};
 
     /* An accepted value may be decided, so a promise does not count if its value is unreadable. */
-    if (promise->accepted.size == 0 || commit_kept_value_parse(&accepted, promise->accepted)) {
+    if (promise->accepted.size == 0 || commit_value_parse(&accepted, promise->accepted)) {
         count_promise(c, now_ms, from, promise, &accepted);
     }
-    commit_kept_value_clear(&accepted);
+    commit_value_clear(&accepted);
 }
 
 /* --- cut --- */
@@ -253,7 +252,7 @@ static bool add_names_to_value(struct commit *c)
     next.names = c->lead.named_sources.items;
     next.names_count = c->lead.named_sources.count;
     return next.names_count <= CONTROL_NAMES_MAX && commit_participants_can_skip_stages(c) &&
-           commit_kept_value_set(c, &c->lead.value, &next);
+           commit_value_set(c, &c->lead.value, &next);
 }
 
 /* Collects, at the leader, the partitions that a WRITTEN reports. */
@@ -293,8 +292,7 @@ static bool add_partitions_to_value(struct commit *c)
     next = c->lead.value.decoded;
     next.partitions = written->items;
     next.partitions_count = written->count;
-    return written->count <= CONTROL_PARTITIONS_MAX &&
-           commit_kept_value_set(c, &c->lead.value, &next);
+    return written->count <= CONTROL_PARTITIONS_MAX && commit_value_set(c, &c->lead.value, &next);
 }
 
 /* Returns whether the answer is for this term and for the epoch that is being decided. */
@@ -330,7 +328,7 @@ void commit_phases_on_written(
     }
     commit_participants_find(lead, from)->is_idle = shows_idle_member(c, from, written);
     lead->stream_checksum += written->stream_checksum;
-    commit_rest_on_written(c, written);
+    commit_proposal_on_written(c, written);
     collect_names(c, written);
     collect_partitions(c, written);
     if (lead->answers < lead->participants_count) {
@@ -352,7 +350,7 @@ static void announce(struct commit *c, uint64_t now_ms, const struct epoch_value
 {
     bool may_postpone = value->has_cut && c->lead.is_cut_selective;
 
-    commit_postponed_flush(c);
+    commit_messenger_flush(c);
     commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
     if (!commit_messenger_encode(c, &(struct epoch_message){EPOCH_DECIDED, .decided = *value})) {
         return;
@@ -361,7 +359,7 @@ static void announce(struct commit *c, uint64_t now_ms, const struct epoch_value
         const struct commit_participant *participant = &c->lead.participants[i];
 
         if (may_postpone && participant->is_idle && !commit_quorum_must_ask(c, participant->id)) {
-            commit_postponed_add(c, now_ms, participant->id);
+            commit_messenger_postpone(c, now_ms, participant->id);
         } else if (participant->id != c->options.id) {
             commit_messenger_send_encoded(c, participant->id);
         }
@@ -382,12 +380,12 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
     c->lead.next_proposal_ms = now_ms;
     if (value.decoded.has_cut) {
         commit_blocked_update(c, now_ms);
-        commit_rest_on_decided(c, now_ms, &value.decoded);
+        commit_proposal_on_decided(c, now_ms, &value.decoded);
         commit_lost_sinks_expire(c, now_ms);
     }
     announce(c, now_ms, &value.decoded);
     commit_learner_apply(c, now_ms, &value.decoded);
-    commit_kept_value_clear(&value);
+    commit_value_clear(&value);
 }
 
 void commit_phases_send_accept(struct commit *c, uint64_t to)

@@ -6,8 +6,8 @@
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/learner/learner.h"
 #include "node/commit/state/history.h"
-#include "node/commit/state/kept_value.h"
 #include "node/commit/state/participants.h"
+#include "node/commit/state/state.h"
 
 enum {
     /* The interval between requests for the state while this node has no history. */
@@ -21,9 +21,9 @@ enum {
 static bool has_accepted_cut(const struct epoch_state *state)
 {
     struct commit_value value = {.text = NULL};
-    bool has_cut = commit_kept_value_parse(&value, state->accepted) && value.decoded.has_cut;
+    bool has_cut = commit_value_parse(&value, state->accepted) && value.decoded.has_cut;
 
-    commit_kept_value_clear(&value);
+    commit_value_clear(&value);
     return has_cut;
 }
 
@@ -74,7 +74,7 @@ static bool join_history(struct commit *c, const struct epoch_state *state)
         }
         commit_learner_discard(c);
     }
-    commit_kept_value_clear(&c->acceptor.accepted);
+    commit_value_clear(&c->acceptor.accepted);
     return true;
 }
 

@@ -4,8 +4,8 @@
 #include "node/commit/acceptor/local_cut.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
-#include "node/commit/state/kept_value.h"
 #include "node/commit/state/leadership.h"
+#include "node/commit/state/state.h"
 
 /* --- reactions to changes --- */
 
@@ -80,7 +80,7 @@ static void react(struct commit *c, uint64_t now_ms, struct commit_changes *chan
         commit_leadership_step_down(c);
     }
     if (c->acceptor.accepted.decoded.epoch <= commit_head(c)) {
-        commit_kept_value_clear(&c->acceptor.accepted);
+        commit_value_clear(&c->acceptor.accepted);
     }
     if (c->decided.roster.history != 0 && c->decided.partitions.changed_epoch == 0 &&
             c->claims.count > 0) {

@@ -2,9 +2,9 @@
 
 #include <stdlib.h>
 
-#include "node/commit/state/kept_value.h"
 #include "node/commit/state/links.h"
 #include "node/commit/state/participants.h"
+#include "node/commit/state/state.h"
 #include "node/control/compat.h"
 #include "node/control/leader_choice.h"
 
@@ -94,7 +94,7 @@ uint64_t commit_leadership_find_leader(const struct commit *c)
 void commit_leadership_close(struct commit_lead *lead)
 {
     free(lead->participants);
-    commit_kept_value_clear(&lead->value);
+    commit_value_clear(&lead->value);
     shuffle_names_clear(&lead->named_sources);
     shuffle_partitions_clear(&lead->written_partitions);
     *lead = (struct commit_lead){.phase = COMMIT_PHASE_FOLLOWING};

@@ -95,7 +95,7 @@ struct commit_silent {
     bool is_given_up;
 };
 
-/* A Paxos value that this node keeps (kept_value.h). A zeroed struct holds no value. */
+/* A Paxos value that this node keeps. A zeroed struct holds no value. */
 struct commit_value {
     struct epoch_value decoded;
     /* The value as an ACCEPT message, in which form a state contains it, or NULL if there is no
@@ -156,7 +156,7 @@ struct commit_participant {
     bool is_idle;
 };
 
-/* An encoded DECIDED that `peers` receive later (postponed.c). */
+/* An encoded DECIDED that `peers` receive later (messenger.c). */
 struct commit_postponed {
     char *text;
     uint64_t *peers;
@@ -252,7 +252,7 @@ struct commit_agenda {
     uint64_t rest_ends_ms;
 };
 
-/* A pending `weft forget node`, as the leader sees it (wants.c). */
+/* A pending `weft forget node`, as the leader sees it (leader.c). */
 struct commit_forget_order {
     enum commit_forgetting mode;
     /* When the order expires, unless the requesting node repeats it. */
@@ -354,7 +354,7 @@ struct commit_disk {
     struct commit_answer answer;
 };
 
-/* How long the writes of the state take (disk_speed.c). */
+/* How long the writes of the state take (disk.c). */
 struct commit_disk_speed {
     bool is_slow;
     /* The disk was already slow when the latest write began. */
@@ -412,7 +412,7 @@ struct commit_startup {
     /* Other nodes may have decided epochs that this node lacks, so the placements that it knows
      * have not been passed to its streams yet. */
     bool may_be_stale;
-    /* The journal was damaged, so this node has taken a new disk id (recovery.h). */
+    /* The journal was damaged, so this node has taken a new disk id (disk.h). */
     bool has_lost_entries;
     /* How often this node has requested the leader's state. */
     size_t state_requests;
@@ -618,3 +618,21 @@ const struct shuffle_name *commit_find_name(
 
 /* Returns how many named sources of the stage have ended after the epoch `since`. */
 uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since);
+
+/* --- Paxos values --- */
+
+/* The Paxos values that this node keeps: the one that it has accepted, and the one that it
+ * proposes as the leader. */
+
+/* Replaces `value` with the value in the text of an ACCEPT. Returns false, and keeps the old value,
+ * if the text is anything else. */
+bool commit_value_parse(struct commit_value *value, struct bytes text);
+
+/* Replaces `value` with a copy of `proposal`, which may point into the old value. Returns false,
+ * and keeps the old value, if `proposal` is too long or is not a value that other nodes would
+ * accept. */
+bool commit_value_set(
+        struct commit *c, struct commit_value *value, const struct epoch_value *proposal);
+
+/* Frees the value, which invalidates the lists of any copy of `decoded`. */
+void commit_value_clear(struct commit_value *value);

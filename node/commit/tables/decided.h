@@ -40,7 +40,7 @@ struct commit_stage_demand {
     bool is_resting;
 };
 
-/* What the leader knows about the speed of a stage (rest.c). It is not stored. */
+/* What the leader knows about the speed of a stage (proposal.c). It is not stored. */
 struct commit_stage_pace {
     /* The time that its slowest sink has needed in the running cut, and in the last three of its
      * `cuts` committed ones. */

@@ -4,7 +4,7 @@
  *   node 2   the sink
  *   node 3   the source
  *   node 4   idle */
-#include "node/commit/acceptor/postponed.h"
+#include "node/commit/acceptor/messenger.h"
 #include "tests/cmocka.h"
 #include "tests/sim/commits/commits.h"
 

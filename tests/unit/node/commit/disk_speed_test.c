@@ -1,7 +1,7 @@
 /* One member whose writes end when the test says so. Whole clusters with slow disks are in
  * tests/sim/commits. */
+#include "node/commit/acceptor/disk.h"
 #include "node/commit/commit.h"
-#include "node/commit/acceptor/disk_speed.h"
 #include "tests/cmocka.h"
 
 enum {

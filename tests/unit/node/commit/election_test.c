@@ -1,6 +1,6 @@
 /* A leader's election, with promises that the test writes. Whole clusters are in paxos_test.c. */
 #include "node/commit/commit.h"
-#include "node/commit/leader/leader_events.h"
+#include "node/commit/leader/leader.h"
 #include "node/commit/policy/blocked.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/lost_sinks.h"
@@ -174,10 +174,10 @@ TEST(refusal_cancels_only_the_cut_that_it_answers)
     }
     l.commit.lead.phase = COMMIT_PHASE_CUTTING;
     refusal.attempt = l.attempt + 1;
-    commit_leader_events_on_refuse(&l.commit, 0, 2, &refusal);
+    commit_leader_on_refuse(&l.commit, 0, 2, &refusal);
     assert_int_equal(l.commit.lead.phase, COMMIT_PHASE_CUTTING);
     refusal.attempt = l.attempt;
-    commit_leader_events_on_refuse(&l.commit, 0, 2, &refusal);
+    commit_leader_on_refuse(&l.commit, 0, 2, &refusal);
     assert_int_equal(l.commit.lead.phase, COMMIT_PHASE_IDLE);
     close_leader(&l);
 }
