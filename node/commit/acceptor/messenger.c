@@ -86,36 +86,13 @@ void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_m
 static bool encode_state(
         struct commit *c, enum epoch_kind kind, uint64_t attempt, const char *reason)
 {
-    struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
-    struct control_stage_epoch lagging[COMMIT_STAGES_MAX];
+    struct commit_state_lists lists;
+    struct epoch_state state = commit_decided_export(&c->decided, &lists);
     struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
-    struct epoch_state state = {.promised = c->acceptor.promised,
-            .epoch = commit_head(c),
-            .keeper = c->decided.keeper,
-            .keeper_epoch = c->decided.keeper_epoch,
-            .placements = placements,
-            .placements_count = c->decided.placements_count,
-            .cut_epoch = c->decided.cut_epoch,
-            .lagging = lagging,
-            .names = c->decided.named_sources.items,
-            .names_count = c->decided.named_sources.count,
-            .removal_epoch = c->decided.removal_epoch,
-            .accepted =
-                    bytes_text(c->acceptor.accepted.text == NULL ? "" : c->acceptor.accepted.text),
-            .disk = commit_self(c)->epochs.disk};
 
-    for (size_t i = 0; i < c->decided.placements_count; i++) {
-        const struct commit_placement *placement = &c->decided.placements[i];
-        struct bytes stage = bytes_text(placement->stage);
-
-        placements[i] = (struct shuffle_cut_placement){stage, placement->sinks};
-        if (placement->cut_epoch < c->decided.cut_epoch) {
-            lagging[state.lagging_count++] =
-                    (struct control_stage_epoch){stage, placement->cut_epoch};
-        }
-    }
-    commit_roster_write(&c->decided.roster, &state.roster);
-    commit_partition_table_write(&c->decided.partitions, &state);
+    state.promised = c->acceptor.promised;
+    state.accepted = bytes_text(c->acceptor.accepted.text == NULL ? "" : c->acceptor.accepted.text);
+    state.disk = commit_self(c)->epochs.disk;
     commit_log_write(&c->decided.log, &log);
     state.log = writer_bytes(&log);
     if (kind == EPOCH_REFUSE) {

@@ -22,19 +22,17 @@ static void install_partitions(struct commit *c)
  */
 void commit_learner_confirm_placements(struct commit *c)
 {
-    struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
+    struct commit_state_lists lists;
     const struct epoch_value current = {
-            .placements = placements, .placements_count = c->decided.placements_count};
+            .placements = lists.placements, .placements_count = c->decided.placements_count};
 
-    for (size_t i = 0; i < c->decided.placements_count; i++) {
-        placements[i] = (struct shuffle_cut_placement){
-                bytes_text(c->decided.placements[i].stage), c->decided.placements[i].sinks};
+    if (!c->startup.may_be_stale) {
+        return;
     }
-    if (c->startup.may_be_stale) {
-        install_partitions(c);
-        commit_action_queue_push(
-                c, (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS, .value = &current});
-    }
+    (void)commit_decided_export(&c->decided, &lists);
+    install_partitions(c);
+    commit_action_queue_push(
+            c, (struct commit_action){.type = COMMIT_INSTALL_PLACEMENTS, .value = &current});
     c->startup.may_be_stale = false;
 }
 

@@ -313,6 +313,35 @@ bool commit_decided_load(
     return true;
 }
 
+struct epoch_state commit_decided_export(
+        const struct commit_decided *d, struct commit_state_lists *lists)
+{
+    struct epoch_state state = {.epoch = commit_log_head(&d->log),
+            .keeper = d->keeper,
+            .keeper_epoch = d->keeper_epoch,
+            .placements = lists->placements,
+            .placements_count = d->placements_count,
+            .cut_epoch = d->cut_epoch,
+            .lagging = lists->lagging,
+            .names = d->named_sources.items,
+            .names_count = d->named_sources.count,
+            .removal_epoch = d->removal_epoch};
+
+    for (size_t i = 0; i < d->placements_count; i++) {
+        const struct commit_placement *placement = &d->placements[i];
+        struct bytes stage = bytes_text(placement->stage);
+
+        lists->placements[i] = (struct shuffle_cut_placement){stage, placement->sinks};
+        if (placement->cut_epoch < d->cut_epoch) {
+            lists->lagging[state.lagging_count++] =
+                    (struct control_stage_epoch){stage, placement->cut_epoch};
+        }
+    }
+    commit_roster_write(&d->roster, &state.roster);
+    commit_partition_table_write(&d->partitions, &state);
+    return state;
+}
+
 void commit_decided_discard(struct commit_decided *d, struct commit_changes *changes)
 {
     init_changes(changes);

@@ -137,6 +137,17 @@ void commit_decided_apply(
 bool commit_decided_load(
         struct commit_decided *d, const struct epoch_state *state, struct commit_changes *changes);
 
+/* Room for the lists of a state that the decided state keeps in another form. */
+struct commit_state_lists {
+    struct shuffle_cut_placement placements[COMMIT_STAGES_MAX];
+    struct control_stage_epoch lagging[COMMIT_STAGES_MAX];
+};
+
+/* Returns the state that commit_decided_load reads, except for the text of its log. The result
+ * borrows from both arguments. */
+struct epoch_state commit_decided_export(
+        const struct commit_decided *d, struct commit_state_lists *lists);
+
 /* Forgets all epochs, before the state of another history is loaded. The roster and the keeper
  * stay, so that loading can report how they change. */
 void commit_decided_discard(struct commit_decided *d, struct commit_changes *changes);
