@@ -253,13 +253,12 @@ static int check_not_running(
 {
     for (size_t i = 0; i < forget->count; i++) {
         uint64_t id = forget->ids[i];
-        const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
         const struct control_node *voter = commit_roster_find_voter(&c->decided.roster, id);
         bool is_lost = voter != NULL
                                ? !commit_voter_is_present(c, voter)
                                : c->decided.roster.history == 0 && !commit_quorum_is_possible(c);
 
-        if (entry != NULL && commit_participants_include(c, entry) && !is_lost) {
+        if (commit_participants_include_id(c, id) && !is_lost) {
             return error_set(err, ERR_INVALID,
                     "node %" PRIu64 " is running; stop it first. A node that is stopped with "
                     "SIGTERM hands over its vote by itself",

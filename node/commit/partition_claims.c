@@ -73,14 +73,6 @@ void commit_partition_claims_set(
     c->claims.review_ms = now_ms;
 }
 
-static bool is_granted(const struct commit *c, const struct shuffle_partition *claim)
-{
-    const struct shuffle_partition *first = commit_find_partitions(c, bytes_text(claim->stage));
-
-    return first != NULL && first->count == claim->count &&
-           shuffle_wire_is_same_sink(&first[claim->index].holder, &claim->holder);
-}
-
 /* Returns whether this node's table is current as far as it knows, and its sinks have seen it. */
 static bool may_request(const struct commit *c)
 {
@@ -278,7 +270,7 @@ void commit_partition_claims_tick(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < c->claims.count; i++) {
         const struct commit_claim *claim = &c->claims.items[i];
 
-        if (is_granted(c, &claim->partition)) {
+        if (commit_is_granted(c, &claim->partition)) {
             continue;
         }
         is_pending = true;

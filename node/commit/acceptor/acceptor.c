@@ -55,7 +55,7 @@ void commit_acceptor_on_prepare(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_prepare_cut *prepare)
 {
     const struct epoch_value *value = &prepare->value;
-    uint64_t cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
+    uint64_t cut_id = commit_cut_id_of(value);
 
     if (!may_take_part(c, value)) {
         commit_messenger_refuse(c, from, value->attempt, "");
@@ -101,8 +101,7 @@ void commit_acceptor_on_accept(
 
 void commit_acceptor_on_cancel(struct commit *c, const struct epoch_cancel *cancel)
 {
-    if (c->local_cut.cut_id == commit_cut_id(cancel->value.proposer, cancel->value.generation,
-                                       cancel->value.attempt)) {
+    if (c->local_cut.cut_id == commit_cut_id_of(&cancel->value)) {
         commit_local_cut_cancel(c, SHUFFLE_OUTCOME_ABORTED);
     }
 }

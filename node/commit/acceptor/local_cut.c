@@ -67,7 +67,7 @@ void commit_local_cut_begin(
     assert(commit_compare_terms(value->term, c->acceptor.promised) == 0);
     /* A new cut shows that the previous one, if it is still running, was abandoned. */
     commit_local_cut_cancel(c, SHUFFLE_OUTCOME_ABORTED);
-    c->local_cut.cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
+    c->local_cut.cut_id = commit_cut_id_of(value);
     c->local_cut.is_written = false;
     stage_set_clear(&c->local_cut.timed_stages);
     c->local_cut.epoch = value->epoch;

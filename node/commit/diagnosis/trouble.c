@@ -98,14 +98,13 @@ static uint64_t find_needed_node(const struct commit *c)
 uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why)
 {
     uint64_t needed = find_needed_node(c);
-    const struct shuffle_member_entry *entry = commit_participants_find_node(c, needed);
 
     assert(!commit_quorum_is_possible(c));
     if (c->decided.roster.history != 0) {
         explain_voters(c, why);
         return find_first_absent(c);
     }
-    if (entry != NULL && commit_participants_include(c, entry)) {
+    if (commit_participants_include_id(c, needed)) {
         (void)error_set(why, 0, "waiting for node %" PRIu64 " to send the latest commits", needed);
     } else if (needed != 0) {
         (void)error_set(why, 0,

@@ -47,7 +47,6 @@ static void learn_from_dissent(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
 {
     uint64_t head = commit_head(c);
-    const struct shuffle_member_entry *entry = commit_participants_find_node(c, from);
 
     if (c->lead.phase == COMMIT_PHASE_FOLLOWING) {
         return;
@@ -58,8 +57,8 @@ static void learn_from_dissent(
                commit_compare_terms(state->promised, c->lead.term) > 0) {
         commit_leadership_yield(c, state->promised.round);
         commit_catch_up_adopt(c, now_ms, state);
-    } else if (c->lead.phase == COMMIT_PHASE_ACCEPTING && state->epoch < head && entry != NULL &&
-               commit_participants_include(c, entry) && commit_quorum_must_ask(c, from)) {
+    } else if (c->lead.phase == COMMIT_PHASE_ACCEPTING && state->epoch < head &&
+               commit_participants_include_id(c, from) && commit_quorum_must_ask(c, from)) {
         /* The member lacked epochs. It can accept the value now that the state is on its way. */
         commit_phases_send_accept(c, from);
     }

@@ -266,14 +266,6 @@ static void collect_partitions(struct commit *c, const struct epoch_written *wri
     }
 }
 
-static bool is_from_holder(const struct commit *c, const struct shuffle_partition *written)
-{
-    const struct shuffle_partition *first = commit_find_partitions(c, bytes_text(written->stage));
-
-    return first != NULL && first->count == written->count && commit_partition_is_held(written) &&
-           shuffle_wire_is_same_sink(&first[written->index].holder, &written->holder);
-}
-
 /* Adds the collected partitions to the leader's value. Returns false if they do not fit, or if a
  * sink has written to a partition that it does not hold. */
 static bool add_partitions_to_value(struct commit *c)
@@ -285,7 +277,8 @@ static bool add_partitions_to_value(struct commit *c)
         return true;
     }
     for (size_t i = 0; i < written->count; i++) {
-        if (!is_from_holder(c, &written->items[i])) {
+        if (!commit_partition_is_held(&written->items[i]) ||
+                !commit_is_granted(c, &written->items[i])) {
             return false;
         }
     }

@@ -115,7 +115,7 @@ static void report_holders(struct commit *c, const struct commit_changes *change
 
 void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_value *value)
 {
-    uint64_t cut_id = commit_cut_id(value->proposer, value->generation, value->attempt);
+    uint64_t cut_id = commit_cut_id_of(value);
     struct commit_action action = commit_local_cut_end(
             c, c->local_cut.cut_id == cut_id ? SHUFFLE_OUTCOME_COMMITTED : SHUFFLE_OUTCOME_ABORTED);
     struct commit_changes changes;

@@ -150,10 +150,7 @@ static void give_up_if_overdue(struct commit *c, uint64_t now_ms, struct commit_
 void commit_blocked_check_silent(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->blocked.silent_count;) {
-        const struct shuffle_member_entry *entry =
-                commit_participants_find_node(c, c->blocked.silent[i].id);
-
-        if (entry == NULL || !commit_participants_include(c, entry)) {
+        if (!commit_participants_include_id(c, c->blocked.silent[i].id)) {
             remove_silent(c, i);
         } else {
             give_up_if_overdue(c, now_ms, &c->blocked.silent[i++]);
@@ -280,10 +277,9 @@ static void drop_old_reports(struct commit *c, uint64_t now_ms)
 {
     for (size_t i = 0; i < c->blocked.reports_count;) {
         struct commit_report *report = &c->blocked.reports[i];
-        const struct shuffle_member_entry *entry = commit_participants_find_node(c, report->node);
 
-        if (now_ms >= report->until_ms || report->blocked.count == 0 || entry == NULL ||
-                !commit_participants_include(c, entry)) {
+        if (now_ms >= report->until_ms || report->blocked.count == 0 ||
+                !commit_participants_include_id(c, report->node)) {
             stage_reasons_clear(&report->blocked);
             *report = c->blocked.reports[--c->blocked.reports_count];
         } else {
@@ -390,10 +386,9 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
         }
     }
     stage_reasons_update(&c->blocked.skipped_stages, &found, now_ms);
-    if (c->blocked.next_check_ms == DEADLINE_NEVER &&
-            (c->blocked.skipped_stages.count > 0 || c->blocked.silent_count > 0 ||
-                    is_any_lost_attached(c))) {
-        c->blocked.next_check_ms = now_ms + COMMIT_WATCH_MS;
+    if (c->blocked.skipped_stages.count > 0 || c->blocked.silent_count > 0 ||
+            is_any_lost_attached(c)) {
+        commit_blocked_schedule_check(c, now_ms);
     }
 }
 

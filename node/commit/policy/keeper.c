@@ -74,11 +74,9 @@ bool commit_keeper_agrees(const struct commit *c)
 
 bool commit_keeper_is_absent(const struct commit *c)
 {
-    const struct shuffle_member_entry *keeper = commit_participants_find_node(c, c->decided.keeper);
-
     return c->decided.roster.history == 0 && c->decided.keeper != 0 &&
            c->decided.keeper != c->options.id &&
-           (keeper == NULL || !commit_participants_include(c, keeper));
+           !commit_participants_include_id(c, c->decided.keeper);
 }
 
 /* --- the keeper of the next epoch --- */

@@ -42,12 +42,13 @@ static struct bytes list_sinks(
 static struct bytes intersect(struct writer *w, struct bytes a, struct bytes b)
 {
     const struct shuffle_wire_sinks sinks = {.packed = a};
+    const struct shuffle_wire_sinks others = {.packed = b};
     size_t before = w->size;
 
     for (size_t i = 0; i < shuffle_wire_sinks_count(&sinks); i++) {
         struct shuffle_sink_id sink = shuffle_wire_sink_at(&sinks, i);
 
-        if (commit_lists_sink(b, &sink)) {
+        if (shuffle_wire_has_sink(&others, &sink)) {
             shuffle_wire_put_sink(w, &sink);
         }
     }
@@ -248,12 +249,13 @@ static void remove_lost(struct commit *c, struct writer *w)
     for (size_t i = 0; i < count; i++) {
         const struct commit_lost lost = c->lost[i];
         struct bytes stage = bytes_text(lost.stage);
-        const struct commit_placement *placement = commit_find_placement(c, stage);
         size_t before = w->size;
 
-        if ((placement != NULL && commit_lists_sink(placement->sinks.packed, &lost.sink)) ||
+        if (commit_is_placed(c, stage, &lost.sink) ||
                 commit_partition_table_has_holder(&c->decided.partitions, stage, &lost.sink) ||
-                commit_lists_sink(list_sinks(c, w, stage, true), &lost.sink)) {
+                shuffle_wire_has_sink(
+                        &(struct shuffle_wire_sinks){.packed = list_sinks(c, w, stage, true)},
+                        &lost.sink)) {
             *kept++ = lost;
         }
         w->size = before;

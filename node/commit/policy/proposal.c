@@ -239,7 +239,7 @@ static bool set_value(struct commit *c, const struct commit_plan *plan, struct e
     }
     if (c->lead.change == COMMIT_STARTS_HISTORY) {
         next->former_history = c->decided.roster.history;
-        next->history = commit_cut_id(value.proposer, value.generation, value.attempt);
+        next->history = commit_cut_id_of(&value);
     }
     commit_roster_write(next, &value.roster);
     value.keeper = commit_keeper_choose(c, plan, next);

@@ -33,7 +33,8 @@ static bool has_heard_all(const struct commit *c)
     return true;
 }
 
-size_t commit_quorum_count_votes(const struct commit *c)
+/* Counts the voters that have answered with their listed disk id. */
+static size_t count_votes(const struct commit *c)
 {
     size_t votes = 0;
 
@@ -52,7 +53,7 @@ size_t commit_quorum_count_votes(const struct commit *c)
 bool commit_quorum_holds_without_force(const struct commit *c)
 {
     if (c->decided.roster.history != 0) {
-        return commit_roster_is_majority(&c->decided.roster, commit_quorum_count_votes(c));
+        return commit_roster_is_majority(&c->decided.roster, count_votes(c));
     }
     /* A history exists elsewhere, so this node must not start a second one. It may only
      * complete a value, which can be the first epoch of that very history. */

@@ -7,9 +7,6 @@
 
 #include "node/commit/state/state.h"
 
-/* Counts the voters that have answered with their listed disk id. */
-size_t commit_quorum_count_votes(const struct commit *c);
-
 /* Returns whether the current answers form a quorum even without a forced recovery. */
 bool commit_quorum_holds_without_force(const struct commit *c);
 

@@ -86,8 +86,7 @@ bool commit_history_is_listening(const struct commit *c)
 
 uint64_t commit_history_of_proposer(const struct epoch_value *value)
 {
-    bool is_founding = value->roster.history ==
-                       commit_cut_id(value->proposer, value->generation, value->attempt);
+    bool is_founding = value->roster.history == commit_cut_id_of(value);
 
     return is_founding ? value->roster.former_history : value->roster.history;
 }

@@ -20,7 +20,7 @@ enum {
 /* Returns the number of the node's committing sink of that stage, or 0 if it has none. */
 uint64_t commit_stages_sink_number(const struct shuffle_member *facts, struct bytes stage);
 
-/* Lists the admitted stages , and returns their number. */
+/* Lists the admitted stages, and returns their number. */
 size_t commit_stages_list(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX]);
 
 /* Adds each stage that has a sink but is not among the admitted ones, with the reason. */

@@ -21,26 +21,12 @@ struct commit_placement *commit_find_mutable_placement(struct commit *c, struct 
     return i < c->decided.placements_count ? &c->decided.placements[i] : NULL;
 }
 
-bool commit_lists_sink(struct bytes packed, const struct shuffle_sink_id *sink)
-{
-    const struct shuffle_wire_sinks sinks = {.packed = packed};
-
-    for (size_t i = 0; i < shuffle_wire_sinks_count(&sinks); i++) {
-        struct shuffle_sink_id other = shuffle_wire_sink_at(&sinks, i);
-
-        if (shuffle_wire_is_same_sink(&other, sink)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool commit_is_placed(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     const struct commit_placement *placement = commit_find_placement(c, stage);
 
-    return placement != NULL && commit_lists_sink(placement->sinks.packed, sink);
+    return placement != NULL && shuffle_wire_has_sink(&placement->sinks, sink);
 }
 
 void commit_mark_stage_due(struct commit *c, struct bytes stage)
@@ -55,6 +41,14 @@ void commit_mark_stage_due(struct commit *c, struct bytes stage)
 const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage)
 {
     return commit_partition_table_find(&c->decided.partitions, stage);
+}
+
+bool commit_is_granted(const struct commit *c, const struct shuffle_partition *claim)
+{
+    const struct shuffle_partition *first = commit_find_partitions(c, bytes_text(claim->stage));
+
+    return first != NULL && first->count == claim->count &&
+           shuffle_wire_is_same_sink(&first[claim->index].holder, &claim->holder);
 }
 
 const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(

@@ -594,9 +594,6 @@ static inline bool commit_agenda_has(const struct commit *c, enum commit_due rea
 const struct commit_placement *commit_find_placement(const struct commit *c, struct bytes stage);
 struct commit_placement *commit_find_mutable_placement(struct commit *c, struct bytes stage);
 
-/* Returns whether a packed list of sinks contains the sink. */
-bool commit_lists_sink(struct bytes packed, const struct shuffle_sink_id *sink);
-
 /* Returns whether the stage's current placement contains the sink. */
 bool commit_is_placed(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink);
@@ -607,6 +604,9 @@ void commit_mark_stage_due(struct commit *c, struct bytes stage);
 /* Returns the entries of all partitions of the stage, in order, or NULL if it is not partitioned.
  * They are valid until the next call of the core. */
 const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage);
+
+/* Returns whether the table lists the same holder for the claim's partition. */
+bool commit_is_granted(const struct commit *c, const struct shuffle_partition *claim);
 
 /* Returns the placement of an exactly-once stage without partitions, or NULL. */
 const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(

@@ -182,3 +182,8 @@ static inline bool commit_skips_stage(const struct epoch_value *value, struct by
     }
     return value->only_stages_count > 0;
 }
+
+static inline uint64_t commit_cut_id_of(const struct epoch_value *value)
+{
+    return commit_cut_id(value->proposer, value->generation, value->attempt);
+}
