@@ -1,12 +1,14 @@
 /* The life cycle of the placement core, the requests of local sources, and the handling of
  * messages. query.c collects the answers and computes the placement. */
-#include "node/placement/internal.h"
+#include "node/placement/placement.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
 #include "base/xmalloc.h"
+#include "node/control/leader_choice.h"
+#include "node/placement/query.h"
 
 void placement_init(struct placement *p, const struct placement_options *options,
         const struct shuffle_members *members)
@@ -18,41 +20,13 @@ void placement_init(struct placement *p, const struct placement_options *options
 
 void placement_close(struct placement *p)
 {
-    for (size_t i = 0; i < p->queries_count; i++) {
-        placement_query_close(&p->queries[i]);
-    }
-    for (size_t i = 0; i < p->recent_count; i++) {
-        placement_recent_close(&p->recent[i]);
-    }
-    free(p->recent);
-    free(p->queries);
     free(p->requests);
-    free(p->silent);
+    placement_queries_close(p);
     free(p->popped);
     actions_close(&p->actions);
 }
 
 /* --- actions --- */
-
-static struct bytes copy_bytes(struct placement *p, struct bytes b)
-{
-    return b.size == 0 ? bytes_of(NULL, 0)
-                       : bytes_of(actions_copy(&p->actions, b.data, b.size), b.size);
-}
-
-void placement_emit(struct placement *p, enum placement_action_type type, uint64_t peer,
-        const struct control_placing *message)
-{
-    struct placement_action action = {.type = type, .peer = peer, .message = *message};
-
-    action.message.stage = copy_bytes(p, message->stage);
-    if (message->placements_count > 0) {
-        action.place = (struct shuffle_cut_placement){.stage = action.message.stage,
-                .sinks = {.epoch = message->placements[0].sinks.epoch,
-                        .packed = copy_bytes(p, message->placements[0].sinks.packed)}};
-    }
-    *(struct placement_action *)actions_push(&p->actions) = action;
-}
 
 /* Copies the action's data out of the queue, whose memory the next call may reuse. */
 static void copy_out_of_queue(struct placement *p, struct placement_action *action)
@@ -88,38 +62,6 @@ bool placement_next(struct placement *p, uint64_t now_ms, struct placement_actio
 }
 
 /* --- members --- */
-
-bool placement_is_participant(const struct shuffle_member_entry *entry)
-{
-    const struct shuffle_member *facts = &entry->facts;
-
-    return entry->is_member && facts->live && compat_agrees_on_placements(facts) &&
-           (facts->active || facts->draining);
-}
-
-static size_t find_silent(const struct placement *p, uint64_t id)
-{
-    size_t i = 0;
-
-    while (i < p->silent_count && p->silent[i] != id) {
-        i++;
-    }
-    return i;
-}
-
-bool placement_is_silent(const struct placement *p, uint64_t id)
-{
-    return find_silent(p, id) < p->silent_count;
-}
-
-static void note_answer(struct placement *p, uint64_t id)
-{
-    size_t at = find_silent(p, id);
-
-    if (at < p->silent_count) {
-        p->silent[at] = p->silent[--p->silent_count];
-    }
-}
 
 static bool can_lead(const void *member, const void *unused)
 {
@@ -310,7 +252,7 @@ void placement_receive(
     const struct shuffle_member_entry *entry = shuffle_members_find(p->members, from);
 
     if (from == p->options.id || (entry != NULL && placement_is_participant(entry))) {
-        note_answer(p, from);
+        placement_end_silence(p, from);
         on_message(p, now_ms, from, message);
     }
     placement_tick(p, now_ms);

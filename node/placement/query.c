@@ -1,6 +1,4 @@
-/* Runs a query: asks every member for its sink of a stage, and derives the placement from the
- * answers. */
-#include "node/placement/internal.h"
+#include "node/placement/query.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +10,62 @@ enum {
     /* The longest random delay before a rejected query is retried. */
     REJECTED_MAX_MS = 50,
 };
+
+/* --- actions and members --- */
+
+static struct bytes copy_bytes(struct placement *p, struct bytes b)
+{
+    return b.size == 0 ? bytes_of(NULL, 0)
+                       : bytes_of(actions_copy(&p->actions, b.data, b.size), b.size);
+}
+
+void placement_emit(struct placement *p, enum placement_action_type type, uint64_t peer,
+        const struct control_placing *message)
+{
+    struct placement_action action = {.type = type, .peer = peer, .message = *message};
+
+    action.message.stage = copy_bytes(p, message->stage);
+    if (message->placements_count > 0) {
+        action.place = (struct shuffle_cut_placement){.stage = action.message.stage,
+                .sinks = {.epoch = message->placements[0].sinks.epoch,
+                        .packed = copy_bytes(p, message->placements[0].sinks.packed)}};
+    }
+    *(struct placement_action *)actions_push(&p->actions) = action;
+}
+
+bool placement_is_participant(const struct shuffle_member_entry *entry)
+{
+    const struct shuffle_member *facts = &entry->facts;
+
+    return entry->is_member && facts->live && compat_agrees_on_placements(facts) &&
+           (facts->active || facts->draining);
+}
+
+static size_t find_silent(const struct placement *p, uint64_t id)
+{
+    size_t i = 0;
+
+    while (i < p->silent_count && p->silent[i] != id) {
+        i++;
+    }
+    return i;
+}
+
+bool placement_is_silent(const struct placement *p, uint64_t id)
+{
+    return find_silent(p, id) < p->silent_count;
+}
+
+void placement_end_silence(struct placement *p, uint64_t id)
+{
+    size_t at = find_silent(p, id);
+
+    if (at < p->silent_count) {
+        p->silent[at] = p->silent[--p->silent_count];
+    }
+}
+
+/* --- the table of queries --- */
 
 static struct placement_query *find_query(const struct placement *p, struct bytes stage)
 {
@@ -40,7 +94,7 @@ static void clear_in_force(struct placement_query *query)
     }
 }
 
-void placement_query_close(struct placement_query *query)
+static void close_query(struct placement_query *query)
 {
     clear_in_force(query);
     free(query->members);
@@ -247,7 +301,7 @@ static const struct shuffle_wire_sinks *latest_in_force(const struct placement_q
 
 /* --- placements that are reused for a second --- */
 
-void placement_recent_close(struct placement_recent *recent)
+static void close_recent(struct placement_recent *recent)
 {
     free((void *)(uintptr_t)recent->packed.data);
 }
@@ -257,7 +311,7 @@ static void drop_expired(struct placement *p, uint64_t now_ms)
     size_t old = 0;
 
     while (old < p->recent_count && now_ms >= p->recent[old].until_ms) {
-        placement_recent_close(&p->recent[old++]);
+        close_recent(&p->recent[old++]);
     }
     if (old > 0) {
         p->recent_count -= old;
@@ -344,7 +398,7 @@ static void finish_query(struct placement *p, uint64_t now_ms, size_t at)
     }
     announce(p, &query, &sinks);
     free(memory);
-    placement_query_close(&query);
+    close_query(&query);
 }
 
 /* --- time --- */
@@ -417,4 +471,17 @@ void placement_queries_tick(struct placement *p, uint64_t now_ms)
             i++;
         }
     }
+}
+
+void placement_queries_close(struct placement *p)
+{
+    for (size_t i = 0; i < p->queries_count; i++) {
+        close_query(&p->queries[i]);
+    }
+    for (size_t i = 0; i < p->recent_count; i++) {
+        close_recent(&p->recent[i]);
+    }
+    free(p->recent);
+    free(p->queries);
+    free(p->silent);
 }

@@ -1,8 +1,8 @@
-/* Declarations that the files of the placement core share. */
+/* Runs a query: asks every member for its sink of a stage, and derives the placement from the
+ * answers. */
 #pragma once
 
 #include "node/control/compat.h"
-#include "node/control/leader_choice.h"
 #include "node/placement/placement.h"
 
 /* A query waits this many gossip intervals for a member's answer. */
@@ -16,11 +16,12 @@ bool placement_is_participant(const struct shuffle_member_entry *entry);
 /* Returns whether the member has failed to answer a query in time, and has sent nothing since. */
 bool placement_is_silent(const struct placement *p, uint64_t id);
 
+/* Notes that the member has sent a message, so that queries wait for it again. */
+void placement_end_silence(struct placement *p, uint64_t id);
+
 /* Queues an action, with a copy of the message. */
 void placement_emit(struct placement *p, enum placement_action_type type, uint64_t peer,
         const struct control_placing *message);
-
-/* --- query.c --- */
 
 /* Begins a query for the stage unless one is running, and notes that `node` wants the result. */
 void placement_query_begin(
@@ -37,5 +38,4 @@ void placement_query_on_reject(
 /* Sends the messages that are due, and finishes the queries that need no more answers. */
 void placement_queries_tick(struct placement *p, uint64_t now_ms);
 
-void placement_query_close(struct placement_query *query);
-void placement_recent_close(struct placement_recent *recent);
+void placement_queries_close(struct placement *p);
