@@ -508,8 +508,8 @@ TEST(pipeline_finds_one_fault_among_512_stages_on_many_nodes)
             (void)snprintf(name, sizeof(name), "s%zu", i);
             sink.node = node;
             sink.has_backlog = true;
-            sink.report.progress.error_ms = 0;
             sink.report.error = bytes_text(node == 1 + NODES && i == 0 ? "exit 1" : "");
+            sink.report.progress.error_ms = sink.report.error.size > 0 ? 0 : ROW_UNKNOWN;
             pipeline_view_add_node(view, pipeline_view_stage(view, bytes_text(name)),
                     &(struct pipeline_node){.id = node, .counters.sinks = 1});
             pipeline_view_add_sink(view, pipeline_view_stage(view, bytes_text(name)), &sink);
