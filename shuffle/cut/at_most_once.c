@@ -2,7 +2,6 @@
  * fails with its sink, and any failure also fails the running checkpoint (barriers.h). */
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/cuts.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/endpoint/workers.h"

@@ -12,7 +12,6 @@
 #include "base/xmalloc.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/laminar_cut.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/cut/rotate.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_accept.h"

@@ -9,7 +9,6 @@
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/laminar_cut.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"

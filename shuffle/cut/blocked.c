@@ -3,7 +3,6 @@
 
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/cuts.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/cut/pace.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
@@ -11,7 +10,6 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/flow/wait_reason.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/stage_reasons.h"
 
@@ -25,7 +23,7 @@ void shuffle_blocked_add(struct shuffle_streams *st, const struct shuffle_stage 
 {
     struct shuffle_reason why;
 
-    (void)shuffle_wait_reason_set(st, stage, code, node, &why);
+    (void)shuffle_stage_describe_wait(st, stage, code, node, &why);
     stage_reasons_add(&st->commit->blocked, bytes_text(stage->name), &why);
 }
 

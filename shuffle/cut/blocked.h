@@ -11,7 +11,7 @@
  * it is not empty. */
 #pragma once
 
-#include "shuffle/flow/wait_reason.h"
+#include "shuffle/flow/context.h"
 
 /* Adds a stage to the list until the list is next rebuilt. A stage that is already listed keeps its
  * reason. */

@@ -26,7 +26,7 @@
  * Lost sources. Only the records before a cut are ever committed. When the node of a source is
  * lost, each sink that has received later records of that source is rolled back: its program
  * drops what is not committed and attaches again, and the other sources resend their part. A sink
- * that never ends does not wait until the node is lost (absence.h).
+ * that never ends does not wait until the node is lost (recovery.c).
  *
  * End of input. A source has ended when its last record is committed. Its final mark tells the
  * sinks so.

@@ -21,9 +21,13 @@
  * node has given up the earlier cut. */
 #pragma once
 
-#include "shuffle/cut/modes.h"
+#include "shuffle/flow/mode.h"
 #include "shuffle/state/cut.h"
 #include "shuffle/state/stage_set.h"
+
+/* The two delivery modes. mode.h describes their fields. */
+extern const struct shuffle_mode shuffle_at_most_once;
+extern const struct shuffle_mode shuffle_exactly_once;
 
 enum shuffle_cut_phase {
     SHUFFLE_PHASE_NONE,

@@ -2,7 +2,6 @@
  * A source survives the loss of a sink, and a sink rolls back after the loss of a source. */
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/cuts.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/cut/own_mark.h"
 #include "shuffle/cut/pace.h"
 #include "shuffle/endpoint/shares.h"

@@ -1,4 +1,5 @@
-/* Recovery of exactly-once stages from lost sources, lost sinks and missed epochs.
+/* Recovery of exactly-once stages from absent nodes, lost sources, lost sinks and missed
+ * epochs.
  *
  * commit_cut.h describes the rules, and declares the functions that the node and the delivery mode
  * call. This header declares the steps that commit_cut.c runs. */

@@ -100,3 +100,10 @@ bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct sh
 /* True if the stage has been stalled for so long that its running programs are told why. */
 bool shuffle_stage_is_long_stalled(
         const struct shuffle_streams *st, const struct shuffle_stage *stage);
+
+/* Fills in the reason with the sentence for `code`, which must be one of the codes in
+ * stage.c. `node` is the node that is waited for, or 0. Returns true, like
+ * shuffle_reason_set. */
+bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, enum shuffle_reason_code code, uint64_t node,
+        struct shuffle_reason *why);

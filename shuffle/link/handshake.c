@@ -77,7 +77,7 @@ void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t
         return;
     }
     if (link->scouted != 0) {
-        shuffle_scout_end(pool, link, true);
+        shuffle_link_end_scout(pool, link, true);
         return;
     }
     if (!encrypt(pool, link) ||
@@ -105,7 +105,7 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uin
 
     pool->now_ms = now_ms;
     if (link != NULL && link->scouted != 0) {
-        shuffle_scout_end(pool, link, false);
+        shuffle_link_end_scout(pool, link, false);
     } else if (link != NULL) {
         shuffle_link_peer(pool, link)->is_port_closed = is_port_closed;
         shuffle_link_end(pool, link, &ending);

@@ -171,13 +171,9 @@ bool shuffle_input_retry(struct shuffle_pool *pool);
 /* Checks all deadlines of the link, which may end it. */
 void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* --- shuffle/link/scout.c --- */
-
-/* Opens a scout for the link if it is silent. */
-void shuffle_scout_tick(struct shuffle_pool *pool, struct shuffle_link *link);
-
 /* Frees the scout, and ends the link that it was opened for if an outage is over. */
-void shuffle_scout_end(struct shuffle_pool *pool, struct shuffle_link *scout, bool is_connected);
+void shuffle_link_end_scout(
+        struct shuffle_pool *pool, struct shuffle_link *scout, bool is_connected);
 
 /* --- shuffle/link/connect.c --- */
 

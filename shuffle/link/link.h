@@ -21,8 +21,8 @@
 #include "base/frames/outbox.h"
 #include "shuffle/link/secure.h"
 #include "shuffle/link/sent.h"
-#include "shuffle/wire/count.h"
 #include "shuffle/wire/close_reason.h"
+#include "shuffle/wire/count.h"
 
 enum shuffle_dialect {
     SHUFFLE_LAMINAR_DIALECT,
@@ -75,7 +75,7 @@ struct shuffle_link {
     struct shuffle_link_sample sample;
     uint64_t progress_ms; /* when output was last written or queued */
     uint64_t ping_ms; /* when the unanswered PING was sent, or 0 if there is none */
-    uint32_t scouted; /* If this link is a scout (scout.c), the number of the silent link. */
+    uint32_t scouted; /* If this link is a scout (timeouts.c), the number of the silent link. */
     uint64_t next_scout_ms;
     uint64_t outage_ms; /* When the latest scout was opened that got no answer. */
     struct shuffle_link *next_waiting; /* the next link that waits for memory */

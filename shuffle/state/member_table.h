@@ -72,7 +72,7 @@ struct shuffle_member {
     size_t placements_count;
 };
 
-/* Whether a member takes part in cuts. shuffle/cut/absence.h explains the states. */
+/* Whether a member takes part in cuts. shuffle/cut/recovery.c explains the states. */
 struct shuffle_absence {
     enum {
         SHUFFLE_NODE_UNSEEN, /* This generation has not taken part yet. */

@@ -15,7 +15,6 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/flow/wait_reason.h"
 #include "shuffle/state/stage_reasons.h"
 #include "shuffle/wire/record.h"
 
@@ -35,7 +34,7 @@ static void add_wait(const struct shuffle_streams *st, struct stage_reasons *fou
 {
     struct shuffle_reason why;
 
-    (void)shuffle_wait_reason_set(st, stage, code, node, &why);
+    (void)shuffle_stage_describe_wait(st, stage, code, node, &why);
     stage_reasons_add(found, bytes_text(stage->name), &why);
 }
 
@@ -71,7 +70,7 @@ static bool find_lost_sink(const struct shuffle_streams *st, const struct shuffl
         const struct shuffle_outstream *out = source->streams[i];
 
         if (out->state == SHUFFLE_OUT_LOST) {
-            return shuffle_wait_reason_set(
+            return shuffle_stage_describe_wait(
                     st, source->stage, SHUFFLE_WAIT_SINK_LOST, out->sink.node, why);
         }
     }
@@ -85,16 +84,16 @@ static bool find_stall(const struct shuffle_streams *st, const struct shuffle_so
     const struct shuffle_outstream *out = find_stalled_stream(st, source);
 
     if (out != NULL) {
-        return shuffle_wait_reason_set(st, source->stage,
+        return shuffle_stage_describe_wait(st, source->stage,
                 out->state == SHUFFLE_OUT_OPEN ? SHUFFLE_WAIT_SINK_NOT_READING
                                                : SHUFFLE_WAIT_SINK_UNREACHABLE,
                 out->sink.node, why);
     }
     if (source->spill.is_held) {
-        return shuffle_wait_reason_set(st, source->stage, SHUFFLE_WAIT_ROTATION, 0, why);
+        return shuffle_stage_describe_wait(st, source->stage, SHUFFLE_WAIT_ROTATION, 0, why);
     }
     return source->opening.unanswered > 0 &&
-           shuffle_wait_reason_set(st, source->stage, SHUFFLE_WAIT_NEW_SINKS, 0, why);
+           shuffle_stage_describe_wait(st, source->stage, SHUFFLE_WAIT_NEW_SINKS, 0, why);
 }
 
 static void note_progress(const struct shuffle_streams *st, struct shuffle_source *source)

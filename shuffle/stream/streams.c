@@ -12,7 +12,6 @@
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/laminar_cut.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_accept.h"
 #include "shuffle/endpoint/open_send.h"

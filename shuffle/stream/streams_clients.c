@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "shuffle/cut/commit_cut.h"
-#include "shuffle/cut/modes.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/named.h"
 #include "shuffle/endpoint/sink.h"
