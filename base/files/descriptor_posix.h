@@ -1,8 +1,10 @@
-/* Closing a file descriptor that may not be open, and checking that its file still has a name. */
+/* Operations on open files and directories: closing, listing, renaming, ownership and writeback. */
 #pragma once
 
+#include <dirent.h>
 #include <errno.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -28,3 +30,32 @@ static inline bool descriptor_has_name(int fd, int parent, const char *name, int
     return fstatat(parent, name, &entry, flags) == 0 && fstat(fd, &file) == 0 &&
            file.st_ino == entry.st_ino && file.st_dev == entry.st_dev;
 }
+
+/* Opens a directory stream that starts at the first entry. The caller closes it with closedir,
+ * which leaves `directory` open. Returns NULL and sets errno on failure. */
+DIR *descriptor_list(int directory);
+
+/* Like renameat, but fails with EEXIST if `to` exists. Returns false and sets errno on failure.
+ * On file systems without RENAME_NOREPLACE, such as NFS, the check and the rename are separate
+ * steps, so the caller must be the only process that creates `to`. */
+bool descriptor_rename_exclusive(
+        int from_directory, const char *from, int to_directory, const char *to);
+
+/* If the process runs as root, changes the owner of `fd` to the owner of the directory. A failure
+ * is ignored, because a container may forbid the change.
+ *
+ * Running a program once as root must not leave files that the directory's owner cannot open. */
+void descriptor_inherit_owner(int dir_fd, int fd);
+
+/* Early writeback of a file that will be synced.
+ *
+ * The kernel buffers written data until fsync, so the program and the disk would otherwise take
+ * turns. Starting writeback early lets them work in parallel and leaves little for fsync to do. It
+ * is only a hint: it makes nothing durable, and errors are reported by fsync. */
+enum {
+    WRITEBACK_BYTES = 2 << 20,
+};
+
+/* Call this after appending `size` bytes to the file. `*pending` counts the bytes since writeback
+ * was last started, and must initially be 0. */
+void descriptor_write_back(int fd, size_t *pending, size_t size);

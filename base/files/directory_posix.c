@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
-#include "base/files/rename_posix.h"
 
 enum {
     FILE_MODE = 0666,
@@ -146,7 +145,7 @@ static int rename_replacing(struct directory *d, const char *from, const char *t
 
 static int rename_unless_used(struct directory *d, const char *from, const char *to)
 {
-    return result(d, rename_exclusive(d->fd, from, d->fd, to));
+    return result(d, descriptor_rename_exclusive(d->fd, from, d->fd, to));
 }
 
 static int remove_file(struct directory *d, const char *name)

@@ -15,7 +15,6 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
-#include "base/files/writeback_posix.h"
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
 
@@ -42,7 +41,7 @@ struct run {
     size_t end;
     size_t capacity;
     uint64_t written_bytes; /* input written to the program so far */
-    size_t pending_bytes; /* output not yet written back (base/files/writeback_posix.h) */
+    size_t pending_bytes; /* output not yet written back (base/files/descriptor_posix.h) */
     bool is_input_buffered; /* the last record has been buffered */
 };
 
@@ -273,7 +272,7 @@ static int take_output(struct run *r, struct error *err)
     if (size == 0) {
         descriptor_close(&r->stdout_fd);
     }
-    writeback_add(fd, &r->pending_bytes, (size_t)size);
+    descriptor_write_back(fd, &r->pending_bytes, (size_t)size);
     return 0;
 }
 

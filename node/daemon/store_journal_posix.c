@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
-#include "base/files/owner_posix.h"
 #include "base/macros.h"
 
 #define TEMPORARY STORE_COMMITS ".new"
@@ -54,7 +53,7 @@ static bool begin_file(struct store_journal *j, int dir_fd, const struct commit_
     if (!j->is_open) {
         return false;
     }
-    owner_give(dir_fd, j->fd);
+    descriptor_inherit_owner(dir_fd, j->fd);
     if (!write_at(j->fd, write->data, 0) ||
             !write_zeros(j->fd, write->data.size, write->file_bytes) || fdatasync(j->fd) != 0 ||
             renameat(dir_fd, TEMPORARY, dir_fd, STORE_COMMITS) != 0) {

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
-#include "base/files/owner_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "conf/key_file_posix.h"
@@ -58,7 +58,7 @@ static int open_own(const struct store *s, const char *name, int flags)
     int fd = openat(s->dir_fd, name, flags | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 
     if (fd >= 0) {
-        owner_give(s->dir_fd, fd);
+        descriptor_inherit_owner(s->dir_fd, fd);
     }
     return fd;
 }

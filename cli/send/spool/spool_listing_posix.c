@@ -17,7 +17,6 @@
 #include "base/array.h"
 #include "base/files/descriptor_posix.h"
 #include "base/files/directory_posix.h"
-#include "base/files/entries_posix.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "cli/send/spool/spool_format.h"
@@ -258,7 +257,7 @@ static void observe_all(struct spool_listing *l, int directory)
 bool spool_listing_refresh(struct spool_listing *l, int directory)
 {
     struct spool_listing old = *l;
-    DIR *list = entries_open(directory);
+    DIR *list = descriptor_list(directory);
     int reason;
 
     if (list == NULL) {

@@ -12,7 +12,6 @@
 
 #include "base/files/descriptor_posix.h"
 #include "base/files/directory_posix.h"
-#include "base/files/entries_posix.h"
 #include "base/keyring.h"
 #include "base/text/format.h"
 #include "node/api/client_posix.h"
@@ -510,7 +509,7 @@ int spool_check_all_sent(const struct spool *s, struct error *err)
 
 uint64_t spool_bytes(const struct spool *s)
 {
-    DIR *list = entries_open(s->fd);
+    DIR *list = descriptor_list(s->fd);
     const struct dirent *entry;
     uint64_t bytes = 0;
     struct stat file;

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
-#include "base/files/entries_posix.h"
 #include "base/writer.h"
 #include "clients/c/files/epoch_marker_posix.h"
 #include "node/api/client_posix.h"
@@ -86,7 +85,7 @@ void batch_files_close(struct batch_files *f)
 static int each_entry(const struct batch_files *f, int (*visit)(void *context, const char *name),
         void *context, struct error *err)
 {
-    DIR *list = entries_open(f->fd);
+    DIR *list = descriptor_list(f->fd);
     const struct dirent *entry;
     int rc = 0;
 

@@ -5,7 +5,7 @@
 #include <sys/sendfile.h>
 #include <unistd.h>
 
-#include "base/files/writeback_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "clients/c/files/thread_posix.h"
 
 enum {
@@ -34,7 +34,7 @@ static int write_current(struct commit_directory *d, struct bytes data, struct e
 
         if (written >= 0) {
             data = bytes_skip(data, (size_t)written);
-            writeback_add(d->current.fd, &d->pending_bytes, (size_t)written);
+            descriptor_write_back(d->current.fd, &d->pending_bytes, (size_t)written);
         } else if (errno != EINTR) {
             return sink_dir_fail_file(d->dir, "write to", &d->current, err);
         }

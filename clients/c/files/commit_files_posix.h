@@ -16,7 +16,7 @@ struct commit_directory {
     struct bytes header; /* the first bytes of each file; borrowed, or empty */
     size_t current_header_bytes; /* The size of the header in the current file. */
     size_t marked_header_bytes;
-    /* Bytes that have not been written back yet (base/files/writeback_posix.h). */
+    /* Bytes that have not been written back yet (base/files/descriptor_posix.h). */
     size_t pending_bytes;
     bool is_full; /* a step or a write has failed for lack of room on the disk */
 };

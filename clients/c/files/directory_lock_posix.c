@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 
 #include "base/files/descriptor_posix.h"
-#include "base/files/owner_posix.h"
 
 enum {
     FILE_MODE = 0666, /* before the umask is applied */
@@ -20,7 +19,7 @@ static int open_file(int parent_fd)
     int fd = openat(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | O_CREAT | O_EXCL | flags, FILE_MODE);
 
     if (fd >= 0) {
-        owner_give(parent_fd, fd);
+        descriptor_inherit_owner(parent_fd, fd);
     } else if (errno == EEXIST) {
         fd = openat(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | flags);
         if (fd < 0 && errno == EACCES) {

@@ -6,8 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/files/entries_posix.h"
-#include "base/files/owner_posix.h"
+#include "base/files/descriptor_posix.h"
 
 enum {
     FILE_MODE = 0666, /* before the umask is applied */
@@ -38,7 +37,7 @@ static const char *next_marker(
 
 bool epoch_marker_read(int fd, struct bytes stage, const char *suffix, struct commit_file *marker)
 {
-    DIR *list = entries_open(fd);
+    DIR *list = descriptor_list(fd);
     struct commit_file found;
     int reason;
 
@@ -63,7 +62,7 @@ static void create_empty(int fd, const char *name)
     int created = openat(fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
 
     if (created >= 0) {
-        owner_give(fd, created);
+        descriptor_inherit_owner(fd, created);
         (void)close(created);
     }
 }
@@ -71,7 +70,7 @@ static void create_empty(int fd, const char *name)
 void epoch_marker_advance(int fd, const char *suffix, const struct commit_file *file)
 {
     char name[EPOCH_MARKER_NAME_BYTES];
-    DIR *list = entries_open(fd);
+    DIR *list = descriptor_list(fd);
     struct commit_file found;
     bool is_recorded = false;
     const char *old_name;

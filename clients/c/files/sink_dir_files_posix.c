@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/xattr.h>
 
-#include "base/files/rename_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "clients/c/files/epoch_marker_posix.h"
 #include "clients/c/files/sink_dir_internal_posix.h"
 
@@ -161,7 +161,7 @@ int sink_dir_publish(
             return ERR_IO;
         }
         /* The name contains stage, epoch and node, so no other process creates it. */
-        if (rename_exclusive(parent_of(dir, file), file->name, dir->fd, full_name)) {
+        if (descriptor_rename_exclusive(parent_of(dir, file), file->name, dir->fd, full_name)) {
             dir->needs_sync = true;
             sink_dir_release(file);
             return 0;

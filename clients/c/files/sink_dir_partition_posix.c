@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/files/owner_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "clients/c/files/directory_lock_posix.h"
 #include "clients/c/files/epoch_marker_posix.h"
 #include "clients/c/files/sink_dir_internal_posix.h"
@@ -49,7 +49,7 @@ static int create_marker(struct sink_dir *dir, struct error *err)
     if (fd < 0) {
         return sink_dir_fail(dir, "create the partition's marker in", "", err);
     }
-    owner_give(dir->fd, fd);
+    descriptor_inherit_owner(dir->fd, fd);
     descriptor_close(&fd);
     return sink_dir_sync(dir, err);
 }

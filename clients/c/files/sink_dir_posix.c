@@ -6,8 +6,7 @@
 #include <sys/file.h>
 #include <sys/xattr.h>
 
-#include "base/files/entries_posix.h"
-#include "base/files/owner_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "clients/c/files/epoch_marker_posix.h"
 #include "clients/c/files/sink_dir_internal_posix.h"
 
@@ -54,7 +53,7 @@ int sink_dir_list_entries(const struct sink_dir *dir, int fd,
 {
     bool is_top = fd == dir->fd;
     const char *name = is_top ? "" : SINK_DIR_HIDDEN;
-    DIR *list = entries_open(fd);
+    DIR *list = descriptor_list(fd);
     const struct dirent *entry;
     int rc = 0;
 
@@ -145,7 +144,7 @@ static void inherit_permissions(const struct sink_dir *dir)
     struct stat top;
 
     if (fstat(dir->fd, &top) == 0) {
-        owner_give(dir->fd, dir->hidden_fd);
+        descriptor_inherit_owner(dir->fd, dir->hidden_fd);
         (void)!fchown(dir->hidden_fd, (uid_t)-1, top.st_gid);
         (void)fchmod(dir->hidden_fd, (top.st_mode & 07777) | S_IRWXU);
     }
@@ -294,7 +293,7 @@ int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int
     if (rc != SINK_LOCKED) {
         sink_dir_release(file);
     } else if (flags != 0) {
-        owner_give(dir->fd, file->fd);
+        descriptor_inherit_owner(dir->fd, file->fd);
     }
     return rc;
 }

@@ -1,4 +1,4 @@
-#include "base/files/rename_posix.h"
+#include "base/files/descriptor_posix.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -17,9 +17,9 @@ TEST(existing_name_is_not_replaced)
     directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     assert_int_equal(mkfifoat(directory, "a", 0600), 0);
     assert_int_equal(mkfifoat(directory, "b", 0600), 0);
-    assert_false(rename_exclusive(directory, "a", directory, "b"));
+    assert_false(descriptor_rename_exclusive(directory, "a", directory, "b"));
     assert_int_equal(errno, EEXIST);
-    assert_true(rename_exclusive(directory, "a", directory, "c"));
+    assert_true(descriptor_rename_exclusive(directory, "a", directory, "c"));
 
     assert_int_equal(unlinkat(directory, "b", 0), 0);
     assert_int_equal(unlinkat(directory, "c", 0), 0);

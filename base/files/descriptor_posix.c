@@ -1,0 +1,63 @@
+#define _GNU_SOURCE /* renameat2, sync_file_range */
+#include "base/files/descriptor_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+DIR *descriptor_list(int directory)
+{
+    /* Unlike dup(), reopening yields a descriptor with its own read position. */
+    int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    DIR *list = fd < 0 ? NULL : fdopendir(fd);
+
+    if (list == NULL) {
+        descriptor_close(&fd);
+    }
+    return list;
+}
+
+bool descriptor_rename_exclusive(
+        int from_directory, const char *from, int to_directory, const char *to)
+{
+    struct stat existing;
+
+    if (renameat2(from_directory, from, to_directory, to, RENAME_NOREPLACE) == 0) {
+        return true;
+    }
+    if (errno != EINVAL && errno != ENOSYS && errno != EOPNOTSUPP) {
+        return false;
+    }
+    if (fstatat(to_directory, to, &existing, AT_SYMLINK_NOFOLLOW) == 0) {
+        errno = EEXIST;
+        return false;
+    }
+    return errno == ENOENT && renameat(from_directory, from, to_directory, to) == 0;
+}
+
+void descriptor_inherit_owner(int dir_fd, int fd)
+{
+    struct stat dir;
+
+    if (geteuid() == 0 && fstat(dir_fd, &dir) == 0 && dir.st_uid != 0) {
+        (void)!fchown(fd, dir.st_uid, dir.st_gid);
+    }
+}
+
+/* The end of the file is excluded, because the next write would dirty its pages again. */
+void descriptor_write_back(int fd, size_t *pending, size_t size)
+{
+    off_t end;
+
+    *pending += size;
+    if (*pending < WRITEBACK_BYTES) {
+        return;
+    }
+    end = lseek(fd, 0, SEEK_CUR);
+    *pending = end < 0 ? 0 : (size_t)(end % WRITEBACK_BYTES);
+    if (end >= WRITEBACK_BYTES) {
+        (void)sync_file_range(fd, 0, end - (off_t)*pending, SYNC_FILE_RANGE_WRITE);
+    }
+}
