@@ -4,7 +4,7 @@
  * Reading, checking, printing and documenting settings are loops over this table.
  *
  * Comparisons of names ignore case and surrounding whitespace, and treat `-` and `_` as equal
- * (base/edit.h). */
+ * (base/edit_distance.h). */
 #pragma once
 
 #include "conf/conf.h"

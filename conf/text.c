@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/edit_distance.h"
 #include "base/macros.h"
-#include "base/edit.h"
 
 enum {
     SHOWN_BYTES = 200, /* How much of a rejected text an error message shows. */

@@ -29,7 +29,7 @@
  * at its own deadline. A member that is not live is also checked when its own message arrives.
  *
  * Urgent changes. In a small cluster, gossip_early_start sends this node's changes to all peers
- * without waiting for the next round (gossip/early.h).
+ * without waiting for the next round (gossip/early_rounds.h).
  *
  * Pauses. If a call arrives more than `late_intervals` after gossip_deadline_ms, this node assumes
  * that it was paused. It subtracts the pause from every member's silence, and checks no member for
@@ -81,11 +81,11 @@
 
 #include "base/error.h"
 #include "gossip/delta.h"
-#include "gossip/early.h"
+#include "gossip/early_rounds.h"
 #include "gossip/members/failure_detector.h"
 #include "gossip/members/members.h"
 #include "gossip/members/removed.h"
-#include "gossip/reach.h"
+#include "gossip/reachability.h"
 #include "gossip/receive.h"
 #include "gossip/send.h"
 #include "gossip/suspects.h"
@@ -132,7 +132,7 @@ struct gossip_options {
     size_t value_max_bytes; /* The largest value that this node may write. At most 65,000. */
     size_t node_state_max_bytes;
     size_t remote_max_bytes;
-    /* For this long after its start, the node confirms no early Syn (gossip/early.h). */
+    /* For this long after its start, the node confirms no early Syn (gossip/early_rounds.h). */
     uint64_t confirm_after_ms;
     bool is_passive; /* Start in passive mode, which lasts until gossip_announce. */
     /* Behave like chitchat: send no trailers or spans, run no early rounds, and declare members
@@ -235,7 +235,7 @@ void gossip_seeds(struct gossip *g, const struct addr *addrs, size_t count);
 size_t gossip_live_count(const struct gossip *g);
 
 /* True if live members reply to this node, but cannot reach it at the address that it advertises
- * (gossip/reach.h). */
+ * (gossip/reachability.h). */
 bool gossip_is_unreachable(const struct gossip *g);
 
 /* Asserts the invariants. */

@@ -45,7 +45,7 @@ struct gossip_pending_syn {
     /* The name of the suspect to ask about (gossip/suspects.h), or empty. Borrowed from the
      * member. */
     struct bytes wanted;
-    bool is_early; /* The Syn belongs to an early round (gossip/early.h). */
+    bool is_early; /* The Syn belongs to an early round (gossip/early_rounds.h). */
     bool is_open; /* The first span has been sent, and more are to follow. */
     bool is_misaddressed; /* No member advertises the address `to`. */
     enum gossip_version version;

@@ -3,7 +3,7 @@
 #include <ctype.h>
 #include <string.h>
 
-#include "base/edit.h"
+#include "base/edit_distance.h"
 #include "base/macros.h"
 #include "conf/text.h"
 #include "node/api/request.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/edit.h"
+#include "base/edit_distance.h"
 #include "base/xmalloc.h"
 #include "cli/formats/block.h"
 

@@ -6,7 +6,7 @@
 #include "base/hash.h"
 #include "clients/c/source_posix.h"
 #include "node/api/fields.h"
-#include "shuffle/wire/passed.h"
+#include "shuffle/wire/passed_position.h"
 
 enum {
     ANSWER_MS = 30000, /* The timeout of the final check, whose node has only just sent a frame. */

@@ -2,7 +2,7 @@
  *
  * The partition check refuses a copy that lacks the partition's last commit. A copy can have that
  * commit, however, and still contain input or output that the original has passed on since. The pipe
- * therefore tells the cluster the input epoch of each output that it sends (shuffle/wire/passed.h).
+ * therefore tells the cluster the input epoch of each output that it sends (shuffle/wire/passed_position.h).
  * A directory is outdated if it would send the output of that epoch or an earlier epoch again.
  *
  * The pipe checks this before it claims the partition, so that a copy receives no records, and for

@@ -16,7 +16,7 @@
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "shuffle/endpoint/claims.h"
-#include "shuffle/endpoint/named.h"
+#include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/outstream.h"

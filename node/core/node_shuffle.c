@@ -14,7 +14,7 @@
 #include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"
-#include "shuffle/endpoint/named.h"
+#include "shuffle/endpoint/named_source.h"
 #include "shuffle/link/info.h"
 
 /* --- from the pool --- */

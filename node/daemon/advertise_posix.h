@@ -22,7 +22,7 @@
 #pragma once
 
 #include "base/addr.h"
-#include "gossip/reach.h"
+#include "gossip/reachability.h"
 
 /* Ranks of candidate addresses, from best to worst. */
 enum advertise_rank {

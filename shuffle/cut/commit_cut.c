@@ -11,8 +11,9 @@
 #include "shuffle/cut/demand.h"
 #include "shuffle/cut/pace.h"
 #include "shuffle/cut/recovery.h"
-#include "shuffle/endpoint/named.h"
-#include "shuffle/endpoint/places.h"
+#include "shuffle/endpoint/claims.h"
+#include "shuffle/endpoint/named_source.h"
+#include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/flow/context.h"
@@ -24,11 +25,10 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/actions.h"
+#include "shuffle/state/key_owners.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/state/name_list.h"
-#include "shuffle/state/key_owners.h"
 #include "shuffle/state/stage_reasons.h"
-#include "shuffle/endpoint/claims.h"
 
 void shuffle_commit_close(struct shuffle_commit *commit)
 {

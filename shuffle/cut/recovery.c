@@ -10,7 +10,7 @@
 #include "shuffle/cut/demand.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/open_send.h"
-#include "shuffle/endpoint/places.h"
+#include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/flow/context.h"

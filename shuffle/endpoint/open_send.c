@@ -9,8 +9,8 @@
 
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "shuffle/endpoint/named.h"
-#include "shuffle/endpoint/places.h"
+#include "shuffle/endpoint/named_source.h"
+#include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/endpoint/workers.h"
@@ -22,8 +22,8 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/actions.h"
-#include "shuffle/state/member_table.h"
 #include "shuffle/state/key_owners.h"
+#include "shuffle/state/member_table.h"
 #include "shuffle/wire/released_texts.h"
 
 enum {

@@ -8,7 +8,8 @@
 #include "base/list.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "shuffle/endpoint/places.h"
+#include "shuffle/endpoint/claims.h"
+#include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
@@ -22,7 +23,6 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/endpoint/claims.h"
 
 enum {
     /* Delay before the client is told that sources are running without the sink. Usually a

@@ -7,7 +7,7 @@
 
 #include "base/list.h"
 #include "base/xmalloc.h"
-#include "shuffle/endpoint/named.h"
+#include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/outstream.h"

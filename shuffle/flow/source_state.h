@@ -164,7 +164,7 @@ struct shuffle_source {
     /* Written by outstream.c. */
     struct shuffle_outstream *unsent; /* the list of streams that have records to send */
 
-    /* Written by named.c. */
+    /* Written by named_source.c. */
     struct shuffle_source_name name;
 
     /* Written by cuts.c. */

@@ -20,9 +20,9 @@
 #include "base/frames/inbox.h"
 #include "base/frames/outbox.h"
 #include "shuffle/link/secure.h"
-#include "shuffle/link/sent.h"
+#include "shuffle/link/sent_frames.h"
 #include "shuffle/wire/close_reason.h"
-#include "shuffle/wire/count.h"
+#include "shuffle/wire/drop_counters.h"
 
 enum shuffle_dialect {
     SHUFFLE_LAMINAR_DIALECT,

@@ -24,8 +24,8 @@
 
 #include "base/addr.h"
 #include "base/frames/outbox.h"
-#include "shuffle/wire/count.h"
 #include "shuffle/wire/close_reason.h"
+#include "shuffle/wire/drop_counters.h"
 
 struct shuffle_peer_facts {
     uint64_t id;

@@ -47,7 +47,7 @@
 #include "base/prng.h"
 #include "shuffle/link/link.h"
 #include "shuffle/link/peer.h"
-#include "shuffle/wire/count.h"
+#include "shuffle/wire/drop_counters.h"
 #include "shuffle/wire/wire.h"
 
 enum {

@@ -21,7 +21,7 @@
 #include "base/frames/outbox.h"
 #include "base/keyring.h"
 #include "shuffle/link/noise.h"
-#include "shuffle/wire/count.h"
+#include "shuffle/wire/drop_counters.h"
 
 enum {
     SHUFFLE_SECURE_PREAMBLE_BYTES = 4 + 1 + 8 + KEYRING_CLUSTER_TAG_BYTES,

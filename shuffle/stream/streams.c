@@ -15,7 +15,7 @@
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_accept.h"
 #include "shuffle/endpoint/open_send.h"
-#include "shuffle/endpoint/places.h"
+#include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/endpoint/workers.h"

@@ -4,8 +4,9 @@
 #include <stdio.h>
 
 #include "shuffle/cut/commit_cut.h"
+#include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/laminar.h"
-#include "shuffle/endpoint/named.h"
+#include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/endpoint/workers.h"
@@ -18,7 +19,6 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/endpoint/claims.h"
 
 static size_t count_exactly_once_sinks(const struct shuffle_streams *st)
 {

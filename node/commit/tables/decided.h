@@ -9,7 +9,7 @@
  * Both update every table, have no other effect, and describe the difference in a struct
  * commit_changes, to which learner/learner.h reacts.
  *
- * Source names (shuffle/endpoint/named.h). An epoch without a cut grants names to sources and
+ * Source names (shuffle/endpoint/named_source.h). An epoch without a cut grants names to sources and
  * removes names (policy/name_plan.h). An epoch with a cut updates the record count and the position
  * of each name whose source took part in the cut. */
 #pragma once

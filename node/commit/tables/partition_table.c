@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "shuffle/wire/passed.h"
+#include "shuffle/wire/passed_position.h"
 
 enum {
     /* The most missing partitions that a reason for waiting lists by number. */

@@ -10,7 +10,7 @@
  *
  * If the worker of a partition is a pipe, the table also records the last epoch of input from which
  * output has been committed: the partition's *passed epoch*. No epoch lists it. Each node derives
- * it from the position of the pipe's source (shuffle/wire/passed.h), so it does not matter which
+ * it from the position of the pipe's source (shuffle/wire/passed_position.h), so it does not matter which
  * release leads. Nodes of release 0.4 drop it from their states, which makes it a lower bound. It
  * never exceeds the entry's epoch, so forgetting a partition resets it too. */
 #pragma once

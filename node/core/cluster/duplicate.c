@@ -34,7 +34,7 @@ static bool is_earlier_run(const struct node *n, const struct gossip_member *m)
 
 /* The lock on the data directory shows that an earlier run has ended, unless the whole disk was
  * cloned. A short silence is enough to rule that out, because the member is probed many times, both
- * directly and through the other members (gossip/early.h, gossip/suspects.h). */
+ * directly and through the other members (gossip/early_rounds.h, gossip/suspects.h). */
 static bool has_ended(const struct node *n, const struct gossip_member *m)
 {
     return gossip_early_silence_ms(&n->gossip, &m->id.addr) >=

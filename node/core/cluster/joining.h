@@ -6,7 +6,7 @@
  * which means that it knows of nobody who is missing:
  *
  * - Every name of a seed has been resolved.
- * - Every seed and every member has confirmed that it is in sync with this node (gossip/early.h).
+ * - Every seed and every member has confirmed that it is in sync with this node (gossip/early_rounds.h).
  *   Exceptions are members that have left, and the former addresses of nodes that have moved.
  * - At least `checkpoint.expect` nodes are live, and so are all voters that this node has stored.
  *

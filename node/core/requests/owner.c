@@ -4,7 +4,7 @@
 
 #include "node/monitor/answers/report_json.h"
 #include "shuffle/endpoint/open_send.h"
-#include "shuffle/endpoint/places.h"
+#include "shuffle/endpoint/placements.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/key_owners.h"
 

@@ -1,7 +1,7 @@
 /* Parsers of the values in scenario files. Each returns 0 or ERR_INVALID with a message. */
 #pragma once
 
-#include "base/edit.h"
+#include "base/edit_distance.h"
 #include "node/sim/scenario/scenario.h"
 
 /* Returns the index of `name` in a table of `count` rows, each of which begins with a name. If

@@ -1,4 +1,4 @@
-#include "base/edit.h"
+#include "base/edit_distance.h"
 #include "base/macros.h"
 #include "tests/cmocka.h"
 

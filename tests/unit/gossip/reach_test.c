@@ -1,5 +1,5 @@
 /* Whether others reach a node at the address that it advertises. */
-#include "gossip/reach.h"
+#include "gossip/reachability.h"
 #include "tests/cmocka.h"
 
 static const struct addr PEER = {.family = ADDR_IPV4, .port = 1};

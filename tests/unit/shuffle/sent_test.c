@@ -1,4 +1,4 @@
-#include "shuffle/link/sent.h"
+#include "shuffle/link/sent_frames.h"
 #include "tests/cmocka.h"
 
 /* An outbox with only the fields that are read: frames queued, and those of the

@@ -3,7 +3,7 @@
 #include "base/macros.h"
 #include "cli/common/cli.h"
 #include "gossip/wire/counters.h"
-#include "shuffle/wire/count.h"
+#include "shuffle/wire/drop_counters.h"
 #include "tests/cmocka.h"
 
 struct manual {

@@ -4,7 +4,7 @@
 #include "base/xmalloc.h"
 #include "node/commit/commit.h"
 #include "node/commit/learner/learner.h"
-#include "shuffle/wire/passed.h"
+#include "shuffle/wire/passed_position.h"
 #include "tests/cmocka.h"
 #include "tests/unit/node/commit/stored_file.h"
 

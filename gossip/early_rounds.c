@@ -1,4 +1,4 @@
-#include "gossip/early.h"
+#include "gossip/early_rounds.h"
 
 #include <string.h>
 

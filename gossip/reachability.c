@@ -1,4 +1,4 @@
-#include "gossip/reach.h"
+#include "gossip/reachability.h"
 
 enum {
     /* When this many Syns have been sent, both counts are halved, so that old losses fade. */

@@ -1,5 +1,5 @@
-/* Requests names for sources, and tracks what is committed under each name. See named.h. */
-#include "shuffle/endpoint/named.h"
+/* Requests names for sources, and tracks what is committed under each name. */
+#include "shuffle/endpoint/named_source.h"
 
 #include <assert.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "shuffle/link/sent.h"
+#include "shuffle/link/sent_frames.h"
 
 static const struct shuffle_sent_mark *mark_of(const struct shuffle_sent *sent, size_t i)
 {

@@ -1,4 +1,4 @@
-#include "base/edit.h"
+#include "base/edit_distance.h"
 
 #include <stdio.h>
 #include <string.h>

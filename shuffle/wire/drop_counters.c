@@ -1,4 +1,4 @@
-#include "shuffle/wire/count.h"
+#include "shuffle/wire/drop_counters.h"
 
 #include <assert.h>
 #include <stddef.h>

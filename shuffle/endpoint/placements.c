@@ -1,4 +1,4 @@
-#include "shuffle/endpoint/places.h"
+#include "shuffle/endpoint/placements.h"
 
 #include <stdlib.h>
 #include <string.h>

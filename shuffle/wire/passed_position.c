@@ -1,4 +1,4 @@
-#include "shuffle/wire/passed.h"
+#include "shuffle/wire/passed_position.h"
 
 #include "base/reader.h"
 #include "base/writer.h"
