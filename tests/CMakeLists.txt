@@ -1,6 +1,6 @@
 # One program of cmocka tests for each top-level folder, and one for simulated clusters.
-# The file unit/shuffle/pool_test.c is called shuffle_pool_test, as is its main() if it has one:
-#   shuffle_tests shuffle_pool_test
+# The file unit/shuffle/link/pool_test.c is called shuffle_link_pool_test, as is its main() if it has one:
+#   shuffle_tests shuffle_link_pool_test
 # runs the tests that it defines with TEST (cmocka.h).
 # Most tests have no use for cmocka's parameter `state`, so no warning asks for it.
 # Test code is compiled without optimization, which takes a fifth of the time.

@@ -1,5 +1,5 @@
 /* Frames and connections between nodes: docs/internals/wire.md, from "Frames" on. */
-#include "tests/unit/shuffle/pool_fixture.h"
+#include "tests/unit/shuffle/link/pool_fixture.h"
 
 #include "base/macros.h"
 

@@ -1,5 +1,5 @@
 /* Deadlines and backoff of connects, limits of connections and memory, and shutdown. */
-#include "tests/unit/shuffle/pool_fixture.h"
+#include "tests/unit/shuffle/link/pool_fixture.h"
 
 /* --- connecting --- */
 

@@ -1,6 +1,6 @@
 /* Encrypted connections between pools, and what they refuse. */
 #include "base/prng.h"
-#include "tests/unit/shuffle/pool_harness.h"
+#include "tests/unit/shuffle/link/pool_harness.h"
 
 #define KEY_A "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff"
 #define KEY_B "ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff"

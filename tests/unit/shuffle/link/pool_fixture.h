@@ -2,7 +2,7 @@
 #pragma once
 
 #include "tests/unit/shuffle/laminar_model.h"
-#include "tests/unit/shuffle/pool_harness.h"
+#include "tests/unit/shuffle/link/pool_harness.h"
 
 #include "shuffle/link/info.h"
 

@@ -1,6 +1,6 @@
 /* Links between Weft nodes: docs/internals/wire.md, "Greeting between Weft nodes", and
  * keepalive. */
-#include "tests/unit/shuffle/pool_fixture.h"
+#include "tests/unit/shuffle/link/pool_fixture.h"
 
 #include "base/macros.h"
 

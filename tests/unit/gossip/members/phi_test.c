@@ -1,5 +1,5 @@
 /* Phi of the accrual failure detector. The cases that need a member table
- * are in gossip_members_test.c. */
+ * are in states_test.c. */
 #include <math.h>
 
 #include "base/macros.h"

@@ -1,6 +1,6 @@
 /* Faults of a connection, by the peer or the system, at any moment
  * (docs/internals/wire.md, "Greeting between Weft nodes"). */
-#include "tests/unit/shuffle/pool_harness.h"
+#include "tests/unit/shuffle/link/pool_harness.h"
 
 #include "base/macros.h"
 #include "shuffle/link/info.h"
