@@ -2,6 +2,8 @@
 
 #include <assert.h>
 
+#include "base/macros.h"
+
 enum {
     RESERVE_SHARE = 32,
     RESERVE_MAX_BYTES = 2 * 1024 * 1024,
@@ -21,9 +23,7 @@ bool budget_can_spare(const struct budget *b, size_t bytes)
     size_t left = b->max_bytes - b->used_bytes;
     size_t reserve = b->max_bytes / RESERVE_SHARE;
 
-    if (reserve > RESERVE_MAX_BYTES) {
-        reserve = RESERVE_MAX_BYTES;
-    }
+    reserve = MIN(reserve, RESERVE_MAX_BYTES);
     return left >= reserve && bytes <= left - reserve;
 }
 

@@ -33,6 +33,14 @@ static inline void writer_put(struct writer *w, struct bytes b)
     }
 }
 
+/* Writes bytes, which must fit, and returns the copy. */
+static inline struct bytes writer_copy(struct writer *w, struct bytes b)
+{
+    writer_put(w, b);
+    assert(!w->failed);
+    return bytes_of(w->data + w->size - b.size, b.size);
+}
+
 static inline void writer_u8(struct writer *w, uint8_t value)
 {
     writer_put(w, bytes_of(&value, 1));

@@ -5,6 +5,7 @@
 
 #include "base/deadline.h"
 #include "base/hash.h"
+#include "base/macros.h"
 
 struct gossip_options gossip_options_default(uint64_t interval_ms)
 {
@@ -144,9 +145,7 @@ void gossip_update_clock(struct gossip *g, uint64_t now_ms)
     assert(now_ms >= g->members.now_ms);
     g->members.now_ms = now_ms;
     gossip_members_clear_cache(&g->members);
-    if (round_late_ms > g->counters.latest_round_ms) {
-        g->counters.latest_round_ms = round_late_ms;
-    }
+    g->counters.latest_round_ms = MAX(g->counters.latest_round_ms, round_late_ms);
     if (late_max_ms > 0 && now_ms > due_ms && now_ms - due_ms > late_max_ms) {
         gossip_paused(g, round_late_ms);
         gossip_failure_detector_discount_pause(

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
+#include "base/macros.h"
 #include "base/writer.h"
 
 void kv_state_init(struct kv_state *s, struct budget *budget, uint64_t seed)
@@ -414,9 +415,7 @@ int kv_state_receive(
 
 void kv_state_raise_max_version(struct kv_state *s, uint64_t max_version)
 {
-    if (max_version > s->max_version) {
-        s->max_version = max_version;
-    }
+    s->max_version = MAX(s->max_version, max_version);
 }
 
 bool kv_state_collect(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms)
@@ -424,9 +423,7 @@ bool kv_state_collect(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms)
     bool any = false;
 
     while (s->next_to_collect != NULL && now_ms - s->next_to_collect->status_ms >= grace_ms) {
-        if (s->next_to_collect->version > s->last_gc_version) {
-            s->last_gc_version = s->next_to_collect->version;
-        }
+        s->last_gc_version = MAX(s->last_gc_version, s->next_to_collect->version);
         remove_entry(s, s->next_to_collect);
         any = true;
     }

@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "base/frames/frame.h"
+#include "base/macros.h"
 
 #include <assert.h>
 
@@ -179,9 +180,7 @@ size_t outbox_gather(struct outbox *q, struct bytes pieces[], size_t pieces_max,
     while (b != NULL && count < pieces_max && bytes_max > 0) {
         struct bytes piece = block_bytes(b);
 
-        if (piece.size > bytes_max) {
-            piece.size = bytes_max;
-        }
+        piece.size = MIN(piece.size, bytes_max);
         bytes_max -= piece.size;
         pieces[count++] = piece;
         if (count < pieces_max && bytes_max > 0) {

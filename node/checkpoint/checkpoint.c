@@ -90,9 +90,7 @@ void checkpoint_restore(struct checkpoint *c, const struct checkpoint_decision *
             .leader = decision->leader,
             .generation = decision->generation};
 
-    if (decision->epoch > c->epoch) {
-        c->epoch = decision->epoch;
-    }
+    c->epoch = MAX(c->epoch, decision->epoch);
     if (decision->epoch > c->highest_acked.epoch) {
         /* The decision may have been stored without a reservation that covers it. */
         c->highest_acked.epoch = decision->epoch;
@@ -358,7 +356,7 @@ static uint64_t disk_refuse_us(const struct checkpoint *c)
     if (!checkpoint_leads(c) || c->lead.state != LEADER_IDLE) {
         return UINT64_MAX;
     }
-    return reservation_us < storing_us ? reservation_us : storing_us;
+    return MIN(reservation_us, storing_us);
 }
 
 /* Refuses the requests that have waited too long for the disk. It loops because a draining node
@@ -424,7 +422,7 @@ uint64_t checkpoint_deadline_us(const struct checkpoint *c)
     uint64_t first_us = UINT64_MAX;
 
     for (size_t i = 0; i < COUNT_OF(due_us); i++) {
-        first_us = due_us[i] < first_us ? due_us[i] : first_us;
+        first_us = MIN(due_us[i], first_us);
     }
     return first_us;
 }

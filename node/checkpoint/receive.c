@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/checkpoint/leader/leader.h"
 #include "node/checkpoint/leader/suspension.h"
@@ -410,9 +411,7 @@ void checkpoint_on_ack(struct checkpoint *c, uint64_t now_us, uint64_t from, uin
             /* A suspended LaminarDB member that acks our epoch has recovered. */
             checkpoint_suspension_readmit(c, peer);
         }
-        if (version > peer->ack_version) {
-            peer->ack_version = version;
-        }
+        peer->ack_version = MAX(peer->ack_version, version);
     }
     checkpoint_tick(c, now_us);
 }

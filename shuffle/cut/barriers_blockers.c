@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/cuts.h"
@@ -154,7 +155,7 @@ static void count_deliveries(const struct shuffle_sink *sink, struct backlog *ba
 
 static void add_backlog(struct description *desc, const char *stage, const struct backlog *backlog)
 {
-    char count[SHUFFLE_COUNT_BYTES];
+    char count[FORMAT_TEXT_BYTES];
 
     if (backlog->bytes >= 1 << 20) {
         add_blocker(desc, "the sink of %s has %" PRIu64 " MiB unread", stage, backlog->bytes >> 20);
@@ -165,8 +166,7 @@ static void add_backlog(struct description *desc, const char *stage, const struc
     }
     if (backlog->records > 0) {
         add_blocker(desc, "the sink of %s has %s %s still to arrive", stage,
-                shuffle_count_text(backlog->records, count),
-                shuffle_records_word(backlog->records));
+                format_count(backlog->records, count), shuffle_records_word(backlog->records));
     }
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/array.h"
+#include "base/text/format.h"
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/laminar_cut.h"
@@ -103,15 +104,15 @@ static void fail_cut(struct shuffle_streams *st, uint64_t cut_id, uint64_t peer,
 static bool reject_mark(struct shuffle_streams *st, struct shuffle_instream *in, uint64_t cut_id,
         uint64_t next, uint64_t found, const char *what)
 {
-    char marked[SHUFFLE_COUNT_BYTES];
-    char expected[SHUFFLE_COUNT_BYTES];
+    char marked[FORMAT_TEXT_BYTES];
+    char expected[FORMAT_TEXT_BYTES];
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
     (void)snprintf(text, sizeof(text),
             "source %" PRIu32 " of node %" PRIu64
             " placed the checkpoint after %s records of stage %s, but %s %s",
-            in->source.number, in->source.node, shuffle_count_text(next, marked), in->stage,
-            shuffle_count_text(found, expected), what);
+            in->source.number, in->source.node, format_count(next, marked), in->stage,
+            format_count(found, expected), what);
     fail_cut(st, cut_id, in->source.node, text);
     shuffle_instream_abort(st, in, text);
     return false;

@@ -114,8 +114,7 @@ static void demote_if_skipped(const struct shuffle_streams *st, struct demand *d
 
     if (skipped != NULL && skipped->code != SHUFFLE_WAIT_RESTING) {
         d->need = SOON;
-        d->interval_ms = d->interval_ms < SHUFFLE_DEFAULT_INTERVAL_MS ? d->interval_ms
-                                                                      : SHUFFLE_DEFAULT_INTERVAL_MS;
+        d->interval_ms = MIN(d->interval_ms, SHUFFLE_DEFAULT_INTERVAL_MS);
     }
 }
 
@@ -139,7 +138,7 @@ uint32_t shuffle_demand_interval_ms(
     if (longest_ms == 0) {
         return SHUFFLE_DEFAULT_INTERVAL_MS;
     }
-    return longest_ms < SHUFFLE_COMMIT_MAX_MS ? longest_ms : SHUFFLE_COMMIT_MAX_MS;
+    return MIN(longest_ms, SHUFFLE_COMMIT_MAX_MS);
 }
 
 /* A sink needs an epoch only when its sources are gone, so it has no reason to await its own

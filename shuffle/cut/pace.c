@@ -1,6 +1,7 @@
 /* The state machine that throttles slow exactly-once sinks. pace.h lists its states. */
 #include "shuffle/cut/pace.h"
 
+#include "base/macros.h"
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/own_mark.h"
 #include "shuffle/endpoint/sink.h"
@@ -69,10 +70,10 @@ static uint32_t find_interval_ms(const struct shuffle_sink *sink)
         if (!w->is_active && sink->workers->claims != NULL) {
             continue;
         }
-        longest_ms = wanted_ms > longest_ms ? wanted_ms : longest_ms;
+        longest_ms = MAX(wanted_ms, longest_ms);
         max_ms = w->is_active ? max_ms : SHUFFLE_DEFAULT_INTERVAL_MS;
     }
-    longest_ms = longest_ms < max_ms ? longest_ms : max_ms;
+    longest_ms = MIN(longest_ms, max_ms);
     return longest_ms == SHUFFLE_DEFAULT_INTERVAL_MS ? 0 : longest_ms;
 }
 
@@ -181,9 +182,7 @@ void shuffle_pace_on_any_echo(const struct shuffle_streams *st, struct shuffle_s
  * write, and for at least SHUFFLE_DEFAULT_INTERVAL_MS. */
 static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t for_ms = sink->pace.wrote_ms > SHUFFLE_DEFAULT_INTERVAL_MS
-                              ? sink->pace.wrote_ms
-                              : SHUFFLE_DEFAULT_INTERVAL_MS;
+    uint64_t for_ms = MAX(sink->pace.wrote_ms, SHUFFLE_DEFAULT_INTERVAL_MS);
 
     if (st->now_ms < sink->pace.since_ms + for_ms) {
         shuffle_streams_arm(st, sink->pace.since_ms + for_ms);

@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "base/text/format.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/programs.h"
 #include "shuffle/flow/send.h"
@@ -346,18 +347,18 @@ static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source 
     uint64_t most = source->peer_records;
     uint64_t least = min_own_frames(st->laminar, source, loss->unsent_frames);
     uint64_t acked = loss->unacked_frames < most ? most - loss->unacked_frames : 0;
-    char counts[3][SHUFFLE_COUNT_BYTES];
+    char counts[3][FORMAT_TEXT_BYTES];
     char known[SHUFFLE_MESSAGE_BYTES] = "";
     char sentence[2 * SHUFFLE_MESSAGE_BYTES];
 
     if (loss->unacked_frames != UINT64_MAX) {
         (void)snprintf(known, sizeof(known), "; its TCP stack had acknowledged %s of them",
-                shuffle_count_text(acked, counts[2]));
+                format_count(acked, counts[2]));
     }
     (void)snprintf(sentence, sizeof(sentence),
             "node %llu: %s: between %s and %s frames may be lost%s",
-            (unsigned long long)source->peer, text, shuffle_count_text(least, counts[0]),
-            shuffle_count_text(most, counts[1]), known);
+            (unsigned long long)source->peer, text, format_count(least, counts[0]),
+            format_count(most, counts[1]), known);
     fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, sentence);
 }
 
@@ -430,13 +431,12 @@ static size_t body_max(const struct shuffle_streams *st)
 static int refuse_long(const struct shuffle_streams *st,
         const struct shuffle_laminar_source *source, struct error *err)
 {
-    char number[SHUFFLE_COUNT_BYTES];
-    char most[SHUFFLE_COUNT_BYTES];
+    char number[FORMAT_TEXT_BYTES];
+    char most[FORMAT_TEXT_BYTES];
 
     return error_set(err, ERR_FULL,
             "record %s is longer than the %s bytes that shuffle.max_frame allows on this node",
-            shuffle_count_text(source->read_records + 1, number),
-            shuffle_count_text(body_max(st), most));
+            format_count(source->read_records + 1, number), format_count(body_max(st), most));
 }
 
 static int refuse_weft(uint64_t peer, struct error *err)

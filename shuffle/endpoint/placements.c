@@ -31,11 +31,9 @@ void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut
         at = &(*at)->next;
     }
     memcpy(placement->stage, p->stage.data, p->stage.size);
-    writer_put(&w, p->sinks.packed);
-    writer_put(&w, owners);
-    placement->sinks = (struct shuffle_wire_sinks){.epoch = p->sinks.epoch,
-            .packed = bytes_of(w.data, size),
-            .owners = bytes_of(w.data + size, owners.size)};
+    placement->sinks.epoch = p->sinks.epoch;
+    placement->sinks.packed = writer_copy(&w, p->sinks.packed);
+    placement->sinks.owners = writer_copy(&w, owners);
     if (*at != NULL) {
         placement->next = (*at)->next;
         free(*at);

@@ -4,7 +4,9 @@
 #include <assert.h>
 
 #include "base/hash.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
+#include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
@@ -14,7 +16,6 @@
 #include "shuffle/flow/window.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/endpoint/claims.h"
 
 enum {
     PART_SPARE_BYTES = 1024, /* spare room, in case a worker's part is above the average */
@@ -32,7 +33,7 @@ static uint64_t credit_limit(const struct shuffle_workers *all, uint64_t deliver
         uint64_t credit =
                 w->credit_limit > w->delivered_bytes ? w->credit_limit - w->delivered_bytes : 0;
 
-        least = credit < least ? credit : least;
+        least = MIN(credit, least);
     }
     return delivered_bytes + least;
 }
@@ -45,9 +46,7 @@ static uint32_t record_max(const struct shuffle_sink *sink)
     uint32_t least = UINT32_MAX;
 
     for (size_t i = 0; i < all->active_count; i++) {
-        if (all->active[i]->record_max < least) {
-            least = all->active[i]->record_max;
-        }
+        least = MIN(least, all->active[i]->record_max);
     }
     return sink->streams != NULL && least < sink->output.record_max ? sink->output.record_max
                                                                     : least;

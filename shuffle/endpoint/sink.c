@@ -7,6 +7,7 @@
 
 #include "base/list.h"
 #include "base/macros.h"
+#include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/placements.h"
@@ -308,15 +309,15 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 void shuffle_sink_declared_dead(
         struct shuffle_streams *st, struct shuffle_sink *sink, const char *fate)
 {
-    char acked[SHUFFLE_COUNT_BYTES];
-    char got[SHUFFLE_COUNT_BYTES];
+    char acked[FORMAT_TEXT_BYTES];
+    char got[FORMAT_TEXT_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(text, sizeof(text),
             "node %llu %s: its sink received %s records of %s and confirmed %s",
             (unsigned long long)st->options.id, fate,
-            shuffle_count_text(sink->output.delivered_records, got), sink->stage->name,
-            shuffle_count_text(sink->output.acked_records, acked));
+            format_count(sink->output.delivered_records, got), sink->stage->name,
+            format_count(sink->output.acked_records, acked));
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
@@ -349,13 +350,13 @@ static const char *loss_reason(const struct shuffle_instream *in)
 void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, const char *why)
 {
-    char count[SHUFFLE_COUNT_BYTES];
+    char count[FORMAT_TEXT_BYTES];
     char text[SHUFFLE_MESSAGE_BYTES];
 
     (void)snprintf(text, sizeof(text), "source %u of node %llu was lost after %s %s%s",
             in->source.number, (unsigned long long)in->source.node,
-            shuffle_count_text(in->received_records, count),
-            shuffle_records_word(in->received_records), why);
+            format_count(in->received_records, count), shuffle_records_word(in->received_records),
+            why);
     if (!shuffle_source_has_name(&in->source)) { /* a named source can be resumed */
         /* The run has failed, and must be able to end even if the cluster can no longer commit. */
         sink->may_lack_sources = false;

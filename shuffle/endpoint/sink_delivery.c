@@ -1,6 +1,7 @@
 /* Delivers records to a sink's client, and handles the client's acknowledgements. */
 #include <stdio.h>
 
+#include "base/macros.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/shares.h"
@@ -290,9 +291,7 @@ bool shuffle_sink_on_ack(struct shuffle_streams *st, struct shuffle_sink *sink, 
 bool shuffle_sink_granted(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_grant *grant)
 {
-    if (grant->limit > sink->output.credit_limit) {
-        sink->output.credit_limit = grant->limit;
-    }
+    sink->output.credit_limit = MAX(sink->output.credit_limit, grant->limit);
     sink->output.record_max = grant->record_max;
     return shuffle_sink_on_ack(st, sink, grant->taken);
 }

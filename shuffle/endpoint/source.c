@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/open_send.h"
@@ -189,8 +190,8 @@ static void fail_source(struct shuffle_streams *st, struct shuffle_source *sourc
 {
     bool is_all = culprit == NULL;
     uint64_t acked = is_all ? shuffle_source_confirmed_records(source) : confirmed_records(culprit);
-    char lost[SHUFFLE_COUNT_BYTES];
-    char all[SHUFFLE_COUNT_BYTES];
+    char lost[FORMAT_TEXT_BYTES];
+    char all[FORMAT_TEXT_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
     if (shuffle_source_is_lingering(source)) {
@@ -198,7 +199,7 @@ static void fail_source(struct shuffle_streams *st, struct shuffle_source *sourc
         return;
     }
     (void)snprintf(text, sizeof(text), "%s: %s of %s %s%s%s not confirmed", reason,
-            shuffle_count_text(records - acked, lost), shuffle_count_text(records, all),
+            format_count(records - acked, lost), format_count(records, all),
             shuffle_records_word(records), is_all ? " of " : "", is_all ? source->stage->name : "");
     end_source(st, source, &(struct failure){code, text, culprit});
 }

@@ -8,7 +8,9 @@
 #include <string.h>
 
 #include "base/list.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
+#include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/compat.h"
@@ -21,7 +23,6 @@
 #include "shuffle/state/marks.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/endpoint/claims.h"
 
 /* ---- attaching ---- */
 
@@ -369,18 +370,14 @@ static bool note_ack(struct shuffle_worker *worker, uint64_t records)
     if (records > worker->delivered_records) {
         return false;
     }
-    if (records > worker->acked_records) {
-        worker->acked_records = records;
-    }
+    worker->acked_records = MAX(worker->acked_records, records);
     return true;
 }
 
 static bool handle_grant(struct shuffle_streams *st, struct shuffle_worker *worker,
         const struct shuffle_wire_grant *grant)
 {
-    if (grant->limit > worker->credit_limit) {
-        worker->credit_limit = grant->limit;
-    }
+    worker->credit_limit = MAX(worker->credit_limit, grant->limit);
     if (!note_ack(worker, grant->taken)) {
         return false;
     }

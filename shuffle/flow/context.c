@@ -1,5 +1,6 @@
 #include "shuffle/flow/context.h"
 
+#include "base/macros.h"
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/programs.h"
 #include "shuffle/state/actions.h"
@@ -19,16 +20,12 @@ void shuffle_streams_request_turn(struct shuffle_streams *st)
 
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)
 {
-    if (at_ms < st->deadline_ms) {
-        st->deadline_ms = at_ms;
-    }
+    st->deadline_ms = MIN(st->deadline_ms, at_ms);
 }
 
 void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms)
 {
-    if (at_ms < st->turn_ms) {
-        st->turn_ms = at_ms;
-    }
+    st->turn_ms = MIN(st->turn_ms, at_ms);
 }
 
 void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used)

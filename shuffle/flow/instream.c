@@ -217,9 +217,7 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     uint64_t limit = in->acked_bytes + in->window_bytes;
 
-    if (limit > in->credit_limit) {
-        in->credit_limit = limit;
-    }
+    in->credit_limit = MAX(in->credit_limit, limit);
     in->is_grant_due = false;
     shuffle_instream_report(st, in, in->link);
 }

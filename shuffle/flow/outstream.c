@@ -551,9 +551,7 @@ void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream
         uint64_t for_ms = st->now_ms + 1 - out->no_credit_ms;
 
         stage->without_credit_ms += for_ms;
-        if (for_ms > stage->longest_without_credit_ms) {
-            stage->longest_without_credit_ms = for_ms;
-        }
+        stage->longest_without_credit_ms = MAX(stage->longest_without_credit_ms, for_ms);
         out->no_credit_ms = 0;
     }
     out->full = NULL;
@@ -598,7 +596,7 @@ bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle
 bool shuffle_outstream_make_room(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
-    size_t capacity = bytes > SHUFFLE_PACK_BYTES ? bytes : SHUFFLE_PACK_BYTES;
+    size_t capacity = MAX(bytes, SHUFFLE_PACK_BYTES);
 
     if (bytes > SHUFFLE_RECORD_COMMON_MAX) {
         return false;

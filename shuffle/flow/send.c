@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/state/actions.h"
@@ -121,9 +122,7 @@ static void notify_record_max(struct shuffle_streams *st, const struct shuffle_s
     };
 
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
-        if (source->streams[i]->record_max < grant.record_max) {
-            grant.record_max = source->streams[i]->record_max;
-        }
+        grant.record_max = MIN(grant.record_max, source->streams[i]->record_max);
     }
     if (grant.record_max > 0 || source->mode->always_grants) {
         shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT, &grant);
@@ -243,24 +242,6 @@ const char *shuffle_fail_text(enum shuffle_fail_code code)
     };
 
     return texts[code];
-}
-
-const char *shuffle_count_text(uint64_t count, char text[static SHUFFLE_COUNT_BYTES])
-{
-    char *at = text + SHUFFLE_COUNT_BYTES - 1;
-    unsigned digits = 0;
-
-    *at = '\0';
-    do {
-        if (digits > 0 && digits % 3 == 0) {
-            *--at = ',';
-        }
-        *--at = (char)('0' + count % 10);
-        count /= 10;
-        digits++;
-    } while (count > 0);
-    memmove(text, at, strlen(at) + 1);
-    return text;
 }
 
 const char *shuffle_records_word(uint64_t count)

@@ -7,7 +7,6 @@
 #include "shuffle/flow/context.h"
 
 enum {
-    SHUFFLE_COUNT_BYTES = 32,
     SHUFFLE_MESSAGE_BYTES = 256,
     SHUFFLE_CLIENT_SHARED = 1 << 30, /* client numbers from here on address shared sinks */
 };
@@ -64,9 +63,6 @@ void shuffle_notify_refused(
 
 /* Returns the default message for a FAIL code. */
 const char *shuffle_fail_text(enum shuffle_fail_code code);
-
-/* Formats a count with separators, such as "1,041". Returns `text`. */
-const char *shuffle_count_text(uint64_t count, char text[static SHUFFLE_COUNT_BYTES]);
 
 /* Returns "record" or "records", to match the count. */
 const char *shuffle_records_word(uint64_t count);

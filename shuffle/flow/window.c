@@ -68,7 +68,7 @@ uint32_t shuffle_window_record_max(
     if (sink == NULL) {
         return 0;
     }
-    return sink->output.record_max < st->record_max ? sink->output.record_max : st->record_max;
+    return MIN(sink->output.record_max, st->record_max);
 }
 
 void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in)
@@ -187,7 +187,7 @@ static size_t room_in(const struct block *tail)
     size_t room = block_room(tail);
     size_t left = tail->size < SHUFFLE_PACK_BYTES ? SHUFFLE_PACK_BYTES - tail->size : 0;
 
-    return room < left ? room : left;
+    return MIN(room, left);
 }
 
 static void add_block(struct shuffle_instream *in, struct block *block)

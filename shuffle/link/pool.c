@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/deadline.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/link/internal.h"
 
@@ -544,9 +545,7 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms)
 
 void shuffle_pool_arm(struct shuffle_pool *pool, uint64_t deadline_ms)
 {
-    if (deadline_ms < pool->deadline_ms) {
-        pool->deadline_ms = deadline_ms;
-    }
+    pool->deadline_ms = MIN(pool->deadline_ms, deadline_ms);
 }
 
 void shuffle_pool_tick(struct shuffle_pool *pool, uint64_t now_ms)

@@ -179,7 +179,7 @@ static enum shuffle_secure_status continue_handshake(
 {
     size_t wanted = s->is_initiator ? SECOND_BYTES : SHUFFLE_SECURE_FIRST_BYTES;
     size_t missing = wanted - s->greeting_bytes;
-    size_t bytes = missing < s->rest.size ? missing : s->rest.size;
+    size_t bytes = MIN(missing, s->rest.size);
     enum shuffle_secure_status status;
 
     if (bytes > 0) {
@@ -215,7 +215,7 @@ static size_t message_bytes(struct bytes input)
 /* Appends up to `bytes` of the input to the incomplete message. */
 static void add_to_partial(struct shuffle_secure *s, size_t bytes)
 {
-    bytes = bytes < s->rest.size ? bytes : s->rest.size;
+    bytes = MIN(bytes, s->rest.size);
     block_append(s->partial, bytes_of(s->rest.data, bytes));
     s->rest = bytes_skip(s->rest, bytes);
 }

@@ -192,9 +192,7 @@ static bool grows_too_slowly(const struct shuffle_pool *pool, struct shuffle_lin
             pool->now_ms - sample->at_ms < SHUFFLE_UNFINISHED_MAX_MS) {
         return false;
     }
-    if (least < SHUFFLE_UNFINISHED_MIN_BYTES) {
-        least = SHUFFLE_UNFINISHED_MIN_BYTES;
-    }
+    least = MAX(least, SHUFFLE_UNFINISHED_MIN_BYTES);
     if (sample->frames_in == link->count.frames_in && held - sample->held_bytes < least) {
         return true;
     }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/sort.h"
 #include "base/xmalloc.h"
 
@@ -47,10 +48,7 @@ struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, ui
     if (known != NULL) {
         return known;
     }
-    if (m->count == m->capacity) {
-        m->capacity = m->capacity == 0 ? 16 : m->capacity * 2;
-        m->items = xrealloc(m->items, m->capacity * sizeof(*m->items));
-    }
+    m->items = array_grow(m->items, m->count, sizeof(*m->items));
     memmove(m->items + at + 1, m->items + at, (m->count - at) * sizeof(*m->items));
     m->items[at] = (struct shuffle_member_entry){.facts = {.id = id}};
     m->count++;
@@ -72,15 +70,6 @@ static size_t texts_bytes(const struct shuffle_member *member)
     return bytes;
 }
 
-static struct bytes copy_bytes(struct writer *w, struct bytes b)
-{
-    size_t at = w->size;
-
-    writer_put(w, b);
-    assert(!w->failed);
-    return bytes_of(w->data + at, b.size);
-}
-
 /* Makes a deep copy of the facts, with all arrays and strings in a single allocation. */
 static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_member *member)
 {
@@ -100,12 +89,12 @@ static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_
     }
     for (size_t i = 0; i < member->sinks_count; i++) {
         sinks[i] = member->sinks[i];
-        sinks[i].stage = copy_bytes(&w, member->sinks[i].stage);
+        sinks[i].stage = writer_copy(&w, member->sinks[i].stage);
     }
     for (size_t i = 0; i < member->placements_count; i++) {
         placements[i] = member->placements[i];
-        placements[i].stage = copy_bytes(&w, member->placements[i].stage);
-        placements[i].sinks.packed = copy_bytes(&w, member->placements[i].sinks.packed);
+        placements[i].stage = writer_copy(&w, member->placements[i].stage);
+        placements[i].sinks.packed = writer_copy(&w, member->placements[i].sinks.packed);
     }
     entry->memory = memory;
     entry->facts = *member;

@@ -103,7 +103,6 @@ struct shuffle_member_entry {
 struct shuffle_members {
     struct shuffle_member_entry *items;
     size_t count;
-    size_t capacity;
 };
 
 void shuffle_members_close(struct shuffle_members *m);

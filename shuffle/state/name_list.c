@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/xmalloc.h"
 #include "shuffle/state/member_table.h"
 
@@ -38,14 +39,6 @@ const struct shuffle_name *shuffle_names_find(
     return NULL;
 }
 
-static struct bytes put_copy(struct writer *w, struct bytes bytes)
-{
-    const uint8_t *start = w->data + w->size;
-
-    writer_put(w, bytes);
-    return bytes_of(start, bytes.size);
-}
-
 /* One allocation holds the stage, the name and the position, in this order. */
 static struct shuffle_name copy_of(const struct shuffle_name *name)
 {
@@ -53,9 +46,9 @@ static struct shuffle_name copy_of(const struct shuffle_name *name)
     size_t size = name->stage.size + name->name.size + name->position.size + 1;
     struct writer w = writer_of(xmalloc(size), size);
 
-    copy.stage = put_copy(&w, name->stage);
-    copy.name = put_copy(&w, name->name);
-    copy.position = put_copy(&w, name->position);
+    copy.stage = writer_copy(&w, name->stage);
+    copy.name = writer_copy(&w, name->name);
+    copy.position = writer_copy(&w, name->position);
     return copy;
 }
 
@@ -64,24 +57,14 @@ static void free_bytes(const struct shuffle_name *name)
     free((void *)(uintptr_t)name->stage.data);
 }
 
-/* Appends an item. The array is reallocated whenever its length reaches a power of two. */
-static struct shuffle_name *append_name(struct shuffle_names *names)
-{
-    if ((names->count & (names->count - 1)) == 0) {
-        size_t most = names->count == 0 ? 1 : 2 * names->count;
-
-        names->items = xrealloc(names->items, most * sizeof(*names->items));
-    }
-    return &names->items[names->count++];
-}
-
 void shuffle_names_set(struct shuffle_names *names, const struct shuffle_name *name)
 {
     const struct shuffle_name copy = copy_of(name);
     const struct shuffle_name *known = shuffle_names_find(names, name->stage, name->name);
 
     if (known == NULL) {
-        *append_name(names) = copy;
+        names->items = array_grow(names->items, names->count, sizeof(copy));
+        names->items[names->count++] = copy;
     } else {
         free_bytes(known);
         names->items[known - names->items] = copy;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/xmalloc.h"
 #include "shuffle/wire/released_texts.h"
 
@@ -23,10 +24,7 @@ void stage_reasons_copy(struct stage_reasons *list, const struct stage_reason *i
     if (!stage_set_add(&list->stages, item->stage)) {
         return;
     }
-    if (list->count == list->capacity) {
-        list->capacity = 2 * list->capacity + 8;
-        list->items = xrealloc(list->items, list->capacity * sizeof(*list->items));
-    }
+    list->items = array_grow(list->items, list->count, sizeof(*list->items));
     if (reason.code == SHUFFLE_REASON_UNKNOWN) {
         reason = shuffle_released_wait(text);
     }

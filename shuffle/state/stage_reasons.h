@@ -22,7 +22,6 @@ struct stage_reason {
 struct stage_reasons {
     struct stage_reason *items; /* The list owns the bytes that its items point to. */
     size_t count;
-    size_t capacity;
     struct stage_set stages; /* The stages of `items`, in the same order. */
 };
 

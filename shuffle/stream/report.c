@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "base/macros.h"
+#include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/workers.h"
@@ -13,7 +15,6 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/key_owners.h"
-#include "shuffle/endpoint/claims.h"
 
 static int compare_names(const void *a, const void *b)
 {
@@ -73,9 +74,7 @@ static void add_source(const struct shuffle_streams *st, const struct shuffle_so
         }
         info->waiting_bytes += shuffle_outstream_waiting_bytes(out);
         info->without_credit_ms += waits_ms;
-        if (waits_ms > info->longest_without_credit_ms) {
-            info->longest_without_credit_ms = waits_ms;
-        }
+        info->longest_without_credit_ms = MAX(info->longest_without_credit_ms, waits_ms);
     }
 }
 

@@ -24,7 +24,7 @@ ARROWS = {
     "gossip": ["gossip/members"],
     "shuffle/wire": ["base/frames"],
     "shuffle/state": ["shuffle/wire"],
-    "shuffle/flow": ["shuffle/state"],
+    "shuffle/flow": ["base/text", "shuffle/state"],
     "shuffle/endpoint": ["shuffle/flow"],
     "shuffle/cut": ["shuffle/endpoint"],
     "shuffle/stream": ["shuffle/cut"],

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "base/writer.h"
 #include "base/xmalloc.h"
 #include "node/checkpoint/leader/rotation.h"
@@ -442,9 +443,7 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
     va_list args;
 
     assert(lead->state != LEADER_IDLE);
-    if (failed_count > CHECKPOINT_NAMED_MAX) {
-        failed_count = CHECKPOINT_NAMED_MAX;
-    }
+    failed_count = MIN(failed_count, CHECKPOINT_NAMED_MAX);
     va_start(args, format);
     checkpoint_reason_add_list(reason, format, args);
     va_end(args);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/checkpoint/participant/inquiry.h"
 #include "node/checkpoint/participant/requests.h"
@@ -30,7 +31,7 @@ struct checkpoint_entry *checkpoint_participant_entry(struct checkpoint *c)
 
 static size_t copy_ids(uint64_t to[static CHECKPOINT_NAMED_MAX], const uint64_t *from, size_t count)
 {
-    size_t named = count < CHECKPOINT_NAMED_MAX ? count : CHECKPOINT_NAMED_MAX;
+    size_t named = MIN(count, CHECKPOINT_NAMED_MAX);
 
     if (named > 0) {
         memcpy(to, from, named * sizeof(*to));
@@ -70,9 +71,7 @@ static void start_cut(
                         ? p->attempt.checkpoint_id
                         : checkpoint_attempt_cut_id(p->attempt.leader, p->attempt.generation,
                                   p->attempt.epoch, p->attempt.attempt);
-    if (p->attempt.left_ms > left_max_ms) {
-        p->attempt.left_ms = left_max_ms;
-    }
+    p->attempt.left_ms = MIN(p->attempt.left_ms, left_max_ms);
     outcome_ms = p->attempt.left_ms;
     if (!p->attempt.is_weft && outcome_ms < CHECKPOINT_LAMINAR_MS) {
         outcome_ms = CHECKPOINT_LAMINAR_MS;

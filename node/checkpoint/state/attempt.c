@@ -63,8 +63,7 @@ void checkpoint_attempt_copy(
     rotate = (void *)(w.data + w.size);
     writer_put(&w, bytes_of(prepare->rotate, copy.rotate_count * sizeof(*rotate)));
     for (size_t i = 0; i < copy.rotate_count; i++) {
-        rotate[i].data = w.data + w.size;
-        writer_put(&w, prepare->rotate[i]);
+        rotate[i] = writer_copy(&w, prepare->rotate[i]);
     }
     copy.rotate = rotate;
     assert(!w.failed);

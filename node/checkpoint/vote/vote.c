@@ -1,5 +1,6 @@
 #include "node/checkpoint/vote/vote.h"
 
+#include "base/macros.h"
 #include "node/checkpoint/leader/leader.h"
 #include "node/checkpoint/participant/participant.h"
 #include "node/checkpoint/vote/reservation.h"
@@ -156,9 +157,7 @@ void checkpoint_vote_on_cut(struct checkpoint *c, uint64_t now_us, uint64_t cut_
             c->participant.cut_id == cut_id) {
         struct checkpoint_entry *entry = checkpoint_participant_entry(c);
 
-        if (parked_bytes > entry->parked_bytes) {
-            entry->parked_bytes = parked_bytes;
-        }
+        entry->parked_bytes = MAX(entry->parked_bytes, parked_bytes);
         take_event(c, now_us, event, peer, text);
     }
 }

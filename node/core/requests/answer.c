@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
-#include "shuffle/flow/send.h"
 
 enum {
     PIECE_BYTES = 512 * 1024, /* A long answer is split into frames of this size. */
@@ -86,9 +86,9 @@ void node_refuse_request(
 bool node_admit_long_lived(struct node *n, uint32_t client, enum local_wait wait, struct error *why)
 {
     bool has_slot = local_has_long_lived_slot(&n->local, client, wait);
-    char limit[SHUFFLE_COUNT_BYTES];
+    char limit[FORMAT_TEXT_BYTES];
 
-    (void)shuffle_count_text(LOCAL_LONG_LIVED_MAX, limit);
+    (void)format_count(LOCAL_LONG_LIVED_MAX, limit);
     if (!has_slot) {
         (void)error_set(why, ERR_FULL,
                 "this node is at its limit of %s attached programs; stop one first", limit);
