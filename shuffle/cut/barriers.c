@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/sort.h"
 #include "base/xmalloc.h"
@@ -67,7 +68,7 @@ static void emit(
             .event = event,
             .peer = peer};
 
-    shuffle_actions_push_text(&st->actions, &action, text);
+    shuffle_actions_push(&st->actions, &action, bytes_of(text, strlen(text) + 1));
 }
 
 void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
@@ -243,7 +244,7 @@ static void send_barrier(struct shuffle_streams *st, const struct shuffle_barrie
             .barrier = {.cut_id = peer->speaks_weft ? cut->cut_id : cut->announced,
                     .epoch = cut->epoch}};
 
-    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    shuffle_streams_emit(st, &action);
 }
 
 /* Sends our due Barriers. Each must follow all our MARKs to the same node. */

@@ -147,9 +147,8 @@ bool shuffle_blocked_has_stage_in_cut(const struct shuffle_streams *st)
 void shuffle_blocked_report(struct shuffle_streams *st)
 {
     st->commit->reported_ms = st->now_ms;
-    shuffle_actions_push(&st->actions,
-            &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_BLOCKED},
-            bytes_of(NULL, 0));
+    shuffle_streams_emit(
+            st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_COMMIT_BLOCKED});
 }
 
 /* The list is also rebuilt while a cut is running, because a stream may lose its connection during

@@ -51,7 +51,7 @@ static void report_cut_written(struct shuffle_streams *st)
             .stream_checksum = st->commit->stream_checksum};
 
     st->commit->cut.phase = SHUFFLE_PHASE_WRITTEN;
-    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    shuffle_streams_emit(st, &action);
 }
 
 /* Tells the node that the running cut, if there is one, has failed. `blocked` holds the reasons. */
@@ -63,7 +63,7 @@ static void fail_cut(struct shuffle_streams *st)
     if (shuffle_cut_is_running(&st->commit->cut)) {
         st->commit->cut.phase = SHUFFLE_PHASE_FAILED;
         st->commit->reported_ms = st->now_ms;
-        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+        shuffle_streams_emit(st, &action);
     }
 }
 

@@ -50,7 +50,7 @@ struct shuffle_cut {
     uint64_t cut_id; /* identifies the cut in its marks; 0 if there is no cut */
     uint64_t announced; /* the number by which LaminarDB members know the cut */
     uint64_t epoch; /* this field and the next three remain set after the cut has ended */
-    /* The stages that get a new placement; their reasons are empty. */
+    /* The stages that get a new placement. */
     struct stage_set moved_stages;
     struct stage_set skipped_stages; /* the stages that this cut leaves out */
     struct stage_set only_stages; /* unless this is empty, the cut leaves out all others too */

@@ -36,7 +36,7 @@ static void set_held(struct shuffle_streams *st, struct shuffle_laminar_link *li
             .type = SHUFFLE_STREAMS_LINK_HOLD, .link = link->link, .is_paused = on};
 
     if (link->has_barrier != on && link->link != 0) {
-        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+        shuffle_streams_emit(st, &action);
     }
     link->has_barrier = on;
 }

@@ -29,9 +29,8 @@ enum {
 
 static void publish_claims(struct shuffle_streams *st)
 {
-    shuffle_actions_push(&st->actions,
-            &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_PUBLISH_SINKS},
-            bytes_of(NULL, 0));
+    shuffle_streams_emit(
+            st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_PUBLISH_SINKS});
 }
 
 static struct shuffle_partition claim_of(

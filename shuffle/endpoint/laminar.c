@@ -131,7 +131,7 @@ static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *lamin
 
     if (laminar->is_paused != paused) {
         laminar->is_paused = paused;
-        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+        shuffle_streams_emit(st, &action);
     }
 }
 
@@ -224,7 +224,6 @@ static void next_record(struct shuffle_laminar_source *source)
     bool is_there = shuffle_records_next(&records, &record);
 
     assert(is_there && record.whole.size == block->size);
-    (void)is_there;
     source->offered = block;
     source->offered_bytes = block->size;
     source->offered_peer = record.peer;
@@ -240,7 +239,7 @@ static void request_flush(struct shuffle_streams *st, struct shuffle_laminar_sou
 
     source->awaits_result = true;
     source->is_flushing = true;
-    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    shuffle_streams_emit(st, &action);
 }
 
 /* Offers the first record to the node, possibly for a second time. A record for another peer waits
@@ -260,7 +259,7 @@ static void offer_record(struct shuffle_streams *st, struct shuffle_laminar_sour
     }
     source->awaits_result = true;
     source->is_flushing = false;
-    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    shuffle_streams_emit(st, &action);
 }
 
 bool shuffle_laminar_fill_offer(

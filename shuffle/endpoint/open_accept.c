@@ -330,7 +330,6 @@ void shuffle_open_accept_resume(struct shuffle_streams *st)
         bool is_ok = shuffle_wire_decode(SHUFFLE_TAG_OPEN, block_bytes(kept->payload), &open);
 
         assert(is_ok); /* The frame was validated when it arrived. */
-        (void)is_ok;
         handle_open(st, kept->link, kept->peer, &open, block_bytes(kept->payload));
     }
     shuffle_open_accept_close(&before);

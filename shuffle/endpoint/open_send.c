@@ -480,7 +480,7 @@ static void want_links(struct shuffle_streams *st, const struct shuffle_wire_sin
         const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, action.peer);
 
         if (entry != NULL && entry->link == 0) {
-            shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+            shuffle_streams_emit(st, &action);
         }
     }
 }
@@ -686,9 +686,6 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
     if (!shuffle_source_is_established(source)) {
         if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) {
             keep_hint(source, &opened->sinks);
-            shuffle_open_send_withdraw(
-                    st, source, node, "node %llu is using a different set of sinks", node);
-            return;
         }
         if (opened->code != SHUFFLE_OPENED_FORMAT) {
             shuffle_open_send_withdraw(st, source, node, "node %llu %s%s", node, why[opened->code],

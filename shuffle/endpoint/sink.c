@@ -37,7 +37,7 @@ static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink 
     struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PUBLISH_SINKS};
 
     if (sink->format != SHUFFLE_FORMAT_LAMINAR) {
-        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+        shuffle_streams_emit(st, &action);
     }
 }
 

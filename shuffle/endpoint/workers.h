@@ -59,7 +59,7 @@ struct shuffle_worker {
     size_t slots_count;
     uint64_t delivered_records;
     uint64_t delivered_bytes;
-    uint64_t acked_records; /* the sink's records in fully acknowledged spans */
+    uint64_t acked_records;
     uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max;
     uint32_t interval_ms; /* the commit interval in its latest GRANT */

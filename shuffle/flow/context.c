@@ -34,7 +34,7 @@ void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is
             .type = SHUFFLE_STREAMS_LINK_USED, .link = link, .is_used = is_used};
 
     if (link != 0 && link < SHUFFLE_LINK_SELF_BACK) {
-        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+        shuffle_streams_emit(st, &action);
     }
 }
 

@@ -128,6 +128,13 @@ struct shuffle_streams {
  * programs due. */
 void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms);
 
+/* Queues an action that has no variable-length data. */
+static inline void shuffle_streams_emit(
+        struct shuffle_streams *st, const struct shuffle_streams_action *action)
+{
+    shuffle_actions_push(&st->actions, action, bytes_of(NULL, 0));
+}
+
 /* Requests another turn, in which all programs are due, before the node waits for input. */
 void shuffle_streams_request_turn(struct shuffle_streams *st);
 

@@ -126,7 +126,8 @@ struct shuffle_instream *shuffle_instream_new(
 
 /* ---- records ---- */
 
-void shuffle_instream_settle(struct shuffle_instream *in)
+/* Enters DRAINED if all records before the end have arrived. */
+static void settle(struct shuffle_instream *in)
 {
     shuffle_sink_wake_stream(in);
     if (in->state == SHUFFLE_IN_OPEN && in->has_end && in->received_records == in->total_records) {
@@ -167,7 +168,7 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
         shuffle_instream_lose(st, in);
         return false;
     }
-    shuffle_instream_settle(in);
+    settle(in);
     return !intake.records.failed && !intake.is_out_of_memory &&
            (intake.count == 1 || length <= SHUFFLE_DATA_FRAME_MAX);
 }
@@ -182,7 +183,6 @@ void shuffle_instream_block(
     if (in->format != shuffle_window_format(in) || block->owners > 1) {
         is_ok = shuffle_instream_data(st, in, &data);
         assert(is_ok);
-        (void)is_ok;
         block_free(block);
         return;
     }
@@ -193,7 +193,7 @@ void shuffle_instream_block(
     in->got_data = true;
     block_charge(block, &st->window_budget);
     shuffle_window_push(in, block);
-    shuffle_instream_settle(in);
+    settle(in);
 }
 
 /* ---- acks and credit ---- */
@@ -316,7 +316,7 @@ void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records)
 {
     in->has_end = true;
     in->total_records = records;
-    shuffle_instream_settle(in);
+    settle(in);
 }
 
 void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,

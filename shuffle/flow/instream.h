@@ -130,9 +130,6 @@ void shuffle_instream_block(
 bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_need *need);
 
-/* Enters DRAINED if all records before the end have arrived. */
-void shuffle_instream_settle(struct shuffle_instream *in);
-
 /* Stores the CSV header of the stream's records, unless it has one or the header is too long. */
 void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header);
 

@@ -239,7 +239,7 @@ bool shuffle_outstream_resume(
         if (action.block == NULL) {
             return false;
         }
-        shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+        shuffle_streams_emit(st, &action);
     }
     return true;
 }
@@ -360,7 +360,7 @@ void shuffle_outstream_open(struct shuffle_streams *st, struct shuffle_outstream
 
     assert(out->state == SHUFFLE_OUT_WANTED);
     if (link == 0) {
-        shuffle_actions_push(&st->actions, &want, bytes_of(NULL, 0));
+        shuffle_streams_emit(st, &want);
         return;
     }
     set_link(st, out, link, SHUFFLE_OUT_OPENING);
@@ -528,7 +528,7 @@ static void send_records(
     if (out->link != SHUFFLE_LINK_SELF || out->source->mode->retains_records) {
         keep_sent(st, out, block, first);
     }
-    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    shuffle_streams_emit(st, &action);
 }
 
 void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out)
@@ -630,7 +630,8 @@ void shuffle_outstream_add_large(
     shuffle_outstream_pump(st, out);
 }
 
-void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstream *out)
+/* Sends the full block and the partly filled one, as far as credit allows. */
+static void flush(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     size_t bytes = filling_bytes(out);
 
@@ -680,7 +681,7 @@ void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_sour
             shuffle_streams_arm_turn(st, due_ms);
             continue;
         }
-        shuffle_outstream_flush(st, out);
+        flush(st, out);
         if (out->filling == NULL && out->full == NULL) {
             remove_unsent(out);
         }
@@ -735,7 +736,7 @@ void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream
         enum shuffle_fail_code code, const char *text)
 {
     if (out->state == SHUFFLE_OUT_OPEN) {
-        shuffle_outstream_flush(st, out);
+        flush(st, out);
     }
     if (out->state == SHUFFLE_OUT_OPENING || out->state == SHUFFLE_OUT_OPEN) {
         shuffle_send_fail(st, out->link, out->number, out->acked_records, code, text);

@@ -167,9 +167,6 @@ void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_
  * nothing could exhaust our memory. */
 void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the full block and the partly filled one, as far as credit allows. */
-void shuffle_outstream_flush(struct shuffle_streams *st, struct shuffle_outstream *out);
-
 /* Flushes all streams of the source that have records to send. A partly filled block may keep
  * filling for up to SHUFFLE_FILLING_MS while a source with several sinks has more input, and for up
  * to SHUFFLE_AWAIT_CUT_MS while a cut is expected. */

@@ -202,7 +202,7 @@ void shuffle_notify_records(
     block_prepend(block, writer_bytes(&w));
     block_frame(block, SHUFFLE_TAG_DATA);
     action.block = block;
-    shuffle_actions_push(&st->actions, &action, bytes_of(NULL, 0));
+    shuffle_streams_emit(st, &action);
 }
 
 void shuffle_notify_read(struct shuffle_streams *st, uint32_t client, bool on)

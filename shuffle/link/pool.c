@@ -599,8 +599,7 @@ uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t id)
 static void check_link(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     bool may_write = link->outgoing || link->dialect == SHUFFLE_WEFT_DIALECT;
-    const struct shuffle_peer *peer =
-            link->peer == 0 ? NULL : shuffle_peers_find(&pool->peers, link->peer);
+    const struct shuffle_peer *peer = shuffle_link_peer(pool, link);
 
     assert(may_write || outbox_is_empty(&link->out));
     assert(link->outgoing || link->peer == 0 || peer != NULL);

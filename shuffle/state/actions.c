@@ -31,12 +31,6 @@ void shuffle_actions_push(
     *(struct item *)actions_push(q) = (struct item){.action = *action, .copied = copied};
 }
 
-void shuffle_actions_push_text(
-        struct actions *q, const struct shuffle_streams_action *action, const char *text)
-{
-    shuffle_actions_push(q, action, bytes_of(text, strlen(text) + 1));
-}
-
 /* Points all variable-length fields of the action into the copied data. Only the fields that belong
  * to the action's type are meaningful. */
 static void point_at_copy(struct shuffle_streams_action *action, struct bytes copied)

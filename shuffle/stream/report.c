@@ -104,10 +104,7 @@ static const char *mode_name(const struct shuffle_stage *stage)
             s = s->next_of_stage) {
         mode = shuffle_source_is_established(s) ? s->mode : NULL;
     }
-    if (mode == NULL) {
-        return "";
-    }
-    return mode->is_exactly_once ? "exactly-once" : "at-most-once";
+    return mode == NULL ? "" : mode->name;
 }
 
 static void add_partitions(const struct shuffle_streams *st, struct shuffle_stage_info *info)

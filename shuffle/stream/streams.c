@@ -293,7 +293,6 @@ static void deliver_to_self(struct shuffle_streams *st, const struct shuffle_str
         is_ok = receive_for_source(st, SHUFFLE_LINK_SELF, action->tag, payload);
     }
     assert(is_ok);
-    (void)is_ok;
 }
 
 /* ---- turns and time ---- */

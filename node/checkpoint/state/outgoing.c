@@ -76,7 +76,6 @@ void checkpoint_log(struct checkpoint *c, bool is_warning, const char *format, .
 static void must_fit(int code)
 {
     assert(code == 0);
-    (void)code;
 }
 
 /* The leader has checked the size of a Prepare or Commit before it began them. The list of missing
