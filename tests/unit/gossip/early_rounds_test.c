@@ -61,86 +61,80 @@ static size_t count_early_syns(struct world *w, struct gossip *g, bool keeps_cha
     return count;
 }
 
-TEST(series_to_silent_peers_ends_within_an_interval)
+CUT_WORLD_TEST(series_to_silent_peers_ends_within_an_interval)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = add_node_among(&w, 3);
+    struct world *w = *state;
+    struct gossip *g = add_node_among(w, 3);
     unsigned sent = g->reach.sent;
 
-    gossip_early_start(g, w.now_ms, GOSSIP_AUDIENCE_LIVE);
-    assert_int_equal(gossip_deadline_ms(g), w.now_ms);
-    assert_int_equal(count_early_syns(&w, g, false), 2 * GOSSIP_EARLY_ROUNDS);
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE);
+    assert_int_equal(gossip_deadline_ms(g), w->now_ms);
+    assert_int_equal(count_early_syns(w, g, false), 2 * GOSSIP_EARLY_ROUNDS);
     assert_int_equal(gossip_deadline_ms(g), g->next_round_ms);
     assert_int_equal(g->reach.sent, sent);
-    world_close(&w);
 }
 
-TEST(silence_does_not_count_while_no_peer_answers)
+CUT_WORLD_TEST(silence_does_not_count_while_no_peer_answers)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = add_node_among(&w, 3);
+    struct world *w = *state;
+    struct gossip *g = add_node_among(w, 3);
 
-    gossip_early_start(g, w.now_ms, GOSSIP_AUDIENCE_LIVE);
-    assert_true(count_early_syns(&w, g, false) > 0);
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE);
+    assert_true(count_early_syns(w, g, false) > 0);
     assert_int_equal(gossip_early_silence_ms(g, &g->members.list[1]->id.addr), 0);
-    world_close(&w);
 }
 
-TEST(constant_changes_are_limited_by_the_token_bucket)
+CUT_WORLD_TEST(constant_changes_are_limited_by_the_token_bucket)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = add_node_among(&w, 9);
+    struct world *w = *state;
+    struct gossip *g = add_node_among(w, 9);
 
-    assert_int_equal(count_early_syns(&w, g, true), 8 * (INTERVAL_MS / 4));
+    assert_int_equal(count_early_syns(w, g, true), 8 * (INTERVAL_MS / 4));
     for (int round = 0; round < 3; round++) {
         size_t count;
 
-        tick(&w, g, g->next_round_ms);
-        count = count_early_syns(&w, g, true);
+        tick(w, g, g->next_round_ms);
+        count = count_early_syns(w, g, true);
         assert_true(round == 0 || count <= GOSSIP_EARLY_REFILL_SYNS);
     }
-    world_close(&w);
 }
 
-TEST(large_cluster_has_no_early_rounds)
+CUT_WORLD_TEST(large_cluster_has_no_early_rounds)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = add_node_among(&w, GOSSIP_EARLY_PEERS_MAX + 1);
+    struct world *w = *state;
+    struct gossip *g = add_node_among(w, GOSSIP_EARLY_PEERS_MAX + 1);
 
-    assert_int_equal(count_early_syns(&w, g, true), 0);
-    world_close(&w);
+    assert_int_equal(count_early_syns(w, g, true), 0);
 }
 
-TEST(members_that_a_stranger_mentions_get_no_early_syns)
+CUT_WORLD_TEST(members_that_a_stranger_mentions_get_no_early_syns)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = add_node(&w, 1);
+    struct world *w = *state;
+    struct gossip *g = add_node(w, 1);
 
-    tick(&w, g, w.now_ms);
-    receive_heartbeats(&w, g, 20, 1);
+    tick(w, g, w->now_ms);
+    receive_heartbeats(w, g, 20, 1);
     assert_int_equal(g->members.count, 20);
-    gossip_early_start(g, w.now_ms, GOSSIP_AUDIENCE_ALL);
-    assert_int_equal(count_early_syns(&w, g, false), 0);
-    world_close(&w);
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_ALL);
+    assert_int_equal(count_early_syns(w, g, false), 0);
 }
 
-TEST(unknown_seed_is_asked_less_and_less_often)
+CUT_WORLD_TEST(unknown_seed_is_asked_less_and_less_often)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = add_node(&w, 1);
+    struct world *w = *state;
+    struct gossip *g = add_node(w, 1);
     struct addr seed = addr_ipv4(10, 0, 0, 2, 7741);
 
     gossip_seeds(g, &seed, 1);
-    tick(&w, g, w.now_ms);
-    gossip_early_start(g, w.now_ms, GOSSIP_AUDIENCE_ALL);
-    assert_int_equal(count_early_syns(&w, g, false), 6);
-    world_close(&w);
+    tick(w, g, w->now_ms);
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_ALL);
+    assert_int_equal(count_early_syns(w, g, false), 6);
 }
 
-TEST(member_is_live_with_its_own_third_heartbeat_but_not_with_a_relayed_one)
+CUT_WORLD_TEST(member_is_live_with_its_own_third_heartbeat_but_not_with_a_relayed_one)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = add_node(&w, 1);
+    struct world *w = *state;
+    struct gossip *g = add_node(w, 1);
 
     for (uint64_t heartbeat = 1; heartbeat <= 3; heartbeat++) {
         struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
@@ -148,32 +142,30 @@ TEST(member_is_live_with_its_own_third_heartbeat_but_not_with_a_relayed_one)
         assert_int_equal(gossip_live_count(g), 0);
         script_digest_entry(s, 2, heartbeat, 0, 0);
         script_digest_entry(s, 3, heartbeat, 0, 0);
-        script_deliver(s, &w, g, 2);
+        script_deliver(s, w, g, 2);
     }
     assert_int_equal(gossip_live_count(g), 1);
     assert_true(g->members.list[1]->is_live);
-    world_close(&w);
 }
 
-TEST(announcement_adds_a_round_and_keeps_the_regular_schedule)
+CUT_WORLD_TEST(announcement_adds_a_round_and_keeps_the_regular_schedule)
 {
-    struct world w = {.is_cut = true};
+    struct world *w = *state;
     struct gossip_options o = gossip_options_default(INTERVAL_MS);
     struct gossip *g;
     uint64_t regular_ms;
 
     o.cluster = bytes_text("weft");
     o.is_passive = true;
-    g = world_add(&w, 1, o);
-    tick(&w, g, w.now_ms);
+    g = world_add(w, 1, o);
+    tick(w, g, w->now_ms);
     regular_ms = g->next_round_ms;
-    w.now_ms += 123;
-    gossip_announce(g, w.now_ms);
-    tick(&w, g, w.now_ms);
+    w->now_ms += 123;
+    gossip_announce(g, w->now_ms);
+    tick(w, g, w->now_ms);
     assert_int_equal(g->counters.rounds, 2);
     assert_int_equal(g->next_round_ms, regular_ms);
-    w.now_ms = regular_ms;
-    tick(&w, g, w.now_ms);
+    w->now_ms = regular_ms;
+    tick(w, g, w->now_ms);
     assert_int_equal(g->next_round_ms, regular_ms + INTERVAL_MS);
-    world_close(&w);
 }

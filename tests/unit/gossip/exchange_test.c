@@ -142,9 +142,9 @@ static void pull(struct gossip *b, struct gossip *a, uint64_t now_ms)
     }
 }
 
-TEST(reset_larger_than_a_message_completes)
+CUT_WORLD_TEST(reset_larger_than_a_message_completes)
 {
-    struct world w = {.is_cut = true};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *a;
     struct gossip *b;
@@ -153,8 +153,8 @@ TEST(reset_larger_than_a_message_completes)
 
     o.node_state_max_bytes = 64 << 20;
     o.tombstone_grace_ms = 1000;
-    a = world_add(&w, 1, o);
-    b = world_add(&w, 2, o);
+    a = world_add(w, 1, o);
+    b = world_add(w, 2, o);
     for (int i = 0; i < 20000; i++) {
         snprintf(key, sizeof(key), "key-%05d", i);
         set(a, key, "value");
@@ -175,7 +175,6 @@ TEST(reset_larger_than_a_message_completes)
     assert_known(b, 1, "key-00001", "value");
     assert_known(b, 1, "key-19999", "value");
     assert_int_equal(member_of(b, 1)->state.last_gc_version, 20001);
-    world_close(&w);
 }
 
 WORLD_TEST(one_exchange_makes_two_nodes_equal)
@@ -305,40 +304,38 @@ WORLD_TEST(syn_of_another_cluster_gets_bad_cluster)
 
 /* Node 3 takes over the address of node 2 while a reply of another cluster to
  * node 2 is on its way. */
-TEST(syn_ack_to_the_previous_owner_of_our_address_is_dropped)
+CUT_WORLD_TEST(syn_ack_to_the_previous_owner_of_our_address_is_dropped)
 {
-    struct world w = {.is_cut = true};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
 
     o.self = (struct gossip_id){
             .node_id = bytes_text("node-3"), .generation = 7, .addr = addr_of_node(2)};
-    g = world_add(&w, 3, o);
+    g = world_add(w, 3, o);
     script_digest_entry(s, 1, 5, 0, 0);
     script_digest_entry(s, 2, 5, 0, 0);
     gossip_encode_delta(&s->encoder);
-    script_deliver(s, &w, g, 1);
+    script_deliver(s, w, g, 1);
     assert_int_equal(g->members.count, 1);
     assert_int_equal(g->counters.refused[GOSSIP_REFUSED_STRAY], 1);
-    assert_int_equal(w.nodes[0]->sent, 0);
-    world_close(&w);
+    assert_int_equal(w->nodes[0]->sent, 0);
 }
 
 /* A capped digest without our entry is accepted from a seed. */
-TEST(syn_ack_without_our_entry_is_accepted_from_a_known_address)
+CUT_WORLD_TEST(syn_ack_without_our_entry_is_accepted_from_a_known_address)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 2, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 2, reference_options());
     const struct addr seed = addr_of_node(1);
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
 
     gossip_seeds(g, &seed, 1);
     script_digest_entry(s, 1, 5, 0, 0);
     gossip_encode_delta(&s->encoder);
-    script_deliver(s, &w, g, 1);
+    script_deliver(s, w, g, 1);
     assert_int_equal(g->members.count, 2);
-    world_close(&w);
 }
 
 /* The reply has the version of the message. */
@@ -484,9 +481,9 @@ WORLD_TEST(reply_that_was_not_fetched_is_counted)
 
 /* Twenty thousand randomly changed datagrams: the core passes its checks, stays
  * within its memory bounds and keeps its own keys. */
-TEST(mutated_datagrams_do_not_change_our_state)
+CUT_WORLD_TEST(mutated_datagrams_do_not_change_our_state)
 {
-    struct world w = {.is_cut = true};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
     struct gossip *peer;
@@ -496,8 +493,8 @@ TEST(mutated_datagrams_do_not_change_our_state)
     prng_init(&prng, 20000);
     o.members_max = 50;
     o.remote_max_bytes = 100000;
-    g = world_add(&w, 1, o);
-    peer = world_add(&w, 2, o);
+    g = world_add(w, 1, o);
+    peer = world_add(w, 2, o);
     set(g, "mine", "1");
     for (int i = 0; i < 50; i++) {
         char key[16];
@@ -531,7 +528,6 @@ TEST(mutated_datagrams_do_not_change_our_state)
     assert_true(g->remote_budget.used_bytes <= 100000);
     assert_int_equal(g->self->state.max_version, 1);
     assert_known(g, 1, "mine", "1");
-    world_close(&w);
 }
 
 /* --- two recorded chitchat exchanges --- */

@@ -121,7 +121,20 @@ static inline int world_tear_down(void **context)
     return 0;
 }
 
+static inline int world_set_up_cut(void **context)
+{
+    struct world *w = calloc(1, sizeof(*w));
+
+    assert_non_null(w);
+    w->is_cut = true;
+    *context = w;
+    return 0;
+}
+
 #define WORLD_TEST(name) TEST_WITH(name, world_set_up, world_tear_down)
+
+/* The world of such a test begins with a network that delivers nothing. */
+#define CUT_WORLD_TEST(name) TEST_WITH(name, world_set_up_cut, world_tear_down)
 
 static inline struct node *node_of(struct world *w, const struct gossip *g)
 {

@@ -31,6 +31,26 @@ static void end(struct side *side)
     keyring_close(&side->ring);
 }
 
+/* Each test begins with two nodes that have the same key, and have not met yet. */
+static struct side a;
+static struct side b;
+
+static int set_up(void **state)
+{
+    begin(&a, 1, "weft", KEY_A);
+    begin(&b, 2, "weft", KEY_A);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    end(&a);
+    end(&b);
+    return 0;
+}
+
+#define PAIR_TEST(name) TEST_WITH(name, set_up, tear_down)
+
 struct datagram {
     uint8_t data[BYTES_MAX];
     size_t size;
@@ -57,41 +77,30 @@ static struct gossip_opened deliver(
 }
 
 /* Both know each other's token afterwards. */
-static void meet(struct side *a, struct side *b)
+static void meet(void)
 {
-    struct datagram first = seal(a, b, "syn");
-    struct datagram answer = copy_of(deliver(b, a, &first).answer);
+    struct datagram first = seal(&a, &b, "syn");
+    struct datagram answer = copy_of(deliver(&b, &a, &first).answer);
 
     assert_true(answer.size <= first.size);
-    assert_true(deliver(a, b, &answer).must_repeat);
-    first = seal(a, b, "syn");
-    assert_true(bytes_equal_text(deliver(b, a, &first).message, "syn"));
-    first = seal(b, a, "reply");
-    assert_true(bytes_equal_text(deliver(a, b, &first).message, "reply"));
+    assert_true(deliver(&a, &b, &answer).must_repeat);
+    first = seal(&a, &b, "syn");
+    assert_true(bytes_equal_text(deliver(&b, &a, &first).message, "syn"));
+    first = seal(&b, &a, "reply");
+    assert_true(bytes_equal_text(deliver(&a, &b, &first).message, "reply"));
 }
 
-TEST(a_first_contact_takes_one_repetition)
+PAIR_TEST(a_first_contact_takes_one_repetition)
 {
-    struct side a;
-    struct side b;
-
-    begin(&a, 1, "weft", KEY_A);
-    begin(&b, 2, "weft", KEY_A);
-    meet(&a, &b);
+    meet();
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_TOKEN], 1);
-    end(&a);
-    end(&b);
 }
 
-TEST(a_datagram_counts_once_and_in_any_order)
+PAIR_TEST(a_datagram_counts_once_and_in_any_order)
 {
-    struct side a;
-    struct side b;
     struct datagram sent[70];
 
-    begin(&a, 1, "weft", KEY_A);
-    begin(&b, 2, "weft", KEY_A);
-    meet(&a, &b);
+    meet();
     for (size_t i = 0; i < 70; i++) {
         sent[i] = seal(&a, &b, "x");
     }
@@ -104,20 +113,14 @@ TEST(a_datagram_counts_once_and_in_any_order)
         assert_int_equal(deliver(&b, &a, &sent[i]).message.size, 0);
     }
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_REPLAYED], 6 + 70);
-    end(&a);
-    end(&b);
 }
 
-TEST(a_restart_and_a_full_table_make_old_datagrams_worthless)
+PAIR_TEST(a_restart_and_a_full_table_make_old_datagrams_worthless)
 {
-    struct side a;
-    struct side b;
     struct datagram old;
     uint64_t token;
 
-    begin(&a, 1, "weft", KEY_A);
-    begin(&b, 2, "weft", KEY_A);
-    meet(&a, &b);
+    meet();
     old = seal(&a, &b, "old");
     token = b.s.token;
     while (b.s.token == token) { /* other members, each with a window */
@@ -134,20 +137,14 @@ TEST(a_restart_and_a_full_table_make_old_datagrams_worthless)
     assert_int_equal(gossip_sealing_init(&b.s, &b.ring, NULL), 0);
     assert_int_equal(deliver(&b, &a, &old).message.size, 0);
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_TOKEN], 1);
-    end(&a);
-    end(&b);
 }
 
-TEST(a_reflected_datagram_is_dropped_without_an_answer)
+PAIR_TEST(a_reflected_datagram_is_dropped_without_an_answer)
 {
-    struct side a;
-    struct side b;
     struct datagram sent[3];
 
-    begin(&a, 1, "weft", KEY_A);
-    begin(&b, 2, "weft", KEY_A);
     sent[0] = seal(&a, &b, "first contact");
-    meet(&a, &b);
+    meet();
     sent[1] = seal(&a, &b, "syn");
     sent[2] = seal(&a, &a, ""); /* an answer to a datagram of its own */
     for (size_t i = 0; i < 3; i++) {
@@ -160,37 +157,25 @@ TEST(a_reflected_datagram_is_dropped_without_an_answer)
     assert_int_equal(a.s.drops[GOSSIP_ENVELOPE_REFLECTED], 3);
     sent[0] = seal(&a, &b, "syn"); /* still with the token of b */
     assert_int_equal(deliver(&b, &a, &sent[0]).message.size, 3);
-    end(&a);
-    end(&b);
 }
 
-TEST(copies_of_a_node_take_different_tokens)
+PAIR_TEST(copies_of_a_node_take_different_tokens)
 {
-    struct side a;
-    struct side copy;
     struct datagram d;
 
-    begin(&a, 1, "weft", KEY_A);
-    begin(&copy, 2, "weft", KEY_A);
-    copy.s.token = a.s.token;
-    (void)seal(&a, &copy, "x");
-    d = seal(&a, &copy, "syn");
-    d = copy_of(deliver(&copy, &a, &d).answer);
-    assert_true(copy.s.token != a.s.token);
-    assert_true(deliver(&a, &copy, &d).must_repeat);
-    end(&a);
-    end(&copy);
+    b.s.token = a.s.token;
+    (void)seal(&a, &b, "x");
+    d = seal(&a, &b, "syn");
+    d = copy_of(deliver(&b, &a, &d).answer);
+    assert_true(b.s.token != a.s.token);
+    assert_true(deliver(&a, &b, &d).must_repeat);
 }
 
-TEST(answers_are_limited_per_second)
+PAIR_TEST(answers_are_limited_per_second)
 {
-    struct side a;
-    struct side b;
     struct datagram d;
     int answers = 0;
 
-    begin(&a, 1, "weft", KEY_A);
-    begin(&b, 2, "weft", KEY_A);
     d = seal(&a, &b, "syn");
     for (uint64_t i = 0; i < 3000; i++) { /* in three seconds */
         answers +=
@@ -198,23 +183,17 @@ TEST(answers_are_limited_per_second)
                 0;
     }
     assert_in_range(answers, 3 * GOSSIP_SEALING_REPLIES_MAX, 4 * GOSSIP_SEALING_REPLIES_MAX);
-    end(&a);
-    end(&b);
 }
 
-TEST(each_reason_has_its_counter)
+PAIR_TEST(each_reason_has_its_counter)
 {
-    struct side a;
-    struct side b;
     struct side other_key;
     struct side other_cluster;
     struct datagram d;
 
-    begin(&a, 1, "weft", KEY_A);
-    begin(&b, 2, "weft", KEY_A);
     begin(&other_key, 3, "weft", KEY_B);
     begin(&other_cluster, 4, "loom", KEY_A);
-    meet(&a, &b);
+    meet();
     d = seal(&other_key, &b, "x");
     d = copy_of(deliver(&b, &other_key, &d).answer);
     assert_true(b.s.unknown_key == other_key.ring.keys[0].id);
@@ -229,21 +208,15 @@ TEST(each_reason_has_its_counter)
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_UNKNOWN_KEY], 1);
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_OTHER_CLUSTER], 1);
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_PLAIN], 1);
-    end(&a);
-    end(&b);
     end(&other_key);
     end(&other_cluster);
 }
 
-TEST(every_change_and_every_cut_is_noticed)
+PAIR_TEST(every_change_and_every_cut_is_noticed)
 {
-    struct side a;
-    struct side b;
     struct datagram whole;
 
-    begin(&a, 1, "weft", KEY_A);
-    begin(&b, 2, "weft", KEY_A);
-    meet(&a, &b);
+    meet();
     whole = seal(&a, &b, "message");
     assert_int_equal(whole.size, GOSSIP_ENVELOPE_BYTES + 7);
     for (size_t bit = 0; bit < 8 * whole.size; bit++) {
@@ -262,6 +235,4 @@ TEST(every_change_and_every_cut_is_noticed)
     assert_true(b.s.drops[GOSSIP_ENVELOPE_SHORT] > 0);
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_REPLAYED], 0);
     assert_int_equal(deliver(&b, &a, &whole).message.size, 7);
-    end(&a);
-    end(&b);
 }

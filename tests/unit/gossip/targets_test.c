@@ -162,10 +162,10 @@ FIXTURE_TEST(seed_is_always_a_target_without_live_members)
     }
 }
 
-TEST(generations_at_one_address_are_one_target)
+CUT_WORLD_TEST(generations_at_one_address_are_one_target)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
     char name[32];
     struct gossip_id id = id_of_node(2, name);
@@ -173,33 +173,31 @@ TEST(generations_at_one_address_are_one_target)
     for (id.generation = 1; id.generation <= 3; id.generation++) {
         script_id(s, id, 1);
     }
-    script_deliver(s, &w, g, 2);
+    script_deliver(s, w, g, 2);
     assert_int_equal(g->members.count, 4);
-    w.nodes[0]->sent = 0;
-    tick(&w, g, 0);
-    assert_int_equal(w.nodes[0]->sent, 1);
-    world_close(&w);
+    w->nodes[0]->sent = 0;
+    tick(w, g, 0);
+    assert_int_equal(w->nodes[0]->sent, 1);
 }
 
-TEST(first_round_targets_the_seed)
+CUT_WORLD_TEST(first_round_targets_the_seed)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     struct addr seeds[] = {addr_of_node(1), addr_of_node(2)};
 
     gossip_seeds(g, seeds, 2);
     assert_int_equal(gossip_deadline_ms(g), 0);
-    tick(&w, g, 0);
-    assert_int_equal(w.nodes[0]->sent, 1);
-    assert_true(addr_equal(&w.nodes[0]->last_to, &seeds[1]));
+    tick(w, g, 0);
+    assert_int_equal(w->nodes[0]->sent, 1);
+    assert_true(addr_equal(&w->nodes[0]->last_to, &seeds[1]));
     assert_int_equal(gossip_deadline_ms(g), 1000);
-    world_close(&w);
 }
 
-TEST(duplicate_and_invalid_seeds_are_ignored)
+CUT_WORLD_TEST(duplicate_and_invalid_seeds_are_ignored)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     struct addr seeds[] = {
             addr_of_node(2), addr_of_node(3), addr_of_node(2), addr_ipv4(0, 0, 0, 0, 7946)};
 
@@ -207,33 +205,31 @@ TEST(duplicate_and_invalid_seeds_are_ignored)
     assert_int_equal(g->seed_count, 2);
     gossip_seeds(g, seeds, 1);
     assert_int_equal(g->seed_count, 1);
-    world_close(&w);
 }
 
-TEST(requested_exchange_sends_one_syn)
+CUT_WORLD_TEST(requested_exchange_sends_one_syn)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
     struct addr to = addr_of_node(7);
     struct gossip_message m;
 
     assert_int_equal(gossip_test_send_syn(g, 5, &to), 0);
-    drain(&w, g);
-    assert_int_equal(w.nodes[0]->sent, 1);
-    assert_true(addr_equal(&w.nodes[0]->last_to, &to));
-    m = last_sent(w.nodes[0]);
+    drain(w, g);
+    assert_int_equal(w->nodes[0]->sent, 1);
+    assert_true(addr_equal(&w->nodes[0]->last_to, &to));
+    m = last_sent(w->nodes[0]);
     assert_int_equal(m.type, GOSSIP_SYN);
     assert_int_equal(m.version, GOSSIP_V0);
     assert_true(bytes_equal_text(m.cluster, "weft"));
     assert_int_equal(m.digest_count, 1);
     assert_true(gossip_id_equal(&m.digest[0].id, &g->self->id));
-    world_close(&w);
 }
 
-TEST(too_many_pending_syns_are_rejected)
+CUT_WORLD_TEST(too_many_pending_syns_are_rejected)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
     for (size_t i = 0; i < GOSSIP_PENDING_MAX; i++) {
         struct addr to = addr_of_node(2 + i);
@@ -241,98 +237,94 @@ TEST(too_many_pending_syns_are_rejected)
         assert_int_equal(gossip_test_send_syn(g, 0, &to), 0);
     }
     assert_int_equal(gossip_test_send_syn(g, 0, &(struct addr){0}), ERR_FULL);
-    drain(&w, g);
-    assert_int_equal(w.nodes[0]->sent, GOSSIP_PENDING_MAX);
-    world_close(&w);
+    drain(w, g);
+    assert_int_equal(w->nodes[0]->sent, GOSSIP_PENDING_MAX);
 }
 
-TEST(missed_rounds_are_skipped)
+CUT_WORLD_TEST(missed_rounds_are_skipped)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, reference_options());
 
-    tick(&w, g, 0);
-    tick(&w, g, 1000);
+    tick(w, g, 0);
+    tick(w, g, 1000);
     assert_int_equal(gossip_deadline_ms(g), 2000);
-    tick(&w, g, 1500);
+    tick(w, g, 1500);
     assert_int_equal(g->counters.rounds, 2);
-    tick(&w, g, 2300); /* late; the next one is not */
+    tick(w, g, 2300); /* late; the next one is not */
     assert_int_equal(gossip_deadline_ms(g), 3000);
-    tick(&w, g, 7300);
+    tick(w, g, 7300);
     assert_int_equal(g->counters.rounds, 4);
     assert_int_equal(gossip_deadline_ms(g), 8300);
-    world_close(&w);
 }
 
 /* LaminarDB's servers advertise 0.0.0.0. */
-TEST(invalid_addresses_are_no_targets)
+CUT_WORLD_TEST(invalid_addresses_are_no_targets)
 {
     static const char *const ADDRS[] = {"0.0.0.0:7946", "10.0.0.9:0", "224.0.0.1:7946", "[::]:7946",
             "[ff02::1]:7946", "10.0.0.1:7946"};
-    struct world w = {.is_cut = true};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
 
     o.dead_grace_ms = 20000;
-    g = world_add(&w, 1, o);
+    g = world_add(w, 1, o);
     for (size_t i = 0; i < 6; i++) {
         struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
         struct gossip_id id = {.node_id = bytes_text("node-x"), .generation = i};
 
         assert_true(addr_parse(bytes_text(ADDRS[i]), &id.addr));
         script_id(s, id, 3);
-        script_deliver(s, &w, g, 9);
+        script_deliver(s, w, g, 9);
     }
     assert_int_equal(g->members.count, 7);
-    w.nodes[0]->sent = 0;
+    w->nodes[0]->sent = 0;
     for (uint64_t t = 0; t < 100; t++) { /* after their removal */
-        tick(&w, g, t * 1000);
+        tick(w, g, t * 1000);
     }
     assert_int_equal(g->members.count, 1);
-    assert_int_equal(w.nodes[0]->sent, 0);
-    world_close(&w);
+    assert_int_equal(w->nodes[0]->sent, 0);
 }
 
-TEST(address_of_a_removed_member_is_tried_every_30_seconds)
+CUT_WORLD_TEST(address_of_a_removed_member_is_tried_every_30_seconds)
 {
-    struct world w = {.is_cut = true};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
     struct addr removed = addr_of_node(2);
 
     o.dead_grace_ms = 5000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
+    g = world_add(w, 1, o);
+    receive_heartbeat(w, g, 2, 1);
     for (uint64_t t = 0; t <= 6; t++) {
-        tick(&w, g, t * 1000);
+        tick(w, g, t * 1000);
     }
     assert_int_equal(g->members.count, 1);
-    w.nodes[0]->sent = 0;
+    w->nodes[0]->sent = 0;
     for (uint64_t t = 7; t < 70; t++) {
-        tick(&w, g, t * 1000);
+        tick(w, g, t * 1000);
     }
-    assert_int_equal(w.nodes[0]->sent, 2);
-    assert_true(addr_equal(&w.nodes[0]->last_to, &removed));
-    receive_heartbeat(&w, g, 2, 9);
+    assert_int_equal(w->nodes[0]->sent, 2);
+    assert_true(addr_equal(&w->nodes[0]->last_to, &removed));
+    receive_heartbeat(w, g, 2, 9);
     assert_true(gossip_versions_has(&g->versions, &removed));
-    w.nodes[0]->sent = 0;
+    w->nodes[0]->sent = 0;
     g->next_removed_addr_ms = g->members.now_ms;
-    tick(&w, g, 71000);
-    assert_int_equal(w.nodes[0]->sent, 1); /* as a member, and not once more */
-    world_close(&w);
+    tick(w, g, 71000);
+    assert_int_equal(w->nodes[0]->sent, 1); /* as a member, and not once more */
 }
 
 /* Of two generations at one address the older one is removed. */
-TEST(address_of_a_newer_generation_is_not_a_removed_one)
+CUT_WORLD_TEST(address_of_a_newer_generation_is_not_a_removed_one)
 {
-    struct world w = {.is_cut = true};
+    struct world *w = *state;
     struct gossip_options o = reference_options();
     struct gossip *g;
     size_t sent = 0;
 
     o.dead_grace_ms = 5000;
-    g = world_add(&w, 1, o);
-    receive_heartbeat(&w, g, 2, 1);
+    g = world_add(w, 1, o);
+    receive_heartbeat(w, g, 2, 1);
     for (uint64_t t = 0; t < 100; t++) {
         struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN);
         char name[32];
@@ -340,14 +332,13 @@ TEST(address_of_a_newer_generation_is_not_a_removed_one)
 
         id.generation = 2;
         script_id(s, id, t + 1);
-        script_deliver(s, &w, g, 2);
-        tick(&w, g, t * 1000);
-        w.nodes[0]->log_count = 0;
-        sent = t == 49 ? w.nodes[0]->sent : sent;
+        script_deliver(s, w, g, 2);
+        tick(w, g, t * 1000);
+        w->nodes[0]->log_count = 0;
+        sent = t == 49 ? w->nodes[0]->sent : sent;
     }
     assert_int_equal(g->members.count, 2);
     assert_int_equal(gossip_live_count(g), 1);
     /* a reply and a Syn in each of the last 50 rounds, and no Syn besides */
-    assert_int_equal(w.nodes[0]->sent - sent, 2 * 50);
-    world_close(&w);
+    assert_int_equal(w->nodes[0]->sent - sent, 2 * 50);
 }

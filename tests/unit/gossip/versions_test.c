@@ -114,45 +114,43 @@ static enum gossip_version version_for(const struct gossip *g, size_t number)
     return gossip_versions_peek(&g->versions, &member_of(g, number)->id.addr, g->members.now_ms);
 }
 
-TEST(v0_always_sends_v0_syns)
+CUT_WORLD_TEST(v0_always_sends_v0_syns)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = with_proven(&w, GOSSIP_PROTOCOL_V0);
+    struct world *w = *state;
+    struct gossip *g = with_proven(w, GOSSIP_PROTOCOL_V0);
     struct script *s;
 
-    assert_int_equal(w.nodes[0]->last[2], GOSSIP_V1);
-    assert_int_equal(w.nodes[0]->last[3], GOSSIP_SYN_ACK);
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
+    assert_int_equal(w->nodes[0]->last[2], GOSSIP_V1);
+    assert_int_equal(w->nodes[0]->last[3], GOSSIP_SYN_ACK);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V0);
     s = script_begin(GOSSIP_V1, GOSSIP_ACK);
     script_node(s, 2, 0, 0);
     script_entry(s, "weft:protocol", "1", 1, KV_SET);
-    script_deliver(s, &w, g, 2);
+    script_deliver(s, w, g, 2);
     assert_known(g, 2, "weft:protocol", "1");
-    assert_string_equal(syns_to_node(&w, g, 2, 5), "00000");
-    world_close(&w);
+    assert_string_equal(syns_to_node(w, g, 2, 5), "00000");
 }
 
-TEST(v1_falls_back_after_three_misses)
+CUT_WORLD_TEST(v1_falls_back_after_three_misses)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_V1));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_V1));
     struct addr seed = addr_of_node(2);
     uint64_t held_ms;
 
     gossip_seeds(g, &seed, 1);
     for (int i = 0; i < 3; i++) {
-        assert_int_equal(round_syn(&w, g), GOSSIP_V1);
+        assert_int_equal(round_syn(w, g), GOSSIP_V1);
     }
-    assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), 0);
-    assert_int_equal(round_syn(&w, g), GOSSIP_V0);
-    held_ms = w.now_ms;
+    assert_int_equal(logged_count(w->nodes[0], GOSSIP_UNANSWERED), 0);
+    assert_int_equal(round_syn(w, g), GOSSIP_V0);
+    held_ms = w->now_ms;
     while (gossip_deadline_ms(g) < held_ms + GOSSIP_FALLBACK_MS) {
-        assert_int_equal(round_syn(&w, g), GOSSIP_V0);
+        assert_int_equal(round_syn(w, g), GOSSIP_V0);
     }
-    assert_int_equal(round_syn(&w, g), GOSSIP_V1);
-    assert_int_equal(w.now_ms, held_ms + GOSSIP_FALLBACK_MS);
-    assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), 1);
-    world_close(&w);
+    assert_int_equal(round_syn(w, g), GOSSIP_V1);
+    assert_int_equal(w->now_ms, held_ms + GOSSIP_FALLBACK_MS);
+    assert_int_equal(logged_count(w->nodes[0], GOSSIP_UNANSWERED), 1);
 }
 
 WORLD_TEST(v1_reaches_an_old_peer_in_the_fourth_round)
@@ -172,17 +170,16 @@ WORLD_TEST(v1_reaches_an_old_peer_in_the_fourth_round)
     assert_known(g, 2, "key", "value");
 }
 
-TEST(v1_is_tried_again_after_ten_minutes)
+CUT_WORLD_TEST(v1_is_tried_again_after_ten_minutes)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = with_refused(&w);
+    struct world *w = *state;
+    struct gossip *g = with_refused(w);
 
-    w.now_ms += GOSSIP_FALLBACK_MS - 1;
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
-    w.now_ms += 1;
-    assert_string_equal(syns_to_node(&w, g, 2, 6), "111000");
-    assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), 2);
-    world_close(&w);
+    w->now_ms += GOSSIP_FALLBACK_MS - 1;
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V0);
+    w->now_ms += 1;
+    assert_string_equal(syns_to_node(w, g, 2, 6), "111000");
+    assert_int_equal(logged_count(w->nodes[0], GOSSIP_UNANSWERED), 2);
 }
 
 TEST(any_v1_message_ends_a_refusal)
@@ -230,34 +227,32 @@ WORLD_TEST(auto_sends_v0_to_v0_nodes)
     }
 }
 
-TEST(auto_sends_v1_to_an_address_that_sent_v1)
+CUT_WORLD_TEST(auto_sends_v1_to_an_address_that_sent_v1)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
 
-    receive_heartbeat(&w, g, 2, 1);
-    receive_heartbeat(&w, g, 3, 1);
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
-    receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_SYN);
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V1);
-    assert_int_equal(syn_to_node(&w, g, 3), GOSSIP_V0);
+    receive_heartbeat(w, g, 2, 1);
+    receive_heartbeat(w, g, 3, 1);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V0);
+    receive_empty(w, g, 2, GOSSIP_V1, GOSSIP_SYN);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V1);
+    assert_int_equal(syn_to_node(w, g, 3), GOSSIP_V0);
     assert_int_equal(version_for(g, 2), GOSSIP_V1);
     assert_int_equal(version_for(g, 3), GOSSIP_V0);
-    world_close(&w);
 }
 
-TEST(only_consecutive_misses_count)
+CUT_WORLD_TEST(only_consecutive_misses_count)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = with_proven(&w, GOSSIP_PROTOCOL_AUTO);
+    struct world *w = *state;
+    struct gossip *g = with_proven(w, GOSSIP_PROTOCOL_AUTO);
 
-    assert_string_equal(syns_to_node(&w, g, 2, 3), "111");
-    receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_SYN_ACK);
-    assert_string_equal(syns_to_node(&w, g, 2, 5), "11100");
+    assert_string_equal(syns_to_node(w, g, 2, 3), "111");
+    receive_empty(w, g, 2, GOSSIP_V1, GOSSIP_SYN_ACK);
+    assert_string_equal(syns_to_node(w, g, 2, 5), "11100");
     /* A refused address would be tried again if it were still proven. */
-    w.now_ms += 2 * (uint64_t)GOSSIP_FALLBACK_MS;
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
-    world_close(&w);
+    w->now_ms += 2 * (uint64_t)GOSSIP_FALLBACK_MS;
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V0);
 }
 
 TEST(new_member_at_an_address_is_unproven)
@@ -275,16 +270,15 @@ TEST(new_member_at_an_address_is_unproven)
     }
 }
 
-TEST(new_member_at_an_address_is_not_refused)
+CUT_WORLD_TEST(new_member_at_an_address_is_not_refused)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = with_refused(&w);
+    struct world *w = *state;
+    struct gossip *g = with_refused(w);
 
-    receive_entry_of(&w, g, 3, GOSSIP_V0, 2, 1); /* the first member there */
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
-    receive_entry_of(&w, g, 3, GOSSIP_V0, 2, 2);
-    assert_string_equal(syns_to_node(&w, g, 2, 4), "1110");
-    world_close(&w);
+    receive_entry_of(w, g, 3, GOSSIP_V0, 2, 1); /* the first member there */
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V0);
+    receive_entry_of(w, g, 3, GOSSIP_V0, 2, 2);
+    assert_string_equal(syns_to_node(w, g, 2, 4), "1110");
 }
 
 /* Node 3 has the former address of node 2, whose last heartbeats from there arrive late.
@@ -320,40 +314,37 @@ TEST(late_heartbeats_do_not_keep_an_address)
     }
 }
 
-TEST(new_member_that_sends_v1_is_proven)
+CUT_WORLD_TEST(new_member_that_sends_v1_is_proven)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = with_proven(&w, GOSSIP_PROTOCOL_AUTO);
+    struct world *w = *state;
+    struct gossip *g = with_proven(w, GOSSIP_PROTOCOL_AUTO);
 
-    receive_entry_of(&w, g, 2, GOSSIP_V1, 2, 2);
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V1);
-    world_close(&w);
+    receive_entry_of(w, g, 2, GOSSIP_V1, 2, 2);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V1);
 }
 
-TEST(unknown_addresses_are_not_recorded)
+CUT_WORLD_TEST(unknown_addresses_are_not_recorded)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_AUTO));
     struct addr to = addr_of_node(2);
 
-    receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_SYN);
+    receive_empty(w, g, 2, GOSSIP_V1, GOSSIP_SYN);
     assert_false(gossip_versions_has(&g->versions, &to));
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
-    receive_heartbeat(&w, g, 2, 1);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V0);
+    receive_heartbeat(w, g, 2, 1);
     assert_true(gossip_versions_has(&g->versions, &to));
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
-    world_close(&w);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V0);
 }
 
-TEST(unrecorded_address_gets_v0)
+CUT_WORLD_TEST(unrecorded_address_gets_v0)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_V1));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_V1));
 
-    assert_string_equal(syns_to_node(&w, g, 2, 2), "00");
-    receive_heartbeat(&w, g, 2, 1);
-    assert_string_equal(syns_to_node(&w, g, 2, 4), "1110");
-    world_close(&w);
+    assert_string_equal(syns_to_node(w, g, 2, 2), "00");
+    receive_heartbeat(w, g, 2, 1);
+    assert_string_equal(syns_to_node(w, g, 2, 4), "1110");
 }
 
 /* Ticks until a generation of node 2 is unknown. */
@@ -369,72 +360,69 @@ static void await_removal(struct world *w, struct gossip *g, uint64_t generation
     }
 }
 
-TEST(record_ends_with_the_last_member_at_its_address)
+CUT_WORLD_TEST(record_ends_with_the_last_member_at_its_address)
 {
-    struct world w = {.is_cut = true};
+    struct world *w = *state;
     struct gossip_options o = options_with(GOSSIP_PROTOCOL_AUTO);
     struct addr to = addr_of_node(2);
     struct gossip *g;
 
     o.dead_grace_ms = 10000;
-    g = world_add(&w, 1, o);
-    receive_entry_of(&w, g, 2, GOSSIP_V1, 2, 1);
-    tick(&w, g, 5000);
-    receive_entry_of(&w, g, 2, GOSSIP_V1, 2, 2);
-    await_removal(&w, g, 1);
+    g = world_add(w, 1, o);
+    receive_entry_of(w, g, 2, GOSSIP_V1, 2, 1);
+    tick(w, g, 5000);
+    receive_entry_of(w, g, 2, GOSSIP_V1, 2, 2);
+    await_removal(w, g, 1);
     assert_true(gossip_versions_has(&g->versions, &to));
     assert_int_equal(
-            gossip_versions_peek(&g->versions, &to, w.now_ms), GOSSIP_V0); /* three misses */
-    await_removal(&w, g, 2);
+            gossip_versions_peek(&g->versions, &to, w->now_ms), GOSSIP_V0); /* three misses */
+    await_removal(w, g, 2);
     assert_false(gossip_versions_has(&g->versions, &to));
-    world_close(&w);
 }
 
-TEST(record_of_a_seed_stays)
+CUT_WORLD_TEST(record_of_a_seed_stays)
 {
-    struct world w = {.is_cut = true};
+    struct world *w = *state;
     struct gossip_options o = options_with(GOSSIP_PROTOCOL_AUTO);
     struct addr to = addr_of_node(2);
     struct addr other = addr_of_node(3);
     struct gossip *g;
 
     o.dead_grace_ms = 10000;
-    g = world_add(&w, 1, o);
+    g = world_add(w, 1, o);
     gossip_seeds(g, &to, 1);
-    receive_entry_of(&w, g, 2, GOSSIP_V1, 2, 1);
-    await_removal(&w, g, 1);
-    receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_BAD_CLUSTER);
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V1);
+    receive_entry_of(w, g, 2, GOSSIP_V1, 2, 1);
+    await_removal(w, g, 1);
+    receive_empty(w, g, 2, GOSSIP_V1, GOSSIP_BAD_CLUSTER);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V1);
     gossip_seeds(g, &to, 1);
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V1);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V1);
     /* The earlier member counts, although it was removed. */
-    receive_entry_of(&w, g, 3, GOSSIP_V0, 2, 2);
-    assert_int_equal(syn_to_node(&w, g, 2), GOSSIP_V0);
+    receive_entry_of(w, g, 3, GOSSIP_V0, 2, 2);
+    assert_int_equal(syn_to_node(w, g, 2), GOSSIP_V0);
     gossip_seeds(g, &other, 1);
     assert_true(gossip_versions_has(&g->versions, &to));
-    await_removal(&w, g, 2);
+    await_removal(w, g, 2);
     assert_false(gossip_versions_has(&g->versions, &to));
     assert_true(gossip_versions_has(&g->versions, &other));
-    world_close(&w);
 }
 
-TEST(v0_message_keeps_an_address_proven)
+CUT_WORLD_TEST(v0_message_keeps_an_address_proven)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = with_proven(&w, GOSSIP_PROTOCOL_AUTO);
+    struct world *w = *state;
+    struct gossip *g = with_proven(w, GOSSIP_PROTOCOL_AUTO);
     struct script *s = script_begin(GOSSIP_V0, GOSSIP_SYN_ACK);
 
-    assert_string_equal(syns_to_node(&w, g, 2, 2), "11");
+    assert_string_equal(syns_to_node(w, g, 2, 2), "11");
     script_digest_entry(s, 2, 3, 0, 1);
     gossip_encode_delta(&s->encoder);
     script_node(s, 2, 0, 0);
     script_entry(s, "key", "value", 1, KV_SET);
-    script_deliver(s, &w, g, 2);
+    script_deliver(s, w, g, 2);
     assert_known(g, 2, "key", "value");
-    assert_int_equal(w.nodes[0]->last[2], GOSSIP_V0);
-    assert_int_equal(w.nodes[0]->last[3], GOSSIP_ACK);
-    assert_string_equal(syns_to_node(&w, g, 2, 2), "10");
-    world_close(&w);
+    assert_int_equal(w->nodes[0]->last[2], GOSSIP_V0);
+    assert_int_equal(w->nodes[0]->last[3], GOSSIP_ACK);
+    assert_string_equal(syns_to_node(w, g, 2, 2), "10");
 }
 
 /* Another process at the address of a node, which was `old`. */
@@ -533,10 +521,10 @@ WORLD_TEST(weft_node_returns_to_v1_after_a_refusal)
     assert_string_equal(syns_to_node(w, g, 2, 3), "111");
 }
 
-TEST(each_refusal_is_reported_once)
+CUT_WORLD_TEST(each_refusal_is_reported_once)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_V1));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_V1));
     struct addr to[4];
 
     for (size_t i = 0; i < 4; i++) {
@@ -547,32 +535,30 @@ TEST(each_refusal_is_reported_once)
         for (size_t i = 0; i < 4; i++) {
             assert_int_equal(gossip_test_send_syn(g, 0, &to[i]), 0);
         }
-        drain(&w, g);
-        assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), round < 3 ? 0 : 4);
+        drain(w, g);
+        assert_int_equal(logged_count(w->nodes[0], GOSSIP_UNANSWERED), round < 3 ? 0 : 4);
     }
-    world_close(&w);
 }
 
 /* With heavy loss, a late reply ends the refusal, and the next misses start
  * another one. */
-TEST(refusal_is_reported_once_in_ten_minutes)
+CUT_WORLD_TEST(refusal_is_reported_once_in_ten_minutes)
 {
-    struct world w = {.is_cut = true};
-    struct gossip *g = world_add(&w, 1, options_with(GOSSIP_PROTOCOL_V1));
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 1, options_with(GOSSIP_PROTOCOL_V1));
     struct addr to = addr_of_node(2);
 
     gossip_seeds(g, &to, 1);
     for (uint64_t i = 0; i < 5; i++) {
-        receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_ACK);
-        assert_string_equal(syns_to_node(&w, g, 2, 4), "1110");
-        assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), 1);
-        w.now_ms += 3000;
+        receive_empty(w, g, 2, GOSSIP_V1, GOSSIP_ACK);
+        assert_string_equal(syns_to_node(w, g, 2, 4), "1110");
+        assert_int_equal(logged_count(w->nodes[0], GOSSIP_UNANSWERED), 1);
+        w->now_ms += 3000;
     }
-    receive_empty(&w, g, 2, GOSSIP_V1, GOSSIP_ACK);
-    w.now_ms += GOSSIP_FALLBACK_MS;
-    assert_string_equal(syns_to_node(&w, g, 2, 4), "1110");
-    assert_int_equal(logged_count(w.nodes[0], GOSSIP_UNANSWERED), 2);
-    world_close(&w);
+    receive_empty(w, g, 2, GOSSIP_V1, GOSSIP_ACK);
+    w->now_ms += GOSSIP_FALLBACK_MS;
+    assert_string_equal(syns_to_node(w, g, 2, 4), "1110");
+    assert_int_equal(logged_count(w->nodes[0], GOSSIP_UNANSWERED), 2);
 }
 
 /* --- comparison with a model ---- */

@@ -658,13 +658,13 @@ WORLD_TEST(only_the_latest_of_live_and_dead_is_reported)
     assert_int_equal(deaths, 1);
 }
 
-TEST(ascending_identities_are_found_from_the_one_before)
+WORLD_TEST(ascending_identities_are_found_from_the_one_before)
 {
-    struct world w = {.count = 0};
-    struct gossip *g = world_add(&w, 10, reference_options());
+    struct world *w = *state;
+    struct gossip *g = world_add(w, 10, reference_options());
 
     for (size_t number = 12; number < 90; number += 2) {
-        receive_heartbeat(&w, g, number, 1);
+        receive_heartbeat(w, g, number, 1);
     }
     for (size_t step = 1; step < 50; step++) {
         size_t index = 0;
@@ -681,7 +681,6 @@ TEST(ascending_identities_are_found_from_the_one_before)
             assert_int_equal(index, gossip_members_index(&g->members, &id));
         }
     }
-    world_close(&w);
 }
 
 /* The table stays sorted. */

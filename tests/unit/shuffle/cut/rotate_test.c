@@ -3,8 +3,7 @@
 
 #include "base/writer.h"
 #include "shuffle/cut/rotate.h"
-#include "shuffle/stream/streams.h"
-#include "tests/cmocka.h"
+#include "tests/unit/shuffle/streams_fixture.h"
 
 enum {
     MEMBERS = 1000,
@@ -13,8 +12,6 @@ enum {
 };
 
 struct fixture {
-    struct budget budget;
-    struct block_pool blocks;
     struct shuffle_streams st;
     uint8_t sinks[SINKS * SHUFFLE_SINK_BYTES];
 };
@@ -40,17 +37,10 @@ static void set_member(struct fixture *f, uint64_t id)
 
 static int start(void **context)
 {
-    struct fixture *f = calloc(1, sizeof(*f));
-    struct shuffle_streams_options options = shuffle_streams_defaults();
+    struct fixture *f = xcalloc(1, sizeof(*f));
+    struct shuffle_streams_options options = streams_options(1, 1000, 64 << 20);
     struct writer w;
 
-    assert_non_null(f);
-    f->budget.max_bytes = 64 << 20;
-    block_pool_init(&f->blocks, &f->budget, 1 << 20);
-    options.id = 1;
-    options.generation = 1000;
-    options.blocks = &f->blocks;
-    options.budget = &f->budget;
     shuffle_streams_init(&f->st, &options, 1000);
     w = writer_of(f->sinks, sizeof(f->sinks));
     for (uint64_t id = 2; id <= 1 + SINKS; id++) {
@@ -60,16 +50,6 @@ static int start(void **context)
         set_member(f, id);
     }
     *context = f;
-    return 0;
-}
-
-static int end(void **context)
-{
-    struct fixture *f = *context;
-
-    shuffle_streams_close(&f->st);
-    block_pool_close(&f->blocks);
-    free(f);
     return 0;
 }
 
@@ -90,7 +70,7 @@ static size_t look(const struct fixture *f, uint64_t left_out)
     return look_for(f, left_out, &due);
 }
 
-TEST_WITH(only_a_sink_without_a_share_is_due, start, end)
+TEST_WITH(only_a_sink_without_a_share_is_due, start, streams_tear_down)
 {
     const struct shuffle_member_sink sink = {bytes_text("words"), 1, false};
     struct shuffle_member late = {.id = 2 + SINKS,
@@ -118,7 +98,7 @@ TEST_WITH(only_a_sink_without_a_share_is_due, start, end)
     assert_int_equal(due, 0); /* sources may reach node 2 again */
 }
 
-TEST_WITH(a_stale_stage_is_listed_once, start, end)
+TEST_WITH(a_stale_stage_is_listed_once, start, streams_tear_down)
 {
     struct fixture *f = *state;
 
@@ -130,7 +110,7 @@ TEST_WITH(a_stale_stage_is_listed_once, start, end)
 }
 
 /* A node repeats this search at every change of a member. */
-TEST_WITH(a_thousand_placements_are_compared_in_milliseconds, start, end)
+TEST_WITH(a_thousand_placements_are_compared_in_milliseconds, start, streams_tear_down)
 {
     clock_t before = clock();
 

@@ -4,10 +4,9 @@
 
 #include "base/frames/frame.h"
 #include "base/hash.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/released_texts.h"
-#include "tests/cmocka.h"
+#include "tests/unit/shuffle/streams_fixture.h"
 
 enum {
     NODE = 1,
@@ -38,8 +37,6 @@ struct program {
 };
 
 struct fixture {
-    struct budget budget;
-    struct block_pool blocks;
     struct shuffle_streams st;
     uint64_t now_ms;
     uint64_t epoch;
@@ -146,11 +143,7 @@ static void put_payload(struct fixture *f, uint32_t client, uint8_t tag, struct 
 
 static void put(struct fixture *f, uint32_t client, uint8_t tag, const void *frame)
 {
-    uint8_t bytes[64];
-    struct writer w = writer_of(bytes, sizeof(bytes));
-
-    shuffle_wire_encode(&w, tag, frame);
-    put_payload(f, client, tag, writer_bytes(&w));
+    put_payload(f, client, tag, encoded(tag, frame));
 }
 
 static struct program *attach_as(
@@ -398,18 +391,11 @@ static uint64_t send_from_peer(struct fixture *f, uint32_t partition)
 
 static int set_up(void **state)
 {
-    struct fixture *f = calloc(1, sizeof(*f));
-    struct shuffle_streams_options options = shuffle_streams_defaults();
+    struct fixture *f = xcalloc(1, sizeof(*f));
+    struct shuffle_streams_options options = streams_options(NODE, 1, 256 << 20);
 
-    assert_non_null(f);
-    f->budget.max_bytes = 256 << 20;
-    block_pool_init(&f->blocks, &f->budget, 0);
-    options.id = NODE;
-    options.generation = 1;
     options.vnodes = VNODES;
     options.can_commit = true;
-    options.blocks = &f->blocks;
-    options.budget = &f->budget;
     shuffle_streams_init(&f->st, &options, 0);
     for (uint32_t i = 0; i < N; i++) {
         f->table[i] = (struct shuffle_partition){.stage = "orders", .index = i, .count = N};
@@ -418,17 +404,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
-{
-    struct fixture *f = *state;
-
-    shuffle_streams_close(&f->st);
-    block_pool_close(&f->blocks);
-    free(f);
-    return 0;
-}
-
-#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, streams_tear_down)
 
 /* ---- claims ---- */
 

@@ -1,12 +1,11 @@
 /* The stage `laminar`: frames from and to peers without streams (docs/internals/wire.md,
  * "The local socket"). */
-#include "shuffle/stream/streams.h"
 
 #include "base/error.h"
 #include "base/frames/frame.h"
 #include "base/macros.h"
 #include "shuffle/wire/record.h"
-#include "tests/unit/shuffle/encoded.h"
+#include "tests/unit/shuffle/streams_fixture.h"
 
 enum {
     SINK = 1,
@@ -17,8 +16,6 @@ enum {
 
 /* One node's streams, and their latest actions. */
 struct fixture {
-    struct budget budget;
-    struct block_pool blocks;
     struct shuffle_streams st;
     uint64_t now_ms;
     int pauses; /* on minus off */
@@ -52,17 +49,10 @@ struct fixture {
 
 static int set_up(void **state)
 {
-    struct fixture *f = calloc(1, sizeof(*f));
-    struct shuffle_streams_options options = shuffle_streams_defaults();
+    struct fixture *f = xcalloc(1, sizeof(*f));
+    struct shuffle_streams_options options = streams_options(9, 1, BUDGET);
 
-    assert_non_null(f);
-    f->budget.max_bytes = BUDGET;
-    block_pool_init(&f->blocks, &f->budget, 1 << 20);
-    options.id = 9;
-    options.generation = 1;
     options.max_frame_bytes = MAX_FRAME;
-    options.blocks = &f->blocks;
-    options.budget = &f->budget;
     shuffle_streams_init(&f->st, &options, 0);
     f->state = -1;
     f->room_bytes = SIZE_MAX;
@@ -74,12 +64,8 @@ static int tear_down(void **state)
 {
     struct fixture *f = *state;
 
-    shuffle_streams_close(&f->st);
-    block_pool_close(&f->blocks);
-    assert_int_equal(f->budget.used_bytes, 0);
     free(f->last_copy);
-    free(f);
-    return 0;
+    return streams_tear_down(state);
 }
 
 #define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
@@ -331,24 +317,24 @@ FIXTURE_TEST(a_long_frame_waits_in_the_memory_it_was_read_into)
 {
     struct fixture *f = *state;
     size_t size = 3 << 20;
-    struct block *own = block_new(&f->blocks, 9 + size);
+    struct block *own = block_new(f->st.options.blocks, 9 + size);
     struct shuffle_wire_vnode_data data = {.vnode = 8};
-    size_t used_bytes = f->budget.used_bytes;
+    size_t used_bytes = f->st.options.budget->used_bytes;
 
     assert_non_null(own);
-    f->budget.max_bytes = used_bytes; /* no memory for a copy */
+    f->st.options.budget->max_bytes = used_bytes; /* no memory for a copy */
     memset(block_end(own), 'x', 9 + size);
     block_grow(own, 9 + size);
     data.body = bytes_skip(block_bytes(own), 9);
     assert_true(shuffle_streams_on_laminar_data(&f->st, f->now_ms, 1, 42, &data, own));
-    assert_int_equal(f->budget.used_bytes, used_bytes);
+    assert_int_equal(f->st.options.budget->used_bytes, used_bytes);
     attach(f, SINK, SHUFFLE_ROLE_SINK);
     grant(f, 0, 1);
     assert_int_equal(f->frames, 1);
     assert_int_equal(f->last.vnode, 8);
     assert_int_equal(f->last.body.size, size);
     assert_int_equal(f->last.body.data[0], 'x');
-    assert_int_equal(f->budget.used_bytes, 0);
+    assert_int_equal(f->st.options.budget->used_bytes, 0);
 }
 
 FIXTURE_TEST(without_memory_the_connection_ends_and_no_other_is_read)
@@ -356,13 +342,13 @@ FIXTURE_TEST(without_memory_the_connection_ends_and_no_other_is_read)
     struct fixture *f = *state;
     const struct shuffle_wire_vnode_data data = {7, bytes_text("arrow")};
 
-    f->budget.max_bytes = 0;
+    f->st.options.budget->max_bytes = 0;
     assert_false(shuffle_streams_on_laminar_data(&f->st, f->now_ms, 1, 42, &data, NULL));
     turn(f);
     turn(f);
     assert_int_equal(f->pauses, 1);
     assert_true(shuffle_streams_deadline_ms(&f->st) > f->now_ms);
-    f->budget.max_bytes = BUDGET;
+    f->st.options.budget->max_bytes = BUDGET;
     f->now_ms = shuffle_streams_deadline_ms(&f->st);
     shuffle_streams_tick(&f->st, f->now_ms);
     drain(f);
@@ -439,7 +425,7 @@ FIXTURE_TEST(a_full_pool_leaves_the_source_unread)
  * bytes in the second record. It uses all the memory that there is. */
 static struct block *frame_of_two(struct fixture *f, size_t second)
 {
-    struct block *own = block_new(&f->blocks, second + 128);
+    struct block *own = block_new(f->st.options.blocks, second + 128);
     struct writer w;
 
     assert_non_null(own);
@@ -452,7 +438,7 @@ static struct block *frame_of_two(struct fixture *f, size_t second)
     shuffle_record_put_laminar_head(&w, 43, 8, second);
     block_grow(own, writer_bytes(&w).size + second);
     assert_false(w.failed);
-    f->budget.max_bytes = f->budget.used_bytes + BLOCK_CLASS_MIN_BYTES;
+    f->st.options.budget->max_bytes = f->st.options.budget->used_bytes + BLOCK_CLASS_MIN_BYTES;
     return own;
 }
 
@@ -478,7 +464,7 @@ FIXTURE_TEST(a_large_record_is_sent_without_a_copy)
     assert_int_equal(f->to_vnode, 8);
     assert_int_equal(f->sent_bytes, size);
     assert_int_equal(f->st.laminar->stage.bytes_in, 16 + 3 + 16 + size);
-    assert_int_equal(f->budget.used_bytes, 0);
+    assert_int_equal(f->st.options.budget->used_bytes, 0);
     mark(f, 2);
     assert_true(f->done);
 }
@@ -538,7 +524,7 @@ FIXTURE_TEST(a_large_record_is_freed_with_its_source)
     drain(f);
     shuffle_streams_on_client_closed(&f->st, f->now_ms, SOURCE);
     drain(f);
-    assert_int_equal(f->budget.used_bytes, 0);
+    assert_int_equal(f->st.options.budget->used_bytes, 0);
 }
 
 /* One read brings all records and the end. */

@@ -3,10 +3,9 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "shuffle/endpoint/workers.h"
-#include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
-#include "tests/cmocka.h"
 #include "tests/repeat.h"
+#include "tests/unit/shuffle/streams_fixture.h"
 
 enum {
     NODE = 1,
@@ -35,8 +34,6 @@ struct worker {
 };
 
 struct fixture {
-    struct budget budget;
-    struct block_pool blocks;
     struct shuffle_streams st;
     uint64_t now_ms;
     struct worker workers[WORKERS + 1]; /* by client */
@@ -142,14 +139,9 @@ static void turn(struct fixture *f)
 
 static bool put(struct fixture *f, uint32_t client, uint8_t tag, const void *frame)
 {
-    uint8_t bytes[64];
-    struct writer w = writer_of(bytes, sizeof(bytes));
-    bool is_fine;
+    bool is_fine = shuffle_streams_on_client_frame(
+            &f->st, f->now_ms, client, tag, encoded(tag, frame), NULL);
 
-    shuffle_wire_encode(&w, tag, frame);
-    assert_false(w.failed);
-    is_fine =
-            shuffle_streams_on_client_frame(&f->st, f->now_ms, client, tag, writer_bytes(&w), NULL);
     turn(f);
     return is_fine;
 }
@@ -297,19 +289,12 @@ static void place(struct fixture *f)
 
 static int set_up_with(void **state, uint32_t workers)
 {
-    struct fixture *f = calloc(1, sizeof(*f));
-    struct shuffle_streams_options options = shuffle_streams_defaults();
+    struct fixture *f = xcalloc(1, sizeof(*f));
+    struct shuffle_streams_options options = streams_options(NODE, 1, 256 << 20);
 
-    assert_non_null(f);
     f->credit = workers > 1 ? CREDIT : 0;
-    f->budget.max_bytes = 256 << 20;
-    block_pool_init(&f->blocks, &f->budget, 0);
-    options.id = NODE;
-    options.generation = 1;
     options.can_commit = true;
     options.window_bytes = 16 << 20;
-    options.blocks = &f->blocks;
-    options.budget = &f->budget;
     shuffle_streams_init(&f->st, &options, 0);
     for (uint32_t client = 1; client <= workers; client++) {
         attach(f, client);
@@ -336,17 +321,7 @@ static int set_up_one(void **state)
     return set_up_with(state, 1);
 }
 
-static int tear_down(void **state)
-{
-    struct fixture *f = *state;
-
-    shuffle_streams_close(&f->st);
-    block_pool_close(&f->blocks);
-    free(f);
-    return 0;
-}
-
-#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, streams_tear_down)
 
 /* ---- checks ---- */
 
@@ -429,7 +404,7 @@ FIXTURE_TEST(new_worker_gets_keys_when_an_epoch_has_committed)
 }
 
 /* Records that wait for a single worker have lost their keys. */
-TEST_WITH(waiting_records_are_not_divided_without_keys, set_up_one, tear_down)
+TEST_WITH(waiting_records_are_not_divided_without_keys, set_up_one, streams_tear_down)
 {
     struct fixture *f = *state;
     uint64_t first;
@@ -448,7 +423,7 @@ TEST_WITH(waiting_records_are_not_divided_without_keys, set_up_one, tear_down)
     assert_int_equal(check_owners(f, first), 2);
 }
 
-TEST_WITH(worker_that_joins_gets_the_header, set_up_one, tear_down)
+TEST_WITH(worker_that_joins_gets_the_header, set_up_one, streams_tear_down)
 {
     struct fixture *f = *state;
 
@@ -734,6 +709,6 @@ TEST(random_programs_break_no_invariant)
                 step_epoch(f, &chance);
             }
         }
-        assert_int_equal(tear_down(state), 0);
+        assert_int_equal(streams_tear_down(state), 0);
     }
 }

@@ -1,7 +1,6 @@
 /* Idle programs must not be looked at when others send records. */
-#include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
-#include "tests/cmocka.h"
+#include "tests/unit/shuffle/streams_fixture.h"
 
 enum {
     IDLE = 1000, /* sinks, and as many sources */
@@ -11,8 +10,6 @@ enum {
 };
 
 struct fixture {
-    struct budget budget;
-    struct block_pool blocks;
     struct shuffle_streams st;
     size_t delivered; /* blocks */
 };
@@ -76,17 +73,10 @@ static void expect_due(const struct fixture *f, uint32_t client)
 
 static int set_up(void **state)
 {
-    struct fixture *f = calloc(1, sizeof(*f));
-    struct shuffle_streams_options options = shuffle_streams_defaults();
+    struct fixture *f = xcalloc(1, sizeof(*f));
+    struct shuffle_streams_options options = streams_options(1, 1, 64 << 20);
     char stage[32];
 
-    assert_non_null(f);
-    f->budget.max_bytes = 64 << 20;
-    block_pool_init(&f->blocks, &f->budget, 0);
-    options.id = 1;
-    options.generation = 1;
-    options.blocks = &f->blocks;
-    options.budget = &f->budget;
     shuffle_streams_init(&f->st, &options, 0);
     for (uint32_t i = 1; i <= IDLE; i++) {
         (void)snprintf(stage, sizeof(stage), "read-%u", i);
@@ -102,17 +92,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
-{
-    struct fixture *f = *state;
-
-    shuffle_streams_close(&f->st);
-    block_pool_close(&f->blocks);
-    free(f);
-    return 0;
-}
-
-TEST_WITH(record_concerns_only_its_own_programs, set_up, tear_down)
+TEST_WITH(record_concerns_only_its_own_programs, set_up, streams_tear_down)
 {
     struct fixture *f = *state;
 
@@ -132,7 +112,7 @@ TEST_WITH(record_concerns_only_its_own_programs, set_up, tear_down)
 }
 
 /* Its records wait for the credit of its program, and nothing else does. */
-TEST_WITH(stopped_sink_is_not_looked_at, set_up, tear_down)
+TEST_WITH(stopped_sink_is_not_looked_at, set_up, streams_tear_down)
 {
     struct fixture *f = *state;
 
@@ -145,7 +125,7 @@ TEST_WITH(stopped_sink_is_not_looked_at, set_up, tear_down)
     assert_int_equal(f->delivered, 1);
 }
 
-TEST_WITH(programs_are_found_by_number, set_up, tear_down)
+TEST_WITH(programs_are_found_by_number, set_up, streams_tear_down)
 {
     struct fixture *f = *state;
 

@@ -1,12 +1,11 @@
 /* One node's streams, and a peer whose frames the test writes: forbidden
  * frames, and the node's answers (docs/internals/wire.md, "Streams"). */
-#include "shuffle/stream/streams.h"
 
 #include "base/macros.h"
 #include "shuffle/flow/route.h"
 #include "shuffle/state/key_owners.h"
 #include "shuffle/wire/record.h"
-#include "tests/unit/shuffle/encoded.h"
+#include "tests/unit/shuffle/streams_fixture.h"
 
 enum {
     US = 9,
@@ -22,8 +21,6 @@ enum {
 };
 
 struct fixture {
-    struct budget budget;
-    struct block_pool blocks;
     struct shuffle_streams st;
     uint64_t now_ms;
     unsigned sent[TAGS]; /* frames to the peer by tag, since `reset_counts` */
@@ -41,35 +38,17 @@ struct fixture {
 
 static int set_up(void **state)
 {
-    struct fixture *f = calloc(1, sizeof(*f));
-    struct shuffle_streams_options options = shuffle_streams_defaults();
+    struct fixture *f = xcalloc(1, sizeof(*f));
+    struct shuffle_streams_options options = streams_options(US, OUR_GENERATION, BUDGET);
 
-    assert_non_null(f);
-    f->budget.max_bytes = BUDGET;
-    block_pool_init(&f->blocks, &f->budget, 1 << 20);
-    options.id = US;
-    options.generation = OUR_GENERATION;
     options.max_frame_bytes = 1 << 20;
     options.streams_max = 4;
-    options.blocks = &f->blocks;
-    options.budget = &f->budget;
     shuffle_streams_init(&f->st, &options, 0);
     *state = f;
     return 0;
 }
 
-static int tear_down(void **state)
-{
-    struct fixture *f = *state;
-
-    shuffle_streams_close(&f->st);
-    block_pool_close(&f->blocks);
-    assert_int_equal(f->budget.used_bytes, 0);
-    free(f);
-    return 0;
-}
-
-#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, streams_tear_down)
 
 static void note_sent(struct fixture *f, const struct shuffle_streams_action *a)
 {
@@ -450,7 +429,7 @@ FIXTURE_TEST(a_window_does_not_grow_into_the_last_frames_room)
     struct fixture *f = *state;
 
     /* The first window, one frame, and a little more. */
-    f->budget.max_bytes = (512 << 10) + (64 << 10) + (1 << 20) + (400 << 10);
+    f->st.options.budget->max_bytes = (512 << 10) + (64 << 10) + (1 << 20) + (400 << 10);
     assert_int_equal(limit_behind_600_kb(f), SHUFFLE_FIRST_WINDOW_BYTES);
 }
 
@@ -927,6 +906,6 @@ FIXTURE_TEST(random_frames_keep_the_invariants)
         }
         turn(f);
         assert_true(shuffle_streams_deadline_ms(&f->st) > f->now_ms);
-        assert_in_range(f->budget.used_bytes, 0, 24 << 20);
+        assert_in_range(f->st.options.budget->used_bytes, 0, 24 << 20);
     }
 }
