@@ -7,8 +7,8 @@
 #include "node/admission/destinations.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/cluster/published_sinks.h"
 #include "node/core/cluster/session.h"
-#include "node/core/cluster/sinks.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/kv.h"
 #include "node/core/requests/request.h"
@@ -19,35 +19,10 @@
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "shuffle/link/info.h"
 
-#define PLACE_PREFIX "weft:place:"
-
 enum {
     SHARED_INTERVALS = 10, /* A member must be this old before it counts as sharing an address. */
     SHARED_SILENCE_INTERVALS = 5,
 };
-
-/* Reads the placements that the member publishes. */
-static size_t read_placements(struct node *n, const struct gossip_member *m)
-{
-    struct writer w = writer_of(n->scratch->place_sinks, sizeof(n->scratch->place_sinks));
-    struct bytes prefix = bytes_text(PLACE_PREFIX);
-    size_t count = 0;
-
-    for (const struct kv_entry *e = kv_state_first(&m->state, prefix);
-            e != NULL && count < NODE_PLACES_MAX; e = kv_state_next(&m->state, e, prefix)) {
-        struct shuffle_member_placement *place = &n->scratch->placements[count];
-        const uint8_t *packed = w.data + w.size;
-
-        place->stage = bytes_skip(e->node.key, prefix.size);
-        if (shuffle_wire_is_stage(place->stage) &&
-                control_read_placement(&n->parse.control, e->value, &place->sinks)) {
-            writer_put(&w, place->sinks.packed);
-            place->sinks.packed.data = packed;
-            count += w.failed ? 0 : 1;
-        }
-    }
-    return count;
-}
 
 static void update_pool(
         struct node *n, uint64_t id, const struct gossip_member *m, bool speaks_weft)
@@ -81,7 +56,7 @@ static void update_streams(struct node *n, uint64_t id, const struct gossip_memb
             .can_commit =
                     speaks_weft && node_member_value(session_member, NODE_COMMITS_KEY).size > 0,
             .placements = n->scratch->placements,
-            .placements_count = read_placements(n, session_member),
+            .placements_count = node_read_placements(n, session_member),
             .sinks = sinks,
     };
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "node/core/cluster/member_view.h"
-#include "node/core/cluster/sinks.h"
+#include "node/core/cluster/published_sinks.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/requests/answer.h"
 #include "node/core/state/output.h"
@@ -234,22 +234,6 @@ static void answer_flush(struct node *n, const struct shuffle_streams_action *ac
             &n->streams, n->now_ms, action->client, is_written ? 0 : ERR_FULL, "");
 }
 
-static void publish_placement(struct node *n, const struct shuffle_streams_action *action)
-{
-    char key[sizeof("weft:place:") + SHUFFLE_STAGE_MAX];
-
-    (void)snprintf(key, sizeof(key), "weft:place:%.*s", (int)action->stage.size,
-            (const char *)action->stage.data);
-    if (!action->has_placement) {
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
-    } else if (control_write_placement(
-                       &action->sinks, n->scratch->value, sizeof(n->scratch->value)) == 0) {
-        node_publish(n, key, n->scratch->value);
-    } else {
-        node_log(n, NODE_ERROR, "%s has too many sinks to announce them to the cluster", key);
-    }
-}
-
 static void answer_summary(struct node *n, const struct shuffle_streams_action *action)
 {
     char *json = report_source_summary(action->rows, action->rows_count);
@@ -317,7 +301,7 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         n->sinks_changed = true;
         break;
     case SHUFFLE_STREAMS_PUBLISH_PLACEMENT:
-        publish_placement(n, action);
+        node_publish_placement(n, action);
         node_note_placement_changed(n);
         break;
     case SHUFFLE_STREAMS_PLACE:

@@ -1,4 +1,5 @@
-/* Publishes this node's at-most-once sinks as KV entries, and reads the sinks of other members.
+/* Publishes this node's at-most-once sinks and placements as KV entries, and reads the sinks and
+ * placements of other members.
  *
  * One entry lists at most CONTROL_STAGES_MAX stages, so a node with more sinks publishes several
  * entries. A new sink is added to the last entry. */
@@ -12,3 +13,9 @@ void node_publish_sinks(struct node *n);
  * names are valid until the next control record is read. */
 size_t node_read_sinks(struct node *n, const struct gossip_member *m,
         struct shuffle_member_sink sinks[static NODE_SINKS_MAX]);
+
+/* Performs SHUFFLE_STREAMS_PUBLISH_PLACEMENT. */
+void node_publish_placement(struct node *n, const struct shuffle_streams_action *action);
+
+/* Reads the placements that the member publishes into `scratch`, and returns their number. */
+size_t node_read_placements(struct node *n, const struct gossip_member *m);

@@ -1,11 +1,14 @@
-#include "node/core/cluster/sinks.h"
+#include "node/core/cluster/published_sinks.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/sort.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
+
+#define PLACE_PREFIX "weft:place:"
 
 static const char *const KEYS[NODE_SINK_LISTS] = {
         "weft:sinks", "weft:sinks:2", "weft:sinks:3", "weft:sinks:4"};
@@ -42,11 +45,6 @@ static void publish_range(struct node *n, const char *key, const struct shuffle_
     publish_list(n, key, list, listed);
 }
 
-static int compare_numbers(const void *a, const void *b)
-{
-    return sort_compare_id(a, b);
-}
-
 /* When sinks detach, another sink may move to an earlier list. Peers then briefly see it in both
  * lists. */
 void node_publish_sinks(struct node *n)
@@ -60,7 +58,7 @@ void node_publish_sinks(struct node *n)
     for (size_t i = 0; i < count; i++) {
         numbers[i] = sinks[i].number;
     }
-    qsort(numbers, count, sizeof(numbers[0]), compare_numbers);
+    qsort(numbers, count, sizeof(numbers[0]), sort_compare_id);
     for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
         size_t first = i * CONTROL_STAGES_MAX;
         size_t last = first + CONTROL_STAGES_MAX - 1;
@@ -98,6 +96,44 @@ size_t node_read_sinks(struct node *n, const struct gossip_member *m,
 
     for (size_t i = 0; i < NODE_SINK_LISTS; i++) {
         count += read_list(&n->parse.sinks[i], node_member_value(m, KEYS[i]), false, sinks + count);
+    }
+    return count;
+}
+
+void node_publish_placement(struct node *n, const struct shuffle_streams_action *action)
+{
+    char key[sizeof(PLACE_PREFIX) + SHUFFLE_STAGE_MAX];
+
+    (void)snprintf(key, sizeof(key), PLACE_PREFIX "%.*s", (int)action->stage.size,
+            (const char *)action->stage.data);
+    if (!action->has_placement) {
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+    } else if (control_write_placement(
+                       &action->sinks, n->scratch->value, sizeof(n->scratch->value)) == 0) {
+        node_publish(n, key, n->scratch->value);
+    } else {
+        node_log(n, NODE_ERROR, "%s has too many sinks to announce them to the cluster", key);
+    }
+}
+
+size_t node_read_placements(struct node *n, const struct gossip_member *m)
+{
+    struct writer w = writer_of(n->scratch->place_sinks, sizeof(n->scratch->place_sinks));
+    struct bytes prefix = bytes_text(PLACE_PREFIX);
+    size_t count = 0;
+
+    for (const struct kv_entry *e = kv_state_first(&m->state, prefix);
+            e != NULL && count < NODE_PLACES_MAX; e = kv_state_next(&m->state, e, prefix)) {
+        struct shuffle_member_placement *place = &n->scratch->placements[count];
+        const uint8_t *packed = w.data + w.size;
+
+        place->stage = bytes_skip(e->node.key, prefix.size);
+        if (shuffle_wire_is_stage(place->stage) &&
+                control_read_placement(&n->parse.control, e->value, &place->sinks)) {
+            writer_put(&w, place->sinks.packed);
+            place->sinks.packed.data = packed;
+            count += w.failed ? 0 : 1;
+        }
     }
     return count;
 }
