@@ -116,3 +116,18 @@ void process_on_adaptor_closed(void *owner);
 /* Prepares the process, and starts the node as soon as its addresses are known. That may happen
  * immediately or later from the loop. Failures to start the node go to process_fail. */
 int process_start(struct process *p, struct error *err);
+
+/* --- process_address_uv.c: advertised addresses --- */
+
+/* Returns the gossip address to advertise. */
+struct advertise_choice process_gossip_address(const struct process *p);
+
+/* Returns the shuffle address to advertise. If its host would be a wildcard, the host of the gossip
+ * address is used instead. */
+struct addr process_shuffle_address(const struct process *p, const struct addr *gossip_addr);
+
+/* Logs the advertised addresses at the start and after each change. */
+void process_log_address(struct process *p);
+
+/* Begins the periodic checks, if the node selects its advertised address itself. */
+void process_watch_address(struct process *p);

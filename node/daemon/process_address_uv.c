@@ -1,0 +1,166 @@
+/* The advertised addresses of a running process, which follow the addresses of its machine.
+ * advertise_posix.h selects the candidates. */
+#include "node/daemon/process_uv.h"
+
+enum {
+    ADDRESS_CHECK_MS = 1000,
+    /* A lost address is kept this long before a worse address replaces it. */
+    ADDRESS_LOST_MS = 10000,
+    /* For this many gossip intervals, a peer's answer is evidence that an address works. */
+    ANSWER_INTERVALS = 20,
+};
+
+struct advertise_choice process_gossip_address(const struct process *p)
+{
+    const struct addr *setting = &p->conf->gossip.advertise;
+    const struct addr *bound = gossip_udp_uv_bound(&p->gossip_udp_uv);
+    struct addr seeds[SEEDS_ADDRS_MAX];
+    struct advertise_choice choice = {.host = *setting, .rank = ADVERTISE_SEED};
+
+    if (setting->family == ADDR_NONE) {
+        choice = advertise_auto(bound, seeds, seeds_uv_addrs(&p->seeds, seeds));
+    }
+    if (choice.host.port == 0) {
+        choice.host.port = bound->port;
+    }
+    return choice;
+}
+
+struct addr process_shuffle_address(const struct process *p, const struct addr *gossip_addr)
+{
+    struct addr addr = p->conf->shuffle.advertise;
+
+    if (addr.family == ADDR_NONE) {
+        addr = p->shuffle_bound;
+    }
+    if (addr_is_wildcard(&addr)) {
+        addr = *gossip_addr;
+        addr.port = 0;
+    }
+    if (addr.port == 0) {
+        addr.port = p->shuffle_bound.port;
+    }
+    return addr;
+}
+
+void process_log_address(struct process *p)
+{
+    const struct advertise_choice *choice = &p->advertised;
+    bool has_pending = choice->pending.family != ADDR_NONE;
+    char gossip[ADDR_TEXT_BYTES];
+    char shuffle[ADDR_TEXT_BYTES];
+    char pending[ADDR_TEXT_BYTES];
+
+    (void)addr_format(&p->node.options.gossip_addr, gossip);
+    (void)addr_format(&p->node.shuffle_addr, shuffle);
+    if (choice->rank < ADVERTISE_LINK_LOCAL) {
+        log_line(&p->log, LOG_INFO, "others reach this node at %s UDP and %s TCP", gossip, shuffle);
+        return;
+    }
+    log_line(&p->log, LOG_WARN,
+            "advertising %s UDP and %s TCP, which are reachable only from this %s; waiting for a "
+            "better address, because %s %s",
+            gossip, shuffle, choice->rank == ADVERTISE_LOOPBACK ? "machine" : "link",
+            has_pending ? addr_format(&choice->pending, pending) : "no connected interface",
+            has_pending ? "is not ready yet" : "has one");
+}
+
+/* Switches to another advertised address. The generation only changes if a datagram has already
+ * been sent. The node is drained first, so that it learns of a suspension of the machine before
+ * it learns of the new address. */
+static void change_address(struct process *p, const struct advertise_choice *choice)
+{
+    struct addr shuffle_addr = process_shuffle_address(p, &choice->host);
+    uint64_t now_ms;
+
+    p->advertised = *choice;
+    p->address_lost_ms = 0;
+    if (addr_equal(&choice->host, &p->node.options.gossip_addr)) {
+        return;
+    }
+    process_drain(p);
+    now_ms = uv_now(&p->loop);
+    if (p->gossip_udp_uv.counters.sent == 0) {
+        node_set_address(&p->node, now_ms, &choice->host, &shuffle_addr);
+    } else {
+        node_address_changed(&p->node, now_ms, &choice->host, &shuffle_addr);
+    }
+    process_drain(p);
+    process_log_address(p);
+}
+
+/* Returns true if `choice` should replace the lost address, which may yet come back. An address
+ * of the same or a better rank replaces it immediately. After ADDRESS_LOST_MS, any address that
+ * other machines can reach does. */
+static bool replaces_lost_address(const struct process *p, const struct advertise_choice *choice)
+{
+    return choice->rank <= p->advertised.rank ||
+           (choice->rank < ADVERTISE_LINK_LOCAL && p->address_lost_ms != 0 &&
+                   uv_now(&p->loop) >= p->address_lost_ms + ADDRESS_LOST_MS);
+}
+
+static void on_address_lost(struct process *p)
+{
+    struct advertise_choice choice = process_gossip_address(p);
+    char text[ADDR_TEXT_BYTES];
+
+    if (replaces_lost_address(p, &choice)) {
+        change_address(p, &choice);
+    } else if (p->address_lost_ms == 0) {
+        p->address_lost_ms = uv_now(&p->loop);
+        log_line(&p->log, LOG_WARN,
+                "this machine no longer has the advertised address %s; waiting for a new address",
+                addr_format(&p->node.options.gossip_addr, text));
+    }
+}
+
+/* Switches to the local address through which the peers that have recently answered are reached. */
+static void learn_address(struct process *p)
+{
+    uint64_t recent_ms = ANSWER_INTERVALS * p->conf->gossip.interval_ms;
+    struct advertise_choice choice = {.rank = ADVERTISE_SEED};
+    struct addr peers[GOSSIP_REACH_PEERS];
+    uint64_t now_ms = uv_now(&p->loop);
+    size_t count = gossip_reach_peers(
+            &p->node.gossip.reach, now_ms > recent_ms ? now_ms - recent_ms : 0, peers);
+
+    if (advertise_towards_peers(gossip_udp_uv_bound(&p->gossip_udp_uv),
+                &p->node.options.gossip_addr, peers, count, &choice.host)) {
+        change_address(p, &choice);
+    }
+}
+
+/* Checks the advertised address periodically, at the cost of a few system calls for each of up
+ * to GOSSIP_REACH_PEERS peers. */
+static void on_check_address(uv_timer_t *timer)
+{
+    struct process *p = timer->data;
+    struct advertise_choice choice;
+
+    if (p->phase != RUNNING || p->stopping) {
+        return;
+    }
+    if (!advertise_is_local_address(&p->node.options.gossip_addr)) {
+        on_address_lost(p);
+        return;
+    }
+    if (p->address_lost_ms != 0) {
+        p->address_lost_ms = 0;
+        process_log_address(p);
+    }
+    learn_address(p);
+    if (p->advertised.rank != ADVERTISE_SEED) {
+        choice = process_gossip_address(p);
+        if (choice.rank < p->advertised.rank) {
+            change_address(p, &choice);
+        }
+    }
+}
+
+void process_watch_address(struct process *p)
+{
+    if (p->conf->gossip.advertise.family == ADDR_NONE &&
+            addr_is_wildcard(gossip_udp_uv_bound(&p->gossip_udp_uv))) {
+        uv_timer_start(&p->retry, on_check_address, ADDRESS_CHECK_MS, ADDRESS_CHECK_MS);
+    }
+}
