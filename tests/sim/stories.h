@@ -27,20 +27,25 @@ static inline void story_print(int number)
     }
 }
 
-/* Nodes that start at once. `tune` may change their settings, or be NULL. */
-static inline struct world *story_open(size_t nodes, void (*tune)(struct node_options *options))
+/* Opens a world that writes its trace to the story. */
+static inline struct world *story_open_with(struct world_options options)
 {
-    struct world *w;
-
     story = open_memstream(&story_text, &story_bytes);
     assert_non_null(story);
     (void)signal(SIGABRT, story_print);
-    w = world_open(&(struct world_options){.nodes = nodes,
+    options.out = story;
+    options.traces = true;
+    return world_open(&options);
+}
+
+/* Nodes that start at once. `tune` may change their settings, or be NULL. */
+static inline struct world *story_open(size_t nodes, void (*tune)(struct node_options *options))
+{
+    struct world *w = story_open_with((struct world_options){.nodes = nodes,
             .seed = nodes,
             .link = {.delay_us = 500},
-            .node_template = harness_settings(INTERVAL_MS, tune),
-            .out = story,
-            .traces = true});
+            .node_template = harness_settings(INTERVAL_MS, tune)});
+
     for (uint64_t node = 1; node <= nodes; node++) {
         world_set_seed(w, node, 1);
         world_hold(w, node);

@@ -18,17 +18,13 @@ static struct world *open_cluster(size_t nodes, uint32_t expect, uint64_t seed, 
 
     settings.checkpoint.expect = expect;
     settings.is_cluster_new = false;
-    story = open_memstream(&story_text, &story_bytes);
-    assert_non_null(story);
-    w = world_open(&(struct world_options){.nodes = nodes,
+    w = story_open_with((struct world_options){.nodes = nodes,
             .seed = seed,
             .seeds = SEEDS,
             .link = {.delay_us = 200, .jitter_us = 600, .loss = loss},
             .has_disk = true,
             .store_us = 1000,
-            .node_template = &settings,
-            .out = story,
-            .traces = true});
+            .node_template = &settings});
     for (uint64_t node = 1; node <= nodes; node++) {
         world_hold(w, node);
         world_node_at(w, node)->seeds_count = node <= SEEDS ? SEEDS - 1 : SEEDS;

@@ -1,14 +1,13 @@
 /* What a node answers to its programs, and what it logs for its operator. */
 #include "base/macros.h"
 #include "shuffle/wire/record.h"
-#include "tests/sim/stories.h"
+#include "tests/sim/node/requests.h"
 
 /* --- calls --- */
 
 TEST(members_wait_counts_this_node)
 {
     struct world *w = story_open(2, NULL);
-    struct shuffle_wire_result result;
     size_t program;
 
     story_start(w, 2, 2);
@@ -16,8 +15,7 @@ TEST(members_wait_counts_this_node)
     world_run(w, 9900);
     expect_silence(w, program);
     world_run(w, 200);
-    (void)expect_result(w, program, &result);
-    assert_int_equal(result.exit, 0);
+    expect_reply(w, program, 0, "");
     story_end(w);
 }
 
@@ -33,8 +31,7 @@ TEST(members_wait_until_enough_are_active)
     now = call(w, 1, "{\"cmd\":\"members\",\"wait\":2}");
     later = call(w, 1, "{\"cmd\":\"members\",\"wait\":3}");
     world_run(w, 20 * INTERVAL_MS);
-    (void)expect_result(w, now, &result);
-    assert_int_equal(result.exit, 0);
+    expect_reply(w, now, 0, "");
     world_set_cut(w, 3, 2, true);
     story_start(w, 3, 3);
     world_run(w, 2 * INTERVAL_MS);
@@ -151,7 +148,6 @@ TEST(watch_sees_keys_come_and_go_with_their_node)
 TEST(watch_takes_a_prefix_as_long_as_a_key)
 {
     struct world *w = story_begin(1, NULL);
-    struct shuffle_wire_result result;
     char json[512];
 
     for (int more = 0; more < 2; more++) {
@@ -164,8 +160,7 @@ TEST(watch_takes_a_prefix_as_long_as_a_key)
         if (more == 0) {
             expect_silence(w, watch);
         } else {
-            (void)expect_result(w, watch, &result);
-            assert_int_equal(result.exit, 1);
+            expect_reply(w, watch, 1, "");
         }
     }
     story_end(w);
@@ -249,13 +244,11 @@ TEST(calls_are_answered_with_their_exit_code)
 TEST(missing_key_names_the_node_that_has_it)
 {
     struct world *w = story_begin(2, NULL);
-    struct shuffle_wire_result result;
 
     world_set(w, 2, "colour", "madder");
     world_run(w, 4 * INTERVAL_MS);
-    assert_contains(ask(w, 1, "{\"cmd\":\"kv_get\",\"key\":\"colour\"}", &result),
+    expect_answer(w, 1, "{\"cmd\":\"kv_get\",\"key\":\"colour\"}", 1,
             "node 2 does; read it with --node 2");
-    assert_int_equal(result.exit, 1);
     story_end(w);
 }
 
@@ -263,7 +256,6 @@ TEST(missing_key_names_the_node_that_has_it)
 TEST(node_full_of_programs_still_answers)
 {
     struct world *w = story_begin(1, NULL);
-    struct shuffle_wire_result result;
 
     for (uint32_t i = 0; i < LOCAL_LONG_LIVED_MAX; i++) {
         (void)attach_source(w, 1, "words");
@@ -276,10 +268,8 @@ TEST(node_full_of_programs_still_answers)
         expect_state(w, late, SHUFFLE_STATE_REFUSED,
                 "at its limit of 1,024 attached programs; stop one first");
     }
-    (void)ask(w, 1, "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}", &result);
-    assert_int_equal(result.exit, 1);
-    (void)ask(w, 1, "{\"cmd\":\"health\"}", &result);
-    assert_int_equal(result.exit, 0);
+    expect_answer(w, 1, "{\"cmd\":\"kv_watch\",\"prefix\":\"\"}", 1, "");
+    expect_answer(w, 1, "{\"cmd\":\"health\"}", 0, "");
     assert_int_equal(logged(1, "warning: this node is at its limit of 1,024 "
                                "attached programs"),
             1);
@@ -324,8 +314,7 @@ TEST(members_report_the_protocol_version)
     story_start(w, 1, 3);
     world_run(w, 40 * INTERVAL_MS);
     for (uint64_t i = 0; i < 3; i++) {
-        json = ask(w, i + 1, "{\"cmd\":\"info\"}", &result);
-        assert_contains(json, nodes[i].name);
+        json = expect_answer(w, i + 1, "{\"cmd\":\"info\"}", 0, nodes[i].name);
         assert_int_equal(times(json, "\"syns_sent\":{\"v0\":0,"), i == 1);
         assert_int_equal(times(json, "\"v1\":0},\"syns_received\""), i == 0);
         assert_contains(json, "\"deaths\":0,\"resets\":0,");
@@ -342,27 +331,22 @@ TEST(members_report_the_protocol_version)
 TEST(checkpoint_can_be_requested_at_any_node)
 {
     struct world *w = story_begin(3, NULL);
-    struct shuffle_wire_result result;
     const char *json;
 
     for (uint64_t node = 1; node <= 3; node++) {
-        json = ask(w, node, "{\"cmd\":\"barrier\"}", &result);
-        assert_int_equal(result.exit, 0);
-        assert_contains(json, "\"outcome\":\"committed\"");
+        json = expect_answer(w, node, "{\"cmd\":\"barrier\"}", 0, "\"outcome\":\"committed\"");
         assert_contains(json, "\"reason\":null,\"missing\":[]");
         assert_contains(json, "\"leader\":\"1\"");
         assert_contains(json, "\"participants\":[\"1\",\"2\",\"3\"],"
                               "\"participants_count\":3");
     }
     for (uint64_t node = 1; node <= 3; node++) {
-        json = ask(w, node, "{\"cmd\":\"checkpoints\"}", &result);
-        assert_contains(json, "\"last_acked\"");
+        json = expect_answer(w, node, "{\"cmd\":\"checkpoints\"}", 0, "\"last_acked\"");
         assert_contains(json, "\"known_us\"");
-        json = ask(w, node, "{\"cmd\":\"info\"}", &result);
-        assert_contains(json, "\"last_outcome\":\"committed\"");
+        json = expect_answer(w, node, "{\"cmd\":\"info\"}", 0, "\"last_outcome\":\"committed\"");
         assert_contains(json, "\"running\":false,\"watermark_ms\":null,\"suspended\":[]");
-        json = ask(w, node, "{\"cmd\":\"members\"}", &result);
-        assert_contains(json, "\"suspended\":false,\"failed_epochs\":[]");
+        expect_answer(
+                w, node, "{\"cmd\":\"members\"}", 0, "\"suspended\":false,\"failed_epochs\":[]");
     }
     story_end(w);
 }
@@ -390,21 +374,14 @@ TEST(outcome_comes_with_the_latest_decided_epoch)
     story_end(w);
 }
 
-static void expect_three(struct node_options *options)
-{
-    options->checkpoint.expect = 3;
-}
-
 /* The node detects that none will start, and reports it in time. */
 TEST(checkpoint_that_cannot_start_gives_an_error)
 {
     struct world *w = story_begin(1, expect_three);
     size_t program = call(w, 1, "{\"cmd\":\"barrier\"}");
-    struct shuffle_wire_result result;
 
     world_run(w, 11000);
-    assert_contains(expect_result(w, program, &result), "{\"error\":\"");
-    assert_int_equal(result.exit, 5);
+    expect_reply(w, program, 5, "{\"error\":\"");
     story_end(w);
 }
 

@@ -8,18 +8,13 @@
 static inline struct world *begin_with_disks(
         size_t nodes, void (*tune)(struct node_options *options))
 {
-    struct world *w;
-
-    story = open_memstream(&story_text, &story_bytes);
-    assert_non_null(story);
-    w = world_open(&(struct world_options){.nodes = nodes,
+    struct world *w = story_open_with((struct world_options){.nodes = nodes,
             .seed = nodes,
             .link = {.delay_us = 500},
             .has_disk = true,
             .store_us = 1000,
-            .node_template = harness_settings(INTERVAL_MS, tune),
-            .out = story,
-            .traces = true});
+            .node_template = harness_settings(INTERVAL_MS, tune)});
+
     assert_true(world_within(w, world_agrees, 0, 40 * INTERVAL_MS));
     return w;
 }
@@ -54,4 +49,9 @@ static inline bool exports(struct world *w, uint64_t node, const char *text)
 
     free(metrics);
     return is_found;
+}
+
+static inline void expect_three(struct node_options *options)
+{
+    options->checkpoint.expect = 3;
 }

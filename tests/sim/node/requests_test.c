@@ -213,14 +213,9 @@ TEST(info_of_another_node_is_forwarded_or_times_out)
 
 /* --- voters --- */
 
-static void expects_three(struct node_options *options)
-{
-    options->checkpoint.expect = 3;
-}
-
 TEST(voter_can_be_forgotten_only_after_it_has_stopped)
 {
-    struct world *w = begin_with_disks(3, expects_three);
+    struct world *w = begin_with_disks(3, expect_three);
     size_t program;
 
     (void)story_program(w, world_sink(w, &(struct world_sink_options){

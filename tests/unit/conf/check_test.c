@@ -8,6 +8,14 @@ static void flag(struct fixture *f, const char *assignment)
     conf_set(&f->conf, assignment, &f->report);
 }
 
+/* Checks the rules between the settings, compares the report, and clears it. */
+static void expect_report(struct fixture *f, const char *report)
+{
+    conf_check(&f->conf, &f->report);
+    fixture_expect(f, report);
+    conf_report_close(&f->report);
+}
+
 FIXTURE_TEST(a_flag_overrides_file_and_environment)
 {
     struct fixture *f = *state;
@@ -63,27 +71,23 @@ FIXTURE_TEST(an_open_port_is_rejected_unless_allowed)
 
     fixture_parse(f, "[gossip]\nbind = 0.0.0.0:7741\n");
     flag(f, "shuffle.bind=[2001:db8::1]:7742");
-    conf_check(&f->conf, &f->report);
-    fixture_expect(f, "t.ini:2: gossip.bind: \"0.0.0.0:7741\" is open to the "
-                      "network, where anyone could join the cluster and read "
-                      "its data; create a cluster key with \"weft keys gen > "
-                      "FILE\" and set security.key_file, or allow unencrypted "
-                      "traffic with security.insecure = yes\n"
-                      "flag: shuffle.bind: \"[2001:db8::1]:7742\" is open to "
-                      "the network, where anyone could join the cluster and "
-                      "read its data; create a cluster key with \"weft keys "
-                      "gen > FILE\" and set security.key_file, or allow "
-                      "unencrypted traffic with security.insecure = yes\n");
-    conf_report_close(&f->report);
+    expect_report(f, "t.ini:2: gossip.bind: \"0.0.0.0:7741\" is open to the "
+                     "network, where anyone could join the cluster and read "
+                     "its data; create a cluster key with \"weft keys gen > "
+                     "FILE\" and set security.key_file, or allow unencrypted "
+                     "traffic with security.insecure = yes\n"
+                     "flag: shuffle.bind: \"[2001:db8::1]:7742\" is open to "
+                     "the network, where anyone could join the cluster and "
+                     "read its data; create a cluster key with \"weft keys "
+                     "gen > FILE\" and set security.key_file, or allow "
+                     "unencrypted traffic with security.insecure = yes\n");
 
     flag(f, "security.key_file=/etc/weft/weft.key");
-    conf_check(&f->conf, &f->report);
-    fixture_expect(f, "");
+    expect_report(f, "");
     f->conf.security.key_file[0] = '\0';
 
     flag(f, "security.insecure=yes");
-    conf_check(&f->conf, &f->report);
-    fixture_expect(f, "");
+    expect_report(f, "");
 }
 
 TEST(a_loopback_port_needs_no_permission)
@@ -95,8 +99,7 @@ TEST(a_loopback_port_needs_no_permission)
         struct fixture *f = fixture_open();
 
         flag(f, binds[i]);
-        conf_check(&f->conf, &f->report);
-        fixture_expect(f, "");
+        expect_report(f, "");
         fixture_close(f);
     }
 }
@@ -112,26 +115,20 @@ FIXTURE_TEST(a_loopback_address_with_remote_seeds_is_a_mistake)
     struct fixture *f = *state;
 
     fixture_parse(f, "[cluster]\nseed = here:1\nseed = 127.0.0.1:7\n");
-    conf_check(&f->conf, &f->report);
-    fixture_expect(f, "");
+    expect_report(f, "");
     flag(f, "cluster.seed=10.5.0.2:7741");
-    conf_check(&f->conf, &f->report);
-    fixture_expect(f, "default: gossip.bind: \"127.0.0.1:7741\" is a loopback "
-                      "address, from which the seed 10.5.0.2:7741 cannot be "
-                      "reached; bind to 0.0.0.0:7741\n");
-    conf_report_close(&f->report);
+    expect_report(f, "default: gossip.bind: \"127.0.0.1:7741\" is a loopback "
+                     "address, from which the seed 10.5.0.2:7741 cannot be "
+                     "reached; bind to 0.0.0.0:7741\n");
 
     flag(f, "gossip.bind=[::]:7741");
     flag(f, "security.insecure=yes");
-    conf_check(&f->conf, &f->report);
-    fixture_expect(f, "default: shuffle.bind: \"127.0.0.1:7742\" is a loopback "
-                      "address but gossip.bind is not, so other nodes would find this "
-                      "node and be unable to connect; bind to [::]:7742\n");
-    conf_report_close(&f->report);
+    expect_report(f, "default: shuffle.bind: \"127.0.0.1:7742\" is a loopback "
+                     "address but gossip.bind is not, so other nodes would find this "
+                     "node and be unable to connect; bind to [::]:7742\n");
 
     flag(f, "shuffle.advertise=10.5.0.9:7742"); /* a proxy forwards them */
-    conf_check(&f->conf, &f->report);
-    fixture_expect(f, "");
+    expect_report(f, "");
 }
 
 TEST(a_limit_above_its_budget_is_a_mistake)
@@ -156,11 +153,9 @@ TEST(a_limit_above_its_budget_is_a_mistake)
 
         print_message("%s\n", rules[i].refused);
         flag(f, rules[i].allowed);
-        conf_check(&f->conf, &f->report);
-        fixture_expect(f, "");
+        expect_report(f, "");
         flag(f, rules[i].refused);
-        conf_check(&f->conf, &f->report);
-        fixture_expect(f, rules[i].report);
+        expect_report(f, rules[i].report);
         fixture_close(f);
     }
 }
@@ -195,9 +190,8 @@ FIXTURE_TEST(a_repeated_peer_and_the_own_id_are_mistakes)
 
     fixture_parse(f, "[node]\nid = 7\n[shuffle]\npeer = 8@10.0.0.8:1\n"
                      "peer = 9@10.0.0.9:1\npeer = 8@10.0.0.8:2\npeer = 7@10.0.0.7:1\n");
-    conf_check(&f->conf, &f->report);
-    fixture_expect(f, "t.ini:6: shuffle.peer: node 8 is listed twice\n"
-                      "t.ini:7: shuffle.peer: node 7 is this node itself\n");
+    expect_report(f, "t.ini:6: shuffle.peer: node 8 is listed twice\n"
+                     "t.ini:7: shuffle.peer: node 7 is this node itself\n");
 }
 
 FIXTURE_TEST(an_empty_min_mean_is_the_interval)
