@@ -1,9 +1,6 @@
 /* The interface between the files in this folder, which connect the cores to each other.
  *
- * node/core has five layers. A layer may call only the layers after it in this list: this
- * folder; requests/, which serves local programs; report/, which formats JSON and metrics;
- * cluster/, which covers members, cluster keys and health; and state/, which defines struct
- * node. */
+ * This folder is the top layer of the node. docs/internals/architecture.md lists the others. */
 #pragma once
 
 #include "node/core/node.h"
