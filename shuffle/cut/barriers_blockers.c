@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/text/format.h"
 #include "base/xmalloc.h"
@@ -17,7 +16,6 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/cut.h"
-#include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
 
 /* The description that is being built. */

@@ -8,13 +8,10 @@
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/laminar_cut.h"
-#include "shuffle/endpoint/laminar.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
-#include "shuffle/flow/send.h"
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/state/cut.h"
-#include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
 
 /* ---- early cuts ---- */

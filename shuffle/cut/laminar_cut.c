@@ -8,7 +8,6 @@
 #include "shuffle/flow/send.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/cut.h"
-#include "shuffle/state/member_table.h"
 
 /* ---- links ---- */
 

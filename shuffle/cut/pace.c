@@ -11,7 +11,6 @@
 #include "shuffle/flow/programs.h"
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/sink_streams.h"
-#include "shuffle/flow/stage.h"
 
 enum {
     /* How long it takes for the sources to pause and their last records to arrive. */

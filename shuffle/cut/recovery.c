@@ -24,7 +24,6 @@
 #include "shuffle/flow/window.h"
 #include "shuffle/state/key_owners.h"
 #include "shuffle/state/member_table.h"
-#include "shuffle/state/stage_reasons.h"
 
 /* ---- absent nodes ---- */
 

@@ -11,7 +11,6 @@
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
-#include "shuffle/flow/programs.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/actions.h"

@@ -14,7 +14,6 @@
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/window.h"
-#include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -22,7 +22,6 @@
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/actions.h"
-#include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
 
 enum {

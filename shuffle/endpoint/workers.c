@@ -3,7 +3,6 @@
 #include "shuffle/endpoint/workers.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -21,8 +20,6 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/marks.h"
-#include "shuffle/state/member_table.h"
-#include "shuffle/wire/record.h"
 
 /* ---- attaching ---- */
 

@@ -14,7 +14,6 @@
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/state/member_table.h"
 #include "shuffle/state/key_owners.h"
 #include "shuffle/wire/record.h"
 

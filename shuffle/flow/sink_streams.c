@@ -6,7 +6,6 @@
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/sink_state.h"
-#include "shuffle/state/member_table.h"
 
 /* Returns an unacknowledged delivery. The oldest has index 0. */
 static struct shuffle_delivery *delivery_at(struct shuffle_sink *sink, size_t index)

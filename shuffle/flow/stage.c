@@ -11,8 +11,6 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
-#include "shuffle/state/key_owners.h"
-#include "shuffle/state/member_table.h"
 #include "shuffle/state/stage_reasons.h"
 
 static size_t stage_bucket(struct bytes name)

@@ -1,7 +1,6 @@
 #include "shuffle/link/link.h"
 
 #include <assert.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 

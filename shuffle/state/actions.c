@@ -1,7 +1,5 @@
 #include "shuffle/state/actions.h"
 
-#include <string.h>
-
 struct item {
     struct shuffle_streams_action action;
     struct bytes copied;

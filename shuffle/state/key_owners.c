@@ -6,7 +6,6 @@
 
 #include "base/hash.h"
 #include "base/xmalloc.h"
-#include "shuffle/state/member_table.h"
 
 static_assert(SHUFFLE_SINKS_MAX <= UINT16_MAX,
         "an owner is an index of 16 bits, and so is the count on the wire");

@@ -6,7 +6,6 @@
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/sink.h"
-#include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/outstream.h"

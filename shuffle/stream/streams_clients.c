@@ -1,7 +1,6 @@
 /* Local clients: decides whether a client may attach, and dispatches its frames to its source, sink
  * or worker. */
 #include <assert.h>
-#include <stdio.h>
 
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/endpoint/claims.h"

@@ -3,7 +3,6 @@
 #include <assert.h>
 
 #include "shuffle/cut/barriers.h"
-#include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/laminar_cut.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/open_accept.h"
