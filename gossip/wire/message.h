@@ -102,7 +102,8 @@ struct gossip_trailer {
     bool request_reaches_end; /* In a reply, the `reaches_end` of the request. */
     bool has_more; /* The reply reached its size limit before everything was sent. */
     bool is_misaddressed; /* This Syn was sent to an address that no member advertises. */
-    /* In a SynAck, the sender confirms that it is in sync with the receiver (gossip/early_rounds.h). */
+    /* In a SynAck, the sender confirms that it is in sync with the receiver
+     * (gossip/early_rounds.h). */
     bool is_in_sync;
     /* If this is not empty, the reply must list the members that have this name. */
     struct bytes wanted;

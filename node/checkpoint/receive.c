@@ -316,7 +316,8 @@ static void end_laminar_attempt(
     }
 }
 
-/* Handles the KV entry `control:barrier` of a LaminarDB server. Only the current leader's KV entry is considered, and its version orders the records. */
+/* Handles the KV entry `control:barrier` of a LaminarDB server. Only the current leader's KV entry
+ * is considered, and its version orders the records. */
 static void receive_laminar(struct checkpoint *c, uint64_t now_us, uint64_t from, uint64_t version,
         const struct control_announcement *announcement)
 {
@@ -373,7 +374,8 @@ void checkpoint_on_announcement(struct checkpoint *c, uint64_t now_us, uint64_t 
     checkpoint_tick(c, now_us);
 }
 
-/* Returns whether a LaminarDB ack, which names no leader, is for our attempt. The version shows that the ack was written after our attempt began. */
+/* Returns whether a LaminarDB ack, which names no leader, is for our attempt. The version shows
+ * that the ack was written after our attempt began. */
 static bool is_laminar_ack_for_us(const struct checkpoint *c, const struct checkpoint_peer *peer,
         uint64_t version, const struct control_ack *ack)
 {

@@ -83,8 +83,8 @@ void shuffle_claims_add(struct shuffle_streams *st, struct shuffle_worker *worke
         const struct shuffle_wire_attach *attach);
 
 /* Called before the sink sends MARK DRAIN. If the sink has never had a source, its run has ended
- * only because a worker has resumed an earlier job, and the other workers may be starting a new one.
- * These become inactive, and attach again when the sink has ended. */
+ * only because a worker has resumed an earlier job, and the other workers may be starting a new
+ * one. These become inactive, and attach again when the sink has ended. */
 void shuffle_claims_defer_unfinished(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Removes a worker that has finished its run (`is_done`) or has exited. This may free the sink. */

@@ -49,7 +49,8 @@ void shuffle_shares_settle(struct shuffle_streams *st, struct shuffle_sink *sink
 bool shuffle_shares_hold(const struct shuffle_sink *sink);
 
 /* Divides the block between the workers, and takes it over. Returns the number of bytes that they
- * were sent. Call it before the records are counted as delivered. With fixed partitions, shuffle_claims_route must have accepted the records. */
+ * were sent. Call it before the records are counted as delivered. With fixed partitions,
+ * shuffle_claims_route must have accepted the records. */
 size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, struct block *block);
 

@@ -480,7 +480,8 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-/* A stage without a placement has no running source. If it lacks a partition, it is not cut either. */
+/* A stage without a placement has no running source. If it lacks a partition, it is not cut
+ * either. */
 static bool holds_partition_of_unplaced_stage(
         const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {

@@ -108,7 +108,8 @@ void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink
 bool shuffle_workers_why_refused(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
 
-/* Adds a worker, under its previous number if that is free. The first worker is active at once, unless it must claim a partition. */
+/* Adds a worker, under its previous number if that is free. The first worker is active at once,
+ * unless it must claim a partition. */
 void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
         const struct shuffle_wire_attach *attach);
 

@@ -190,7 +190,8 @@ void checkpoint_participant_resend(struct checkpoint *c, uint64_t leader)
     }
 }
 
-/* A LaminarDB leader that reuses the epoch would mistake the old ack for an ack of its new attempt. */
+/* A LaminarDB leader that reuses the epoch would mistake the old ack for an ack of its new
+ * attempt. */
 void checkpoint_participant_withdraw_ack(struct checkpoint *c)
 {
     free(c->participant.ack_text);

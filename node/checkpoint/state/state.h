@@ -1,4 +1,5 @@
-/* The limits, options, actions and state of the checkpoint core. checkpoint.h describes the protocol. */
+/* The limits, options, actions and state of the checkpoint core. checkpoint.h describes the
+ * protocol. */
 #pragma once
 
 #include <inttypes.h>
