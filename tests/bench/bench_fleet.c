@@ -81,7 +81,7 @@ void bench_fleet(int count, void (*run)(struct bench_seat *seat, const void *con
 {
     struct addr addrs[BENCH_SEATS_MAX];
     char ready[BENCH_SEATS_MAX];
-    int controls[BENCH_SEATS_MAX];
+    int controls[BENCH_SEATS_MAX] = {0};
 
     assert(count <= BENCH_SEATS_MAX);
     (void)fflush(stdout);
