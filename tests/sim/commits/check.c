@@ -339,6 +339,14 @@ void world_recv_check_source(struct world *w, size_t source)
     world_program(w, source)->on = (struct world_handlers){.outcome = on_outcome, .ended = on_end};
 }
 
+size_t world_checked_source(struct world *w, const struct world_source_options *options)
+{
+    size_t source = world_source(w, options);
+
+    world_recv_check_source(w, source);
+    return source;
+}
+
 static void check_settled(struct world *w, const struct world_recv *r)
 {
     for (size_t i = 0; i < r->directory.now.count; i++) {

@@ -151,16 +151,13 @@ static size_t start_source(
     size_t bytes = any_record_bytes(c);
     uint64_t pace_us =
             bytes < LARGE_BYTES ? any_pace_us(c, 4000, 4) : UINT64_C(200000) << below(c, 4);
-    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
-                                               .stage = stage->name,
-                                               .sinks = 1,
-                                               .records = records,
-                                               .pace_us = pace_us,
-                                               .record_bytes = bytes,
-                                               .keys = 1 + below(c, KEYS_MAX)});
-
-    world_recv_check_source(c->w, source);
-    return source;
+    return world_checked_source(c->w, &(struct world_source_options){.node = node,
+                                              .stage = stage->name,
+                                              .sinks = 1,
+                                              .records = records,
+                                              .pace_us = pace_us,
+                                              .record_bytes = bytes,
+                                              .keys = 1 + below(c, KEYS_MAX)});
 }
 
 static uint64_t any_source_node(struct commits *c, struct commits_stage *stage)

@@ -5,9 +5,7 @@
  *   node 3   the sources, and a second sink in some tests */
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/source_state.h"
-#include "tests/cmocka.h"
-#include "tests/sim/commits/commits.h"
-#include "tests/sim/commits/progress.h"
+#include "tests/sim/commits/cluster.h"
 
 enum {
     NODES = 3,
@@ -19,27 +17,15 @@ enum {
     MEMORY_BYTES = 17 << 20, /* the least memory_budget */
 };
 
-struct cluster {
-    struct node_options settings;
-    struct world *w;
-    struct recvs all;
-};
-
 static int open_cluster(void **context, size_t memory_bytes)
 {
     struct cluster *c = xcalloc(1, sizeof(*c));
 
     c->settings = commits_settings(NODES, ALIGN_MS);
     commits_limit_memory(&c->settings, memory_bytes);
-    c->w = world_open(&(struct world_options){.nodes = NODES,
-            .seed = 1,
-            .link = {.delay_us = 200, .jitter_us = 300},
-            .has_disk = true,
-            .store_us = 1000,
-            .node_template = &c->settings});
-    recvs_open(&c->all, c->w);
+    cluster_open(c, (struct world_options){.nodes = NODES, .seed = 1, .store_us = 1000});
     *context = c;
-    return world_within(c->w, world_agrees, 0, 10000) ? 0 : 1;
+    return 0;
 }
 
 static int set_up(void **context)
@@ -52,17 +38,7 @@ static int set_up_with_room(void **context)
     return open_cluster(context, 256 << 20);
 }
 
-static int tear_down(void **context)
-{
-    struct cluster *c = *context;
-
-    world_free(c->w);
-    recvs_close(&c->all);
-    free(c);
-    return 0;
-}
-
-#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, cluster_tear_down)
 
 static struct world_recv *start_sink(
         struct cluster *c, uint64_t node, const char *stage, uint32_t interval_ms)
@@ -77,12 +53,9 @@ static struct world_recv *start_sink(
 /* Starts a source of 100 records a second. */
 static size_t start_source(struct cluster *c, const char *stage)
 {
-    size_t source = world_source(c->w,
+    return world_checked_source(c->w,
             &(struct world_source_options){
                     .node = SOURCES, .stage = stage, .sinks = 1, .pace_us = 10000, .keys = 20});
-
-    world_recv_check_source(c->w, source);
-    return source;
 }
 
 static size_t count_files(const struct world_recv *r)
@@ -101,11 +74,6 @@ static size_t count_new_files(struct cluster *c, const struct world_recv *r, uin
 
     world_run(c->w, ms);
     return count_files(r) - before;
-}
-
-static uint64_t latest_epoch(const struct cluster *c)
-{
-    return commit_head(&world_node(c->w, 1)->commit);
 }
 
 FIXTURE_TEST(stages_keep_their_intervals_next_to_a_fast_one)
@@ -145,9 +113,9 @@ FIXTURE_TEST(idle_stage_causes_no_epochs)
     world_run(c->w, SETTLE_MS);
     world_hang_program(c->w, source, true);
     world_run(c->w, 500);
-    epoch = latest_epoch(c);
+    epoch = epoch_at(c->w, 1);
     world_run(c->w, SETTLE_MS);
-    assert_int_equal(latest_epoch(c), epoch);
+    assert_int_equal(epoch_at(c->w, 1), epoch);
     world_hang_program(c->w, source, false);
     assert_true(count_new_files(c, r, 100) > 0);
 }
@@ -220,7 +188,7 @@ FIXTURE_TEST(frequent_commits_carry_one_frame_each_and_do_not_wait_for_it)
     assert_in_range(frames, files - 1, files + 1);
 }
 
-TEST_WITH(large_records_of_a_long_interval_are_all_resent, set_up_with_room, tear_down)
+TEST_WITH(large_records_of_a_long_interval_are_all_resent, set_up_with_room, cluster_tear_down)
 {
     struct cluster *c = *state;
     struct world_recv *lost = start_sink(c, SINKS, "slow", MINUTE_MS);

@@ -21,14 +21,13 @@ struct job {
 
 static size_t start_source(struct world *w, uint64_t node, const char *name, uint64_t records)
 {
-    size_t source = world_source(w, &(struct world_source_options){.node = node,
-                                            .stage = "job",
-                                            .name = name,
-                                            .records = records,
-                                            .pace_us = 100000,
-                                            .keys = 5});
+    size_t source = world_checked_source(w, &(struct world_source_options){.node = node,
+                                                    .stage = "job",
+                                                    .name = name,
+                                                    .records = records,
+                                                    .pace_us = 100000,
+                                                    .keys = 5});
 
-    world_recv_check_source(w, source);
     assert_true(world_within(w, world_is_running, source, LIMIT_MS));
     return source;
 }

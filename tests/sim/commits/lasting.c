@@ -214,8 +214,7 @@ static const struct world_program *start_source(struct world *w, struct world_so
 
     o.sinks = 1;
     o.keys = KEYS;
-    source = world_source(w, &o);
-    world_recv_check_source(w, source);
+    source = world_checked_source(w, &o);
     return world_program(w, source);
 }
 

@@ -5,12 +5,8 @@
  * "quorum loss", "constrained election" and "chained" are from Omni-Paxos (Ng, Haridi and Carbone,
  * 2023). */
 #include "base/macros.h"
-#include "node/commit/state/leadership.h"
-#include "tests/cmocka.h"
 #include "tests/repeat.h"
-#include "tests/sim/commits/commits.h"
-#include "tests/sim/commits/progress.h"
-#include "tests/sim/expect.h"
+#include "tests/sim/commits/cluster.h"
 
 enum {
     PROMISE_MS = 15000,
@@ -23,74 +19,26 @@ enum {
 static const char orders[] = "orders";
 static const char events[] = "events";
 
-struct cluster {
-    struct node_options settings;
-    struct world *w;
-    struct recvs all;
-};
-
-static int set_up(void **context)
-{
-    *context = xcalloc(1, sizeof(struct cluster));
-    return 0;
-}
-
-static void close_cluster(struct cluster *c)
-{
-    if (c->w != NULL) {
-        world_free(c->w);
-        recvs_close(&c->all);
-    }
-    c->w = NULL;
-}
-
-static int tear_down(void **context)
-{
-    close_cluster(*context);
-    free(*context);
-    return 0;
-}
-
-#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+#define FIXTURE_TEST(name) TEST_WITH(name, cluster_set_up, cluster_tear_down)
 
 /* --- the cluster --- */
-
-static const struct commit *commit_of(struct world *w, uint64_t node)
-{
-    return &world_node(w, node)->commit;
-}
-
-static uint64_t leader_of(struct world *w, uint64_t node)
-{
-    return commit_leadership_find_leader(commit_of(w, node));
-}
 
 static void start_nodes(struct cluster *c, size_t nodes, uint64_t seed)
 {
     c->settings = commits_settings((uint32_t)nodes, ALIGN_MS);
     c->settings.pool.peer_timeout_ms = shuffle_pool_defaults().peer_timeout_ms;
     c->settings.streams.peer_timeout_ms = c->settings.pool.peer_timeout_ms;
-    c->w = world_open(&(struct world_options){.nodes = nodes,
-            .seed = seed,
-            .link = {.delay_us = 200, .jitter_us = 300},
-            .has_disk = true,
-            .store_us = 10000,
-            .node_template = &c->settings});
-    recvs_open(&c->all, c->w);
-    assert_true(world_within(c->w, world_agrees, 0, 10000));
+    cluster_open(c, (struct world_options){.nodes = nodes, .seed = seed, .store_us = 10000});
 }
 
 /* The source runs until the end of the test if `records` is 0. */
 static size_t start_source(struct cluster *c, uint64_t node, const char *stage, uint64_t records)
 {
-    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
-                                               .stage = stage,
-                                               .sinks = 1,
-                                               .records = records,
-                                               .pace_us = PACE_MS * 1000});
-
-    world_recv_check_source(c->w, source);
-    return source;
+    return world_checked_source(c->w, &(struct world_source_options){.node = node,
+                                              .stage = stage,
+                                              .sinks = 1,
+                                              .records = records,
+                                              .pace_us = PACE_MS * 1000});
 }
 
 static bool has_all_voters(struct world *w, uint64_t unused)
@@ -98,7 +46,7 @@ static bool has_all_voters(struct world *w, uint64_t unused)
     size_t nodes = w->options.nodes;
 
     for (uint64_t node = 1; node <= nodes; node++) {
-        if (commit_of(w, node)->decided.roster.voters_count != (nodes < 5 ? 3 : 5)) {
+        if (commit_at(w, node)->decided.roster.voters_count != (nodes < 5 ? 3 : 5)) {
             return false;
         }
     }
@@ -112,7 +60,7 @@ static void begin_idle(struct cluster *c, size_t nodes, uint64_t sink, uint64_t 
     (void)world_recv(c->w, sink, orders);
     assert_true(world_within(c->w, has_all_voters, 0, 20000));
     world_run(c->w, 2000);
-    assert_int_equal(leader_of(c->w, sink), 1);
+    assert_int_equal(leader_at(c->w, sink), 1);
 }
 
 static void begin(struct cluster *c, size_t nodes, uint64_t source, uint64_t sink)
@@ -152,8 +100,8 @@ static void fail_with_state(struct cluster *c, const struct progress *progress, 
         if (!world_is_down(c->w, node)) {
             print_message("node %" PRIu64 " follows node %" PRIu64
                           " with %zu voters and %zu reports\n",
-                    node, leader_of(c->w, node), commit_of(c->w, node)->decided.roster.voters_count,
-                    commit_self(commit_of(c->w, node))->epochs.unreachable_count);
+                    node, leader_at(c->w, node), commit_at(c->w, node)->decided.roster.voters_count,
+                    commit_self(commit_at(c->w, node))->epochs.unreachable_count);
         }
     }
     fail_msg("%s", what);
@@ -165,7 +113,7 @@ static void expect_stable(struct cluster *c, uint64_t node, uint64_t leader)
     struct progress progress = progress_of(c->w, orders);
 
     for (uint64_t ms = 0; ms < STABLE_MS; ms += 100) {
-        if (leader_of(c->w, node) != leader) {
+        if (leader_at(c->w, node) != leader) {
             fail_with_state(c, &progress, "another node leads");
         }
         if (progress_update(&progress) > 2 * PROGRESS_GAP_MS) {
@@ -191,9 +139,9 @@ static void expect_commit_in_time(struct cluster *c)
 static bool has_recovered(struct world *w, uint64_t unused)
 {
     for (uint64_t node = 1; node <= w->options.nodes; node++) {
-        const struct shuffle_member_epochs *epochs = &commit_self(commit_of(w, node))->epochs;
+        const struct shuffle_member_epochs *epochs = &commit_self(commit_at(w, node))->epochs;
 
-        if (leader_of(w, node) != 1 || !epochs->can_lead || epochs->unreachable_count > 0) {
+        if (leader_at(w, node) != 1 || !epochs->can_lead || epochs->unreachable_count > 0) {
             return false;
         }
     }
@@ -265,7 +213,7 @@ FIXTURE_TEST(leader_that_the_source_cannot_reach_is_passed_over)
         world_set_cut(c->w, 1, 3, (directions & 1) != 0);
         world_set_cut(c->w, 3, 1, (directions & 2) != 0);
         expect_leader(c, 2);
-        close_cluster(c);
+        cluster_close(c);
     }
 }
 
@@ -299,7 +247,7 @@ FIXTURE_TEST(leadership_does_not_return_to_the_broken_link_between_jobs)
     expect_job(c, 2, PROMISE_MS);
     for (uint64_t ms = 0; ms < 3 * STABLE_MS; ms += 100) {
         world_run(c->w, 100);
-        assert_int_equal(leader_of(c->w, 2), 2);
+        assert_int_equal(leader_at(c->w, 2), 2);
     }
     expect_job(c, 2, 1000);
 }
@@ -338,7 +286,7 @@ FIXTURE_TEST(hub_takes_over_after_quorum_loss)
         begin(c, 5, ends[i][0], ends[i][1]);
         cut_all_except_links_of(c, 5);
         expect_leader(c, 5);
-        close_cluster(c);
+        cluster_close(c);
     }
 }
 
@@ -383,7 +331,7 @@ FIXTURE_TEST(hub_with_an_outdated_log_wins_a_constrained_election)
     begin(c, 5, 2, 2);
     cut(c, 1, 5);
     world_run(c->w, 2500);
-    assert_true(commit_head(commit_of(c->w, 5)) < commit_head(commit_of(c->w, 2)));
+    assert_true(commit_head(commit_at(c->w, 5)) < commit_head(commit_at(c->w, 2)));
     cut_all_except_links_of(c, 5);
     world_isolate(c->w, 1);
     expect_leader(c, 5);
@@ -440,7 +388,7 @@ FIXTURE_TEST(idle_cluster_sends_no_probes)
     expect_job(c, 3, 2000);
     world_run(c->w, 3000);
     for (uint64_t node = 1; node <= 3; node++) {
-        assert_int_equal(commit_of(c->w, node)->links.count, 0);
+        assert_int_equal(commit_at(c->w, node)->links.count, 0);
     }
 }
 
@@ -464,9 +412,9 @@ FIXTURE_TEST(stalled_stage_names_the_leader_and_the_node_that_cannot_reach_it)
     world_run(c->w, PROMISE_MS);
     assert_contains(ask_for_stages(c, 3), "nodes 3 and 1 cannot reach each other");
     assert_contains(ask_for_stages(c, 2), "nodes 1 and 3 cannot reach each other");
-    assert_int_equal(commit_find_trouble(commit_of(c->w, 3), &why), COMMIT_TROUBLE_LINK);
+    assert_int_equal(commit_find_trouble(commit_at(c->w, 3), &why), COMMIT_TROUBLE_LINK);
     assert_contains(why.text, "nodes 3 and 1 cannot reach each other");
-    assert_int_equal(commit_find_trouble(commit_of(c->w, 1), &why), COMMIT_TROUBLE_NONE);
+    assert_int_equal(commit_find_trouble(commit_at(c->w, 1), &why), COMMIT_TROUBLE_NONE);
 }
 
 FIXTURE_TEST(stalled_stage_names_the_source_and_the_sink_that_cannot_reach_each_other)
@@ -493,7 +441,7 @@ FIXTURE_TEST(advice_to_force_begins_with_the_possibility_of_a_split)
     begin(c, 3, 2, 2);
     world_cut_inbound(c->w, 1);
     world_run(c->w, PROMISE_MS);
-    assert_int_equal(commit_find_trouble(commit_of(c->w, 1), &why), COMMIT_TROUBLE_MAJORITY);
+    assert_int_equal(commit_find_trouble(commit_at(c->w, 1), &why), COMMIT_TROUBLE_MAJORITY);
     assert_contains(why.text, "the rest may be out of reach; start more, or if their data is lost, "
                               "run: weft forget node 2 3 --force");
 }
@@ -503,7 +451,7 @@ FIXTURE_TEST(advice_to_force_begins_with_the_possibility_of_a_split)
 /* Cuts links at random, except those that the promise requires of one node. */
 static void split_around(struct cluster *c, uint64_t hub, uint64_t source, uint64_t sink)
 {
-    const struct commit_roster *roster = &commit_of(c->w, hub)->decided.roster;
+    const struct commit_roster *roster = &commit_at(c->w, hub)->decided.roster;
     uint64_t first = world_random(c->w, roster->voters_count - 1);
     double share = 0.2 + 0.2 * (double)world_random(c->w, 3);
 
@@ -539,6 +487,6 @@ FIXTURE_TEST(stage_commits_during_random_splits)
         split_around(c, 1 + world_random(c->w, nodes - 1), source, sink);
         expect_commit_in_time(c);
         expect_commit_in_time(c);
-        close_cluster(c);
+        cluster_close(c);
     }
 }

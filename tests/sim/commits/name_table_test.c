@@ -1,7 +1,5 @@
 /* The table of source names at its limit: eviction, waiting, and `weft forget source`. */
-#include "tests/cmocka.h"
-#include "tests/sim/commits/commits.h"
-#include "tests/sim/expect.h"
+#include "tests/sim/commits/cluster.h"
 
 enum {
     DONE_MS = 30000,
@@ -13,36 +11,31 @@ enum kind {
     GENERATED, /* by a pipe */
 };
 
-struct cluster {
-    struct node_options settings;
-    struct world *w;
-    struct recvs all;
-    size_t names_count; /* that the test has made up so far */
-};
+/* The number of names that the running test has made up. */
+static size_t names_count;
 
 /* Three nodes, of which the second has a sink. */
-static void open_cluster(struct cluster *c)
+static int set_up(void **state)
 {
-    *c = (struct cluster){.settings = commits_settings(3, 4000)};
-    c->w = world_open(&(struct world_options){.nodes = 3,
-            .seed = 1,
-            .link = {.delay_us = 200},
-            .has_disk = true,
-            .node_template = &c->settings});
-    recvs_open(&c->all, c->w);
-    assert_true(world_within(c->w, world_agrees, 0, 10000));
+    struct cluster *c = xcalloc(1, sizeof(*c));
+
+    c->settings = commits_settings(3, 4000);
+    cluster_open(c, (struct world_options){.nodes = 3, .seed = 1, .link = {.delay_us = 200}});
     (void)world_recv(c->w, 2, "orders");
     assert_true(world_within(c->w, commits_have_begun, 0, 10000));
     world_run(c->w, 2000);
+    names_count = 0;
+    *state = c;
+    return 0;
 }
 
-static void close_cluster(struct cluster *c)
+static int tear_down(void **state)
 {
-    world_run(c->w, 3000);
-    recvs_check_end(&c->all);
-    world_free(c->w);
-    recvs_close(&c->all);
+    cluster_finish(*state, 3000);
+    return cluster_tear_down(state);
 }
+
+#define CLUSTER_TEST(name) TEST_WITH(name, set_up, tear_down)
 
 static struct shuffle_names *table_of(const struct cluster *c, uint64_t node)
 {
@@ -54,10 +47,10 @@ static const struct shuffle_name *find(const struct cluster *c, uint64_t node, c
     return shuffle_names_find(table_of(c, node), bytes_text("orders"), bytes_text(name));
 }
 
-static void make_up_name(struct cluster *c, enum kind kind, char name[static WORLD_STAGE_BYTES])
+static void make_up_name(enum kind kind, char name[static WORLD_STAGE_BYTES])
 {
     (void)snprintf(
-            name, WORLD_STAGE_BYTES, kind == GENERATED ? "%032zx" : "job-%zu", c->names_count++);
+            name, WORLD_STAGE_BYTES, kind == GENERATED ? "%032zx" : "job-%zu", names_count++);
 }
 
 /* No epoch contains the entries that a test has added, so only a snapshot can store them. */
@@ -78,7 +71,7 @@ static void fill(struct cluster *c, enum kind kind, size_t count, uint64_t ended
     char name[WORLD_STAGE_BYTES];
 
     for (size_t i = 0; i < count; i++) {
-        make_up_name(c, kind, name);
+        make_up_name(kind, name);
         for (uint64_t node = 1; node <= 3; node++) {
             shuffle_names_set(
                     table_of(c, node), &(struct shuffle_name){.stage = bytes_text("orders"),
@@ -93,15 +86,12 @@ static void fill(struct cluster *c, enum kind kind, size_t count, uint64_t ended
 /* With 0 records, the source runs until the test ends it. */
 static size_t start(struct cluster *c, uint64_t node, const char *name, uint64_t records)
 {
-    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
-                                               .stage = "orders",
-                                               .name = name,
-                                               .sinks = 1,
-                                               .records = records,
-                                               .pace_us = 100000});
-
-    world_recv_check_source(c->w, source);
-    return source;
+    return world_checked_source(c->w, &(struct world_source_options){.node = node,
+                                              .stage = "orders",
+                                              .name = name,
+                                              .sinks = 1,
+                                              .records = records,
+                                              .pace_us = 100000});
 }
 
 /* Starts CROWD sources on all nodes, and returns the number of the first one. */
@@ -111,7 +101,7 @@ static size_t start_crowd(struct cluster *c, enum kind kind, uint64_t records)
     char name[WORLD_STAGE_BYTES];
 
     for (size_t i = 0; i < CROWD; i++) {
-        make_up_name(c, kind, name);
+        make_up_name(kind, name);
         (void)start(c, 1 + i % 3, name, records);
     }
     return first;
@@ -159,146 +149,130 @@ static const char *forget(
     return world_program(c->w, call)->text;
 }
 
-TEST(concurrent_sources_share_the_last_free_entries)
+CLUSTER_TEST(concurrent_sources_share_the_last_free_entries)
 {
-    struct cluster c;
+    struct cluster *c = *state;
     size_t first;
 
-    open_cluster(&c);
-    fill(&c, CHOSEN, CONTROL_NAMES_MAX - 4, 0);
-    first = start_crowd(&c, CHOSEN, 0);
-    world_run(c.w, 3000);
-    assert_int_equal(count_running(&c, first), 4);
+    fill(c, CHOSEN, CONTROL_NAMES_MAX - 4, 0);
+    first = start_crowd(c, CHOSEN, 0);
+    world_run(c->w, 3000);
+    assert_int_equal(count_running(c, first), 4);
     for (size_t i = 0; i < CROWD; i++) {
-        world_program(c.w, first + i)->records_max = 100;
-        world_set_pace(c.w, first + i, 0);
+        world_program(c->w, first + i)->records_max = 100;
+        world_set_pace(c->w, first + i, 0);
     }
-    expect_crowd_done(&c, first);
-    close_cluster(&c);
+    expect_crowd_done(c, first);
 }
 
-TEST(generated_names_do_not_evict_512_chosen_names)
+CLUSTER_TEST(generated_names_do_not_evict_512_chosen_names)
 {
-    struct cluster c;
+    struct cluster *c = *state;
 
-    open_cluster(&c);
-    fill(&c, CHOSEN, COMMIT_USER_NAMES_KEPT, 2);
-    fill(&c, GENERATED, CONTROL_NAMES_MAX - COMMIT_USER_NAMES_KEPT, 3);
-    expect_crowd_done(&c, start_crowd(&c, GENERATED, 1));
-    assert_int_equal(count_chosen(&c), COMMIT_USER_NAMES_KEPT);
-    close_cluster(&c);
+    fill(c, CHOSEN, COMMIT_USER_NAMES_KEPT, 2);
+    fill(c, GENERATED, CONTROL_NAMES_MAX - COMMIT_USER_NAMES_KEPT, 3);
+    expect_crowd_done(c, start_crowd(c, GENERATED, 1));
+    assert_int_equal(count_chosen(c), COMMIT_USER_NAMES_KEPT);
 }
 
-TEST(chosen_names_beyond_512_are_evicted_oldest_first)
+CLUSTER_TEST(chosen_names_beyond_512_are_evicted_oldest_first)
 {
-    struct cluster c;
+    struct cluster *c = *state;
 
-    open_cluster(&c);
-    fill(&c, CHOSEN, COMMIT_USER_NAMES_KEPT, 3);
-    fill(&c, CHOSEN, 10, 2);
-    fill(&c, GENERATED, CONTROL_NAMES_MAX - COMMIT_USER_NAMES_KEPT - 10, 2);
-    expect_crowd_done(&c, start_crowd(&c, GENERATED, 1));
-    assert_int_equal(count_chosen(&c), COMMIT_USER_NAMES_KEPT);
-    assert_non_null(find(&c, 1, "job-0"));
-    assert_null(find(&c, 1, "job-512"));
-    close_cluster(&c);
+    fill(c, CHOSEN, COMMIT_USER_NAMES_KEPT, 3);
+    fill(c, CHOSEN, 10, 2);
+    fill(c, GENERATED, CONTROL_NAMES_MAX - COMMIT_USER_NAMES_KEPT - 10, 2);
+    expect_crowd_done(c, start_crowd(c, GENERATED, 1));
+    assert_int_equal(count_chosen(c), COMMIT_USER_NAMES_KEPT);
+    assert_non_null(find(c, 1, "job-0"));
+    assert_null(find(c, 1, "job-512"));
 }
 
-TEST(forgetting_an_abandoned_name_lets_a_waiting_source_start)
+CLUSTER_TEST(forgetting_an_abandoned_name_lets_a_waiting_source_start)
 {
-    struct cluster c;
+    struct cluster *c = *state;
     size_t source;
 
-    open_cluster(&c);
-    fill(&c, CHOSEN, CONTROL_NAMES_MAX, 0);
-    source = start(&c, 3, "fresh", 3);
-    world_run(c.w, 3000);
-    assert_int_equal(world_program(c.w, source)->state, WORLD_WAITING);
-    (void)forget(&c, 2, "job-7", WORLD_DONE);
-    expect_exit(c.w, source, WORLD_DONE, DONE_MS);
-    close_cluster(&c);
+    fill(c, CHOSEN, CONTROL_NAMES_MAX, 0);
+    source = start(c, 3, "fresh", 3);
+    world_run(c->w, 3000);
+    assert_int_equal(world_program(c->w, source)->state, WORLD_WAITING);
+    (void)forget(c, 2, "job-7", WORLD_DONE);
+    expect_exit(c->w, source, WORLD_DONE, DONE_MS);
 }
 
-TEST(name_of_a_running_source_is_not_forgotten)
+CLUSTER_TEST(name_of_a_running_source_is_not_forgotten)
 {
-    struct cluster c;
+    struct cluster *c = *state;
     size_t source;
 
-    open_cluster(&c);
-    source = start(&c, 3, "import", 0);
-    world_run(c.w, 2000);
-    assert_non_null(strstr(forget(&c, 2, "import", WORLD_FAILED), "node 3"));
-    assert_int_equal(world_program(c.w, source)->state, WORLD_RUNNING);
-    world_kill_program(c.w, source);
-    (void)forget(&c, 2, "import", WORLD_DONE);
-    assert_non_null(strstr(forget(&c, 2, "import", WORLD_FAILED), "has no source"));
-    close_cluster(&c);
+    source = start(c, 3, "import", 0);
+    world_run(c->w, 2000);
+    assert_non_null(strstr(forget(c, 2, "import", WORLD_FAILED), "node 3"));
+    assert_int_equal(world_program(c->w, source)->state, WORLD_RUNNING);
+    world_kill_program(c->w, source);
+    (void)forget(c, 2, "import", WORLD_DONE);
+    assert_non_null(strstr(forget(c, 2, "import", WORLD_FAILED), "has no source"));
 }
 
-TEST(node_that_missed_the_removal_of_the_last_name_learns_it)
+CLUSTER_TEST(node_that_missed_the_removal_of_the_last_name_learns_it)
 {
-    struct cluster c;
+    struct cluster *c = *state;
 
-    open_cluster(&c);
-    expect_exit(c.w, start(&c, 3, "import", 3), WORLD_DONE, DONE_MS);
-    world_run(c.w, 1000);
-    world_apply(c.w, 1, WORLD_KILL);
-    (void)forget(&c, 2, "import", WORLD_DONE);
-    world_restart(c.w, 1, true);
-    assert_non_null(find(&c, 1, "import"));
-    world_run(c.w, 10000);
-    assert_null(find(&c, 1, "import"));
-    close_cluster(&c);
+    expect_exit(c->w, start(c, 3, "import", 3), WORLD_DONE, DONE_MS);
+    world_run(c->w, 1000);
+    world_apply(c->w, 1, WORLD_KILL);
+    (void)forget(c, 2, "import", WORLD_DONE);
+    world_restart(c->w, 1, true);
+    assert_non_null(find(c, 1, "import"));
+    world_run(c->w, 10000);
+    assert_null(find(c, 1, "import"));
 }
 
 /* Its node is cut off and declared dead, so the name counts as free. */
-TEST(source_whose_name_was_forgotten_meanwhile_fails)
+CLUSTER_TEST(source_whose_name_was_forgotten_meanwhile_fails)
 {
-    struct cluster c;
+    struct cluster *c = *state;
     size_t source;
 
-    open_cluster(&c);
-    source = start(&c, 3, "import", 0);
-    world_run(c.w, 2000);
+    source = start(c, 3, "import", 0);
+    world_run(c->w, 2000);
     for (int is_cut = 1; is_cut >= 0; is_cut--) {
         for (uint64_t node = 1; node <= 2; node++) {
-            world_set_cut(c.w, 3, node, is_cut);
-            world_set_cut(c.w, node, 3, is_cut);
+            world_set_cut(c->w, 3, node, is_cut);
+            world_set_cut(c->w, node, 3, is_cut);
         }
-        world_run(c.w, 15000);
-        (void)forget(&c, 2, "import", is_cut ? WORLD_DONE : WORLD_FAILED);
+        world_run(c->w, 15000);
+        (void)forget(c, 2, "import", is_cut ? WORLD_DONE : WORLD_FAILED);
     }
-    expect_exit(c.w, source, WORLD_FAILED, DONE_MS);
-    close_cluster(&c);
+    expect_exit(c->w, source, WORLD_FAILED, DONE_MS);
 }
 
 /* A node that has been away receives the whole table in one message. */
-TEST(largest_table_reaches_a_new_node)
+CLUSTER_TEST(largest_table_reaches_a_new_node)
 {
     const uint8_t position[SHUFFLE_POSITION_MAX] = {0};
     char name[SHUFFLE_STAGE_MAX + 1];
-    struct cluster c;
+    struct cluster *c = *state;
 
-    open_cluster(&c);
-    world_apply(c.w, 3, WORLD_KILL);
+    world_apply(c->w, 3, WORLD_KILL);
     for (size_t i = 0; i < CONTROL_NAMES_MAX; i++) {
         (void)snprintf(name, sizeof(name), "%064zu", i);
         for (uint64_t node = 1; node <= 2; node++) {
             shuffle_names_set(
-                    table_of(&c, node), &(struct shuffle_name){.stage = bytes_text(name),
-                                                .name = bytes_text(name),
-                                                .generation = UINT64_MAX,
-                                                .number = UINT32_MAX,
-                                                .records = UINT64_MAX,
-                                                .ended = 2,
-                                                .position = bytes_of(position, sizeof(position)),
-                                                .position_at = UINT64_MAX});
+                    table_of(c, node), &(struct shuffle_name){.stage = bytes_text(name),
+                                               .name = bytes_text(name),
+                                               .generation = UINT64_MAX,
+                                               .number = UINT32_MAX,
+                                               .records = UINT64_MAX,
+                                               .ended = 2,
+                                               .position = bytes_of(position, sizeof(position)),
+                                               .position_at = UINT64_MAX});
         }
     }
-    store_tables(&c, 2);
-    expect_exit(c.w, start(&c, 1, "first", 3), WORLD_DONE, DONE_MS);
-    world_restart(c.w, 3, false);
-    expect_exit(c.w, start(&c, 3, "second", 3), WORLD_DONE, DONE_MS);
-    assert_int_equal(table_of(&c, 3)->count, CONTROL_NAMES_MAX);
-    close_cluster(&c);
+    store_tables(c, 2);
+    expect_exit(c->w, start(c, 1, "first", 3), WORLD_DONE, DONE_MS);
+    world_restart(c->w, 3, false);
+    expect_exit(c->w, start(c, 3, "second", 3), WORLD_DONE, DONE_MS);
+    assert_int_equal(table_of(c, 3)->count, CONTROL_NAMES_MAX);
 }

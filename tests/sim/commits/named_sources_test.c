@@ -1,7 +1,5 @@
 /* Sources with names continue where the last one was committed. */
-#include "tests/cmocka.h"
-#include "tests/sim/commits/commits.h"
-#include "tests/sim/expect.h"
+#include "tests/sim/commits/cluster.h"
 
 enum {
     RECORDS = 5000,
@@ -9,48 +7,37 @@ enum {
     DONE_MS = 30000,
 };
 
-struct cluster {
-    struct node_options settings;
-    struct world *w;
-    struct recvs all;
-};
-
 /* Three nodes; the second and third have sinks. */
-static void open(struct cluster *c)
+static int set_up(void **state)
 {
-    *c = (struct cluster){.settings = commits_settings(3, 4000)};
-    c->w = world_open(&(struct world_options){.nodes = 3,
-            .seed = 1,
-            .link = {.delay_us = 200},
-            .has_disk = true,
-            .node_template = &c->settings});
-    recvs_open(&c->all, c->w);
-    assert_true(world_within(c->w, world_agrees, 0, 10000));
+    struct cluster *c = xcalloc(1, sizeof(*c));
+
+    c->settings = commits_settings(3, 4000);
+    cluster_open(c, (struct world_options){.nodes = 3, .seed = 1, .link = {.delay_us = 200}});
     (void)world_recv(c->w, 2, "orders");
     (void)world_recv(c->w, 3, "orders");
+    *state = c;
+    return 0;
 }
 
 static size_t start_source(struct cluster *c, uint64_t node)
 {
-    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
-                                               .stage = "orders",
-                                               .name = "import",
-                                               .sinks = 1,
-                                               .records = RECORDS,
-                                               .pace_us = PACE_US,
-                                               .keys = 10});
-
-    world_recv_check_source(c->w, source);
-    return source;
+    return world_checked_source(c->w, &(struct world_source_options){.node = node,
+                                              .stage = "orders",
+                                              .name = "import",
+                                              .sinks = 1,
+                                              .records = RECORDS,
+                                              .pace_us = PACE_US,
+                                              .keys = 10});
 }
 
-static void close(struct cluster *c)
+static int tear_down(void **state)
 {
-    world_run(c->w, 3000); /* in which the sinks name their files */
-    recvs_check_end(&c->all);
-    world_free(c->w);
-    recvs_close(&c->all);
+    cluster_finish(*state, 3000);
+    return cluster_tear_down(state);
 }
+
+#define CLUSTER_TEST(name) TEST_WITH(name, set_up, tear_down)
 
 /* It has sent the rest, and all records are committed. */
 static void check_rest(struct cluster *c, size_t source)
@@ -64,70 +51,62 @@ static void check_rest(struct cluster *c, size_t source)
     assert_in_range(p->resumed_at, 1, p->base);
 }
 
-TEST(killed_source_continues_on_another_node)
+CLUSTER_TEST(killed_source_continues_on_another_node)
 {
-    struct cluster c;
+    struct cluster *c = *state;
     size_t first;
 
-    open(&c);
-    first = start_source(&c, 1);
-    world_run(c.w, 2000);
-    world_kill_program(c.w, first);
-    check_rest(&c, start_source(&c, 2));
-    close(&c);
+    first = start_source(c, 1);
+    world_run(c->w, 2000);
+    world_kill_program(c->w, first);
+    check_rest(c, start_source(c, 2));
 }
 
-TEST(source_of_lost_host_continues_on_another_node)
+CLUSTER_TEST(source_of_lost_host_continues_on_another_node)
 {
-    struct cluster c;
+    struct cluster *c = *state;
 
-    open(&c);
-    (void)start_source(&c, 1);
-    world_run(c.w, 2500);
-    world_apply(c.w, 1, WORLD_LOSE);
-    check_rest(&c, start_source(&c, 3));
-    world_restart(c.w, 1, true);
-    close(&c);
+    (void)start_source(c, 1);
+    world_run(c->w, 2500);
+    world_apply(c->w, 1, WORLD_LOSE);
+    check_rest(c, start_source(c, 3));
+    world_restart(c->w, 1, true);
 }
 
 /* Its node is cut off and declared dead; when it is back, it finds that another source has
  * continued. */
-TEST(source_that_was_cut_off_is_replaced)
+CLUSTER_TEST(source_that_was_cut_off_is_replaced)
 {
-    struct cluster c;
+    struct cluster *c = *state;
     size_t first;
 
-    open(&c);
-    first = start_source(&c, 1);
-    world_run(c.w, 2500);
+    first = start_source(c, 1);
+    world_run(c->w, 2500);
     for (uint64_t node = 2; node <= 3; node++) {
-        world_set_cut(c.w, 1, node, true);
-        world_set_cut(c.w, node, 1, true);
+        world_set_cut(c->w, 1, node, true);
+        world_set_cut(c->w, node, 1, true);
     }
-    check_rest(&c, start_source(&c, 3));
+    check_rest(c, start_source(c, 3));
     for (uint64_t node = 2; node <= 3; node++) {
-        world_set_cut(c.w, 1, node, false);
-        world_set_cut(c.w, node, 1, false);
+        world_set_cut(c->w, 1, node, false);
+        world_set_cut(c->w, node, 1, false);
     }
-    expect_exit(c.w, first, WORLD_FAILED, DONE_MS);
-    close(&c);
+    expect_exit(c->w, first, WORLD_FAILED, DONE_MS);
 }
 
-TEST(second_source_waits_for_the_first)
+CLUSTER_TEST(second_source_waits_for_the_first)
 {
-    struct cluster c;
+    struct cluster *c = *state;
     size_t first;
     size_t second;
 
-    open(&c);
-    first = start_source(&c, 1);
-    world_run(c.w, 1000);
-    second = start_source(&c, 2);
-    world_run(c.w, 2000);
-    assert_int_equal(world_program(c.w, second)->state, WORLD_WAITING);
-    assert_true(world_within(c.w, world_program_has_ended, second, DONE_MS));
-    assert_int_equal(world_program(c.w, first)->state, WORLD_DONE);
-    assert_int_equal(world_program(c.w, second)->base, RECORDS);
-    check_rest(&c, second);
-    close(&c);
+    first = start_source(c, 1);
+    world_run(c->w, 1000);
+    second = start_source(c, 2);
+    world_run(c->w, 2000);
+    assert_int_equal(world_program(c->w, second)->state, WORLD_WAITING);
+    assert_true(world_within(c->w, world_program_has_ended, second, DONE_MS));
+    assert_int_equal(world_program(c->w, first)->state, WORLD_DONE);
+    assert_int_equal(world_program(c->w, second)->base, RECORDS);
+    check_rest(c, second);
 }

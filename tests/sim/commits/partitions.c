@@ -88,8 +88,7 @@ static struct world_program *start_source(struct partitions *p, struct world_sou
     if (!operator_may_use(p->w, options.node)) {
         return NULL;
     }
-    source = world_source(p->w, &options);
-    world_recv_check_source(p->w, source);
+    source = world_checked_source(p->w, &options);
     return world_program(p->w, source);
 }
 

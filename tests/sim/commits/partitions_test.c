@@ -1,10 +1,8 @@
 /* Fixed partitions: claims, refusals, the ways out of them, and random faults. check_partitions.c
  * and check.c verify each record throughout. */
-#include "tests/cmocka.h"
 #include "tests/repeat.h"
-#include "tests/sim/commits/commits.h"
+#include "tests/sim/commits/cluster.h"
 #include "tests/sim/commits/partitions.h"
-#include "tests/sim/expect.h"
 
 enum {
     NODES = 3,
@@ -12,13 +10,6 @@ enum {
     RECORDS = 200,
     KEYS = 50,
     MEMORY_BYTES = 32 << 20,
-};
-
-struct cluster {
-    struct node_options settings;
-    struct world *w;
-    struct recvs all;
-    struct world_recv *workers[2]; /* of the stage `orders` */
 };
 
 static struct world_recv *start(
@@ -49,15 +40,12 @@ static void expect_refusal(struct cluster *c, struct world_recv *r, const char *
 
 static size_t start_source(struct cluster *c, uint64_t node, const char *name, uint64_t records)
 {
-    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
-                                               .stage = "orders",
-                                               .name = name,
-                                               .sinks = 1,
-                                               .records = records,
-                                               .keys = KEYS});
-
-    world_recv_check_source(c->w, source);
-    return source;
+    return world_checked_source(c->w, &(struct world_source_options){.node = node,
+                                              .stage = "orders",
+                                              .name = name,
+                                              .sinks = 1,
+                                              .records = records,
+                                              .keys = KEYS});
 }
 
 /* Commits records to all partitions, and lets the workers publish their files. */
@@ -84,14 +72,9 @@ static int set_up(void **state)
 
     c->settings = commits_settings(NODES, 4000);
     commits_limit_memory(&c->settings, MEMORY_BYTES);
-    c->w = world_open(&(struct world_options){.nodes = NODES,
-            .seed = 1,
-            .link = {.delay_us = 200},
-            .has_disk = true,
-            .store_us = 1000,
-            .node_template = &c->settings});
-    recvs_open(&c->all, c->w);
-    assert_true(world_within(c->w, world_agrees, 0, 10000));
+    cluster_open(
+            c, (struct world_options){
+                       .nodes = NODES, .seed = 1, .link = {.delay_us = 200}, .store_us = 1000});
     for (uint32_t i = 0; i < 2; i++) {
         c->workers[i] = start(c, 2 + i, "orders", i, 2);
     }
@@ -104,14 +87,8 @@ static int set_up(void **state)
 
 static int tear_down(void **state)
 {
-    struct cluster *c = *state;
-
-    world_run(c->w, 1000);
-    recvs_check_end(&c->all);
-    world_free(c->w);
-    recvs_close(&c->all);
-    free(c);
-    return 0;
+    cluster_finish(*state, 1000);
+    return cluster_tear_down(state);
 }
 
 #define CLUSTER_TEST(name) TEST_WITH(name, set_up, tear_down)
@@ -201,14 +178,13 @@ CLUSTER_TEST(at_most_once_sink_receives_no_keys_of_a_missing_partition)
 static uint64_t measure_other_stage(struct cluster *c)
 {
     uint64_t start_ms = world_now_ms(c->w);
-    size_t source = world_source(c->w, &(struct world_source_options){.node = 1,
-                                               .stage = "events",
-                                               .sinks = 1,
-                                               .records = 2000,
-                                               .record_bytes = 16 << 10,
-                                               .keys = KEYS});
+    size_t source = world_checked_source(c->w, &(struct world_source_options){.node = 1,
+                                                       .stage = "events",
+                                                       .sinks = 1,
+                                                       .records = 2000,
+                                                       .record_bytes = 16 << 10,
+                                                       .keys = KEYS});
 
-    world_recv_check_source(c->w, source);
     expect_exit(c->w, source, WORLD_DONE, DONE_MS);
     return world_now_ms(c->w) - start_ms;
 }

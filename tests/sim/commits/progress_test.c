@@ -86,15 +86,12 @@ static void join(struct cluster *c)
 /* `records` 0: until the end of the test. */
 static size_t start_source(struct cluster *c, uint64_t node, const char *stage, uint64_t records)
 {
-    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
-                                               .stage = stage,
-                                               .sinks = 1,
-                                               .records = records,
-                                               .pace_us = PACE_MS * 1000,
-                                               .keys = 20});
-
-    world_recv_check_source(c->w, source);
-    return source;
+    return world_checked_source(c->w, &(struct world_source_options){.node = node,
+                                              .stage = stage,
+                                              .sinks = 1,
+                                              .records = records,
+                                              .pace_us = PACE_MS * 1000,
+                                              .keys = 20});
 }
 
 static void start_orders(struct cluster *c)
@@ -387,12 +384,12 @@ FIXTURE_TEST(lost_source_of_another_stage_does_not_delay_commits)
 static void start_large_source(
         struct cluster *c, uint64_t node, const char *stage, uint64_t pace_us)
 {
-    world_recv_check_source(c->w, world_source(c->w, &(struct world_source_options){.node = node,
-                                                             .stage = stage,
-                                                             .sinks = 1,
-                                                             .pace_us = pace_us,
-                                                             .record_bytes = 32 * 1024,
-                                                             .keys = 20}));
+    (void)world_checked_source(c->w, &(struct world_source_options){.node = node,
+                                             .stage = stage,
+                                             .sinks = 1,
+                                             .pace_us = pace_us,
+                                             .record_bytes = 32 * 1024,
+                                             .keys = 20});
 }
 
 /* No epoch is decided for so long that the source's node sends no further records: those
@@ -479,12 +476,11 @@ static void check_outage(struct cluster *c, uint64_t source_node, uint64_t sink_
     start_nodes(c);
     join(c);
     (void)world_recv(c->w, sink_node, orders);
-    source = world_source(c->w, &(struct world_source_options){.node = source_node,
-                                        .stage = orders,
-                                        .sinks = 1,
-                                        .records = 2,
-                                        .pace_us = 2 * FIRST_MS * 1000});
-    world_recv_check_source(c->w, source);
+    source = world_checked_source(c->w, &(struct world_source_options){.node = source_node,
+                                                .stage = orders,
+                                                .sinks = 1,
+                                                .records = 2,
+                                                .pace_us = 2 * FIRST_MS * 1000});
     assert_true(world_within(c->w, have_begun, 1, 3 * FIRST_MS));
     world_set_tcp_cut(c->w, source_node, sink_node, true);
     world_break(c->w, source_node, sink_node);
@@ -512,13 +508,12 @@ FIXTURE_TEST(sink_is_used_again_after_the_leader_could_not_reach_it)
 static uint64_t time_to_send(struct cluster *c, uint64_t bytes)
 {
     uint64_t begun_ms = world_now_ms(c->w);
-    size_t source = world_source(c->w, &(struct world_source_options){.node = EVENTS_SOURCE,
-                                               .stage = orders,
-                                               .sinks = 1,
-                                               .records = bytes / 4096,
-                                               .record_bytes = 4096});
+    size_t source = world_checked_source(c->w, &(struct world_source_options){.node = EVENTS_SOURCE,
+                                                       .stage = orders,
+                                                       .sinks = 1,
+                                                       .records = bytes / 4096,
+                                                       .record_bytes = 4096});
 
-    world_recv_check_source(c->w, source);
     assert_true(world_within(c->w, world_program_has_ended, source, ENDING_MS));
     assert_int_equal(world_program(c->w, source)->state, WORLD_DONE);
     return world_now_ms(c->w) - begun_ms;
@@ -658,10 +653,9 @@ FIXTURE_TEST(quiet_source_requests_an_epoch_while_a_cut_that_moves_its_stage_is_
     start_nodes(c);
     join(c);
     (void)world_recv(c->w, 2, orders);
-    world_recv_check_source(
-            c->w, world_source(c->w,
-                          &(struct world_source_options){
-                                  .node = 3, .stage = orders, .sinks = 1, .pace_us = 60000000}));
+    (void)world_checked_source(
+            c->w, &(struct world_source_options){
+                          .node = 3, .stage = orders, .sinks = 1, .pace_us = 60000000});
     world_run(c->w, 10000);
     (void)world_recv(c->w, 4, orders);
     for (int ms = 0; ms < 20000 && !is_source_held(c->w, 3); ms++) {

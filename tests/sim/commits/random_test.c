@@ -1,9 +1,9 @@
-/* Exactly-once files under random faults (tests/sim/commits/commits.h), in clusters of 1 to 6
+/* Exactly-once files under random faults (tests/sim/commits/cluster.h), in clusters of 1 to 6
  * nodes: half of them with `expect`, and the others without. The last test causes one fault at the
  * worst moment. */
 #include "tests/cmocka.h"
 #include "tests/repeat.h"
-#include "tests/sim/commits/commits.h"
+#include "tests/sim/commits/cluster.h"
 #include "tests/sim/expect.h"
 
 enum {
@@ -72,14 +72,9 @@ TEST(mark_of_a_missed_cut_does_not_hold_up_a_stage)
 
 /* --- a lost decision --- */
 
-static uint64_t head(struct world *w, uint64_t node)
-{
-    return commit_head(&world_node(w, node)->commit);
-}
-
 static bool is_placed(struct world *w, uint64_t node)
 {
-    return head(w, node) > 0 && commits_have_begun(w, 0);
+    return epoch_at(w, node) > 0 && commits_have_begun(w, 0);
 }
 
 /* The leader has decided an epoch with a new sink, and its connections break before the
@@ -100,18 +95,18 @@ TEST(lost_decision_does_not_hold_up_a_source)
     assert_true(world_within(w, world_agrees, 0, 10000));
     (void)world_recv(w, 2, "orders");
     assert_true(world_within(w, is_placed, 2, 10000));
-    before = head(w, 1);
+    before = epoch_at(w, 1);
     (void)world_recv(w, 3, "orders");
-    for (int ms = 0; ms < 10000 && head(w, 1) == before; ms++) {
+    for (int ms = 0; ms < 10000 && epoch_at(w, 1) == before; ms++) {
         world_run(w, 1);
     }
-    assert_true(head(w, 1) > before);
-    assert_true(head(w, 2) == before && head(w, 3) == before);
+    assert_true(epoch_at(w, 1) > before);
+    assert_true(epoch_at(w, 2) == before && epoch_at(w, 3) == before);
     world_break(w, 1, 2);
     world_break(w, 1, 3);
-    source = world_source(w, &(struct world_source_options){
-                                     .node = 1, .stage = "orders", .sinks = 2, .records = 100});
-    world_recv_check_source(w, source);
+    source = world_checked_source(
+            w, &(struct world_source_options){
+                       .node = 1, .stage = "orders", .sinks = 2, .records = 100});
     expect_exit(w, source, WORLD_DONE, 10000);
     world_run(w, 1000); /* in which the sinks name their files */
     recvs_check_end(&all);

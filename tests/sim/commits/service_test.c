@@ -35,11 +35,10 @@ static struct world_recv *start_sink(struct service *s, uint64_t node, const cha
 
 static size_t start_source(struct service *s, uint64_t node, const char *stage, uint64_t pace_us)
 {
-    size_t source = world_source(
+    size_t source = world_checked_source(
             s->w, &(struct world_source_options){
                           .node = node, .stage = stage, .pace_us = pace_us, .keys = 20});
 
-    world_recv_check_source(s->w, source);
     world_program(s->w, source)->on.outcome = NULL; /* All cuts are checked when the source ends. */
     return source;
 }
@@ -257,13 +256,12 @@ TEST(source_that_has_returned_its_credit_can_send_long_records)
     size_t source;
 
     begin(&s, 1);
-    source = world_source(s.w, &(struct world_source_options){.node = FOLLOWER,
-                                       .stage = "events",
-                                       .records = 3,
-                                       .pace_us = 4000000,
-                                       .record_bytes = 50000,
-                                       .keys = 1});
-    world_recv_check_source(s.w, source);
+    source = world_checked_source(s.w, &(struct world_source_options){.node = FOLLOWER,
+                                               .stage = "events",
+                                               .records = 3,
+                                               .pace_us = 4000000,
+                                               .record_bytes = 50000,
+                                               .keys = 1});
     world_run(s.w, 7000);
     world_break(s.w, FOLLOWER, WITNESS);
     world_break(s.w, FOLLOWER, LEADER);

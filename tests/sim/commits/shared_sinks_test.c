@@ -104,13 +104,13 @@ static void run_seed(uint64_t seed)
     recvs_open(&s.all, s.w);
     assert_true(world_within(s.w, world_agrees, 0, 10000));
     start_all(&s);
-    source = world_source(s.w, &(struct world_source_options){.node = NODES,
-                                       .stage = stage,
-                                       .sinks = 1,
-                                       .pace_us = 500 + prng_below(&s.chance, 5000),
-                                       .record_bytes = (size_t)16 << prng_below(&s.chance, 8),
-                                       .keys = 100});
-    world_recv_check_source(s.w, source);
+    source = world_checked_source(
+            s.w, &(struct world_source_options){.node = NODES,
+                         .stage = stage,
+                         .sinks = 1,
+                         .pace_us = 500 + prng_below(&s.chance, 5000),
+                         .record_bytes = (size_t)16 << prng_below(&s.chance, 8),
+                         .keys = 100});
     for (uint64_t end_ms = world_now_ms(s.w) + TROUBLE_MS; world_now_ms(s.w) < end_ms;) {
         world_run(s.w, 1 + prng_below(&s.chance, 1000));
         disturb(&s);

@@ -1,11 +1,8 @@
 /* Commits continue on disks that need seconds for a sync. Node 3 has the source of orders, and node
  * 2 has its sink. */
-#include "node/commit/state/leadership.h"
 #include "node/monitor/health/health.h"
 #include "shuffle/flow/sink_state.h"
-#include "tests/cmocka.h"
-#include "tests/sim/commits/commits.h"
-#include "tests/sim/commits/progress.h"
+#include "tests/sim/commits/cluster.h"
 
 enum {
     ALIGN_MS = 8000,
@@ -20,53 +17,21 @@ enum {
 static const char orders[] = "orders";
 static const char events[] = "events";
 
-struct cluster {
-    struct node_options settings;
-    struct world *w;
-    struct recvs all;
-    struct world_recv *sink;
-};
-
-static int set_up(void **context)
-{
-    *context = xcalloc(1, sizeof(struct cluster));
-    return 0;
-}
-
-static int tear_down(void **context)
-{
-    struct cluster *c = *context;
-
-    world_free(c->w);
-    recvs_close(&c->all);
-    free(c);
-    return 0;
-}
-
-#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+#define FIXTURE_TEST(name) TEST_WITH(name, cluster_set_up, cluster_tear_down)
 
 static void start_nodes(struct cluster *c, uint32_t nodes)
 {
     c->settings = commits_settings(nodes, ALIGN_MS);
-    c->w = world_open(&(struct world_options){.nodes = nodes,
-            .seed = 1,
-            .link = {.delay_us = 200, .jitter_us = 300},
-            .has_disk = true,
-            .store_us = 10000,
-            .node_template = &c->settings});
-    recvs_open(&c->all, c->w);
-    assert_true(world_within(c->w, world_agrees, 0, 10000));
+    cluster_open(c, (struct world_options){.nodes = nodes, .seed = 1, .store_us = 10000});
 }
 
 static struct world_recv *start_stage(struct cluster *c, const char *stage, uint64_t sink_node)
 {
     struct world_recv *sink = world_recv(c->w, sink_node, stage);
 
-    world_recv_check_source(c->w, world_source(c->w, &(struct world_source_options){.node = SOURCE,
-                                                             .stage = stage,
-                                                             .sinks = 1,
-                                                             .pace_us = 500000,
-                                                             .keys = 20}));
+    (void)world_checked_source(c->w,
+            &(struct world_source_options){
+                    .node = SOURCE, .stage = stage, .sinks = 1, .pace_us = 500000, .keys = 20});
     return sink;
 }
 
@@ -89,7 +54,7 @@ static void expect_commits(struct cluster *c, const char *stage, size_t count, u
 static void begin(struct cluster *c, uint32_t nodes)
 {
     start_nodes(c, nodes);
-    c->sink = start_stage(c, orders, SINK);
+    c->workers[0] = start_stage(c, orders, SINK);
     expect_commits(c, orders, 2, 15000);
 }
 
@@ -100,14 +65,9 @@ static void slow_all_nodes(struct cluster *c)
     }
 }
 
-static const struct commit *commit_at(struct world *w, uint64_t node)
-{
-    return &world_node(w, node)->commit;
-}
-
 static bool is_leader(struct world *w, uint64_t node)
 {
-    return commit_leadership_find_leader(commit_at(w, SOURCE)) == node;
+    return leader_at(w, SOURCE) == node;
 }
 
 static void assert_healthy_but(struct cluster *c, uint64_t node, const char *remark)
@@ -158,7 +118,7 @@ FIXTURE_TEST(sink_on_a_node_with_a_slow_disk_is_not_declared_lost)
     size_t program;
 
     begin(c, 3);
-    program = c->sink->sink->number;
+    program = c->workers[0]->sink->number;
     world_slow_disk(c->w, 1, SYNC_MS);
     world_slow_disk(c->w, SINK, SYNC_MS);
     expect_commits(c, orders, 4, SLOW_COMMIT_MS);
@@ -172,7 +132,7 @@ FIXTURE_TEST(cluster_commits_when_all_disks_become_slow)
 
     begin(c, 3);
     slow_all_nodes(c);
-    c->sink->sync_us = SYNC_MS * 1000;
+    c->workers[0]->sync_us = SYNC_MS * 1000;
     expect_commits(c, orders, 4, SLOW_COMMIT_MS);
     assert_true(is_leader(c->w, 1));
     assert_healthy_but(c, 1, "the disks of nodes 1, 2, 3 are slow");
@@ -184,7 +144,7 @@ FIXTURE_TEST(cluster_founds_its_history_on_slow_disks)
 
     start_nodes(c, 3);
     slow_all_nodes(c);
-    c->sink = start_stage(c, orders, SINK);
+    c->workers[0] = start_stage(c, orders, SINK);
     expect_commits(c, orders, 2, SLOW_COMMIT_MS);
     assert_int_equal(commit_at(c->w, SOURCE)->decided.roster.voters_count, 3);
 }
@@ -197,9 +157,9 @@ FIXTURE_TEST(sink_with_a_slow_disk_is_evicted_at_most_once)
     size_t program;
 
     begin(c, 3);
-    c->sink->sync_us = SYNC_MS * 1000;
+    c->workers[0]->sync_us = SYNC_MS * 1000;
     world_run(c->w, 3 * SYNC_MS); /* The first slow mark gets the sink evicted. */
-    program = c->sink->sink->number;
+    program = c->workers[0]->sink->number;
     expect_commits(c, orders, 5, SLOW_COMMIT_MS);
     assert_false(world_has_ended(world_program(c->w, program)));
     assert_healthy_but(c, SINK, "the sink of stage orders is slow");
@@ -221,18 +181,16 @@ FIXTURE_TEST(sink_that_was_slow_in_an_aborted_cut_is_not_evicted)
 
     start_nodes(c, 3);
     other = world_recv_add(c->w, orders, 0, 2);
-    c->sink = world_recv_add(c->w, orders, 1, 2);
+    c->workers[0] = world_recv_add(c->w, orders, 1, 2);
     world_recv_start(c->w, other, 1);
-    world_recv_start(c->w, c->sink, SINK);
-    world_recv_check_source(c->w, world_source(c->w, &(struct world_source_options){.node = SOURCE,
-                                                             .stage = orders,
-                                                             .sinks = 1,
-                                                             .pace_us = 50000,
-                                                             .keys = 20}));
+    world_recv_start(c->w, c->workers[0], SINK);
+    (void)world_checked_source(c->w,
+            &(struct world_source_options){
+                    .node = SOURCE, .stage = orders, .sinks = 1, .pace_us = 50000, .keys = 20});
     expect_commits(c, orders, 3, 15000);
     world_run(c->w, STEP_MS);
-    program = c->sink->sink->number;
-    c->sink->sync_us = SYNC_MS * 1000;
+    program = c->workers[0]->sink->number;
+    c->workers[0]->sync_us = SYNC_MS * 1000;
     world_recv_hang(c->w, other, true);
     assert_true(world_within(c->w, is_writing_a_cut, SINK, 5000));
     world_run(c->w, STEP_MS);
@@ -253,7 +211,7 @@ FIXTURE_TEST(two_stages_commit_when_both_sinks_are_slow)
     other = start_stage(c, events, 1);
     expect_commits(c, events, 1, 15000);
     other->sync_us = SYNC_MS * 1000;
-    c->sink->sync_us = SYNC_MS * 1000;
+    c->workers[0]->sync_us = SYNC_MS * 1000;
     expect_commits(c, orders, 3, SLOW_COMMIT_MS);
     expect_commits(c, events, 2, SLOW_COMMIT_MS);
 }
@@ -268,9 +226,9 @@ FIXTURE_TEST(slow_sink_that_freezes_is_evicted_after_a_minute)
     struct cluster *c = *state;
 
     begin(c, 3);
-    c->sink->sync_us = 1500 * 1000;
+    c->workers[0]->sync_us = 1500 * 1000;
     expect_commits(c, orders, 3, SLOW_COMMIT_MS);
-    world_recv_hang(c->w, c->sink, true);
+    world_recv_hang(c->w, c->workers[0], true);
     assert_false(world_within(c->w, has_no_sink, SINK, 50000));
     assert_true(world_within(c->w, has_no_sink, SINK, 15000));
 }
@@ -280,10 +238,10 @@ FIXTURE_TEST(sink_that_has_recovered_is_evicted_early_again)
     struct cluster *c = *state;
 
     begin(c, 3);
-    c->sink->sync_us = 1500 * 1000;
+    c->workers[0]->sync_us = 1500 * 1000;
     expect_commits(c, orders, 3, SLOW_COMMIT_MS);
-    c->sink->sync_us = 0;
+    c->workers[0]->sync_us = 0;
     expect_commits(c, orders, 4, SLOW_COMMIT_MS);
-    world_recv_hang(c->w, c->sink, true);
+    world_recv_hang(c->w, c->workers[0], true);
     assert_true(world_within(c->w, has_no_sink, SINK, ALIGN_MS + 2000));
 }

@@ -1,9 +1,7 @@
 /* Stories about the voters of whole nodes: failover, departures, `weft forget node`, and histories.
  * agreement.c and check.c check every epoch and file while they run. */
-#include "tests/cmocka.h"
 #include "tests/repeat.h"
-#include "tests/sim/commits/commits.h"
-#include "tests/sim/expect.h"
+#include "tests/sim/commits/cluster.h"
 
 enum {
     PATIENCE_MS = 30000,
@@ -12,29 +10,11 @@ enum {
     RECORDS = 20,
 };
 
-struct cluster {
-    struct node_options settings;
-    struct world *w;
-    struct recvs all;
-};
-
 /* The nodes have not started yet. */
 static void create(struct cluster *c, size_t nodes, uint32_t expect, uint64_t seed)
 {
     *c = (struct cluster){.settings = commits_settings(expect, 4000)};
-    c->w = world_open(&(struct world_options){.nodes = nodes,
-            .seed = seed,
-            .link = {.delay_us = 200, .jitter_us = 300},
-            .has_disk = true,
-            .store_us = 5000,
-            .node_template = &c->settings});
-    recvs_open(&c->all, c->w);
-}
-
-static void destroy(struct cluster *c)
-{
-    world_free(c->w);
-    recvs_close(&c->all);
+    cluster_create(c, (struct world_options){.nodes = nodes, .seed = seed, .store_us = 5000});
 }
 
 static void await(struct cluster *c, world_condition *holds, uint64_t about)
@@ -48,15 +28,12 @@ static void await(struct cluster *c, world_condition *holds, uint64_t about)
 /* With 0 records, the source keeps sending until its input is ended. */
 static size_t start_source(struct cluster *c, uint64_t node, const char *stage, uint64_t records)
 {
-    size_t source = world_source(c->w, &(struct world_source_options){.node = node,
-                                               .stage = stage,
-                                               .sinks = 1,
-                                               .records = records,
-                                               .pace_us = 20000,
-                                               .keys = 5});
-
-    world_recv_check_source(c->w, source);
-    return source;
+    return world_checked_source(c->w, &(struct world_source_options){.node = node,
+                                              .stage = stage,
+                                              .sinks = 1,
+                                              .records = records,
+                                              .pace_us = 20000,
+                                              .keys = 5});
 }
 
 static void expect_commit(struct cluster *c, uint64_t node, const char *stage)
@@ -78,11 +55,6 @@ static void start(struct cluster *c, size_t nodes, uint64_t sink, uint64_t seed)
     (void)world_recv(c->w, sink, "orders");
     expect_commit(c, sink, "orders");
     await(c, operator_has_stable_voters, 0);
-}
-
-static const struct commit *commit_at(struct world *w, uint64_t node)
-{
-    return &world_node(w, node)->commit;
 }
 
 static enum commit_trouble trouble_at(struct world *w, uint64_t node)
@@ -137,7 +109,7 @@ TEST(commit_follows_within_a_second_of_killing_any_node)
         world_apply(c.w, victim, WORLD_KILL);
         expect_exit(
                 c.w, start_source(&c, 1 + (victim + 1) % 3, "orders", 1), WORLD_DONE, FAILOVER_MS);
-        destroy(&c);
+        cluster_close(&c);
     }
 }
 
@@ -154,7 +126,7 @@ TEST(records_of_a_killed_sink_are_committed_before_the_failure_detector_reacts)
     world_run(c.w, 500);
     world_end_source(c.w, source);
     expect_exit(c.w, source, WORLD_DONE, FAILOVER_MS);
-    destroy(&c);
+    cluster_close(&c);
 }
 
 TEST(default_cluster_survives_replacing_each_machine_in_turn)
@@ -174,7 +146,7 @@ TEST(default_cluster_survives_replacing_each_machine_in_turn)
     expect_commit(&c, 1, "orders");
     world_run(c.w, 1000); /* The sinks rename their files. */
     recvs_check_end(&c.all);
-    destroy(&c);
+    cluster_close(&c);
 }
 
 /* --- departures --- */
@@ -198,7 +170,7 @@ TEST(last_node_keeps_committing_when_the_others_stop_one_by_one)
         }
         expect_finish(&c, source);
         assert_true(has_voters(c.w, 1));
-        destroy(&c);
+        cluster_close(&c);
     }
 }
 
@@ -225,7 +197,7 @@ TEST(leaving_voters_stay_until_the_new_list_is_stored)
     await(&c, has_exited, 2);
     await(&c, has_exited, 3);
     expect_commit(&c, 1, "orders");
-    destroy(&c);
+    cluster_close(&c);
 }
 
 /* --- weft forget node --- */
@@ -255,7 +227,7 @@ TEST(forgetting_a_dead_voter_needs_no_force_and_keeps_the_history)
     assert_int_equal(c.all.agreement.roster.history, history);
     world_apply(c.w, 2, WORLD_KILL);
     expect_commit(&c, 1, "orders");
-    destroy(&c);
+    cluster_close(&c);
 }
 
 TEST(forced_recovery_resumes_a_waiting_source)
@@ -282,7 +254,7 @@ TEST(forced_recovery_resumes_a_waiting_source)
     world_restart(c.w, 1, false);
     world_restart(c.w, 2, false);
     await(&c, has_voters, 3);
-    destroy(&c);
+    cluster_close(&c);
 }
 
 /* The survivors learn each other's new history by gossip, which takes longer than an epoch. */
@@ -307,7 +279,7 @@ TEST(forced_recovery_keeps_the_programs_of_all_survivors)
         assert_int_equal(operator_forget(c.w, 4 + s.seed % 2, lost, NULL), 0);
         expect_finish(&c, sources[0]);
         expect_finish(&c, sources[1]);
-        destroy(&c);
+        cluster_close(&c);
     }
 }
 
@@ -325,7 +297,7 @@ TEST(forced_recovery_finishes_on_a_follower_of_an_idle_cluster)
     await(&c, world_agrees, 0);
     assert_int_equal(operator_forget(c.w, 5, lost, NULL), 0);
     expect_commit(&c, 5, "orders");
-    destroy(&c);
+    cluster_close(&c);
 }
 
 /* --- histories --- */
@@ -383,7 +355,7 @@ TEST(lower_history_wins_if_neither_has_cuts)
 
     found_two_histories(&c, 0, histories);
     expect_one_cluster(&c, histories[1] < histories[2] ? histories[1] : histories[2]);
-    destroy(&c);
+    cluster_close(&c);
 }
 
 TEST(history_without_cuts_joins_the_one_with_cuts)
@@ -393,7 +365,7 @@ TEST(history_without_cuts_joins_the_one_with_cuts)
 
     found_two_histories(&c, 1, histories);
     expect_one_cluster(&c, histories[2]);
-    destroy(&c);
+    cluster_close(&c);
 }
 
 TEST(histories_with_cuts_stay_separate_until_one_is_deleted)
@@ -413,7 +385,7 @@ TEST(histories_with_cuts_stay_separate_until_one_is_deleted)
     assert_int_equal(commit_at(c.w, 1)->decided.roster.history, histories[2]);
     expect_commit(&c, 1, stage_of[2]);
     assert_int_equal(trouble_at(c.w, 2), COMMIT_TROUBLE_NONE);
-    destroy(&c);
+    cluster_close(&c);
 }
 
 /* Node 2 receives the heartbeats of the restarted node, but none of its KV entries. */
@@ -441,7 +413,7 @@ TEST(empty_node_remembers_the_history_of_a_restarted_node)
     world_heal(c.w);
     expect_exit(c.w, source, WORLD_DONE, PATIENCE_MS);
     await(&c, share_history, 0);
-    destroy(&c);
+    cluster_close(&c);
 }
 
 /* --- a new cluster --- */
@@ -464,5 +436,5 @@ TEST(new_cluster_starts_with_a_majority_of_expect)
     await(&c, has_voters, 2);
     world_restart(c.w, 3, true);
     await(&c, has_voters, 3);
-    destroy(&c);
+    cluster_close(&c);
 }

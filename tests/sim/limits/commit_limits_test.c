@@ -52,15 +52,12 @@ static void kill_sinks(struct recvs *all, size_t first, size_t count)
 /* With `records` 0, the source sends a record every two seconds until it is told to end. */
 static size_t start_source(struct world *w, uint64_t node, const char *stage, uint64_t records)
 {
-    size_t source = world_source(w, &(struct world_source_options){.node = node,
-                                            .stage = stage,
-                                            .sinks = 1,
-                                            .records = records,
-                                            .pace_us = records == 0 ? 2000000 : 0,
-                                            .keys = 2});
-
-    world_recv_check_source(w, source);
-    return source;
+    return world_checked_source(w, &(struct world_source_options){.node = node,
+                                           .stage = stage,
+                                           .sinks = 1,
+                                           .records = records,
+                                           .pace_us = records == 0 ? 2000000 : 0,
+                                           .keys = 2});
 }
 
 /* Starts a source on node 1 for each of `count` stages, and returns the first program. */
@@ -87,14 +84,10 @@ static uint64_t latest_epoch(struct world *w)
 /* Returns the epoch that placed the stage, or 0 if the node has no placement for it. */
 static uint64_t placed_in(struct world *w, uint64_t node, const char *stage)
 {
-    const struct commit *c = &world_node(w, node)->commit;
+    const struct commit_placement *placement =
+            commit_find_placement(&world_node(w, node)->commit, bytes_text(stage));
 
-    for (size_t i = 0; i < c->decided.placements_count; i++) {
-        if (strcmp(c->decided.placements[i].stage, stage) == 0) {
-            return c->decided.placements[i].sinks.epoch;
-        }
-    }
-    return 0;
+    return placement == NULL ? 0 : placement->sinks.epoch;
 }
 
 TEST(stages_beyond_the_limit_wait_with_a_message_until_there_is_room)
@@ -307,15 +300,11 @@ TEST(stage_survives_more_dying_sources_than_a_node_takes_over)
 /* Two nodes with a sink of every stage stop answering, but still gossip. */
 TEST(more_sinks_are_lost_at_once_than_there_are_stages)
 {
-    const struct world_options options = with_disks(5, 1);
-    struct world *w = world_open(&options);
+    struct recvs all;
+    struct world *w = begin_with(&all, 5);
     const size_t stages = COMMIT_STAGES_MAX / 2 + EXTRA;
     const struct commit *leader;
-    struct recvs all;
 
-    recvs_open(&all, w);
-    assert_true(world_within(w, world_agrees, 0, 10000));
-    world_run(w, 2000);
     for (size_t i = 0; i < 3 * stages; i++) {
         (void)world_recv(w, 3 + i % 3, long_name(i / 3).text);
     }

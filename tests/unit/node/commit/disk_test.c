@@ -1,4 +1,6 @@
-/* What a member writes to its journal and when, and what it recovers. The tests play the leader. */
+/* What a member writes to its journal and when, what it recovers, and how it judges its disk. The
+ * tests play the leader. Whole clusters with slow disks are in tests/sim/commits. */
+#include "node/commit/acceptor/disk.h"
 #include "node/commit/commit.h"
 #include "tests/cmocka.h"
 #include "tests/unit/node/commit/stored_file.h"
@@ -21,8 +23,9 @@ struct member {
     struct commit_write write;
     uint8_t *writing;
     size_t written_bytes;
+    size_t writes;
     /* How many messages of each kind the member has sent. */
-    size_t sent[EPOCH_WANT_VOTER_REMOVAL + 1];
+    size_t sent[EPOCH_STORING + 1];
     char text[COMMIT_TEXT_BYTES];
 };
 
@@ -36,10 +39,14 @@ static void settle(struct member *m)
             assert_null(m->writing);
             m->writing = xmalloc(action.write.data.size);
             m->write = action.write;
+            m->writes++;
             m->write.data.data = memcpy(m->writing, action.write.data.data, m->write.data.size);
         } else if (action.type == COMMIT_SEND) {
             assert_true(epoch_message_read(&m->memory, bytes_text(action.text), &msg));
             m->sent[msg.kind]++;
+            if (msg.kind == EPOCH_STORING) {
+                assert_string_equal(action.text, "{\"step\":\"storing\"}");
+            }
         }
     }
     commit_check(&m->commit);
@@ -178,6 +185,7 @@ static int tear_down(void **state)
     struct member *m = *state;
 
     commit_close(&m->commit);
+    shuffle_members_close(&m->members);
     control_memory_close(&m->memory);
     stored_file_remove(&m->file);
     free(m->writing);
@@ -426,4 +434,187 @@ MEMBER_TEST(changed_digit_in_the_file_of_a_stopped_node_is_noticed)
         }
     }
     assert_int_equal(crash_and_start(m), 0);
+}
+
+/* --- repeated requests --- */
+
+static int set_up_new(void **state)
+{
+    *state = xcalloc(1, sizeof(struct member));
+    return start(*state);
+}
+
+#define NEW_MEMBER_TEST(name) TEST_WITH(name, set_up_new, tear_down)
+
+static const struct epoch_message ELECT = {EPOCH_ELECT, .elect = {.term = {1, LEADER}}};
+static const struct epoch_message ACCEPT = {EPOCH_ACCEPT, .accept = {.term = {1, LEADER},
+                                                                  .epoch = 1,
+                                                                  .proposer = LEADER,
+                                                                  .generation = 1,
+                                                                  .attempt = 1}};
+
+NEW_MEMBER_TEST(repeated_elect_joins_the_running_write)
+{
+    struct member *m = *state;
+
+    receive(m, ELECT);
+    receive(m, ELECT);
+    assert_int_equal(m->sent[EPOCH_PROMISE], 0);
+    end_write(m, NULL);
+    assert_int_equal(m->sent[EPOCH_PROMISE], 1);
+    assert_int_equal(m->writes, 1);
+}
+
+NEW_MEMBER_TEST(repeated_accept_joins_the_waiting_write)
+{
+    struct member *m = *state;
+
+    receive(m, ELECT);
+    receive(m, ACCEPT);
+    receive(m, ACCEPT);
+    end_write(m, NULL);
+    receive(m, ACCEPT);
+    assert_int_equal(m->sent[EPOCH_ACCEPTED], 0);
+    end_write(m, NULL);
+    assert_int_equal(m->sent[EPOCH_ACCEPTED], 1);
+    assert_int_equal(m->writes, 2);
+}
+
+NEW_MEMBER_TEST(repeated_elect_does_not_replace_a_waiting_acceptance)
+{
+    struct member *m = *state;
+
+    receive(m, ACCEPT);
+    receive(m, ELECT);
+    end_write(m, NULL);
+    assert_int_equal(m->sent[EPOCH_ACCEPTED], 1);
+}
+
+NEW_MEMBER_TEST(elect_of_a_higher_term_needs_a_write_of_its_own)
+{
+    struct member *m = *state;
+
+    receive(m, ELECT);
+    receive(m, (struct epoch_message){EPOCH_ELECT, .elect = {.term = {2, LEADER}}});
+    end_write(m, NULL);
+    assert_int_equal(m->sent[EPOCH_PROMISE], 0);
+    end_write(m, NULL);
+    assert_int_equal(m->sent[EPOCH_PROMISE], 1);
+}
+
+/* --- the slow flag --- */
+
+static bool is_slow(const struct member *m)
+{
+    return commit_self(&m->commit)->epochs.has_slow_disk;
+}
+
+static void write_for(struct member *m, uint64_t duration_ms)
+{
+    receive(m, ELECT);
+    m->now_ms += duration_ms;
+    end_write(m, NULL);
+}
+
+NEW_MEMBER_TEST(disk_is_slow_after_two_long_writes_but_not_after_one)
+{
+    struct member *m = *state;
+
+    write_for(m, 1200);
+    write_for(m, 10);
+    write_for(m, 1200);
+    assert_false(is_slow(m));
+    write_for(m, 1200);
+    assert_true(is_slow(m));
+}
+
+NEW_MEMBER_TEST(disk_is_slow_while_a_write_hangs)
+{
+    struct member *m = *state;
+
+    receive(m, ELECT);
+    while (!is_slow(m)) {
+        pass_time(m, commit_deadline_ms(&m->commit) - m->now_ms);
+        assert_in_range(m->now_ms, 0, COMMIT_DISK_SLOW_MS);
+    }
+}
+
+NEW_MEMBER_TEST(disk_stays_slow_while_some_writes_are_not_fast)
+{
+    struct member *m = *state;
+
+    write_for(m, COMMIT_DISK_SLOW_MS);
+    for (size_t i = 1; i <= 100; i++) {
+        m->now_ms += 1000;
+        write_for(m, i % 20 == 0 ? COMMIT_DISK_FAST_MS : 1);
+        assert_true(is_slow(m));
+    }
+}
+
+NEW_MEMBER_TEST(idle_node_finds_out_that_its_disk_has_recovered)
+{
+    struct member *m = *state;
+
+    write_for(m, COMMIT_DISK_SLOW_MS);
+    for (size_t i = 0; i < 10 && is_slow(m); i++) {
+        pass_time(m, commit_deadline_ms(&m->commit) - m->now_ms);
+        end_write(m, NULL);
+    }
+    assert_false(is_slow(m));
+    assert_int_equal(m->now_ms, COMMIT_DISK_SLOW_MS + COMMIT_DISK_RECOVERY_MS);
+    assert_true(commit_deadline_ms(&m->commit) == UINT64_MAX);
+}
+
+/* --- what the leader learns --- */
+
+static void add_leader(struct member *m, bool is_current_release)
+{
+    shuffle_members_set(&m->members,
+            &(struct shuffle_member){.id = LEADER,
+                    .generation = 1,
+                    .live = true,
+                    .active = true,
+                    .speaks_weft = true,
+                    .can_commit = true,
+                    .epochs = {
+                            .is_known = true, .can_lead = true, .can_probe = is_current_release}});
+    commit_on_member_changed(&m->commit, m->now_ms, LEADER);
+    settle(m);
+}
+
+static void run_for(struct member *m, uint64_t duration_ms)
+{
+    for (uint64_t ms = 0; ms < duration_ms; ms += 100) {
+        pass_time(m, 100);
+    }
+}
+
+NEW_MEMBER_TEST(keepalives_end_when_a_write_is_overdue_which_is_later_on_a_slow_disk)
+{
+    struct member *m = *state;
+
+    add_leader(m, true);
+    receive(m, ELECT);
+    run_for(m, 10000);
+    assert_true(m->commit.disk.is_failing);
+    assert_int_equal(m->sent[EPOCH_STORING], 4);
+    end_write(m, NULL);
+    receive(m, ACCEPT);
+    run_for(m, 10000);
+    assert_true(commit_self(&m->commit)->epochs.can_lead);
+    assert_int_equal(m->sent[EPOCH_STORING], 4 + 10000 / COMMIT_KEEPALIVE_MS);
+    run_for(m, 20000);
+    assert_true(m->commit.disk.is_failing);
+}
+
+NEW_MEMBER_TEST(earlier_release_gets_no_keepalives_and_sees_a_node_that_cannot_lead)
+{
+    struct member *m = *state;
+
+    add_leader(m, false);
+    write_for(m, COMMIT_DISK_SLOW_MS);
+    receive(m, ACCEPT);
+    run_for(m, 1000);
+    assert_int_equal(m->sent[EPOCH_STORING], 0);
+    assert_false(commit_self(&m->commit)->epochs.can_lead);
 }
