@@ -172,3 +172,33 @@ TEST_WITH(sink_is_replaced_although_former_sinks_fill_the_table_of_lost_ones, se
     assert_int_equal(
             shuffle_wire_sinks_count(&commit_find_placement(c, l->sinks[0].stage)->sinks), 1);
 }
+
+/* An earlier release has rewritten this node's file without the roster and the partitions. */
+TEST_WITH(state_with_the_same_epochs_restores_only_dropped_tables, set_up, tear_down)
+{
+    struct leader *l = *state;
+    struct commit_decided *d = &l->commit.decided;
+    const struct shuffle_name name = {.stage = bytes_text("orders"), .name = bytes_text("import")};
+    const struct shuffle_partition partition = {.stage = "orders", .count = 2};
+    const struct control_node voter = {.id = 2, .disk = 1};
+    struct epoch_state other = {.epoch = 3, .log = bytes_text("1 3 2 1 1\n")};
+    struct commit_changes changes;
+
+    assert_true(commit_decided_load(d, &other, &changes));
+    commit_changes_close(&changes);
+    other.roster = (struct epoch_roster){.history = 7, .voters = &voter, .voters_count = 1};
+    other.partitions = &partition;
+    other.partitions_count = 1;
+    other.partitions_epoch = 2;
+    other.names = &name;
+    other.names_count = 1;
+    for (int is_first = 1; is_first >= 0; is_first--) {
+        assert_true(commit_decided_load(d, &other, &changes));
+        assert_int_equal(changes.has_new_holders, is_first);
+        assert_int_equal(changes.has_new_deciders, is_first);
+        assert_int_equal(d->roster.history, 7);
+        assert_int_equal(d->partitions.entries.count, 2);
+        assert_int_equal(d->named_sources.count, 0);
+        commit_changes_close(&changes);
+    }
+}
