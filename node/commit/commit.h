@@ -13,11 +13,11 @@
  *   DECIDED ──────────►              sinks publish the records, and sources drop them
  *
  * The leader is the live, active node with the lowest id, unless its disk or its links are worse
- * than another node's (leadership.h). The protocol follows Lamport's "Paxos Made Simple" (2001), with one decree per
- * epoch. A member rejects every term (a round and a leader) below the highest that it has
- * promised, and a new leader first completes any value that a promise reports as accepted. A cut
- * is proposed only when every member has written its part, and a checksum shows that the sinks
- * have received exactly what the sources have sent.
+ * than another node's (leadership.h). The protocol follows Lamport's "Paxos Made Simple" (2001),
+ * with one decree per epoch. A member rejects every term (a round and a leader) below the highest
+ * that it has promised, and a new leader first completes any value that a promise reports as
+ * accepted. A cut is proposed only when every member has written its part, and a checksum shows
+ * that the sinks have received exactly what the sources have sent.
  *
  * One outcome per cut. A former leader may have accepted a cut that no other node knows of. The
  * first epoch that a new leader proposes therefore has no cut: once that epoch is decided, the

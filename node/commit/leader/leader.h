@@ -1,4 +1,5 @@
-/* The leader's event handlers: answers and requests of members, changes of membership, and timers. */
+/* The leader's event handlers: answers and requests of members, changes of membership, and
+ * timers. */
 #pragma once
 
 #include "node/commit/state/state.h"

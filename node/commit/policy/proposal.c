@@ -21,7 +21,8 @@ enum {
      * NOISE_MS, which covers the scheduling delays of a busy machine. */
     QUICKER_FACTOR = 4,
     NOISE_MS = 20,
-    /* A stage is active if it was requested at most this long before the slow stage's latest cut. */
+    /* A stage is active if it was requested at most this long before the slow stage's latest
+     * cut. */
     ACTIVE_MS = 1000,
     THROTTLED_MS = 500, /* A sink that needs this long is throttled by its node. */
     YIELD_MS = 50,

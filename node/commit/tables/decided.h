@@ -7,7 +7,8 @@
  *   commit_decided_load    adopts a whole state, and may thereby skip epochs
  *
  * Both update every table, have no other effect, and describe the difference in a struct
- * commit_changes, to which learner/learner.h reacts.
+ * commit_changes, to which learner/learner.h reacts. The one exception is the keeper, which a node
+ * without a roster also learns from gossip, and which the journal therefore stores separately.
  *
  * Source names (shuffle/endpoint/named_source.h). An epoch without a cut grants names to sources and
  * removes names (policy/name_plan.h). An epoch with a cut updates the record count and the position
