@@ -49,12 +49,11 @@ static uint32_t free_slot(const struct shuffle_pool *pool)
     return slot;
 }
 
+/* Link numbers are never 0, and stay below the two numbers just under INT32_MAX with which the
+ * streams address the node itself. */
 static uint32_t next_number(struct shuffle_pool *pool, uint32_t slot)
 {
-    pool->serials[slot]++;
-    if (pool->serials[slot] == 0) {
-        pool->serials[slot] = 1;
-    }
+    pool->serials[slot] = (uint16_t)(pool->serials[slot] % (INT16_MAX - 1) + 1);
     return (uint32_t)pool->serials[slot] << 16 | slot;
 }
 

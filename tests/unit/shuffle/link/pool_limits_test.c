@@ -1,6 +1,8 @@
 /* Deadlines and backoff of connects, limits of connections and memory, and shutdown. */
 #include "tests/unit/shuffle/link/pool_fixture.h"
 
+#include "shuffle/flow/outstream.h"
+
 /* --- connecting --- */
 
 POOL_TEST(after_a_long_silence_output_has_its_full_time)
@@ -13,6 +15,22 @@ POOL_TEST(after_a_long_silence_output_has_its_full_time)
     queue_block(net, 0, link);
     shuffle_pool_tick(pool, net->now_ms + 1);
     assert_int_equal(shuffle_pool_link_to(pool, 2), link);
+}
+
+POOL_TEST(link_numbers_stay_valid_for_streams_after_many_connections)
+{
+    struct net *net = begin(1, false);
+    struct shuffle_pool *pool = pool_of(net, 0);
+    struct shuffle_pool_action action;
+    uint32_t link;
+
+    for (int i = 0; i < 70000; i++) {
+        assert_int_equal(shuffle_pool_accepted(pool, net->now_ms, &net->silent_address, &link), 0);
+        assert_in_range(link, 1, SHUFFLE_LINK_SELF_BACK - 1);
+        shuffle_pool_closed(pool, net->now_ms, link, "closed");
+        while (shuffle_pool_next(pool, &action)) {
+        }
+    }
 }
 
 POOL_TEST(an_unanswered_connect_ends_at_its_deadline)
