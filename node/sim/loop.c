@@ -431,7 +431,7 @@ static void perform_simulated(
         world_write_store(w, n, action);
         break;
     case NODE_STORE_KEYS:
-        node_stored(&n->core, world_now_ms(w), NODE_STORE_KEYS, NULL);
+        node_stored(&n->core, world_clock_ms(n), NODE_STORE_KEYS, NULL);
         break;
     case NODE_READY:
         world_trace(w, n->number, "is active");

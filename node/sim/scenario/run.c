@@ -202,7 +202,7 @@ static void open(struct run *r)
     o.link.delay_us = LINK_DELAY_US;
     o.link.jitter_us = LINK_DELAY_US;
     o.buffer_bytes = BUFFER_BYTES;
-    o.has_disk = r->scenario->has_disk;
+    o.has_disk = r->scenario->has_disk != 0;
     o.store_us = o.has_disk ? STORE_US : 0;
     o.news = on_gossip;
     o.ended = on_end;

@@ -98,7 +98,7 @@ struct scenario {
     uint64_t duration_ms;
     uint64_t runs;
     uint64_t seed; /* Valid only if lines[SCENARIO_SEED] is not 0. */
-    bool has_disk; /* Nodes have a data_dir. */
+    int has_disk; /* Nodes have a data_dir. The parser of settings stores yes or no as an int. */
     bool shows_nodes; /* A run prints the nodes' state at its end. */
     uint64_t keys; /* The number of KV entries that each node writes. */
     uint64_t value_bytes;
