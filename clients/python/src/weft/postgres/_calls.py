@@ -22,6 +22,7 @@ from ._inbox import Inbox, Part
 from ._pace import Pace
 from ._transaction import BadBatch, Function, Misuse, Temporary, Transaction
 
+UNWATCHED_S = 1.0  # A shorter call is not worth the query that looks for its lock waits.
 TIME_LIMIT_S = 300.0  # A record is bad once it has run into time limits for this long.
 LONG_BACKLOG = 100  # From this number of batches on, a call may get several batches.
 # The timeouts for a statement, for an idle transaction, and for a whole transaction.
@@ -100,7 +101,7 @@ class Calls:
         began = time.monotonic()
         further = self._merge(claim) if is_last and place not in self._suspects else []
         records = b"".join([claim.records[suspects.end:end], *(each.records for each in further)])
-        self._inbox.watched_pid = self._claims.server_pid if is_watched else None
+        self._inbox.watched = self._claims.server_pid, began + (0 if is_watched else UNWATCHED_S)
         try:
             transaction.call(Part(claim.header, records))
             if suspects.errors:
@@ -116,7 +117,7 @@ class Calls:
                 self._fail(failure, time.monotonic() - began, records, place, suspects)
             return "searching"
         finally:
-            self._inbox.watched_pid = None
+            self._inbox.watched = 0, math.inf
         epochs = len({each.place.epoch for each in (claim, *further)}) if self._further else 0
         self._pace.succeed(time.monotonic(), time.monotonic() - began, epochs)
         self._inbox.call_s = self._pace.call_s

@@ -45,6 +45,11 @@ class Part(NamedTuple):
     records: bytes  # The records are encoded (_encoded.py).
 
 
+class LockWait(NamedTuple):
+    holder: int  # The server's process that blocks the function.
+    since: float
+
+
 class _Marked(NamedTuple):
     """A batch of this worker that awaits its outcome."""
 
@@ -122,7 +127,7 @@ class Inbox:
     """Implements `Storage`. Other workers leave rows behind at any time, so there is always
     something to settle, and the sink surveys the table twice a second.
 
-    The program's thread writes `reached`, `call_s` and `watched_pid`, and the sink's thread writes
+    The program's thread writes `reached`, `call_s` and `watched`, and the sink's thread writes
     all other attributes."""
 
     must_settle = True
@@ -134,7 +139,9 @@ class Inbox:
         self.latest = (0, 0)  # The epochs of this worker's last two committed batches.
         self.reached = 0  # The batches up to this epoch no longer wait for this worker.
         self.call_s = 0.0  # How long the function has recently needed for a successful call.
-        self.watched_pid: Optional[int] = None  # The server's process for a record that is slow.
+        # The server's process for the running call, and from when surveys look for its lock waits.
+        self.watched = (0, math.inf)
+        self.lock_wait: Optional[LockWait] = None
         self.blocked_at = -math.inf  # When that process was last seen waiting for a lock.
         self.sightings = 0  # Counts the surveys that have found committed batches.
         self.survey = _Survey()
@@ -206,8 +213,17 @@ class Inbox:
                                                         float(self._timeout_s))[0]:
             _log.warning("ended a transaction of stage %s that had exceeded the batch_timeout",
                          self._stage)
-        if (pid := self.watched_pid) and self._run("SELECT %s, pg_blocking_pids(%s)", pid)[1]:
-            self.blocked_at = time.monotonic()
+        self._look_for_lock_wait()
+
+    def _look_for_lock_wait(self) -> None:
+        (pid, watched_from), now, last = self.watched, time.monotonic(), self.lock_wait
+        holders = now >= watched_from and self._run("SELECT %s, pg_blocking_pids(%s)", pid)[1]
+        if not holders:
+            self.lock_wait = None
+            return
+        self.blocked_at = time.monotonic()
+        if last is None or last.holder not in holders:
+            self.lock_wait = LockWait(min(holders), now)
 
     def measure_last(self) -> None:
         """Updates the backlog after the sink has stopped, because the last report stays."""

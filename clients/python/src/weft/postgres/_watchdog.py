@@ -1,4 +1,4 @@
-"""A thread that notices when a worker is too slow for its node.
+"""A thread that notices when a worker is too slow for its node, or waits for a lock.
 
 The node evicts a sink that needs about seven seconds for a mark, and the sources then send their
 records again. If that happens for every mark, the stage makes no progress, so the cause must be
@@ -12,21 +12,25 @@ from typing import Callable, Optional
 
 from .._reporter import Reporter
 from .._threads import Wakeup
-from ._database import Session
+from ._inbox import Inbox
 from ._trouble import Trouble
 
 TICK_S = 0.2
 SLOW_S = 5.0
+LOCK_WAIT_S = 3.0  # Shorter waits for one lock are normal.
 _CONSEQUENCE = "after about 7 s, the node evicts the worker and its records are sent again"
 
 
 class Watchdog:
-    def __init__(self, stage: str, reporter: Reporter, sink_session: Session,
+    def __init__(self, stage: str, reporter: Reporter, inbox: Inbox,
                  on_tick: Callable[[], None]) -> None:
-        self._session = sink_session
+        self._inbox = inbox
+        self._session = inbox.session
         self._on_tick = on_tick
         self._stalls = Trouble(reporter, "stalling", stage)
         self._waits = Trouble(reporter, "waiting", stage)
+        self._locks = Trouble(reporter, "locking", stage)
+        self._reported_holder: Optional[int] = None
         self._wakeup = Wakeup()
         self._is_stopped = False
 
@@ -56,4 +60,15 @@ class Watchdog:
                 self._waits.add(f"{self._session.database.name} needs more than {SLOW_S:.0f} s to "
                                 f"answer; {_CONSEQUENCE}")
                 explained = busy_since
+            self._report_lock_wait(now)
             ticked_at = now
+
+    def _report_lock_wait(self, now: float) -> None:
+        wait, (pid, _) = self._inbox.lock_wait, self._inbox.watched
+        holder = wait.holder if pid and wait and now - wait.since >= LOCK_WAIT_S else None
+        if holder is None:
+            self._locks.end(is_certain=True)
+        elif holder != self._reported_holder:
+            self._locks.add(f"the function is waiting for a lock behind PostgreSQL process {holder}"
+                            "; look that process up in pg_stat_activity, and end its transaction")
+        self._reported_holder = holder

@@ -72,7 +72,7 @@ class Worker:
         self._shared.on_change = self._changed.notify
         sink = InboxSink(options, inbox, self._shared, self._reporter)
         self._sink_thread = threading.Thread(target=sink.run, name="weft-batches", daemon=True)
-        self._watchdog = Watchdog(options.stage, self._reporter, inbox.session, self._check_stop)
+        self._watchdog = Watchdog(options.stage, self._reporter, inbox, self._check_stop)
         self._is_stopping = False
         self._is_calling = False
         left_to_parent.add(self)
