@@ -14,8 +14,7 @@
 
 enum {
     CELL_BYTES = 128,
-    /* Errors and directories are shortened in the tables, so that a row fits into 100 columns. */
-    ERROR_WIDTH = 24,
+    /* Directories are shortened, so that a row fits into 100 columns. */
     DIRECTORY_WIDTH = 30,
     /* A program whose counter changes reports every second. If it has been quiet for this long, its
      * counter has not changed. */
@@ -159,18 +158,6 @@ static const char *format_ago(uint64_t ms, char text[static FORMAT_TEXT_BYTES])
     return text;
 }
 
-static void put_error(struct columns *c, struct bytes error)
-{
-    char text[CELL_BYTES];
-    struct bytes shown = bytes_text(format_printable(error, text, sizeof(text)));
-
-    if (shown.size > ERROR_WIDTH) {
-        shown = bytes_trim_partial_utf8(bytes_of(text, ERROR_WIDTH - strlen("...")));
-        memcpy(text + shown.size, "...", sizeof("..."));
-    }
-    put_text(c, bytes_text(text));
-}
-
 /* Keeps the end of a long path, which tells the directories of a stage apart. */
 static void put_directory(struct columns *c, struct bytes path)
 {
@@ -230,7 +217,6 @@ static void put_stage(struct columns *c, struct json_object *stage)
     put_number(c, stage, "rate_out", format_rate, "?");
     put_number(c, stage, "last_commit_ms", format_ago, absent_text(stage));
     put_backlog(c, json_field(stage, "backlog"), absent_text(stage));
-    put_error(c, json_text(stage, "error"));
 }
 
 /* Prints the text in front of a line below a table. The first such line follows an empty line. */
@@ -248,17 +234,47 @@ static void end_note(FILE *out, const char *before, struct bytes text)
     (void)fputc('\n', out);
 }
 
+static void put_list(FILE *out, struct json_object *texts)
+{
+    for (size_t i = 0; i < json_count(texts); i++) {
+        (void)fputs(i == 0 ? "" : ", ", out);
+        columns_put_text(json_string(json_item(texts, i)), out);
+    }
+}
+
+static void put_fault(FILE *out, struct json_object *fault)
+{
+    struct json_object *nodes = json_field(fault, "nodes");
+
+    (void)fputc('\n', out);
+    put_list(out, json_field(fault, "stages"));
+    end_note(out, ": ", json_text(fault, "cause"));
+    if (json_text(fault, "remedy").size > 0) {
+        end_note(out, "  ", json_text(fault, "remedy"));
+    }
+    if (json_count(nodes) > 0) {
+        (void)fputs(json_count(nodes) == 1 ? "  Node: " : "  Nodes: ", out);
+        put_list(out, nodes);
+        (void)fputc('\n', out);
+    }
+}
+
+/* A node of release 0.5 or earlier has no list of faults, but only a cause for each stage. */
 static void put_notes(FILE *out, struct json_object *answer)
 {
     struct json_object *stages = json_field(answer, "stages");
     struct json_object *unanswered = json_field(answer, "unanswered");
+    struct json_object *faults = json_field(answer, "faults");
     bool has_notes = false;
 
+    for (size_t i = 0; i < json_count(faults); i++) {
+        put_fault(out, json_item(faults, i));
+    }
     if (json_text(answer, "trouble").size > 0) {
         begin_note(out, &has_notes, bytes_text("cluster"));
         end_note(out, ": ", json_text(answer, "trouble"));
     }
-    for (size_t i = 0; i < json_count(stages); i++) {
+    for (size_t i = 0; faults == NULL && i < json_count(stages); i++) {
         struct json_object *stage = json_item(stages, i);
 
         if (json_text(stage, "cause").size > 0) {
@@ -267,11 +283,8 @@ static void put_notes(FILE *out, struct json_object *answer)
         }
     }
     if (json_count(unanswered) > 0) {
-        begin_note(out, &has_notes, bytes_text(json_count(unanswered) == 1 ? "node" : "nodes"));
-        for (size_t i = 0; i < json_count(unanswered); i++) {
-            (void)fputs(i == 0 ? " " : ", ", out);
-            columns_put_text(json_string(json_item(unanswered, i)), out);
-        }
+        begin_note(out, &has_notes, bytes_text(json_count(unanswered) == 1 ? "node " : "nodes "));
+        put_list(out, unanswered);
         (void)fputs(" did not answer, so the figures may be incomplete\n", out);
     }
     if (json_flag(answer, "is_truncated")) {
@@ -284,7 +297,7 @@ void stages_show_all(struct json_object *answer, const struct columns_style *sty
 {
     static const struct column columns[] = {{"STAGE", false, 0}, {"STATE", false, 0},
             {"SOURCES", true, 2}, {"SINKS", true, 3}, {"RATE", true, 0}, {"LAST COMMIT", true, 4},
-            {"BACKLOG", true, 0}, {"LAST ERROR", false, 1}};
+            {"BACKLOG", true, 0}};
     struct json_object *stages = json_field(answer, "stages");
     struct columns c;
 
@@ -366,12 +379,22 @@ static void put_sink_errors(FILE *out, struct json_object *sinks)
     }
 }
 
+static const char *place_title(struct json_object *sinks)
+{
+    for (size_t i = 0; i < json_count(sinks); i++) {
+        if (bytes_equal_text(json_text(json_item(sinks, i), "kind"), "postgres")) {
+            return "DATABASE";
+        }
+    }
+    return "DIRECTORY";
+}
+
 static void put_sinks(FILE *out, struct json_object *stage, const struct columns_style *style)
 {
-    static const struct column columns[] = {{"NODE", true, 0}, {"PARTITION", false, 0},
-            {"SINK", false, 1}, {"STATE", false, 0}, {"RATE", true, 0}, {"BACKLOG", true, 0},
-            {"OLDEST", true, 3}, {"DIRECTORY", false, 2}};
     struct json_object *sinks = json_field(stage, "sink_rows");
+    const struct column columns[] = {{"NODE", true, 0}, {"PARTITION", false, 0}, {"SINK", false, 1},
+            {"STATE", false, 0}, {"RATE", true, 0}, {"BACKLOG", true, 0}, {"OLDEST", true, 3},
+            {place_title(sinks), false, 2}};
     struct columns c;
 
     columns_init(&c, columns, COUNT_OF(columns), style);
@@ -381,7 +404,6 @@ static void put_sinks(FILE *out, struct json_object *stage, const struct columns
     (void)fputc('\n', out);
     columns_print(&c, out);
     columns_close(&c);
-    put_sink_errors(out, sinks);
 }
 
 /* A node of an earlier release reports no state. */
@@ -427,6 +449,9 @@ void stages_show_one(struct json_object *answer, const struct columns_style *sty
     stages_show_all(answer, style, out);
     if (json_count(json_field(stage, "sink_rows")) > 0) {
         put_sinks(out, stage, style);
+    }
+    if (json_field(answer, "faults") == NULL) {
+        put_sink_errors(out, json_field(stage, "sink_rows"));
     }
     if (json_count(json_field(stage, "source_rows")) > 0) {
         put_sources(out, json_field(stage, "source_rows"), style);

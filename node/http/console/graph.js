@@ -9,8 +9,6 @@ const SOURCE_TONES = {running: "good", crashed: "bad"};
 
 const hasFault = (stage) => !["ok", "idle"].includes(stage.state);
 const stageTone = (stage) => STAGE_TONES[stage.state] ?? "warn";
-// A stage without a fault can have a cause too, such as a slow disk.
-const causeTone = (stage) => hasFault(stage) ? stageTone(stage) : "warn";
 const stageBadge = (stage) =>
   badge(stageTone(stage), stage.state === "ok" ? "running" : stage.state);
 const stageLink = (name) => `#stage=${encodeURIComponent(name)}`;
@@ -109,8 +107,7 @@ function stageBox(stage, isOpen) {
         hasFault(stage) && stage.backlog?.batches > 0 ? tone : "")),
     stage.failed_records > 0 &&
       make("div", "bad", `${plural(stage.failed_records, "record")} set aside`),
-    chart(stage, "rate", "Records per second", perSecond),
-    stage.cause !== null && make("div", `cause ${causeTone(stage)}`, stage.cause)),
+    chart(stage, "rate", "Records per second", perSecond)),
   {href: isOpen ? "#stage=" : stageLink(stage.name), title: stage.name, "aria-expanded": isOpen,
     "data-state": stage.state});
 }

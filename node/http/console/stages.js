@@ -46,43 +46,43 @@ function pipelinesOf(wanted, neighbours) {
     Math.max(...a.stages.map(urgency)) || byName(a.stages[0], b.stages[0]));
 }
 
-const errorCell = (row) => Boolean(row.error) && make("span", "bad", row.error,
-  typeof row.error_ms === "number" && ` (for ${age(row.error_ms)})`);
+const stateCell = (row, state) => make("span", "", badge(...state),
+  typeof row.error_ms === "number" && make("span", "label", ` for ${age(row.error_ms)}`));
 
 function sinkTable(stage) {
+  const place = stage.sink_rows.some((row) => row.kind === "postgres") ? "Database" : "Directory";
   return fill(make("table"),
-    [["Sink", ""], ["Node", ""], ["State", ""], ["Directory", "text"], ["Rate", "number"],
-      ["Batches", "number"], ["Size", "number"], ["Oldest", "number"], ["Error", "text"]],
+    [["Sink", ""], ["Node", ""], ["State", ""], [place, "text"], ["Rate", "number"],
+      ["Batches", "number"], ["Size", "number"], ["Oldest", "number"]],
     stage.sink_rows, (row) => [
       (row.to !== null ? `pipe to ${row.to}` : row.kind ?? "sink") +
         (row.partition !== null ? `, partition ${row.partition}` : ""),
-      row.node === null ? "" : nameOf(row.node), badge(...sinkState(stage, row)),
+      row.node === null ? "" : nameOf(row.node), stateCell(row, sinkState(stage, row)),
       row.directory ?? "", perSecond(sinkRate(stage, row)), count(row.batches), size(row.bytes),
-      row.batches === 0 ? "" : age(row.oldest_ms), errorCell(row)],
+      row.batches === 0 ? "" : age(row.oldest_ms)],
     stage.sinks > 0 ? "The sinks of this stage send no reports." : "No sink is attached.");
 }
 
 function sourceTable(stage) {
   return fill(make("table"),
-    [["Named source", "text"], ["Node", ""], ["State", ""], ["Committed records", "number"],
-      ["Error", "text"]],
+    [["Named source", "text"], ["Node", ""], ["State", ""], ["Committed records", "number"]],
     stage.source_rows, (row) => [
       make("span", "", row.name,
         GENERATED_NAME.test(row.name) && make("span", "label", " (a pipe or send --from)")),
-      row.node === null ? "" : nameOf(row.node), badge(...sourceState(row)), count(row.records),
-      errorCell(row)]);
+      row.node === null ? "" : nameOf(row.node), stateCell(row, sourceState(row)),
+      count(row.records)]);
 }
 
 function stageDetails(stage) {
   const charted = (label, value, ...how) =>
     make("div", "", figure(label, value), chart(stage, ...how));
   return withAttributes(make("div", "details",
-    make("div", "split", make("h3", "", stage.name, " ", stageBadge(stage)),
+    make("div", "split", make("h3", "", stage.name, " ", stageBadge(stage), " ",
+      hasFault(stage) && withAttributes(make("button", "", "Show the cause"), {id: "to-cause"})),
       withAttributes(make("a", "", "Close"), {href: "#stage="})),
     make("div", "label", `${plural(stage.sources, "source")} and ${plural(stage.sinks, "sink")}`,
       stage.last_commit_epoch !== null &&
         `, last commit ${commitText(stage)} in epoch ${stage.last_commit_epoch}`),
-    stage.cause !== null && make("p", causeTone(stage), stage.cause),
     make("div", "charts",
       charted("Records delivered", perSecond(stageRate(stage, "records_out")),
         "rate", "Records per second", perSecond),
@@ -96,15 +96,18 @@ function stageDetails(stage) {
   {id: "details"});
 }
 
+document.addEventListener("click", (event) => {
+  if (event.target.id === "to-cause") at("verdict").scrollIntoView();
+});
+
 function showOtherStages(stages) {
   at("others").parentNode.hidden = stages.length === 0;
   fill(at("others"),
     [["Other stages", ""], ["State", ""], ["Sources", "number"], ["Sinks", "number"],
-      ["Rate", "number"], ["Backlog", "number"], ["Last commit", "number"], ["Cause", "text"]],
+      ["Rate", "number"], ["Backlog", "number"], ["Last commit", "number"]],
     stages, (stage) => [withAttributes(make("a", "", stage.name), {href: stageLink(stage.name)}),
       stageBadge(stage), count(stage.sources), count(stage.sinks),
-      perSecond(stageRate(stage, "records_out")), backlogText(stage), commitText(stage),
-      stage.cause]);
+      perSecond(stageRate(stage, "records_out")), backlogText(stage), commitText(stage)]);
 }
 
 function showStages() {

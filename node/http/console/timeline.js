@@ -87,6 +87,14 @@ function chart(stage, field, title, format) {
       make("span", "", known.length > 0 && `peak ${format(peak)}`)));
 }
 
+/* The banner has the cause of a fault from which the stage has not recovered yet. */
+function changeText(change) {
+  if (!hasFault(change)) return `The stage is no longer ${change.previous}.`;
+  const isOver = changes.some((c) => c.stage === change.stage && c.time > change.time &&
+    !hasFault(c)) || !latest.pipeline.stages.some((s) => s.name === change.stage && hasFault(s));
+  return isOver ? change.cause : make("span", "label", "The stage has not recovered yet.");
+}
+
 function showChanges() {
   const rows = changes.filter((change) => hasFault(change) ||
     (change.previous && hasFault({state: change.previous})));
@@ -97,5 +105,5 @@ function showChanges() {
         make("span", "label", `${age(Math.max(0, Date.now() - change.time))} ago`)),
       withAttributes(make("a", "", change.stage), {href: stageLink(change.stage)}),
       hasFault(change) ? stageBadge(change) : badge("good", "recovered"),
-      hasFault(change) ? change.cause : `The stage is no longer ${change.previous}.`]);
+      changeText(change)]);
 }

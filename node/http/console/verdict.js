@@ -4,6 +4,8 @@
 
 const STALE_MS = 8000;
 const PROBLEMS_SHOWN_MAX = 5;
+const STAGES_PER_FAULT_MAX = 4;
+const TONES = ["bad", "warn", "none"];
 
 /* Returns a sentence if the page does not show the current state of the cluster, or else null. */
 function staleness() {
@@ -15,11 +17,27 @@ function staleness() {
   return ageMs > STALE_MS ? `The node that serves this page has not answered yet.${shown}` : null;
 }
 
-/* A problem is {tone, text}, with `stage` and `ageMs` if it concerns one stage. */
+function stagePhrase(stage) {
+  const ageMs = stateAgeMs(stage);
+  return make("span", "", "Stage ",
+    withAttributes(make("a", "", stage.name), {href: stageLink(stage.name)}), ` is ${stage.state}`,
+    ageMs !== null && ` (for ${age(ageMs)})`, ". ");
+}
+
+/* A problem is {tone, text}. A fault of stages also has a `remedy` and a `place`. This is the only
+ * part of the page that shows the text of such a fault. */
 function stageProblems() {
-  return latest.pipeline.stages.filter(hasFault).sort(byUrgency).map((stage) =>
-    ({tone: stageTone(stage), stage: stage.name, ageMs: stateAgeMs(stage),
-      text: `Stage ${stage.name} is ${stage.state}${stage.cause ? `: ${stage.cause}` : ""}`}));
+  const open = openStageName();
+  const faults = latest.pipeline.faults.map((fault) => ({...fault,
+    isOpen: fault.stages.includes(open),
+    stages: latest.pipeline.stages.filter((s) => fault.stages.includes(s.name)).sort(byUrgency)}));
+  faults.sort((a, b) => byUrgency(a.stages[0], b.stages[0]));
+  return faults.map(({cause, remedy, nodes, stages, isOpen}) => ({
+    tone: hasFault(stages[0]) ? stageTone(stages[0]) : "none", text: cause, remedy, isOpen,
+    place: make("div", "label",
+      nodes.length > 0 && `${nodes.length === 1 ? "Node" : "Nodes"}: ${nodes.join(", ")}. `,
+      ...stages.slice(0, STAGES_PER_FAULT_MAX).map(stagePhrase),
+      stages.length > STAGES_PER_FAULT_MAX && `In all, ${stages.length} stages are affected.`)}));
 }
 
 function problems() {
@@ -41,7 +59,7 @@ function problems() {
     found.push({tone: "warn",
       text: `The checkpoints and KV entries are out of date: ${latest.detailsFailure}`});
   }
-  return found.sort((a, b) => (b.tone === "bad") - (a.tone === "bad"));
+  return found.sort((a, b) => TONES.indexOf(a.tone) - TONES.indexOf(b.tone));
 }
 
 function allClear() {
@@ -60,13 +78,15 @@ function showVerdict() {
   at("data").hidden = latest.pipeline === null;
   if (stale === null && latest.pipeline === null) return;
   const found = stale === null ? problems() : [{tone: "bad", text: stale}];
-  const lines = found.length > 0 ? found : allClear();
+  // A mere remark, such as one about a slow disk, leaves the banner green.
+  const lines = found.some(({tone}) => tone !== "none") ? found : [...allClear(), ...found];
   at("verdict").className = lines[0].tone;
-  update(at("verdict"), ...lines.slice(0, PROBLEMS_SHOWN_MAX).map(({text, stage, ageMs}) =>
-    make("p", "", stage ? withAttributes(make("a", "", text), {href: stageLink(stage)}) : text,
-      typeof ageMs === "number" && make("span", "label", ` (began ${age(ageMs)} ago)`))));
-  if (lines.length > PROBLEMS_SHOWN_MAX) {
-    at("verdict").append(make("p", "", `and ${lines.length - PROBLEMS_SHOWN_MAX} more`));
+  const shown = lines.filter((line, i) => i < PROBLEMS_SHOWN_MAX || line.isOpen);
+  update(at("verdict"), ...shown.map(({tone, text, remedy = null, place = null}) =>
+    make("div", "problem", make("b", tone, text), remedy && make("div", "", remedy), place)));
+  if (lines.length > shown.length) {
+    at("verdict").append(make("div", "problem label",
+      `and ${lines.length - shown.length} more; select a stage to see all of its faults`));
   }
 }
 
@@ -80,7 +100,7 @@ function showSummary() {
     stored.some((stage) => stage.backlog === null || stage.backlog.is_partial));
   update(at("summary"), ...[
     stages.length > 0 &&
-      share("Healthy stages", stages.length - stageProblems().length, stages.length),
+      share("Healthy stages", stages.filter((stage) => !hasFault(stage)).length, stages.length),
     stored.length > 0 && figure("Backlog", backlog),
     voters.length > 0 && figure("Commit epoch", epoch),
     share("Live nodes", members.filter((member) => member.live).length, members.length),

@@ -7,7 +7,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/pipeline/complete.h"
-#include "node/monitor/pipeline/diagnose.h"
+#include "node/monitor/pipeline/faults_json.h"
 
 static void add_identity(struct json_object *row, const struct node *n, uint64_t id)
 {
@@ -183,13 +183,14 @@ static struct bytes newest_error(const struct pipeline_stage *stage)
     return source == NULL ? bytes_text("") : source->row.error;
 }
 
-static void add_stage(struct json_object *object, const struct node *n,
+static void add_stage(struct json_object *object, struct json_object *faults, const struct node *n,
         const struct pipeline_view *view, const struct pipeline_stage *stage, size_t limit)
 {
     struct pipeline_diagnosis diagnosis;
     uint64_t left_out = stage->rows_left_out;
 
     pipeline_diagnose(n, view, stage, &diagnosis);
+    pipeline_faults_add(faults, n, view, stage, &diagnosis);
     json_add_text(object, "name", stage->name);
     json_add_text(object, "mode", stage->is_exactly_once ? "exactly-once" : "at-most-once");
     json_add_number_or_null(object, "partitions", stage->partitions > 0, stage->partitions);
@@ -243,6 +244,7 @@ char *pipeline_answer(
 {
     struct json_object *object = json_object_new_object();
     struct json_object *stages;
+    struct json_object *faults;
 
     json_add_digits(object, "node", n->options.id);
     json_add_number(object, "now_ms", view->began_ms);
@@ -250,9 +252,10 @@ char *pipeline_answer(
     add_unanswered(json_add_array(object, "unanswered"), view);
     json_add_flag(object, "is_truncated", view->is_truncated);
     stages = json_add_array(object, "stages");
+    faults = json_add_array(object, "faults");
     for (size_t i = 0; i < view->stages_count; i++) {
         if (only == NULL || only == view->stages[i]) {
-            add_stage(json_append_object(stages), n, view, view->stages[i],
+            add_stage(json_append_object(stages), faults, n, view, view->stages[i],
                     PIPELINE_ANSWER_ROWS_MAX / (only == NULL ? view->stages_count : 1));
         }
     }

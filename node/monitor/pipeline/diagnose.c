@@ -19,25 +19,8 @@ enum {
     RECENT_COMMIT_MS = 10000, /* An exactly-once stage without a more recent commit is idle. */
 };
 
-/* The faults in ascending order of precedence. */
-enum fault {
-    FAULT_NONE,
-    FAULT_UNKNOWN_BACKLOG,
-    FAULT_BEHIND,
-    FAULT_SOURCE,
-    FAULT_LEFT_BEHIND,
-    FAULT_ERROR,
-    FAULT_WAIT,
-    FAULT_LAST_SINK,
-    FAULT_MISSING,
-    FAULT_DETACHED,
-    FAULT_ABANDONED,
-    FAULT_STRANDED,
-    FAULT_DISK,
-};
-
 struct finding {
-    enum fault fault;
+    enum pipeline_fault fault;
     const struct pipeline_sink *sink; /* NULL for FAULT_NONE, FAULT_SOURCE and FAULT_WAIT. */
 };
 
@@ -83,7 +66,7 @@ static bool has_running_sink(const struct pipeline_stage *stage)
     return stage->total.sinks > 0;
 }
 
-static enum fault fault_of(
+enum pipeline_fault pipeline_fault_of(
         const struct pipeline_stage *stage, const struct pipeline_sink *sink, bool has_sink)
 {
     bool has_error = sink->report.error.size > 0;
@@ -138,7 +121,7 @@ static struct finding find_fault(const struct pipeline_stage *stage)
 
     for (size_t i = 0; i < stage->sinks_count; i++) {
         const struct pipeline_sink *sink = &stage->sinks[i];
-        enum fault fault = fault_of(stage, sink, has_sink);
+        enum pipeline_fault fault = pipeline_fault_of(stage, sink, has_sink);
 
         if (fault > found.fault ||
                 (fault == found.fault && found.sink != NULL &&
@@ -150,6 +133,11 @@ static struct finding find_fault(const struct pipeline_stage *stage)
         found = (struct finding){FAULT_SOURCE, NULL};
     }
     return found;
+}
+
+bool pipeline_is_stalled(const struct pipeline_stage *stage)
+{
+    return find_fault(stage).fault >= FAULT_WAIT;
 }
 
 /* --- describing it --- */
@@ -300,7 +288,7 @@ static void describe_behind(struct pipeline_diagnosis *d, const struct node *n,
         d->node = 0; /* Any of the workers may be the cause. */
         say_text(d, "the workers of ", sink->report.directory);
         say(d, " are not keeping up, or one of them is stuck in its transaction: ");
-    } else if (next != NULL && find_fault(next).fault >= FAULT_WAIT) {
+    } else if (next != NULL && pipeline_is_stalled(next)) {
         say_program(d, n, sink);
         say(d, " is held up by the stalled stage %s: ", next->name);
     } else {
@@ -463,6 +451,8 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
     bool has_failed_records = row_known_or_zero(stage->reported.progress.failed_records) > 0;
     bool is_failing = found.fault >= FAULT_SOURCE || has_failed_records;
 
+    result->fault = found.fault;
+    result->has_sink = has_running_sink(stage);
     result->node = 0;
     result->cause[0] = '\0';
     result->state = found.fault >= FAULT_WAIT     ? PIPELINE_STALLED
@@ -476,7 +466,7 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         describe_source(result, n, view, stage);
     } else if (found.fault == FAULT_WAIT) {
         describe_wait(result, n, view, &stage->wait);
-    } else if (stage->has_database && stage->has_unknown_backlog && !has_running_sink(stage)) {
+    } else if (stage->has_database && stage->has_unknown_backlog && !result->has_sink) {
         say(result, "no worker is running, so the backlog in the database is unknown");
     }
     if (found.sink == NULL && found.fault != FAULT_SOURCE && stage->is_exactly_once &&

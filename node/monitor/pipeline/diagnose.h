@@ -40,8 +40,33 @@ const char *pipeline_state_name(enum pipeline_state state);
 /* Returns true for the states behind, failing and stalled. */
 bool pipeline_state_is_fault(enum pipeline_state state);
 
+/* The faults in ascending order of precedence. */
+enum pipeline_fault {
+    FAULT_NONE,
+    FAULT_UNKNOWN_BACKLOG,
+    FAULT_BEHIND,
+    FAULT_SOURCE,
+    FAULT_LEFT_BEHIND,
+    FAULT_ERROR,
+    FAULT_WAIT,
+    FAULT_LAST_SINK,
+    FAULT_MISSING,
+    FAULT_DETACHED,
+    FAULT_ABANDONED,
+    FAULT_STRANDED,
+    FAULT_DISK,
+};
+
+/* Returns the fault of one sink. `has_sink` is true if any sink of the stage is running. */
+enum pipeline_fault pipeline_fault_of(
+        const struct pipeline_stage *stage, const struct pipeline_sink *sink, bool has_sink);
+
+bool pipeline_is_stalled(const struct pipeline_stage *stage);
+
 struct pipeline_diagnosis {
     enum pipeline_state state;
+    enum pipeline_fault fault; /* The fault with the highest precedence. */
+    bool has_sink; /* A sink of the stage is running. */
     uint64_t node; /* The node at fault, or 0. */
     char cause[PIPELINE_CAUSE_BYTES]; /* Empty if there is nothing to report. */
 };

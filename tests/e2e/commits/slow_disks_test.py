@@ -38,7 +38,7 @@ class SlowDisks(ClusterTest, Stories, Voters):
         wait_until("weft health names the sink", lambda: (
             f"the sink of stage {self.stage()} is slow" in nodes[2].json("health")["reason"]))
         wait_until("weft stages names both disks", lambda: re.search(
-            r"the sink on node 3 \(n3\) is slow to write to its disk; the disks? of nodes? 1\b",
+            r"(?s)a sink is slow to write to its disk.*Node: n3.*the disks? of nodes? 1\b",
             nodes[1].run("stages", text=True).stdout))
         metrics = dict(re.findall(r"^weft_disk_(\w+) (\S+)$", ask(nodes[0], "GET", "/metrics").text,
                                   re.M))

@@ -11,6 +11,7 @@ from support.cluster import ClusterTest, agree, wait_until
 from support.disks import on_small_disk
 from support.machine import needs
 from support.nginx import Nginx
+from support.postgres_workers import PostgresTest
 from support.programs import Program, Stories
 from support.voters import Voters, voters_are
 
@@ -138,11 +139,12 @@ class Pipelines(ConsoleTest):
                            stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def banner_matches(self, page, stage, *patterns):
-        """Waits for a line of the banner that is about the stage and matches every pattern."""
+        """Waits for an entry of the banner that is about the stage and matches every pattern."""
         def is_shown():
-            return any(line.startswith(f"Stage {stage} is ") and
+            return any(f"Stage {stage} is " in line and
                        all(re.search(pattern, line) for pattern in patterns)
-                       for line in page.text("#verdict").splitlines())
+                       for line in page.run("return [...document.querySelectorAll('.problem')]"
+                                            ".map((each) => each.textContent)"))
 
         try:
             wait_until(f"the banner says {patterns} about {stage}", is_shown, quiet=True)
@@ -177,19 +179,20 @@ class Pipelines(ConsoleTest):
         sources["split"].write([b"%d" % i for i in range(20)])
         sources["broken"].write([b"record"])
         sources["large"].write([b"x" * 1000] * 50)
-        self.banner_matches(page, "split", "stalled", "partition 1", "node 2")
-        self.banner_matches(page, "broken", "failing", "node 2", "exited with 7", re.escape(MARKUP))
-        self.banner_matches(page, "large", "stalled", "node 2", "disk .* full")
-        self.banner_matches(page, "slow", "behind", "node 3", "batch")
+        self.banner_matches(page, "split", "stalled", "partition 1", "n2")
+        self.banner_matches(page, "broken", "failing", "n2", "exited with 7", re.escape(MARKUP))
+        self.banner_matches(page, "large", "stalled", "n2", "disk .* full")
+        self.banner_matches(page, "slow", "behind", "n3", "batch")
         page.wait_for("stalled", "#details h3")
         self.open_stage(page, "broken")
-        self.assertIn(f"{MARKUP} exited with 7", page.text("#details table"))
+        self.assertEqual(page.text().count(f"{MARKUP} exited with 7"), 1)
         self.assertEqual(page.run("return [document.title, document.images.length]"), ["Weft", 0])
+        self.assertLess(page.run("document.getElementById('to-cause').click(); return scrollY"), 99)
         self.keep(page, "faults")
 
         wait_until("node 3 has published its backlog", lambda: one.get("load:backlog", 3))
         three.kill()
-        self.banner_matches(page, "slow", "stalled", "node 3.* dead", "stranded")
+        self.banner_matches(page, "slow", "stalled", "n3", "dead", "stranded")
         page.wait_for("node 3 (n3) is absent", "#voters")
         self.keep(page, "stranded")
 
@@ -268,3 +271,41 @@ class Pipelines(ConsoleTest):
         self.assertEqual(page.run("return document.querySelectorAll('.chart .bad').length"), 1)
         self.assertEqual(self.tone(page), "good")
         self.keep(page, "timeline")
+
+
+class DatabaseFaults(PostgresTest, ConsoleTest):
+    usual_seconds = 35
+    nodes_count = 3
+
+    def start_node(self, number):
+        return super().start_node(number, **{"admin.bind": "127.0.0.1:0"})
+
+    def expect_once(self, page, cause, remedy, name):
+        """Both views must begin the fault with its cause, and end it with the nodes' names."""
+        fault = rf"{cause}.*\n *{remedy}.*\n *Nodes?: n\d"
+
+        def is_shown_once():
+            command = self.nodes[0].run("stages", "lines", text=True).stdout
+            return all(re.search(f"(?m)^(lines: )?{fault}", text) and text.count(cause) == 1
+                       and not re.search("DIRECTORY|Directory", text)
+                       for text in (command, page.text()))
+
+        self.wait_until(f"{cause!r} is shown once", is_shown_once)
+        self.keep(page, name)
+
+    def test_fault_of_three_workers_is_shown_once(self):
+        for node in self.nodes:
+            self.worker(options="on_error='retry'", node=node)
+        page = self.browse(port_of(self.nodes[0]))
+        with self.postgres.connect(autocommit=False) as migration:
+            migration.execute("ALTER TABLE lines RENAME line TO text")
+            self.send([str(i) for i in range(100)], "--sinks", "3")
+            self.expect_once(page, "the function is waiting for a lock behind PostgreSQL process "
+                                   f"{migration.info.backend_pid}", "Remove the cause", "lock")
+        self.expect_once(page, "UndefinedColumn", "Remove the cause", "function")
+        self.postgres.query("ALTER TABLE lines RENAME text TO line")
+        page.wait_for("The only stage is healthy", "#verdict")
+        self.postgres.stop()
+        self.wait_until("all workers report the fault", lambda: re.search(
+            r"connection failed.*\n.*\nNodes: n\d, n\d, n\d", page.text("#verdict")))
+        self.expect_once(page, "connection failed", "Check the database", "database")

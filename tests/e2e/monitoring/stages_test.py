@@ -111,16 +111,22 @@ class Faults(StagesTest):
 
         text = self.text(one)
         print(text)
-        for stage, state, cause in [
-            ("slow", "behind", r"the worker in \S+/slow on node 2 \(n2\) is not keeping up: 1 "),
-            ("bad", "failing", r"the pipe in \S+/bad on node 3 \(n3\) has been failing for .*7"),
-            ("full", "stalled", r"the disk of \S+/full on node 2 \(n2\) is full"),
-            ("parts", "stalled", r"partition 1/2 has no worker; it was last held by node 3 \(n3\)"),
-            ("stranded", "stalled", r"node 4 \(n4\) is dead, and 1 batch .* is stranded on it$"),
+        causes = {stage["name"]: stage["cause"] for stage in one.json("stages")["stages"]}
+        for stage, state, shown, node, cause in [
+            ("slow", "behind", "not keeping up", "n2",
+             r"the worker in \S+/slow on node 2 \(n2\) is not keeping up: 1 "),
+            ("bad", "failing", "exited with 7", "n3",
+             r"the pipe in \S+/bad on node 3 \(n3\) has been failing for .*7"),
+            ("full", "stalled", "is full", "n2", r"the disk of \S+/full on node 2 \(n2\) is full"),
+            ("parts", "stalled", "partition 1/2 has no worker", "n3",
+             r"partition 1/2 has no worker; it was last held by node 3 \(n3\)"),
+            ("stranded", "stalled", "stranded on a node that is dead", "n4",
+             r"node 4 \(n4\) is dead, and 1 batch .* is stranded on it$"),
         ]:
             self.assertRegex(text, rf"(?m)^{stage} +{state} ")
-            self.assertRegex(text, rf"(?m)^{stage}: {cause}")
-        self.assertNotRegex(text, r"(?m)^(good|out): (?!.* slow)")
+            self.assertRegex(text, rf"(?m)^{stage}: .*{shown}.*\n  .+\n  Node: {node}$")
+            self.assertRegex(causes[stage], f"^{cause}")
+        self.assertNotRegex(text, r"(?m)^(good|out)\b[\w, ]*: (?!.* slow)")
         self.assertLessEqual(max(map(len, text.split("\n\n")[0].splitlines())), 100)
         self.assertRegex(self.text(two, "parts"), r"(?m)^ *3 \(n3\) +1/2 .* missing ")
         self.assertRegex(two.run("info").stdout.decode(), r"(?m)^slow in \S+: backlog of 1 batch ")
@@ -186,7 +192,7 @@ class Healthy(StagesTest):
         self.addCleanup(two.thaw)
         text = self.text(one)
         self.assertIn("node 2 did not answer", text)
-        self.assertRegex(text, r"(?m)^s .* \? +-$")
+        self.assertRegex(text, r"(?m)^s .* \?$")
 
 
 @needs("releases")
@@ -210,4 +216,4 @@ class Released(StagesTest):
              for s in answer["stages"]],
             [(name, "exactly-once", 1, 200, name != "new", None)
              for name in ("new", "old-client", "old-node")])
-        self.assertRegex(self.text(new), r"(?m)^old-node .* \? +-$")
+        self.assertRegex(self.text(new), r"(?m)^old-node .* \?$")

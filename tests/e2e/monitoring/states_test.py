@@ -29,14 +29,14 @@ SITUATIONS = [Situation(*row) for row in [
     ("stopped_source", HEALTHY, None, r"^shop .* stopped"),
     ("standby_source", HEALTHY, None, r"^shop .* standby"),
     ("standby_sink", HEALTHY, None, r"^ *2 \(n2\) .* standby"),
-    ("crashed_source", "failing", "WeftStageFailing", r"^crashed_source: .*shop.*node 1 \(n1\)"),
-    ("malformed_input", "failing", "WeftStageFailing", r"^malformed_input: .*node 1 \(n1\).*JSON"),
-    ("set_aside", "failing", "WeftStageFailing", r"1 record is set aside in \S+ on node 2 \(n2\)"),
-    ("failing_pipe", "failing", "WeftStageFailing", r"on node 2 \(n2\) has been failing .* 7"),
-    ("worker_exception", "stalled", "WeftStageStalled", r"on node 2 \(n2\) .*ZeroDivisionError"),
+    ("crashed_source", "failing", "WeftStageFailing", r"shop has crashed.*\n.*\n  Node: n1"),
+    ("malformed_input", "failing", "WeftStageFailing", r"JSON.*\n.* shop\n  Node: n1"),
+    ("set_aside", "failing", "WeftStageFailing", r"set aside in \S+/failed\n.*\n  Node: n2"),
+    ("failing_pipe", "failing", "WeftStageFailing", r" 7.*\n.*keeps trying.*\n  Node: n2"),
+    ("worker_exception", "stalled", "WeftStageStalled", r": ZeroDivisionError.*\n.*\n  Node: n2"),
     ("missing_partition", "stalled", "WeftStageStalled", r"partition 1/2 has no worker"),
-    ("no_sink", "stalled", "WeftStageStalled", r"node 1 \(n1\) is waiting for a sink"),
-    ("slow_pipe", "behind", "WeftBacklogGrowing", r"on node 2 \(n2\) is not keeping up"),
+    ("no_sink", "stalled", "WeftStageStalled", r"waiting for a sink.*\n.*\n  Node: n1"),
+    ("slow_pipe", "behind", "WeftBacklogGrowing", r"not keeping up.*\n.*\n  Node: n2"),
 ]]
 WORKER = """
 import sys, weft
@@ -169,7 +169,7 @@ class AllViews(Situations):
         for row in rows:
             self.assertRegex(states.get(row.stage, ""), row.state, row.stage)
             if not row.alert:
-                self.assertNotIn(f"Stage {row.stage} is ", banner)
+                self.assertNotRegex(banner, f"Stage {row.stage} is (?!{HEALTHY})")
         tone = self.page.run("return document.getElementById('verdict').className")
         self.assertEqual(tone == "good", not any(row.alert for row in rows), banner)
 

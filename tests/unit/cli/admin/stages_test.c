@@ -69,16 +69,24 @@ TEST(stage_table_tells_unknown_values_from_zero_and_ends_with_the_causes)
             "\"last_commit_ms\":800,\"backlog\":{\"batches\":41,\"bytes\":92274688,\"is_partial\":"
             "true},"
             "\"error\":\"\\u001b[2J and then a very long text\",\"cause\":\"node 3\\n\\u001b\"}]}",
-            "STAGE  STATE    SOURCES  SINKS    RATE  LAST COMMIT         BACKLOG  LAST ERROR\n"
-            "a      ok             1      2  2.5M/s            -               -  -\n"
-            "b      idle           0      1       ?            ?               ?  -\n"
-            "c      failing        1      3  4.1k/s   800 ms ago  41+ (88.0 MiB)  \\x1b[2J and "
-            "then a ve...\n"
+            "STAGE  STATE    SOURCES  SINKS    RATE  LAST COMMIT         BACKLOG\n"
+            "a      ok             1      2  2.5M/s            -               -\n"
+            "b      idle           0      1       ?            ?               ?\n"
+            "c      failing        1      3  4.1k/s   800 ms ago  41+ (88.0 MiB)\n"
             "\n"
             "cluster: no majority\n"
             "c: node 3\\x0a\\x1b\n"
             "nodes 4, 5 did not answer, so the figures may be incomplete\n"
             "the cluster has too many stages or sinks");
+}
+
+TEST(faults_replace_the_causes_and_errors_of_the_stages)
+{
+    expect_shown(stages_show_one,
+            "{\"stages\":[{\"name\":\"a\",\"cause\":\"long\",\"sink_rows\":[{}]}],"
+            "\"faults\":[{\"cause\":\"\\u001b\",\"remedy\":\"Wait.\",\"nodes\":[\"x\",\"\\n\"],"
+            "\"stages\":[\"a\",\"b\"]}]}",
+            "\n\na, b: \\x1b\n  Wait.\n  Nodes: x, \\x0a\n\nNODE ");
 }
 
 TEST(one_stage_is_shown_with_its_sinks_and_named_sources)

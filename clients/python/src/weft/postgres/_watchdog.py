@@ -70,5 +70,5 @@ class Watchdog:
             self._locks.end(is_certain=True)
         elif holder != self._reported_holder:
             self._locks.add(f"the function is waiting for a lock behind PostgreSQL process {holder}"
-                            "; look that process up in pg_stat_activity, and end its transaction")
+                            ", which you can look up in pg_stat_activity")
         self._reported_holder = holder
