@@ -73,16 +73,16 @@ script_test(owners_test layers/owners_test.py)
 # The manual's links must resolve, and the names in docs/internals/architecture.md must exist.
 script_test(docs docs/pages_test.py)
 
-# The commands on these pages must print what the pages show. The README of the recipes has no
-# commands, and the S3 recipe needs a server, so tests/docs/s3_test.py runs it instead.
+# The commands on these pages must print what the pages show. The S3 recipe needs a server,
+# so tests/docs/s3_test.py runs it instead.
 if(TARGET weft)
     file(GLOB recipes CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
         ${PROJECT_SOURCE_DIR}/docs/recipes/*.md)
-    list(REMOVE_ITEM recipes docs/recipes/README.md docs/recipes/s3.md)
-    set(docs_duckdb_tools duckdb)
+    list(REMOVE_ITEM recipes docs/recipes/s3.md)
+    set(docs_csv-and-json_tools duckdb)
     set(docs_http-endpoint_tools postgresql curl flask)
     set(docs_live-log_tools postgresql)
-    set(docs_postgres-service_tools postgresql)
+    set(docs_tutorial_tools postgresql)
     set(docs_python_tools postgresql)
     set(docs_testing-workers_tools postgresql)
     set(docs_two-steps_tools postgresql)

@@ -13,9 +13,13 @@ db.execute("PRAGMA synchronous = EXTRA")  # Transactions must survive a power cu
 with db:
     db.execute("CREATE TABLE IF NOT EXISTS totals (customer TEXT PRIMARY KEY, cents INT)")
     db.execute("CREATE TABLE IF NOT EXISTS done (batch INT)")
-(last,) = db.execute("SELECT coalesce(max(batch), 0) FROM done").fetchone()
 
-for batch in weft.connect().batches("orders", "orders.batches", after=last):
+
+def last_batch() -> int:
+    return int(db.execute("SELECT coalesce(max(batch), 0) FROM done").fetchone()[0])
+
+
+for batch in weft.connect().batches("orders", "orders.batches", after=last_batch):
     with db:  # one transaction: the totals, and the number of the batch
         for order in csv.DictReader(batch.table()):
             db.execute(ADD, (order["customer"], order["cents"]))

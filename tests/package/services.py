@@ -80,9 +80,10 @@ class Services(unittest.TestCase):
         page, log = "recipes/live-log.md", pathlib.Path("/var/log/app.log")
         query("CREATE TABLE log_lines (service text, level text, message text)")
         self.install_worker("/opt/logs", "store_logs.py", block(page, "def store_lines"),
-                            "/etc/store-logs.env")
-        self.start("store-logs.service", block(page, "ExecStart=/opt/logs"))
-        self.start("follow-log.service", block(page, "ExecStart=/usr/bin/weft send"))
+                            "/etc/clicks.env")
+        self.start_like_clicks("store-logs.service",
+                               "ExecStart=/opt/logs/bin/python /opt/logs/store_logs.py")
+        self.start_like_clicks("follow-log.service", block(page, "ExecStart=/usr/bin/weft send"))
         rows = []
         for number, fault in enumerate((["start"], ["restart"], ["kill", "--signal=KILL"])):
             run("systemctl", *fault, "weft")
@@ -96,7 +97,7 @@ class Services(unittest.TestCase):
     def test_postgres_service_stores_a_click(self):
         query("CREATE TABLE sessions (name text, started bigint, ended bigint, clicks int)")
         self.install_worker("/opt/clicks", "sessions.py",
-                            block("recipes/postgres-service.md", "def add_clicks"),
+                            block("learn/tutorial.md", "def add_clicks"),
                             "/etc/clicks.env")
         self.start("clicks.service", block("operate/running.md", "Description=Worker"))
         run("weft", "send", "clicks", "--json", "user", text='{"user": "ada", "time": 7}\n')
