@@ -218,7 +218,7 @@ struct weft_sink *weft_sink_open_committing(const char *path, const char *stage,
 
 /* Opens a committing sink for a program that was restarted before its sources had ended. `since` is
  * the latest epoch that was decided before the program's first start, as reported by `decided` in
- * the answer to the request "outcome" (docs/reference/requests.md). Named sources that have ended
+ * the answer to the request "outcome" (docs/internals/requests.md). Named sources that have ended
  * since that epoch count towards `sources`. */
 struct weft_sink *weft_sink_open_since(
         const char *path, const char *stage, uint32_t sources, uint64_t since);
@@ -411,7 +411,7 @@ void weft_node_set_timeout(struct weft_node *node, int timeout_ms);
  * if no node is running. */
 int weft_node_wait(struct weft_node *node);
 
-/* Sends any request of docs/reference/requests.md, such as {"cmd":"info"}. This function and the
+/* Sends any request of docs/internals/requests.md, such as {"cmd":"info"}. This function and the
  * next two return the JSON of the answer, valid until the next call, or NULL after an error or the
  * timeout. */
 const char *weft_node_call(struct weft_node *node, const char *request);
@@ -493,7 +493,7 @@ struct weft_sink *weft_sink_attach_since(
 /* Attaches a committing sink with the format WEFT_WHOLE that shares the node's keys with other such
  * sinks. `number` is the sink's number before it was left out, or 0. `ended` is the number of its
  * sources that had ended when it detached, as reported by the request `status`. Nodes of earlier
- * releases close the connection; see the request `outcome` in docs/reference/requests.md. */
+ * releases close the connection; see the request `outcome` in docs/internals/requests.md. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
         uint32_t number, uint64_t since, uint32_t ended);
 
