@@ -1,5 +1,5 @@
 /* Write-ahead log: the encoding of the file `commits`. It is called the journal, to tell it from
- * the log of epochs (log.h). docs/reference/files.md, "The file commits", specifies the bytes.
+ * the log of epochs (log.h). docs/internals/storage.md, "The file commits", specifies the bytes.
  *
  *   ┌────────┬──────────┬─────────┬─────────┬───────┐
  *   │ header │ snapshot │ entry 1 │ entry 2 │ zeros │
