@@ -3,22 +3,20 @@
 griffe reads the library's signatures and docstrings without importing it, and this script arranges
 them on one page. The docstrings are Markdown, and their links are relative to that page. A public
 name that has no docstring is an error. If a module's docstring has headings, those sections follow
-the module's classes and functions."""
+the module's classes and functions. `weft.aio` mirrors `weft`, so only its own docstring is shown.
+"""
 
 from __future__ import annotations
 
 import pathlib
-import re
 import sys
 from typing import Iterator
 
 import griffe
 
 WIDTH = 100
-# A method with no more than this docstring gets no heading, and its class shows its signature.
-ONLY_A_REFERRAL = re.compile(r"The asyncio version of \S+\.")
 # The most used names of a module come first. Any others follow in the order of the source.
-ORDER = ["connect", "Node", "Producer", "Source", "Batches", "Batch", "Sink", "Keys", "Changes",
+ORDER = ["Producer", "Batch", "connect", "Node", "Source", "Batches", "Sink", "Keys", "Changes",
          "partition_of", "WeftError", "NoNodeError", "StreamError", "LeftOutError"]
 # The same for the members of a class.
 MEMBER_ORDER = ["source", "batches", "sink", "send", "send_many", "wait_for_commit", "text",
@@ -35,17 +33,16 @@ Most programs need only these calls:
 
 | Task | Calls |
 |---|---|
-| Connect to the local node | [`weft.connect()`](#weftconnect) |
-| Send records | [`node.source()`](#weftnodesource), then [`source.send()`](#weftsourcesend) |
 | Send records from a server | [`weft.Producer`](#weftproducer) |
-| Process records | [`node.batches()`](#weftnodebatches), then [`batch.text()`](#weftbatchtext) |
 | Process records with PostgreSQL | [`weft.postgres.process()`](#weftpostgresprocess) |
+| Read the records of a batch | [`weft.Batch`](#weftbatch) |
+| Process records with another database | [`node.batches()`](#weftnodebatches) |
 
 Rules that apply to all calls are under [Timeouts](#timeouts),
 [Threads and processes](#threads-and-processes) and
 [Ctrl-C and other signals](#ctrl-c-and-other-signals).
 
-These are all the modules, with their functions and classes:"""
+For asyncio, see [`weft.aio`](#weftaio). These are all the functions and classes:"""
 
 
 def public_members(parent: griffe.Object) -> list[griffe.Object]:
@@ -96,25 +93,16 @@ def docstring(member: griffe.Object) -> str:
     return str(member.docstring.value)
 
 
-def signatures(members: list[griffe.Object]) -> str:
-    return "\n".join(["```python", *map(signature, members), "```"])
-
-
 def describe(member: griffe.Object, path: str, level: int) -> Iterator[str]:
     """Yields the paragraphs about a member, and about its own members."""
     text, heading, sections = docstring(member).partition("\n\n## ")
     yield f"{'#' * level} `{path}`"
     if member.is_function or member.is_attribute:
-        yield signatures([member])
+        yield f"```python\n{signature(member)}\n```"
     yield text
     children = public_members(member) if member.is_module or member.is_class else []
-    referrals = [child for child in children
-                 if member.is_class and ONLY_A_REFERRAL.fullmatch(docstring(child))]
-    if referrals:
-        yield signatures(referrals)
     for child in children:
-        if child not in referrals:
-            yield from describe(child, f"{path}.{child.name}", level + 1)
+        yield from describe(child, f"{path}.{child.name}", level + 1)
     if sections:
         yield heading.lstrip() + sections
 
@@ -122,12 +110,15 @@ def describe(member: griffe.Object, path: str, level: int) -> Iterator[str]:
 def main() -> None:
     weft = griffe.load("weft", search_paths=[pathlib.Path(__file__).parent / "src"],
                        allow_inspection=False)
-    modules = [weft, weft["postgres"], weft["aio"]]
+    modules = [weft["postgres"], weft]
     contents = "\n".join(
         f"- {link(module.path)}: "
         + ", ".join(link(f"{module.path}.{member.name}") for member in public_members(module))
         for module in modules)
     paragraphs = [text for module in modules for text in describe(module, module.path, 2)]
+    # Describing all members checks that they have docstrings.
+    heading, differences, *_ = describe(weft["aio"], "weft.aio", 2)
+    paragraphs += [heading, differences]
     sys.stdout.buffer.write("\n\n".join([INTRODUCTION, contents, *paragraphs]).encode() + b"\n")
 
 

@@ -14,6 +14,7 @@ from support.programs import joined
 from support.released import THIRD, released_weft
 
 # These two programs behave like `client positions` of tests/e2e/client.c.
+PAGE = "docs/reference/own-sources.md"
 BLOCKING = """
 import sys, weft
 path, stage, total, every = sys.argv[1:]
@@ -98,12 +99,12 @@ class LibraryPositions(ClusterTest):
                 self.assertEqual(self.resume_after_kills(language),
                                  ["None 0", "None 25", "None 27", "None 40"])
 
-    def test_readme_examples_do_not_reread_committed_input(self):
+    def test_manual_examples_do_not_reread_committed_input(self):
         self.start_node()
-        code = saved_file("clients/python/README.md", "send_from_position.py")
+        code = saved_file(PAGE, "send_from_position.py")
         python = [sys.executable, "-c", code]
         records = self.read("orders")
-        for command in (python, [build_example(self.cluster.dir, "clients/c/README.md", 2)]):
+        for command in (python, [build_example(self.cluster.dir, PAGE, 1)]):
             size = 0
             for numbers in (range(20000), range(20000, 20010)):
                 text = b"x" * size + joined(b"%d" % n for n in numbers)

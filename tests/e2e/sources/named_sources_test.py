@@ -13,6 +13,7 @@ from support.programs import DONE, Program, joined
 
 LINES = 400000
 KILLS = 8 * REPEAT
+PAGE = "docs/reference/own-sources.md"
 
 
 class NamedSources(Files):
@@ -90,11 +91,11 @@ class NamedSources(Files):
 
 
 class NamedProgram(Files):
-    """The example of the Python client's README."""
+    """The manual's example in Python."""
 
     def setUp(self):
         super().setUp()
-        self.command = [sys.executable, "-c", saved_file("clients/python/README.md", "send.py")]
+        self.command = [sys.executable, "-c", saved_file(PAGE, "send.py")]
 
     def start_program(self, number):
         """It reads `orders.txt`, by name or as its standard input."""
@@ -134,4 +135,4 @@ class NamedProgramInC(NamedProgram):
 
     def setUp(self):
         super().setUp()
-        self.command = [build_example(self.cluster.dir, "clients/c/README.md", 1)]
+        self.command = [build_example(self.cluster.dir, PAGE, 0)]

@@ -2,12 +2,11 @@
 
     import weft
 
-    node = weft.connect()
-    with node.source("words") as source:
-        source.send("loom")
+    words = weft.Producer("words")
+    words.send("loom")
 
-Get a `Node` from `connect()`, and sources, sinks and batches from that node. A server that confirms
-each record to its own clients needs only a [`Producer`](#weftproducer).
+A server needs only a [`Producer`](#weftproducer). Other programs get a `Node` from `connect()`, and
+sources, sinks and batches from that node.
 
 ## Timeouts
 

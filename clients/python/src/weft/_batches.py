@@ -214,13 +214,13 @@ class Batches:
     `node.batches()` returns it. The attribute `timeout` limits the wait for each batch.
 
     **Requesting the next batch deletes the previous batch**, so your transaction must be
-    [durable](delivery.md#batches) by then. If a transaction fails, close this iterator, and call
+    [durable](batches.md) by then. If a transaction fails, close this iterator, and call
     `node.batches()` again with the number that is stored in your database. If you leave a loop
     early, your next loop resumes with the following batch.
 
     A background thread writes arriving batches to the directory, so your transaction can take as
     long as it needs. The thread reconnects if the node restarts, and pauses while the [directory
-    is full](delivery.md#when-a-directory-is-full). If it fails, for example with an I/O error, your
+    is full](batches.md#when-a-directory-is-full). If it fails, for example with an I/O error, your
     loop receives the batches that were already written, and then raises `StreamError`. The end of
     the input also raises `StreamError` if a source was lost.
 

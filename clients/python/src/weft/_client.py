@@ -74,18 +74,18 @@ class Node:
         self.kv = Keys(self)
 
     def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
-        """Sends any [JSON request](requests.md) with the given fields, and returns the decoded
-        answer."""
+        """Sends any [JSON request](../internals/requests.md) with the given fields, and returns
+        the decoded answer."""
         return run(_steps.call(self.path, command, fields),
                    deadline_of(self.timeout if timeout is None else timeout),
                    lambda: f"the node did not answer {command} in time")
 
     def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Returns the node's identity and state. [JSON requests](requests.md) lists the fields."""
+        """Returns the node's [identity and state](../internals/requests.md#info)."""
         return dict(self.call("info", timeout))
 
     def health(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Returns the node's health. [JSON requests](requests.md) lists the fields."""
+        """Returns the node's health. [JSON requests](../internals/requests.md) lists the fields."""
         return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
@@ -97,7 +97,7 @@ class Node:
         return list(self.call("members", timeout, wait=wait))
 
     def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Takes a [checkpoint](checkpoints.md), and returns its outcome."""
+        """Takes a [checkpoint](at-most-once.md#checkpoints), and returns its outcome."""
         return dict(self.call("barrier", timeout))
 
     def owner(self, stage: str, key: Union[bytes, str],
@@ -136,7 +136,7 @@ class Node:
             with node.source("orders") as source:
                 source.send("loom")
 
-        - `name` makes this a [named source](delivery.md#named-sources), which can resume after a
+        - `name` makes this a [named source](sending.md#named-sources), which can resume after a
           crash.
         - `key` is a function that receives a record as bytes, and returns its key: any bytes, or a
           str that is encoded as UTF-8. Records with the same key go to the same sink. By default,
@@ -144,12 +144,11 @@ class Node:
           return. You can compute [the same keys as `weft send`](files.md#the-same-keys-in-python).
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
         - `timeout` limits only that wait. [`source.timeout`](#timeouts) limits the later waits.
-        - `on_mark` is called with a [`Mark`](#weftmark) when a [checkpoint](checkpoints.md) passes
+        - `on_mark` is called with a [`Mark`](#weftmark) when a [checkpoint](at-most-once.md) passes
           through the source, and `on_outcome` is called with its [`Outcome`](#weftoutcome).
 
-        A named source needs a stage with exactly-once sinks. When it opens, skip the first
-        `source.committed` records of your input, or use `source.position` and `source.skip`. Use a
-        new name for each input, because the library cannot tell that the input has changed.
+        A named source needs a stage with exactly-once sinks. Your program must [skip its committed
+        records](own-sources.md), and use a new name for each input.
 
         A second source with the same name waits for the first. If an earlier run has already
         finished, a new run waits for a sink only if it has more records to send.
@@ -164,7 +163,7 @@ class Node:
              on_outcome: Optional[Callable[[Outcome], None]] = None,
              timeout: Optional[float] = None, workers: int = 1) -> Sink:
         """Opens a [`Sink`](#weftsink), which receives records [at most
-        once](delivery.md#at-most-once-delivery). If the program crashes, the records that it had
+        once](at-most-once.md). If the program crashes, the records that it had
         not acknowledged are reported as lost, and are not sent again.
 
         - `sources` is the number of sources to wait for. The input ends when that many have
@@ -175,7 +174,7 @@ class Node:
           exits. If `workers` is above 1, the node prevents that by accepting records only while
           exactly that many are attached.
         - `on_mark` is called with a [`Mark`](#weftmark) between the records before and after a
-          [checkpoint](checkpoints.md). The checkpoint waits for it to return.
+          [checkpoint](at-most-once.md#checkpoints). The checkpoint waits for it to return.
         - `on_outcome` is called with the checkpoint's [`Outcome`](#weftoutcome)."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
                     timeout)
@@ -188,34 +187,28 @@ class Node:
         """Returns [`Batches`](#weftbatches), which receives the records of a stage exactly once, in
         numbered batches. Store each batch's number in the same transaction as your results.
 
-            for batch in node.batches("orders", "orders.batches", after=last_stored_number):
+            for batch in node.batches("orders", "orders.batches", after=last_batch):
                 with db:  # one transaction
                     db.executemany("INSERT INTO orders VALUES (?)", ((r,) for r in batch.text()))
                     db.execute("INSERT INTO done VALUES (?)", (batch.number,))
 
         - `directory` holds the batches that you have not processed yet. It belongs to this stage,
           and only one program can use it at a time.
-        - `after` is the stored number of the last batch that you processed, or 0 at the first
-          start. You receive only later batches. It may also be a function that returns the number,
-          which is called in your own thread once the directory is locked.
+        - `after` is a function that returns the stored number of the last batch that you processed,
+          or 0 if there is none. You receive only later batches. The function is called in your own
+          thread once the directory is locked.
         - `sources` is the number of sources to wait for. The loop ends when that many have
           finished, no other source is still sending, and you have received the last batch. With 0,
           the loop runs forever, even while its node is stopped and started again.
         - `timeout` limits the wait for each batch.
         - `max_bytes` limits the size of the directory, by default to 4 GiB.
-        - `partition=(2, 3)` selects a [fixed partition](delivery.md#fixed-partitions). The program
-          then always receives the same third of the keys, on whichever node it runs. With a
-          partition, `after` must be a function, or None if the program stores no number.
+        - `partition=(2, 3)` selects a [fixed partition](partitions.md). The program
+          then always receives the same third of the keys, on whichever node it runs.
         - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
           seconds, up to an hour. Raise it to receive fewer and larger batches. 0 selects the
           shortest interval, which is 1 ms.
 
-        The library reports an error if your database was [restored from a
-        backup](delivery.md#if-your-database-is-restored). To detect an emptied database too, pass 1
-        instead of 0 at the first start. The delivery rules list [the other
-        errors](delivery.md#batches), and explain [when the loop ends after a
-        restart](delivery.md#when-a-sink-exits) and how to [use several
-        cores](delivery.md#several-sinks-on-one-node)."""
+        [Batches](batches.md) has the rules, and the other forms of `after`."""
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
         return Batches(reader, timeout)

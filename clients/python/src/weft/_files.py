@@ -1,4 +1,4 @@
-"""The directory of batches (docs/reference/files.md).
+"""The directory of batches (docs/internals/storage.md).
 
 A committing sink writes records to the current file (_directory.py). At a mark it adds the epoch to
 the file's name, and syncs it. Once that epoch has committed, the file gets its final name:

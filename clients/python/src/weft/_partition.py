@@ -1,4 +1,4 @@
-"""Ties a batch directory to one fixed partition of its stage (docs/reference/files.md).
+"""Ties a batch directory to one fixed partition of its stage (docs/internals/storage.md).
 
 The empty file `.STAGE.I-of-N.partition` records which partition a directory belongs to. The
 cluster records the last epoch that committed records to each partition. Together they ensure that

@@ -6,6 +6,16 @@
     async for record in node.sink("words"):
         print(record)
 
+Await every call that can wait, and iterate with `async for`. `set_position()` and the methods that
+return a source, a sink, batches or changes are not coroutines. These are the other differences:
+
+- A `Producer` can be created before an event loop runs, and several loops may share it. The record
+  of a cancelled `send()` may still be committed.
+- Tasks may share a source or a sink, but only one task may iterate over a given `Batches`.
+- Read a source's `committed`, `position` and `skip` inside `async with`.
+- `send_many()` also accepts an asynchronous iterable, and `after` may be a coroutine function.
+- `Changes` has `aclose()` instead of `close()`.
+
 A call that is cancelled or times out loses nothing, and the next call resumes the operation.
 But if a source's `async with` block is cancelled, or its end times out, the source fails, and its
 records may or may not have been delivered. Repeating `Producer.send()` sends a second record.
