@@ -13,8 +13,9 @@ from support.pages import saved_file
 from support.programs import joined
 from support.released import THIRD, released_weft
 
-# These two programs behave like `client positions` of tests/e2e/client.c.
 PAGE = "docs/reference/own-sources.md"
+
+# These two programs behave like `client positions` of tests/e2e/client.c.
 BLOCKING = """
 import sys, weft
 path, stage, total, every = sys.argv[1:]
