@@ -46,7 +46,7 @@ metadata:
 spec:
   serviceName: weft
   replicas: 3 # Change this by one at a time, together with WEFT_CHECKPOINT_EXPECT above.
-  minReadySeconds: 30 # A rollout continues only when the new pod has been ready for this long.
+  minReadySeconds: 30 # Before Kubernetes 1.34, a rollout of Parallel pods ignores this.
   podManagementPolicy: Parallel
   selector:
     matchLabels: *labels
@@ -122,23 +122,30 @@ spec:
           env:
             - {name: DATABASE_URL, value: "postgresql://shop@weft-postgres/shop"}
             - {name: PGPASSWORD, valueFrom: {secretKeyRef: {name: weft-postgres, key: password}}}
-          # A worker is unready if it does not work although a worker in another pod does. An outage
-          # of the database stops all workers, and must not keep Kubernetes from replacing pods.
+          # A worker that is missing or reports an error is unready. The exception is an outage of
+          # the database, which stops all workers and must not keep Kubernetes from replacing pods.
           readinessProbe:
             exec:
               command:
                 - python3
                 - -c
                 - |
-                  import sys, weft
+                  import os, sys, weft
                   answer = weft.connect().call("pipeline")
                   working = {sink["node"] for stage in answer["stages"] if stage["name"] == "orders"
                              for sink in stage["sink_rows"]
                              if sink["live"] and not sink["is_stale"] and not sink["error"]}
-                  if working and answer["node"] not in working:
+                  def database_is_up():
+                      from psycopg import conninfo, pq
+                      url = conninfo.make_conninfo(os.environ["DATABASE_URL"], connect_timeout=2)
+                      state = pq.PGconn.ping(url.encode())
+                      return state not in (pq.Ping.NO_RESPONSE, pq.Ping.REJECT)
+                  if answer["node"] not in working and (working or database_is_up()):
                       sys.exit("this worker is not working; run weft stages to see why")
-            initialDelaySeconds: 10 # A worker that crashes sooner is never ready.
-            timeoutSeconds: 5
+            # The delay gives a broken worker time to fail, also where minReadySeconds is ignored.
+            initialDelaySeconds: 30
+            timeoutSeconds: 10
+            successThreshold: 2
             failureThreshold: 1
           resources:
             requests: {cpu: 100m, memory: 128Mi}

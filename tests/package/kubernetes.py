@@ -15,10 +15,18 @@ import yaml
 TIMEOUT = 30
 
 
+def check_rollout(spec: dict[str, Any]) -> None:
+    """Kubernetes before 1.34 ignores minReadySeconds, so the worker's probe must wait as long."""
+    readiness = spec["template"]["spec"]["containers"][0]["readinessProbe"]
+    assert readiness["initialDelaySeconds"] >= spec["minReadySeconds"]
+    assert readiness["successThreshold"] > readiness["failureThreshold"] == 1
+
+
 def container(manifest: str) -> dict[str, Any]:
     with open(manifest, encoding="utf-8") as file:
         kinds = {document["kind"]: document for document in yaml.safe_load_all(file)
                  if document["metadata"]["name"] == "weft"}
+    check_rollout(kinds["StatefulSet"]["spec"])
     pod: dict[str, Any] = kinds["StatefulSet"]["spec"]["template"]["spec"]["initContainers"][0]
     shared = kinds["ConfigMap"]["data"]
     assert shared["WEFT_CHECKPOINT_EXPECT"] == str(kinds["StatefulSet"]["spec"]["replicas"])

@@ -2,6 +2,7 @@
 compares the manifest with the schemas.)"""
 
 import os
+import pathlib
 import re
 import secrets
 import subprocess
@@ -9,10 +10,12 @@ import sys
 import textwrap
 import time
 
-from support import PYTHON_LIBRARY, ROOT
+from support import ROOT
 from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.hosts import Hosts
 from support.machine import needs
+from support.postgres import PYTHONPATH
+from support.postgres_workers import PostgresTest, Worker
 
 PODS = (1, 2, 3)
 IPV4, IPV6 = "10.77.0.%d", "2001:db8::%d"
@@ -88,27 +91,6 @@ class Pods(ClusterTest):
             time.sleep(0.2)
         self.assertEqual(last.call("health")[0], 1)
 
-    def worker_is_ready(self, node):
-        """Runs the readiness probe of the container `worker`."""
-        script = textwrap.dedent(re.search(r"- \|\n((?: {18}.*\n)+)", manifest())[1])
-        probe = subprocess.run([sys.executable, "-B", "-c", script], env={
-            **os.environ, "WEFT_NODE_SOCKET": node.socket,
-            "PYTHONPATH": PYTHON_LIBRARY},
-            capture_output=True, timeout=60, check=False)
-        self.assertNotIn(b"Traceback", probe.stderr)
-        return probe.returncode == 0
-
-    def test_pod_without_a_worker_is_unready_only_while_another_pod_has_one(self):
-        self.start(IPV4)
-        agree(self.cluster.nodes, PODS)
-        working, broken, _ = self.cluster.nodes
-        self.assertTrue(self.worker_is_ready(broken))
-        sink = self.spawn(working, "recv", "orders", "--follow", "--commit-to", self.path("out"))
-        wait_until("the pod without a worker is unready", lambda: not self.worker_is_ready(broken))
-        wait_until("the pod with a worker is ready", lambda: self.worker_is_ready(working))
-        sink.terminate()
-        wait_until("no worker is left to protect", lambda: self.worker_is_ready(broken))
-
     def test_ipv4(self):
         self.check(IPV4)
 
@@ -117,3 +99,71 @@ class Pods(ClusterTest):
 
     def test_both(self):
         self.check(IPV4, IPV6)
+
+
+class WorkerProbe(PostgresTest):
+    """The readiness probe of the container `worker`, with the programs of the example."""
+
+    nodes_count = 2
+    usual_seconds = 45
+
+    def example(self, name, node, is_broken=False):
+        code = pathlib.Path(ROOT, "docs/examples/orders", name).read_text(encoding="utf-8")
+        if is_broken:
+            code = code.replace("INSERT INTO totals", "INSERT INTO misspelled")
+        setting = f"import os; os.environ['DATABASE_URL'] = {self.postgres.url()!r}\n"
+        program = Worker(self.cluster.dir, node, setting + code)
+        self.addCleanup(program.kill)
+        self.workers.append(program)
+        return program
+
+    def is_ready(self, node, database=None):
+        script = textwrap.dedent(re.search(r"- \|\n((?: {18}.*\n)+)", manifest())[1])
+        probe = subprocess.run([sys.executable, "-B", "-c", script], env={
+            **os.environ, "WEFT_NODE_SOCKET": node.socket,
+            "DATABASE_URL": database or self.postgres.url(),
+            "PYTHONPATH": os.pathsep.join(PYTHONPATH)},
+            capture_output=True, timeout=60, check=False)
+        self.assertNotIn(b"Traceback", probe.stderr)
+        return probe.returncode == 0
+
+    def expect_ready(self, *expected):
+        self.wait_until(f"the probes return {expected}",
+                        lambda: tuple(map(self.is_ready, self.nodes)) == expected)
+
+    def test_pod_without_a_worker_is_ready_only_while_the_database_is_down(self):
+        self.assertFalse(self.is_ready(self.nodes[0]))
+        self.assertFalse(self.is_ready(self.nodes[0], self.postgres.url(password="wrong")))
+        self.example("producer.py", self.nodes[0])
+        self.example("worker.py", self.nodes[0])
+        self.expect_ready(True, False)
+        # A wrong address is not an outage, because the other worker reaches the database.
+        self.assertFalse(self.is_ready(self.nodes[1], f"host={self.cluster.dir}"))
+        self.postgres.stop()
+        self.expect_ready(True, True)
+
+    def test_worker_that_keeps_retrying_stays_unready_beside_a_working_one(self):
+        self.example("producer.py", self.nodes[0])
+        self.example("worker.py", self.nodes[0])
+        broken = self.example("worker.py", self.nodes[1], is_broken=True)
+        self.expect_log(broken, "misspelled")
+        self.expect_ready(True, False)
+        # The other worker takes over each failed batch, and an error that does not recur is
+        # reported for only ten seconds.
+        end = time.monotonic() + 15
+        while time.monotonic() < end:
+            self.assertFalse(self.is_ready(self.nodes[1]))
+            time.sleep(1)
+        self.assertIsNone(broken.process.poll())
+        self.assertEqual([row["name"] for row in self.stage(stage="orders")["source_rows"]],
+                         ["shop"])
+
+    def test_all_workers_are_unready_if_all_are_broken_until_one_is_repaired(self):
+        self.example("producer.py", self.nodes[0])
+        broken = [self.example("worker.py", node, is_broken=True) for node in self.nodes]
+        for worker in broken:
+            self.expect_log(worker, "misspelled")
+        self.expect_ready(False, False)
+        broken[1].kill()
+        self.example("worker.py", self.nodes[1])
+        self.expect_ready(False, True)
