@@ -49,6 +49,8 @@ services:
       POSTGRES_USER: shop
       POSTGRES_DB: shop
       POSTGRES_PASSWORD_FILE: /run/database/password
+      # Without this setting, the official image of PostgreSQL 18 refuses the volume below.
+      PGDATA: /var/lib/postgresql/data
     volumes: ["postgres-data:/var/lib/postgresql/data", "postgres-password:/run/database:ro"]
 
   # A program reaches its node through the volume that holds the node's socket.

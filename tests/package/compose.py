@@ -215,6 +215,11 @@ class Stack(unittest.TestCase):
                  for service in services if "\n    build:" in service]
         self.assertEqual(sorted(built), ["weft", "weft-orders", "weft-postgres"])
 
+    def test_database_does_not_rely_on_the_default_directory_of_its_image(self):
+        config = self.compose("config")
+        (directory,) = re.findall(r"PGDATA: (.*)", config)
+        self.assertRegex(config, rf"postgres-data(:|\s+target: ){directory}(:rw)?\n")
+
     def test_existing_key_and_token_are_used(self):
         flags = ("--file", "docker/compose.yaml")
         secret = self.tree / "docker/secret"
