@@ -185,6 +185,18 @@ class StoredState(Releases):
         self.resume_named_source_of(FIFTH)
 
 
+class RollbackToFifth(Releases):
+    def test_fifth_release_resumes_a_named_source_from_the_journals_of_killed_nodes(self):
+        nodes = self.start_all(WEFT)
+        self.run_job(nodes[1], words(10), "--name", "import")
+        voters_are(nodes, 1, 2, 3)
+        self.kill(nodes)
+        nodes = self.start_all(released_weft(FIFTH))
+        voters_are(nodes, 1, 2, 3)
+        self.run_job(nodes[1], words(20), "--name", "import")
+        self.assertCountEqual(lines_in(self.files), words(20))
+
+
 class RoundTrip(Releases):
     """A state with voters, named sources and partitions passes from 0.4 to this version, and back
     after a crash."""

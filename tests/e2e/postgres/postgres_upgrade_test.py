@@ -15,6 +15,12 @@ def function(batch, db):
     store(batch, db)
     assert b"bad" not in batch
 """
+SIGNALLING = """
+def function(batch, db):
+    store(batch, db)
+    if b"b" in batch:
+        os.kill(os.getpid(), signal.{})
+"""
 
 
 @needs("releases")
@@ -69,17 +75,31 @@ class ReleasedWorkers(SharedPostgresTest):
         self.assertEqual(*(sorted(each, key=lambda r: r[-1]) for each in (self.lines(), sent)))
         self.assertEqual(self.count("weft_failed"), len(sent) / 20)
 
-    def test_released_worker_gets_a_half_processed_batch_only_after_a_clean_stop(self):
-        code = """
-            def function(batch, db):
-                store(batch, db)
-                if b"b" in batch:
-                    os.kill(os.getpid(), signal.{})"""
-        killed = self.worker(code.format("SIGKILL"), "max_records=1, commit_interval=60")
+    def leave_half_processed_batch(self):
+        """Kills a new worker in a batch, and starts a released worker, which has to wait."""
+        killed = self.worker(SIGNALLING.format("SIGKILL"), "max_records=1, commit_interval=60")
         self.send("abcd")
         killed.wait()
         self.worker(library=self.library)
         self.assertEqual(self.postgres.value(f"SELECT state FROM weft_take('{self.name}', 0, 0)"),
                          "locked")
-        self.assertEqual(self.worker(code.format("SIGTERM"), "max_records=1").wait(), 0)
+
+    def test_released_worker_gets_a_half_processed_batch_only_after_a_clean_stop(self):
+        self.leave_half_processed_batch()
+        self.assertEqual(self.worker(SIGNALLING.format("SIGTERM"), "max_records=1").wait(), 0)
+        self.expect_lines("abcd")
+
+    def test_make_whole_completes_a_rollback_after_a_worker_was_killed(self):
+        self.leave_half_processed_batch()
+        self.postgres.query(f"SELECT weft_make_whole('{self.name}')")
+        self.expect_lines("abcd")
+
+    def test_owner_upgrades_the_tables_while_a_released_worker_runs(self):
+        self.worker(library=self.library)
+        self.send("ab")
+        self.expect_lines("ab")
+        for _ in range(2):
+            self.postgres.query(python("-m", "weft.postgres").stdout)
+        self.assertTrue(self.postgres.value("SELECT to_regproc('weft_claim')"))
+        self.send("cd")
         self.expect_lines("abcd")
