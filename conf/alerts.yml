@@ -25,6 +25,14 @@ groups:
         for: 2m
         annotations:
           summary: "{{ $labels.instance }} is not responding; check that its node is running"
+      # A pod that cannot be scheduled is not a target, so its `up` is absent rather than 0.
+      - alert: WeftNodesAbsent
+        expr: absent(up{job="weft"})
+        for: 3m
+        annotations:
+          summary: >-
+            Prometheus finds no Weft node; check that the pods are scheduled, and that the scrape
+            job is named weft
       - alert: WeftNodeNotActive
         expr: weft_node_healthy == 0
         for: 2m

@@ -140,10 +140,12 @@ class AlertRules(unittest.TestCase):
                 text = f.read()
             self.assertEqual([alert for alert in alerts if alert not in text], [], path)
 
-    def check(self, series, **firing):
+    def check(self, series, has_other_node=True, **firing):
         """`series` has a value for each minute, and `firing` has the minutes in which each alert
         fires. No other alert may fire."""
         minutes = max(len(values.split()) for values in series.values())
+        if has_other_node:
+            series = {**series, 'up{job="weft",instance="other"}': f"1x{minutes}"}
         test = {
             "interval": "1m",
             "input_series": [{"series": name, "values": series[name]} for name in series],
@@ -172,6 +174,13 @@ class AlertRules(unittest.TestCase):
     def test_short_faults_of_a_rolling_restart_fire_nothing(self):
         self.check_states(3 * ["ok", "stalled", "failing", "stalled", "behind"])
         self.check({'up{job="weft",instance="a"}': "1 0 0 1 1 0 stale _ _ _"})
+
+    def test_lack_of_any_target_is_reported(self):
+        """Prometheus does not discover a pod that has no address, so `up` is absent and not 0."""
+        up = 'up{job="weft",instance="a"}'
+        self.check({up: "1 stale _ _ _ _ 1"}, has_other_node=False, WeftNodesAbsent=(4, 5))
+        self.check({up: "1 stale _ 1 1"}, has_other_node=False)
+        self.check({'up{job="other"}': "1 1 1 1 1"}, has_other_node=False, WeftNodesAbsent=(3, 4))
 
     def test_stage_that_alternates_between_failing_and_stalled_is_reported(self):
         self.check_states(3 * ["failing", "stalled"] + ["ok"], WeftStageFailing=(3, 4, 5))
