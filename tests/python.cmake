@@ -87,7 +87,7 @@ if(TARGET weft)
     set(docs_testing-workers_tools postgresql)
     set(docs_two-steps_tools postgresql)
     foreach(page README.md clients/python/README.md docs/learn/tutorial.md docs/reference/kv.md
-            tests/docs/procedures.md ${recipes})
+            tests/docs/procedures.txt ${recipes})
         string(REPLACE /README "" name ${page})
         get_filename_component(name ${name} NAME_WE)
         string(TOLOWER docs_${name} name)
