@@ -37,9 +37,10 @@ static sqlite3_stmt *prepare(sqlite3 *db, const char *sql)
     return statement;
 }
 
+/* No batch has the number 1. Unlike 0, it lets Weft notice that the database was emptied. */
 static uint64_t last_batch(sqlite3 *db)
 {
-    sqlite3_stmt *last = prepare(db, "SELECT coalesce(max(batch), 0) FROM done");
+    sqlite3_stmt *last = prepare(db, "SELECT coalesce(max(batch), 1) FROM done");
     uint64_t number;
 
     check(db, sqlite3_step(last) == SQLITE_ROW);
