@@ -14,9 +14,9 @@ from ._rows import Rows, byte_of, without_boms
 
 
 class Batch:
-    """The records of one commit. `for record in batch` yields each record as bytes, exactly as it
-    was sent. `number` is the commit's epoch, which a program that uses `node.batches()` stores with
-    its results.
+    """Committed records. `for record in batch` yields each record as bytes, exactly as it was
+    sent. `number` is the epoch of the first record, which a program that uses `node.batches()`
+    stores with its results.
 
     A batch can be read any number of times until the program requests the next batch.
 

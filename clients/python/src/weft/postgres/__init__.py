@@ -61,8 +61,8 @@ def process(stage: str, database: Address, function: Function, *, max_failed: in
       set aside in the table `weft_failed`, instead of raising the function's exception.
     - `on_error="retry"` logs and reports the function's exception instead of raising it, and tries
       again. The worker keeps storing new records meanwhile, so use this in a service.
-    - `temporary` lists further exceptions that are retried and blame no record, such as
-      `(ConnectionError, TimeoutError)`.
+    - `temporary` lists further exceptions, such as `(ConnectionError, TimeoutError)`, after which
+      the call is retried without counting any record as failed.
     - `max_records` limits the number of records in one call.
     - `batch_timeout` is the number of seconds after which the workers tell the server to terminate
       a transaction, which is then tried again with fewer records. Give all workers the same value
