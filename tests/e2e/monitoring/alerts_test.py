@@ -122,7 +122,7 @@ class Recording:
     def check(self):
         self.end()
         for interval in INTERVALS:
-            path = self.path(f"rules-{interval}.json")
+            path = os.path.join(self.cluster.dir, f"rules-{interval}.json")
             with open(path, "w", encoding="utf-8") as f:
                 json.dump({"rule_files": [RULES], "evaluation_interval": f"{interval}s",
                            "tests": [self.test(interval)]}, f)
