@@ -311,7 +311,7 @@ void checkpoint_participant_apply_outcome(struct checkpoint *c, uint64_t now_us,
                 from, outcome->epoch, outcome->leader, shuffle_outcome_name(code),
                 shuffle_outcome_name(entry->outcome));
     } else if (from == outcome->leader && outcome->reason.size > 0) {
-        /* The leader's reason replaces the one that this node has recorded itself. */
+        /* The leader's reason replaces this node's own reason. */
         set_reason(entry, outcome);
     }
 }

@@ -33,7 +33,7 @@ void checkpoint_participant_resend(struct checkpoint *c, uint64_t leader);
 
 void checkpoint_participant_member_changed(struct checkpoint *c, uint64_t now_us, uint64_t id);
 
-/* Records an outcome. One that contradicts a known outcome is only counted and logged. */
+/* Records an outcome. If it contradicts a known outcome, it is only counted and logged. */
 void checkpoint_participant_apply_outcome(struct checkpoint *c, uint64_t now_us, uint64_t from,
         const struct control_announcement *outcome);
 

@@ -23,7 +23,7 @@ static void free_placement(struct commit_placement *placement)
     free((void *)(uintptr_t)placement->sinks.packed.data);
 }
 
-/* If the table is full, the stage evicts the one that was added first. All releases follow this
+/* If the table is full, a new stage evicts the oldest stage. All releases follow this
  * rule; see policy/placement_plan.c for how the leader chooses another victim. */
 static struct commit_placement *add_placement(struct commit_decided *d, struct bytes stage)
 {
