@@ -129,7 +129,8 @@ groups:
             A program of stage {{ $labels.stage }} at {{ $labels.instance }} keeps failing; run
             `weft stages` to see its error
       - alert: WeftRecordMemoryFull
-        expr: weft_record_memory_bytes / weft_record_memory_limit_bytes > 0.8
+        # New streams cannot use the last mebibyte, which is a large part of a small budget.
+        expr: weft_record_memory_bytes / (weft_record_memory_limit_bytes - 2^20) > 0.8
         for: 5m
         annotations:
           summary: >-

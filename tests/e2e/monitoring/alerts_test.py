@@ -175,6 +175,12 @@ class AlertRules(unittest.TestCase):
         self.check_states(3 * ["ok", "stalled", "failing", "stalled", "behind"])
         self.check({'up{job="weft",instance="a"}': "1 0 0 1 1 0 stale _ _ _"})
 
+    def test_small_budget_is_reported_when_it_has_no_room_for_another_stream(self):
+        for used_kib, minutes in ((4001, (5, 6)), (3000, ())):
+            self.check({"weft_record_memory_bytes": 7 * f" {used_kib << 10}",
+                        "weft_record_memory_limit_bytes": 7 * f" {5 << 20}"},
+                       WeftRecordMemoryFull=minutes)
+
     def test_lack_of_any_target_is_reported(self):
         """Prometheus does not discover a pod that has no address, so `up` is absent and not 0."""
         up = 'up{job="weft",instance="a"}'
