@@ -171,6 +171,8 @@ TARGETS = {
     "latency of a record beside a slow stage": (AT_MOST, 1.5, 1.0),
     "round trips until a batch is processed": (AT_MOST, 3.6, 1.5),
     "syncs until a batch is processed": (AT_MOST, 5, 3),
+    "round trips until a result is in PostgreSQL": (AT_MOST, 9, 4.5),
+    "syncs until a result is in PostgreSQL": (AT_MOST, 6, 3),
     "backlog of a followed file": (AT_LEAST, 0.8, 1.0),
     "a line of a followed file until the node has it, worst": (AT_MOST, 50, 45),
     "processor time of an idle follower": (AT_MOST, 0.5, 0.2),

@@ -3,7 +3,8 @@
 
 Every node has a batch worker of the stage `events`. Each row of the group `neighbours` compares
 that stage with itself, in turns with and without its neighbours. The group `waits` delays all
-connections or all syncs, and divides the added latency by the delay."""
+connections or all syncs, and divides the added latency by the delay. It also measures PostgreSQL
+workers, whose database has the same delays."""
 
 import contextlib
 import os
@@ -32,11 +33,19 @@ with open(directory + ".latencies", "a", buffering=1) as latencies:
         latencies.write("".join(f"{time.monotonic() - float(sent)}\\n" for sent in batch))
 """
 
+DATABASE_WORKER = """
+import sys, weft.postgres
+socket, stage, url = sys.argv[1:]
+def store(batch, db):
+    db.execute("INSERT INTO results SELECT unnest(%s::float8[])", [list(map(float, batch))])
+weft.postgres.process(stage, url, store, node=weft.connect(socket))
+"""
+
 
 class Service(contextlib.ExitStack):
     def __init__(self, cluster, round_trip_s=None, launcher=()):
         from support import cluster as e2e
-        from support import ports, proxy
+        from support import ports
 
         super().__init__()
         self.dir, self.nodes = pathlib.Path(cluster.dir), []
@@ -45,8 +54,7 @@ class Service(contextlib.ExitStack):
                         "node.data_dir": self.dir / f"data{number}", "launcher": list(launcher)}
             if round_trip_s is not None:
                 port = ports.free_port()
-                link = self.enter_context(contextlib.closing(proxy.TcpProxy(port)))
-                link.forward.delay = link.back.delay = round_trip_s / 2
+                link = self.delay(port, round_trip_s)
                 settings |= {"shuffle.bind": f"127.0.0.1:{port}", "shuffle.advertise": link.addr}
             self.nodes.append(cluster.node(number, **settings).start())
         e2e.agree(self.nodes, (1, 2, 3))
@@ -54,11 +62,18 @@ class Service(contextlib.ExitStack):
             self.start_worker(self, node, "events", launcher)
         self.source = self.open_source(self, 1, "events", sinks=3)
 
+    def delay(self, port, round_trip_s):
+        from support import proxy
+
+        link = self.enter_context(contextlib.closing(proxy.TcpProxy(port)))
+        link.forward.delay = link.back.delay = round_trip_s / 2
+        return link
+
     @staticmethod
     def start(stack, command):
-        from support import PYTHON_LIBRARY
+        from support.postgres import PYTHONPATH
 
-        process = subprocess.Popen(command, env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY},
+        process = subprocess.Popen(command, env={**os.environ, "PYTHONPATH": ":".join(PYTHONPATH)},
                                    stderr=subprocess.DEVNULL)
         stack.callback(process.wait)
         stack.callback(process.kill)
@@ -124,6 +139,44 @@ class Service(contextlib.ExitStack):
         return statistics.median(latencies())
 
 
+class DatabaseService(Service):
+    """A record counts as processed when a connection without a delay can see its row."""
+
+    def __init__(self, cluster, round_trip_s, launcher):
+        from support.postgres import Postgres
+
+        self.server = Postgres(cluster.dir, launcher=launcher)
+        self.round_trip_s = round_trip_s
+        with contextlib.ExitStack() as stack:
+            stack.callback(self.server.close)
+            self.server.start().query("CREATE TABLE results (sent float8 PRIMARY KEY)")
+            super().__init__(cluster, round_trip_s, launcher)
+            self.done = threading.Event()
+            watcher = threading.Thread(target=self.watch, args=(
+                stack.enter_context(open(self.dir / "events.latencies", "a", buffering=1)),))
+            watcher.start()
+            stack.callback(watcher.join)
+            stack.callback(self.done.set)
+            self.database = stack.pop_all()
+
+    def __exit__(self, *error):
+        with self.database:
+            return super().__exit__(*error)
+
+    def start_worker(self, stack, node, stage, launcher):
+        port = self.delay(self.server.port, self.round_trip_s).addr.rpartition(":")[2]
+        self.start(stack, [sys.executable, "-c", DATABASE_WORKER, node.socket, stage,
+                           self.server.url(port=port)])
+
+    def watch(self, latencies):
+        seen = set()
+        with self.server.connect() as db:
+            while not self.done.wait(0.005):
+                new = set(db.execute("SELECT sent FROM results").fetchall()) - seen
+                seen |= new
+                latencies.writelines(f"{time.monotonic() - sent}\n" for sent, in new)
+
+
 def add_quiet_sources(service, stack):
     run = time.monotonic_ns()
     sources = [service.open_source(stack, i, "events", name=f"quiet{i}-{run}" if i % 2 else None)
@@ -187,12 +240,12 @@ def bench_slow_stage(cluster, rounds):
     compare("latency of a record beside a slow stage", "ms", alone, beside)
 
 
-def bench_waits(rounds):
+def bench_waits(rounds, kind, until):
     from support.disks import slow_syncs
 
     def latency(round_trip_s, sync_s):
         def measure(cluster):
-            with Service(cluster, round_trip_s, slow_syncs(sync_s)) as service:
+            with kind(cluster, round_trip_s, slow_syncs(sync_s)) as service:
                 found.extend(service.steady_latency() for _ in range(rounds))
 
         found = []
@@ -201,9 +254,9 @@ def bench_waits(rounds):
 
     least_s = 0.002
     usual = latency(least_s, least_s)
-    rows.tell("round trips until a batch is processed",
+    rows.tell(f"round trips until {until}",
               (latency(least_s + ROUND_TRIP_S, least_s) - usual) / ROUND_TRIP_S, "")
-    rows.tell("syncs until a batch is processed",
+    rows.tell(f"syncs until {until}",
               (latency(least_s, least_s + SYNC_S) - usual) / SYNC_S, "")
 
 
@@ -215,7 +268,8 @@ def main():
                   lambda c: bench_idle(c, rounds, "idle stages", add_idle_stages),
                   lambda c: bench_slow_stage(c, rounds)))
     if "waits" in arguments.groups:
-        bench_waits(rounds)
+        bench_waits(rounds, Service, "a batch is processed")
+        bench_waits(rounds, DatabaseService, "a result is in PostgreSQL")
 
 
 if __name__ == "__main__":
