@@ -20,6 +20,9 @@ enum {
      * millisecond for each LOAD_BYTES_PER_MS that it contained, up to LOAD_PAUSE_MAX_MS. */
     LOAD_BYTES_PER_MS = 16 << 10,
     LOAD_PAUSE_MAX_MS = 250,
+    /* A commit that takes this long mostly waits for a network or a disk. Quicker commits mostly
+     * compute, and would take the processors from the workers if they followed without a pause. */
+    LONG_COMMIT_MS = 20,
 };
 
 /* How urgently an epoch is needed, in ascending order. */
@@ -244,6 +247,16 @@ static void request_stage(struct shuffle_streams *st, const struct demand *d)
     shuffle_streams_arm_turn(st, st->now_ms + timing->repeat_ms);
 }
 
+/* Returns the least pause after the previous commit. */
+static uint64_t pause_ms(const struct demand *d)
+{
+    const struct shuffle_stage_demand *timing = &d->stage->demand;
+    uint64_t took_ms = timing->committed_ms - timing->cut_ms;
+    uint64_t yield_ms = took_ms < LONG_COMMIT_MS ? MIN(took_ms, d->interval_ms) : 0;
+
+    return MAX(yield_ms, timing->load_pause_ms);
+}
+
 /* Returns when the next commit of the stage should be requested. */
 static uint64_t stage_due_ms(const struct demand *d)
 {
@@ -258,7 +271,7 @@ static uint64_t stage_due_ms(const struct demand *d)
     if (d->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS) {
         return timing->pending_ms - 1 + d->interval_ms;
     }
-    return MAX(timing->cut_ms + d->interval_ms, timing->pause_until_ms);
+    return MAX(timing->cut_ms + d->interval_ms, timing->committed_ms + pause_ms(d));
 }
 
 static uint64_t load_pause_ms(const struct shuffle_stage *stage)
@@ -272,7 +285,8 @@ static uint64_t load_pause_ms(const struct shuffle_stage *stage)
 static bool is_next_cut_due(struct shuffle_streams *st, const struct demand *d)
 {
     return d->has_later_records && d->stage->demand.overlapped_cut != st->commit->cut.cut_id &&
-           load_pause_ms(d->stage) == 0 && has_come(st, st->commit->begun_ms + d->interval_ms);
+           load_pause_ms(d->stage) == 0 &&
+           has_come(st, st->commit->begun_ms + MAX(d->interval_ms, LONG_COMMIT_MS));
 }
 
 /* Requests a commit of one stage if that is due. A cut that includes the stage serves the records
@@ -324,7 +338,8 @@ void shuffle_demand_on_commit(struct shuffle_streams *st)
         if (shuffle_cut_includes(&st->commit->cut, stage)) {
             stage->demand = (struct shuffle_stage_demand){.cut_ms = st->commit->begun_ms,
                     .committed_bytes = stage->bytes_in,
-                    .pause_until_ms = st->now_ms + load_pause_ms(stage)};
+                    .committed_ms = st->now_ms,
+                    .load_pause_ms = load_pause_ms(stage)};
         }
     }
 }

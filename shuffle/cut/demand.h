@@ -4,7 +4,7 @@
  * has the longest interval of its sinks. While a source has uncommitted records, its node asks:
  *
  *   up to the default   that long after the start of the stage's previous cut, or later if that
- *                       commit was large;
+ *                       commit was large, or so quick that the workers need a pause;
  *   a longer interval   that long after the first uncommitted record.
  *
  * Until then it announces a stage with the default interval, so that the leader can cut all such

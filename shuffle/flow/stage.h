@@ -35,7 +35,8 @@ struct shuffle_suspended_run {
 struct shuffle_stage_demand {
     uint64_t cut_ms; /* when the stage's latest committed cut began */
     uint64_t committed_bytes; /* the stage's `bytes_in` at its commit */
-    uint64_t pause_until_ms; /* the end of the pause after that commit, which grows with its size */
+    uint64_t committed_ms; /* when that cut was committed */
+    uint64_t load_pause_ms; /* the pause that its size has earned */
     uint64_t pending_ms; /* when uncommitted records were first seen after that commit, plus 1 */
     uint64_t requested_ms; /* when a commit of this stage was last requested */
     uint64_t repeat_ms; /* the delay until that request is repeated; 0 once it has been served */

@@ -3,6 +3,7 @@
  *   node 1   leads
  *   node 2   the sinks
  *   node 3   the sources, and a second sink in some tests */
+#include "shuffle/cut/commit_cut.h"
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/source_state.h"
 #include "tests/sim/commits/cluster.h"
@@ -17,25 +18,30 @@ enum {
     MEMORY_BYTES = 17 << 20, /* the least memory_budget */
 };
 
-static int open_cluster(void **context, size_t memory_bytes)
+static int open_cluster(void **context, size_t memory_bytes, uint32_t store_us)
 {
     struct cluster *c = xcalloc(1, sizeof(*c));
 
     c->settings = commits_settings(NODES, ALIGN_MS);
     commits_limit_memory(&c->settings, memory_bytes);
-    cluster_open(c, (struct world_options){.nodes = NODES, .seed = 1, .store_us = 1000});
+    cluster_open(c, (struct world_options){.nodes = NODES, .seed = 1, .store_us = store_us});
     *context = c;
     return 0;
 }
 
 static int set_up(void **context)
 {
-    return open_cluster(context, MEMORY_BYTES);
+    return open_cluster(context, MEMORY_BYTES, 1000);
 }
 
 static int set_up_with_room(void **context)
 {
-    return open_cluster(context, 256 << 20);
+    return open_cluster(context, 256 << 20, 1000);
+}
+
+static int set_up_with_slow_disks(void **context)
+{
+    return open_cluster(context, MEMORY_BYTES, 40000);
 }
 
 #define FIXTURE_TEST(name) TEST_WITH(name, set_up, cluster_tear_down)
@@ -101,6 +107,34 @@ FIXTURE_TEST(stages_keep_their_intervals_next_to_a_fast_one)
     assert_in_range(count_files(fast) - before[0], 200, 910);
     assert_in_range(count_files(usual) - before[1], 8, 9);
     assert_in_range(count_files(slow) - before[2], 2, 3);
+}
+
+/* Returns the percentage of the time in which a busy stage has a cut without an outcome. */
+static uint64_t measure_committing(struct cluster *c)
+{
+    uint64_t busy_ms = 0;
+
+    (void)start_sink(c, SINKS, "fast", 7);
+    (void)world_checked_source(c->w,
+            &(struct world_source_options){
+                    .node = SOURCES, .stage = "fast", .sinks = 1, .pace_us = 500, .keys = 20});
+    world_run(c->w, SETTLE_MS);
+    for (int ms = 0; ms < 1000; ms++) {
+        world_run(c->w, 1);
+        busy_ms +=
+                shuffle_cut_is_undecided(&world_node(c->w, SOURCES)->streams.commit->cut) ? 1 : 0;
+    }
+    return busy_ms / 10;
+}
+
+FIXTURE_TEST(quick_commits_leave_time_for_the_workers)
+{
+    assert_in_range(measure_committing(*state), 30, 60);
+}
+
+TEST_WITH(long_commits_follow_without_a_pause, set_up_with_slow_disks, cluster_tear_down)
+{
+    assert_in_range(measure_committing(*state), 95, 100);
 }
 
 FIXTURE_TEST(idle_stage_causes_no_epochs)
