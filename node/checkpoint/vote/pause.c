@@ -86,12 +86,13 @@ void checkpoint_pause_on_question(struct checkpoint *c, uint64_t now_us,
     bool is_current = request->generation == known->generation;
     struct control_request answer = {.why = CONTROL_WHY_ALIVE, .generation = request->generation};
 
+    /* A member that asks is no witness, even if this node has once declared it dead. */
+    if (c->is_fenced && request->generation >= known->generation) {
+        peer->was_paused = is_current;
+    }
     if (request->generation < known->generation || (is_current && known->declared_dead)) {
         answer.why = CONTROL_WHY_DECLARED_DEAD;
-    } else if (c->is_fenced) {
-        peer->was_paused = is_current;
-        return;
-    } else if (!is_current || !known->live) {
+    } else if (c->is_fenced || !is_current || !known->live) {
         return;
     } else if ((now_us - c->pause.running_since_us) / 1000 < request->asked) {
         answer.why = CONTROL_WHY_AWAKE;

@@ -78,6 +78,21 @@ F_TEST(a_fenced_node_confirms_no_member)
     assert_contains(answer_to(f, 1002), "\"buried\"");
 }
 
+/* The member is not fenced itself, so it ignores the answer and keeps its generation. */
+F_TEST(a_member_once_declared_dead_that_cannot_confirm_is_no_witness)
+{
+    struct fixture *f = *state;
+    struct checkpoint_member member = f_member(2);
+
+    member.declared_dead = true;
+    f_start_beside(f, 1, member);
+    checkpoint_paused(&f->cp, f->now_us, 100);
+    f_drain(f);
+    (void)answer_to(f, 1002);
+    f_run(f, 1000);
+    assert_false(f->cp.is_fenced);
+}
+
 F_TEST(a_node_that_was_paused_meanwhile_cannot_confirm)
 {
     struct fixture *f = *state;
