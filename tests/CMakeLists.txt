@@ -153,6 +153,8 @@ regression_seed(sim_recovered_stage partitions 6612172)
 regression_seed(sim_handover partitions 9912515)
 # The sinks of a stage would be evicted one after another while all disks are slow.
 regression_seed(sim_slow_sinks partitions 4412634)
+# A slow stage rests for a quicker stage that has stopped.
+regression_seed(sim_quiet_neighbour partitions 910448)
 
 # Fuzz targets: clang's builds search for inputs, all others replay those that are
 # kept. The first word of the file's name is the folder that is linked.

@@ -22,8 +22,9 @@ enum {
     QUICKER_FACTOR = 4,
     NOISE_MS = 20,
     /* A stage is active if it was requested at most this long before the slow stage's latest
-     * cut. */
+     * cut, and until it has requested nothing for QUIET_MS. */
     ACTIVE_MS = 1000,
+    QUIET_MS = 2000,
     THROTTLED_MS = 500, /* A sink that needs this long is throttled by its node. */
     YIELD_MS = 50,
 };
@@ -65,25 +66,31 @@ void commit_proposal_on_decided(struct commit *c, uint64_t now_ms, const struct 
     }
 }
 
-static bool delays_quicker_stage(const struct commit *c, const struct commit_stage_pace *slow)
+/* Returns until when a much quicker stage counts as active, or 0 if there is no such stage. */
+static uint64_t quicker_stage_active_until_ms(
+        const struct commit *c, const struct commit_stage_pace *slow)
 {
+    uint64_t until_ms = 0;
+
     for (size_t i = 0; typical_ms(slow) >= NOISE_MS && i < c->decided.placements_count; i++) {
         const struct commit_stage_pace *other = &c->decided.placements[i].pace;
 
         if (other->requested_ms != 0 && other->requested_ms + ACTIVE_MS >= slow->cut_ms &&
                 QUICKER_FACTOR * typical_ms(other) + NOISE_MS <= typical_ms(slow)) {
-            return true;
+            until_ms = MAX(until_ms, MAX(other->requested_ms, slow->decided_ms) + QUIET_MS);
         }
     }
-    return false;
+    return until_ms;
 }
 
 /* A throttled sink blocks the cut that directly follows its commit (shuffle/cut/pace.h). Its stage
  * skips that cut, which would otherwise be aborted each time for another throttled stage. */
 static uint64_t end_of_rest(const struct commit *c, const struct commit_stage_pace *pace)
 {
-    if (delays_quicker_stage(c, pace)) {
-        return pace->rest_until_ms;
+    uint64_t active_until_ms = quicker_stage_active_until_ms(c, pace);
+
+    if (active_until_ms != 0) {
+        return MIN(pace->rest_until_ms, active_until_ms);
     }
     return typical_ms(pace) >= THROTTLED_MS ? pace->decided_ms + YIELD_MS : 0;
 }
