@@ -109,8 +109,9 @@ class CLibrary(SharedClusterTest):
         source = Program(self, self.nodes[0], "source", "killed", 1, 0)
         source.write(b"x\n")
         wait_until("the record arrives", lambda: sink.lines("record") == ["x"])
-        sink.process.kill()
-        source.write(b"y\n")
+        sink.end()
+        # The source may have exited already, which communicate() tolerates.
+        source.process.communicate(b"y\n", timeout=60)
         self.assertIn("error", source.wait(1)[-2])
 
     def test_keys_are_text_and_watched(self):
