@@ -164,22 +164,6 @@ static void log_member(struct node *n, const struct gossip_member *m, const char
             (const char *)m->id.node_id.data, addr_format(&m->id.addr, addr), what);
 }
 
-/* Older generations, and nodes that have left, are not reported as dead. */
-static bool is_death(const struct node *n, const struct gossip_member *m)
-{
-    return !gossip_member_is_live(m) && !node_member_has_left(m) &&
-           gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
-}
-
-static void log_liveness(struct node *n, const struct gossip_member *m)
-{
-    if (gossip_member_is_live(m)) {
-        log_member(n, m, "is live");
-    } else if (is_death(n, m)) {
-        log_member(n, m, "is dead");
-    }
-}
-
 static void log_leaving(struct node *n, const struct gossip_action *event)
 {
     const struct gossip_member *m = event->member;
@@ -316,21 +300,28 @@ static void follow_generation(struct node *n, const struct gossip_member *m)
     }
 }
 
-static void count_detection(struct node *n, const struct gossip_member *m)
+/* Reports the death of a node if `m` was its last live generation and the node has not left. That
+ * need not be the newest generation, which a closed port can end before the former one expires. */
+static void report_death(struct node *n, const struct gossip_member *m)
 {
+    const struct gossip_member *newest = gossip_members_newest(&n->gossip.members, m->id.node_id);
+    const struct gossip_member *latest;
     uint64_t silence_ms;
 
-    if (m->was_declared_dead && is_death(n, m) &&
-            gossip_member_silence_ms(m, n->now_ms, &silence_ms)) {
+    if (newest == NULL || !newest->was_declared_dead || gossip_member_is_live(newest) ||
+            (newest != m && newest->dead_since_ms >= m->dead_since_ms)) {
+        return;
+    }
+    node_event_member(n, newest);
+    /* If the node's clock was set back, its latest process has the lower generation. */
+    latest = m->phi.last_heartbeat_ms > newest->phi.last_heartbeat_ms ? m : newest;
+    if (node_member_has_left(latest)) {
+        return;
+    }
+    log_member(n, latest, "is dead");
+    if (gossip_member_silence_ms(latest, n->now_ms, &silence_ms)) {
         node_count_detection(n, silence_ms);
     }
-}
-
-static void on_liveness(struct node *n, const struct gossip_member *m)
-{
-    log_liveness(n, m);
-    node_notify_liveness(n, m);
-    node_event_member(n, m);
 }
 
 /* Returns true for the KV entries that `weft members` shows. */
@@ -400,11 +391,13 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         }
         return;
     case GOSSIP_DEAD:
-        count_detection(n, m);
-        on_liveness(n, m);
+        node_notify_liveness(n, m);
+        report_death(n, m);
         break;
     case GOSSIP_LIVE:
-        on_liveness(n, m);
+        log_member(n, m, "is live");
+        node_notify_liveness(n, m);
+        node_event_member(n, m);
         node_destinations_read_member(n, m);
         break;
     case GOSSIP_KEY:

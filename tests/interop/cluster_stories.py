@@ -161,9 +161,7 @@ def a_sleeper_is_reset(cluster):
 
 def two_sleepers_revive_nothing(cluster):
     """two paused nodes do not bring back deleted keys for each other"""
-    # The former generation of a paused Weft stays live for some seconds, and Weft does not count
-    # the node's death meanwhile. This story therefore spares the Weft that the next one kills.
-    sleepers = [cluster.members[i] for i in (cluster.weft_ids[-2], cluster.last_ids()[1])]
+    sleepers = [cluster.members[i] for i in cluster.last_ids()[:2]]
     ours = sleepers[0]
     generation = ours.generation()
     before = sleep_past_a_deletion(cluster, "both-", sleepers)

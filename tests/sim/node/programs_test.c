@@ -622,6 +622,25 @@ TEST(member_that_ends_is_reported_dead_or_left)
     story_end(w);
 }
 
+/* The closed port ends the new generation at once, while the former one is still live. */
+TEST(death_soon_after_a_restart_is_reported_once)
+{
+    for (uint64_t intervals = 3; intervals <= 15; intervals += 3) {
+        struct world *w = story_begin(3, NULL);
+
+        world_apply(w, 3, WORLD_KILL);
+        world_restart(w, 3, false);
+        world_run_intervals(w, intervals);
+        assert_true(world_within(w, world_program_has_ended, world_barrier(w, 1), 10000));
+        assert_int_equal(logged(1, "is dead"), 0);
+        world_apply(w, 3, WORLD_KILL);
+        world_run_intervals(w, 60);
+        assert_int_equal(logged(1, "node-3 at 10.0.0.3:7741 is dead"), 1);
+        assert_int_equal(world_node(w, 1)->totals.detections, 1);
+        story_end(w);
+    }
+}
+
 /* Two nodes that gossip, and do not agree on how keys are divided. */
 TEST(unreachable_live_member_is_logged_with_the_reason)
 {
