@@ -305,7 +305,7 @@ static void follow_generation(struct node *n, const struct gossip_member *m)
 static void report_death(struct node *n, const struct gossip_member *m)
 {
     const struct gossip_member *newest = gossip_members_newest(&n->gossip.members, m->id.node_id);
-    const struct gossip_member *latest;
+    const struct gossip_member *last_heard;
     uint64_t silence_ms;
 
     if (newest == NULL || !newest->was_declared_dead || gossip_member_is_live(newest) ||
@@ -314,12 +314,12 @@ static void report_death(struct node *n, const struct gossip_member *m)
     }
     node_event_member(n, newest);
     /* If the node's clock was set back, its latest process has the lower generation. */
-    latest = m->phi.last_heartbeat_ms > newest->phi.last_heartbeat_ms ? m : newest;
-    if (node_member_has_left(latest)) {
+    last_heard = m->phi.last_heartbeat_ms > newest->phi.last_heartbeat_ms ? m : newest;
+    if (node_member_has_left(last_heard)) {
         return;
     }
-    log_member(n, latest, "is dead");
-    if (gossip_member_silence_ms(latest, n->now_ms, &silence_ms)) {
+    log_member(n, last_heard, "is dead");
+    if (gossip_member_silence_ms(last_heard, n->now_ms, &silence_ms)) {
         node_count_detection(n, silence_ms);
     }
 }
