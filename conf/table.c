@@ -93,6 +93,8 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The delay before the node retries a failed connection attempt. The delay doubles after each further failure."},
     {"shuffle", "reconnect_max", CONF_DURATION, AT(shuffle.reconnect_max_ms), 10, HOUR, "10s", "",
      "The maximum delay between two connection attempts. While records wait for the connection, the delay stops growing at one second."},
+    {"shuffle", "destination_timeout", CONF_INTERVAL, AT(shuffle.destination_timeout_ms), 10 * SECOND, 24 * HOUR, "0", "",
+     "The time without a running PostgreSQL worker after which a stage gives its records to any other sink. With 0, the stage keeps its tables until it is forgotten or completely unused. The value 60s restores the behaviour of release 0.6."},
 
     {"checkpoint", "interval", CONF_INTERVAL, AT(checkpoint.interval_ms), 50, 24 * HOUR, "0", "",
      "The time from the start of one periodic checkpoint to the start of the next. Only the leader's value is used. With 0, a checkpoint is taken only when weft barrier requests one, or when a new sink needs its share of the keys. Exactly-once commits happen regardless of this setting."},

@@ -1,7 +1,6 @@
 #include "node/admission/destinations.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,16 +11,29 @@
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/endpoint/sink.h"
 
+/* The epoch of a claim that a node has made while it was cut off. Any other claim is older. */
+#define EPOCH_UNKNOWN UINT64_MAX
+
 enum {
     CHECK_MS = 500,
+    CONFIRM_MS = 50, /* The interval at which a planned change looks for its epoch. */
     FAILING_MS = 1000, /* A worker that still runs this long after an error is retrying. */
-    SAVED_BYTES = 4096, /* The destinations that do not fit are not saved. */
+    GOSSIP_LAG_MS =
+            3000, /* A worker on another node may seem to run for this long after it exits. */
     QUOTED_STAGE_MAX = 20, /* A message has no room to repeat a longer name of a stage. */
+};
+
+/* What this node's programs are doing with a stage. */
+struct local_use {
+    enum node_workers workers;
+    bool has_others; /* The stage has a source, or a sink that is kept out. */
+    uint64_t location; /* The location that a running worker has stated, or 0. */
+    uint64_t new_tables; /* Other tables at the claimed location, whose worker waits, or 0. */
 };
 
 /* --- the table --- */
 
-struct node_destination *node_find_destination(const struct node *n, struct bytes stage)
+static struct node_destination *find(const struct node *n, struct bytes stage)
 {
     for (size_t i = 0; i < n->destinations.count; i++) {
         if (bytes_equal_text(stage, n->destinations.items[i].stage)) {
@@ -31,11 +43,19 @@ struct node_destination *node_find_destination(const struct node *n, struct byte
     return NULL;
 }
 
-static struct node_destination *find_released(const struct node_destinations *table)
+const struct node_destination *node_find_destination(const struct node *n, struct bytes stage)
 {
-    for (size_t i = 0; i < table->count; i++) {
-        if (table->items[i].lease.state == NODE_LEASE_RELEASED) {
-            return &table->items[i];
+    const struct node_destination *d = find(n, stage);
+
+    return d != NULL && d->expects_workers ? d : NULL;
+}
+
+static struct node_destination *reuse_released(struct node *n)
+{
+    for (size_t i = 0; i < n->destinations.count; i++) {
+        if (!n->destinations.items[i].claim.is_held) {
+            node_withdraw_destination(n, &n->destinations.items[i]);
+            return &n->destinations.items[i];
         }
     }
     return NULL;
@@ -45,7 +65,7 @@ static struct node_destination *find_released(const struct node_destinations *ta
 static struct node_destination *destination_of(struct node *n, struct bytes stage)
 {
     struct node_destinations *table = &n->destinations;
-    struct node_destination *d = node_find_destination(n, stage);
+    struct node_destination *d = find(n, stage);
 
     if (d != NULL || !shuffle_wire_is_stage(stage)) {
         return d;
@@ -54,10 +74,10 @@ static struct node_destination *destination_of(struct node *n, struct bytes stag
         table->items = xreallocarray(table->items, table->count + 1, sizeof(*d));
         d = &table->items[table->count++];
     } else {
-        d = find_released(table);
+        d = reuse_released(n);
     }
     if (d != NULL) {
-        *d = (struct node_destination){.until_ms = 0};
+        *d = (struct node_destination){.seen_ms = n->now_ms};
         memcpy(d->stage, stage.data, stage.size);
     }
     return d;
@@ -71,35 +91,25 @@ void node_destinations_close(struct node *n)
 
 /* --- local programs --- */
 
-static bool admits(const struct node_lease *lease, const struct local_sink *sink)
+static bool admits(const struct stage_claim *claim, const struct local_program *program)
 {
-    return lease->state == NODE_LEASE_RELEASED ||
-           (sink->may_use_database && node_may_be_same_tables(lease->tables, sink->tables));
+    return program->is_source || !claim->is_held ||
+           (program->may_use_database && node_may_be_same_tables(claim->tables, program->tables));
 }
 
-/* Iterates over the programs that are attached to the stage as sinks. */
-static const struct local_sink *next_sink(const struct node *n, const char *stage, uint32_t *next)
+static bool is_attached(const struct node *n, uint32_t client)
 {
-    while (*next < n->local.clients_count) {
-        uint32_t client = (*next)++;
-        const struct local_sink *sink = &n->local.clients[client].sink;
-
-        if (strcmp(sink->stage, stage) == 0 &&
-                shuffle_program_find(&n->streams, node_program_of(client)) != NULL) {
-            return sink;
-        }
-    }
-    return NULL;
+    return shuffle_program_find(&n->streams, node_program_of(client)) != NULL;
 }
 
 /* The programs of a node share one sink, so those that are admitted must attach again too. */
 static void evict_other_sinks(struct node *n, const struct node_destination *d)
 {
-    const struct local_sink *sink;
-    uint32_t next = 0;
+    for (uint32_t client = 0; client < n->local.clients_count; client++) {
+        const struct local_program *program = &n->local.clients[client].program;
 
-    while ((sink = next_sink(n, d->stage, &next)) != NULL) {
-        if (!admits(&d->lease, sink)) {
+        if (strcmp(program->stage, d->stage) == 0 && is_attached(n, client) &&
+                !admits(&d->claim, program)) {
             node_log(n, NODE_WARNING,
                     "detaching a sink of stage %s that is not one of its PostgreSQL workers",
                     d->stage);
@@ -114,129 +124,147 @@ static void evict_other_sinks(struct node *n, const struct node_destination *d)
 
 static bool is_of_running_worker(const struct node_report *report)
 {
-    return node_report_is_of_database(report) && report->client != LOCAL_NO_CLIENT;
+    return node_report_is_of_database(report) && report->client != LOCAL_NO_CLIENT &&
+           !report->is_final;
 }
 
-/* Returns the state that the lease has if no other node is considered. */
-static enum node_lease_state local_state(const struct node *n, const struct node_destination *d)
+static struct local_use read_local_use(const struct node *n, const struct node_destination *d)
 {
-    enum node_lease_state state = n->now_ms < d->until_ms ? NODE_LEASE_HELD : NODE_LEASE_RELEASED;
-    const struct local_sink *sink;
-    uint32_t next = 0;
+    struct local_use use = {.workers = NODE_WORKERS_NONE};
 
-    if (d->lease.state == NODE_LEASE_RELEASED) {
-        return NODE_LEASE_RELEASED;
+    for (uint32_t client = 0; client < n->local.clients_count; client++) {
+        const struct local_program *program = &n->local.clients[client].program;
+
+        if (strcmp(program->stage, d->stage) != 0) {
+            continue;
+        }
+        if (program->tables != 0 && program->tables == d->claim.tables) {
+            use.workers = NODE_WORKERS_RUNNING;
+            use.location = MAX(use.location, program->location);
+        } else if (program->location != 0 && program->location == d->claim.location) {
+            use.new_tables = program->tables;
+        }
+        use.has_others |= program->is_source || !admits(&d->claim, program);
     }
     for (size_t i = 0; i < n->programs.count; i++) {
         const struct node_report *report = &n->programs.reports[i];
+        bool is_current =
+                !node_report_is_stale(n, report) && report->progress.batches != ROW_UNKNOWN;
 
         if (strcmp(report->stage, d->stage) == 0 && is_of_running_worker(report) &&
-                node_may_be_same_tables(report->tables, d->lease.tables)) {
-            if (!node_report_is_stale(n, report) && report->progress.batches != ROW_UNKNOWN) {
-                return NODE_LEASE_REPORTING;
-            }
-            state = NODE_LEASE_RUNNING;
+                node_may_be_same_tables(report->tables, d->claim.tables)) {
+            use.workers =
+                    MAX(use.workers, is_current ? NODE_WORKERS_REPORTING : NODE_WORKERS_RUNNING);
         }
     }
-    while ((sink = next_sink(n, d->stage, &next)) != NULL) {
-        if (sink->tables != 0 && sink->tables == d->lease.tables) {
-            return NODE_LEASE_RUNNING;
-        }
-    }
-    return state;
+    return use;
 }
 
-/* --- agreeing with other nodes --- */
+/* --- changes --- */
 
-/* Nodes that have not heard of each other may have chosen different tables. They all prefer known
- * tables, then running workers, and then the older lease. */
-static bool precedes(const struct node_lease *a, const struct node_lease *b)
+static void adopt(struct node *n, struct node_destination *d, struct stage_claim claim)
 {
-    if ((a->tables != 0) != (b->tables != 0)) {
-        return a->tables != 0;
-    }
-    if ((a->state == NODE_LEASE_HELD) != (b->state == NODE_LEASE_HELD)) {
-        return b->state == NODE_LEASE_HELD;
-    }
-    return a->epoch != b->epoch ? a->epoch < b->epoch : a->tables < b->tables;
-}
+    struct stage_claim former = d->claim;
 
-static void merge(struct node_lease *best, struct node_lease other)
-{
-    if (other.state == NODE_LEASE_RELEASED) {
+    d->claim = claim;
+    if (claim.generation == former.generation && claim.is_held == former.is_held &&
+            claim.tables == former.tables) {
         return;
     }
-    if (best->state != NODE_LEASE_RELEASED && best->tables == other.tables) {
-        best->state = MAX(best->state, other.state);
-        best->epoch = MIN(best->epoch, other.epoch);
-    } else if (best->state == NODE_LEASE_RELEASED || precedes(&other, best)) {
-        *best = other;
+    if (former.is_held && claim.generation > former.generation) {
+        node_log(n, NODE_NOTICE, "stage %s %s (generation %" PRIu64 ")", d->stage,
+                claim.is_held ? "now belongs to new PostgreSQL tables"
+                              : "no longer belongs to its PostgreSQL tables",
+                claim.generation);
     }
+    d->expects_workers = claim.is_held || (d->expects_workers && claim.tables != 0);
+    d->remains = NODE_REMAINS_UNKNOWN;
+    d->seen_ms = n->now_ms;
+    d->planned.generation = 0;
+    n->destinations.has_changed = true;
+    n->destinations.due_ms = n->now_ms + 1;
 }
 
-/* An invalid value counts as a released lease. */
-static struct node_lease decode(struct bytes value)
+static bool is_cut_off(const struct node *n)
 {
-    struct node_lease lease = {.state = NODE_LEASE_RELEASED};
-    uint64_t state;
-
-    if (bytes_to_u64(bytes_cut(&value, ' '), &lease.tables) &&
-            bytes_to_u64(bytes_cut(&value, ' '), &lease.epoch) && bytes_to_u64(value, &state) &&
-            state <= NODE_LEASE_REPORTING) {
-        lease.state = (enum node_lease_state)state;
-    }
-    return lease;
+    return n->checkpoint.is_fenced || !commit_has_quorum(&n->commit);
 }
 
-/* A node without a worker publishes only while no worker runs anywhere, for nodes that restart. */
-static void publish(struct node *n, const char *key, const struct node_destination *d)
+/* What a local worker has left in the tables is outdated once another worker has run after it. */
+static void update_remains(struct node *n, struct node_destination *d,
+        const struct local_use *local, const struct node_remote_use *remote)
 {
-    enum node_lease_state state = local_state(n, d);
-    struct bytes published = node_member_value(n->gossip.self, key);
-    char value[sizeof("18446744073709551615 ") * 3] = "";
-
-    if (state >= NODE_LEASE_RUNNING ||
-            (state == NODE_LEASE_HELD && d->lease.state == state && !d->is_restored)) {
-        (void)snprintf(value, sizeof(value), "%" PRIu64 " %" PRIu64 " %d", d->lease.tables,
-                d->lease.epoch, (int)state);
-    }
-    if (value[0] == '\0' && published.size > 0) {
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
-    } else if (!bytes_equal_text(published, value)) {
-        node_publish(n, key, value);
+    if (local->workers >= NODE_WORKERS_RUNNING) {
+        d->remains_until_ms = n->now_ms + GOSSIP_LAG_MS;
+        d->remains = NODE_REMAINS_POSSIBLE;
+    } else if ((remote->workers == NODE_WORKERS_REPORTING && n->now_ms >= d->remains_until_ms) ||
+               (remote->was_in_use && d->remains == NODE_REMAINS_NONE)) {
+        d->remains = NODE_REMAINS_UNKNOWN;
     }
 }
 
-/* Combines the leases of all live nodes, and applies the result. Only a running worker renews the
- * lease, so nodes that merely hold it cannot keep each other from releasing it. */
+/* Plans the next generation of a stage without workers, if one is due. A sink that arrives after
+ * that does not cancel the plan, because it has found the stage unused. */
+static void plan_change(struct node *n, struct node_destination *d, const struct local_use *local,
+        const struct node_remote_use *remote)
+{
+    uint64_t timeout_ms = n->options.destination_timeout_ms;
+    bool is_unused = d->remains == NODE_REMAINS_NONE && !local->has_others && !remote->is_needed;
+    bool has_expired = timeout_ms != 0 && n->now_ms >= d->seen_ms + timeout_ms;
+
+    if (d->planned.generation == 0 && (local->new_tables != 0 || is_unused || has_expired)) {
+        d->planned = (struct stage_claim){.generation = d->claim.generation + 1,
+                .is_held = local->new_tables != 0,
+                .tables = local->new_tables != 0 ? local->new_tables : d->claim.tables,
+                .location = d->claim.location,
+                .epoch = commit_head(&n->commit) + 1};
+    }
+}
+
+/* A node raises the generation only after a new epoch has proved that it is not cut off. */
+static void confirm_change(struct node *n, struct node_destination *d)
+{
+    if (d->planned.generation == 0) {
+        return;
+    }
+    if (commit_head(&n->commit) >= d->planned.epoch) {
+        adopt(n, d, d->planned);
+    } else if (n->destinations.due_ms == 0) {
+        commit_request_outcome(&n->commit, n->now_ms, d->planned.epoch);
+        n->destinations.due_ms = n->now_ms + CONFIRM_MS;
+    }
+}
+
+/* Combines what all nodes know about the stage, and applies the result. */
 static void update(struct node *n, struct node_destination *d)
 {
-    char key[sizeof(NODE_DESTINATION_PREFIX) + SHUFFLE_STAGE_MAX];
-    struct node_lease best = {d->lease.tables, d->lease.epoch, local_state(n, d)};
-    struct gossip_kv_cursor cursor = {.index = 0};
-    struct gossip_kv_found found;
+    struct local_use local;
+    struct node_remote_use remote;
 
-    (void)snprintf(key, sizeof(key), NODE_DESTINATION_PREFIX "%s", d->stage);
-    while (gossip_kv_scan(&n->gossip, bytes_text(key), &cursor, &found)) {
-        const struct gossip_member *m = node_member(n, found.node_id);
-
-        if (!m->is_self && !node_member_has_left(m)) {
-            merge(&best, decode(node_member_value(m, key)));
-        }
+    adopt(n, d, node_merge_claims(n, bytes_text(d->stage), d->claim));
+    local = read_local_use(n, d);
+    remote = node_read_remote_use(n, d);
+    update_remains(n, d, &local, &remote);
+    d->has_workers = d->claim.is_held && MAX(local.workers, remote.workers) >= NODE_WORKERS_RUNNING;
+    if (d->has_workers) {
+        d->seen_ms = n->now_ms;
+        d->claim.location = d->claim.location != 0 ? d->claim.location : local.location;
     }
-    n->destinations.has_changed |=
-            best.tables != d->lease.tables ||
-            (best.state == NODE_LEASE_RELEASED && d->lease.state != best.state);
-    d->lease = best;
-    if (best.state >= NODE_LEASE_RUNNING) {
-        d->is_restored = false;
-        d->until_ms = n->now_ms + NODE_DESTINATION_HOLD_MS;
+    if (d->has_workers || !d->claim.is_held || is_cut_off(n)) {
+        d->planned.generation = 0;
+    } else {
+        plan_change(n, d, &local, &remote);
+        confirm_change(n, d);
     }
-    if (best.state == NODE_LEASE_REPORTING) {
-        node_supersede_reports(n, d->stage, best.tables, NODE_REPORT_STALE_MS);
+    if (d->claim.epoch == EPOCH_UNKNOWN && !is_cut_off(n)) {
+        d->claim.epoch = commit_head(&n->commit);
+    }
+    if (MAX(local.workers, remote.workers) == NODE_WORKERS_REPORTING) {
+        node_supersede_reports(n, d->stage, d->claim.tables, NODE_REPORT_STALE_MS);
     }
     evict_other_sinks(n, d);
-    publish(n, key, d);
+    node_publish_destination(
+            n, d, local.workers, local.has_others || d->remains == NODE_REMAINS_POSSIBLE);
 }
 
 /* Makes a worker's tables the destination, unless the stage has one or will refuse the worker. */
@@ -246,89 +274,86 @@ static void acquire(struct node *n, struct bytes stage, uint64_t tables)
                        commit_find_partitions(&n->commit, stage) == NULL;
     struct node_destination *d = is_possible ? destination_of(n, stage) : NULL;
 
-    if (d != NULL &&
-            (d->lease.state == NODE_LEASE_RELEASED || (d->lease.tables == 0 && tables != 0))) {
-        d->lease = (struct node_lease){tables, commit_head(&n->commit), NODE_LEASE_HELD};
-        d->until_ms = n->now_ms + NODE_DESTINATION_HOLD_MS;
+    if (d != NULL && (!d->claim.is_held || (d->claim.tables == 0 && tables != 0))) {
+        adopt(n, d,
+                (struct stage_claim){.generation = d->claim.generation,
+                        .is_held = true,
+                        .tables = tables,
+                        .epoch = EPOCH_UNKNOWN});
         update(n, d);
-    }
-}
-
-/* --- restarts --- */
-
-/* Updates NODE_DESTINATIONS_KEY, and returns true if it has changed. */
-static bool save(struct node *n)
-{
-    char text[SAVED_BYTES];
-    size_t size = 0;
-
-    text[0] = '\0';
-    for (size_t i = 0; i < n->destinations.count; i++) {
-        const struct node_destination *d = &n->destinations.items[i];
-        size_t added = (size_t)snprintf(text + size, sizeof(text) - size,
-                "%s %" PRIu64 " %" PRIu64 " %d,", d->stage, d->lease.tables, d->lease.epoch,
-                (int)MIN(d->lease.state, NODE_LEASE_HELD));
-
-        size += d->until_ms != 0 && size + added < sizeof(text) ? added : 0;
-    }
-    /* After a rollback, release 0.5 restores this entry within the limits of a program's entry. */
-    return !bytes_equal(node_member_value(n->gossip.self, NODE_DESTINATIONS_KEY),
-                   bytes_of(text, size)) &&
-           gossip_kv_set(
-                   &n->gossip, bytes_text(NODE_DESTINATIONS_KEY), bytes_of(text, size), NULL) == 0;
-}
-
-void node_restore_destinations(struct node *n, struct bytes saved)
-{
-    struct bytes item;
-
-    while ((item = bytes_cut(&saved, ',')).size > 0) {
-        struct node_destination *d = destination_of(n, bytes_cut(&item, ' '));
-
-        if (d != NULL) {
-            d->lease = decode(item);
-            d->until_ms = n->now_ms + NODE_DESTINATION_HOLD_MS;
-            d->is_restored = true;
-        }
     }
 }
 
 /* --- events --- */
 
-bool node_admit_sink(struct node *n, uint32_t client, const struct shuffle_wire_attach *attach,
+bool node_admit_program(struct node *n, uint32_t client, const struct shuffle_wire_attach *attach,
         struct shuffle_reason *why)
 {
-    struct local_sink *sink = &n->local.clients[client].sink;
-    const struct node_destination *d;
+    struct local_program *program = &n->local.clients[client].program;
+    struct node_destination *d;
     const char *name;
 
-    *sink = (struct local_sink){.tables = attach->options.destination,
-            .may_use_database = attach->options.may_use_database && attach->want == 0};
-    if (attach->role == SHUFFLE_ROLE_SOURCE || !shuffle_wire_is_stage(attach->stage) ||
-            attach->options.is_malformed) {
+    *program = (struct local_program){.is_source = attach->role == SHUFFLE_ROLE_SOURCE};
+    if (!shuffle_wire_is_stage(attach->stage) || attach->options.is_malformed) {
         return true;
     }
-    memcpy(sink->stage, attach->stage.data, attach->stage.size);
-    if (sink->may_use_database && sink->tables != 0) {
-        acquire(n, attach->stage, sink->tables);
+    memcpy(program->stage, attach->stage.data, attach->stage.size);
+    program->may_use_database = attach->options.may_use_database && attach->want == 0;
+    if (program->may_use_database && attach->options.destination != 0) {
+        program->tables = attach->options.destination;
+        program->location = attach->options.location;
+        acquire(n, attach->stage, program->tables);
     }
-    d = node_find_destination(n, attach->stage);
-    if (d == NULL || admits(&d->lease, sink)) {
+    d = find(n, attach->stage);
+    if (d == NULL) {
         return true;
     }
+    update(n, d);
+    if (program->tables != 0) {
+        acquire(n, attach->stage, program->tables); /* The update may have released the stage. */
+    }
+    program->is_kept_out = !admits(&d->claim, program);
     name = attach->stage.size <= QUOTED_STAGE_MAX ? d->stage : "STAGE";
-    (void)shuffle_reason_set(why, SHUFFLE_WAIT_DESTINATION, 0,
-            "waiting, because the stage belongs to PostgreSQL workers%s; to see its records, run: "
-            "python3 -m weft.postgres waiting %s DATABASE; to move it, stop those workers and run: "
-            "weft forget stage %s",
-            sink->may_use_database ? " of other tables" : "", name, name);
-    return false;
+    if (d->planned.generation != 0) {
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_NODE_NOT_READY, 0,
+                "waiting for the cluster to release the stage from its former PostgreSQL tables");
+    } else {
+        (void)shuffle_reason_set(why, SHUFFLE_WAIT_DESTINATION, 0,
+                "waiting, because the stage belongs to PostgreSQL workers%s; to see its records, "
+                "run: python3 -m weft.postgres waiting %s DATABASE; to move it, stop those workers "
+                "and run: weft forget stage %s",
+                program->may_use_database ? " of other tables" : "", name, name);
+    }
+    return !program->is_kept_out;
+}
+
+void node_dismiss_program(struct node *n, uint32_t client)
+{
+    struct local_program *program = &n->local.clients[client].program;
+    struct node_destination *d = find(n, bytes_text(program->stage));
+
+    *program = (struct local_program){.is_source = false};
+    if (d != NULL) {
+        update(n, d);
+    }
+}
+
+void node_destinations_read_report(struct node *n, const struct request *r)
+{
+    const struct request_report *report = &r->report;
+    struct node_destination *d = report->is_final ? find(n, r->key) : NULL;
+
+    if (d != NULL && request_report_kind_is_database(report->kind) &&
+            row_known_or_zero(report->destination) == d->claim.tables &&
+            report->progress.batches == 0 &&
+            row_known_or_zero(report->progress.failed_records) == 0) {
+        d->remains = NODE_REMAINS_NONE;
+        update(n, d);
+    }
 }
 
 static void update_all(struct node *n)
 {
-    struct node_destinations *table = &n->destinations;
-
     for (size_t i = 0; i < n->programs.count; i++) {
         const struct node_report *report = &n->programs.reports[i];
 
@@ -338,51 +363,55 @@ static void update_all(struct node *n)
             acquire(n, bytes_text(report->stage), report->tables);
         }
     }
-    for (size_t i = table->count; i-- > 0;) {
-        struct node_destination *d = &table->items[i];
+    for (size_t i = 0; i < n->destinations.count; i++) {
+        struct node_destination *d = &n->destinations.items[i];
 
-        if (d->lease.state != NODE_LEASE_RELEASED) {
+        if (d->claim.is_held) {
             update(n, d);
-        } else if (d->until_ms == 0 || node_stage_has_sink(n, d->stage)) {
-            *d = table->items[--table->count];
+        } else if (d->expects_workers && node_stage_has_sink(n, d->stage)) {
+            d->expects_workers = false;
+            node_list_destinations(n);
         }
     }
 }
 
 bool node_check_destinations(struct node *n)
 {
-    if (n->now_ms < n->destinations.check_ms) {
-        return false;
+    struct node_destinations *table = &n->destinations;
+    bool has_changed;
+
+    if (n->now_ms >= table->check_ms || (table->due_ms != 0 && n->now_ms >= table->due_ms)) {
+        table->check_ms = n->now_ms + CHECK_MS;
+        table->due_ms = 0;
+        update_all(n);
     }
-    n->destinations.check_ms = n->now_ms + CHECK_MS;
-    update_all(n);
-    return save(n);
+    has_changed = table->has_changed;
+    table->has_changed = false;
+    return has_changed;
 }
 
-bool node_take_destinations_changed(struct node *n)
+/* A full table gives up no released stage for another, or nodes would exchange them for ever. */
+static bool is_worth_adding(const struct node *n, struct bytes stage)
 {
-    bool has_changed = n->destinations.has_changed;
+    struct stage_claim claim = node_merge_claims(n, stage, (struct stage_claim){.is_held = false});
 
-    n->destinations.has_changed = false;
-    return has_changed;
+    return claim.is_held || (claim.generation > 0 && n->destinations.count < NODE_REPORTS_MAX);
 }
 
 void node_destinations_read_entry(struct node *n, const struct kv_entry *entry)
 {
-    struct bytes prefix = bytes_text(NODE_DESTINATION_PREFIX);
-    struct node_destination *d =
-            bytes_starts_with(entry->node.key, prefix)
-                    ? destination_of(n, bytes_skip(entry->node.key, prefix.size))
-                    : NULL;
+    struct bytes stage = node_destination_stage_of(entry->node.key);
+    struct node_destination *d;
 
-    if (d != NULL) {
+    if (shuffle_wire_is_stage(stage) && (find(n, stage) != NULL || is_worth_adding(n, stage)) &&
+            (d = destination_of(n, stage)) != NULL) {
         update(n, d);
     }
 }
 
 void node_destinations_read_member(struct node *n, const struct gossip_member *m)
 {
-    struct bytes prefix = bytes_text(NODE_DESTINATION_PREFIX);
+    struct bytes prefix = bytes_text("weft:");
 
     for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL && !m->is_self;
             e = kv_state_next(&m->state, e, prefix)) {
@@ -392,10 +421,51 @@ void node_destinations_read_member(struct node *n, const struct gossip_member *m
 
 void node_forget_destination(struct node *n, struct bytes stage)
 {
-    struct node_destination *d = node_find_destination(n, stage);
+    struct node_destination *d = find(n, stage);
+
+    if (d == NULL) {
+        return;
+    }
+    update(n, d);
+    if (d->expects_workers && !d->has_workers) {
+        adopt(n, d, (struct stage_claim){.generation = d->claim.generation + 1});
+        update(n, d);
+    }
+}
+
+/* --- restarts --- */
+
+/* The node does not remember how its workers have stopped, so it assumes that they left records. */
+static void restore(struct node *n, struct bytes stage, struct bytes listed)
+{
+    struct node_destination *d = n->destinations.count < NODE_REPORTS_MAX && find(n, stage) == NULL
+                                         ? destination_of(n, stage)
+                                         : NULL;
 
     if (d != NULL) {
-        d->until_ms = 0;
-        update(n, d);
+        d->claim = node_stored_claim(n, stage, listed);
+        d->expects_workers = d->claim.is_held || listed.size > 0;
+        d->remains = NODE_REMAINS_POSSIBLE;
+    }
+}
+
+void node_restore_destinations(struct node *n)
+{
+    const struct kv_state *own = &n->gossip.self->state;
+    struct bytes list = node_member_value(n->gossip.self, NODE_DESTINATIONS_KEY);
+    struct bytes prefix = bytes_text("weft:");
+    struct bytes item;
+
+    while ((item = bytes_cut(&list, ',')).size > 0) {
+        struct bytes stage = bytes_cut(&item, ' ');
+
+        restore(n, stage, item);
+    }
+    for (const struct kv_entry *e = kv_state_first(own, prefix); e != NULL;
+            e = kv_state_next(own, e, prefix)) {
+        restore(n, node_destination_stage_of(e->node.key), bytes_of(NULL, 0));
+    }
+    for (size_t i = 0; i < n->destinations.count; i++) {
+        node_publish_destination(n, &n->destinations.items[i], NODE_WORKERS_NONE, true);
     }
 }

@@ -23,6 +23,7 @@
 #include "node/commit/policy/keeper.h"
 #include "node/commit/policy/name_plan.h"
 #include "node/commit/policy/voters.h"
+#include "node/commit/policy/quorum.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
@@ -198,6 +199,11 @@ void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
         commit_catch_up_on_member_changed(c, now_ms, entry);
     }
     members_changed(c, now_ms);
+}
+
+bool commit_has_quorum(const struct commit *c)
+{
+    return commit_quorum_is_possible(c);
 }
 
 void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)

@@ -176,8 +176,10 @@ int node_init(
     }
     if (code != 0) {
         node_close(n);
+        return code;
     }
-    return code;
+    node_restore_destinations(n);
+    return 0;
 }
 
 void node_close(struct node *n)
@@ -462,10 +464,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     placement_tick(&n->placement, now_ms);
     node_commit_tick(n);
     node_check_waits(n);
-    if (node_check_destinations(n) && n->options.checkpoint.has_disk) {
-        (void)node_value_changed(n, bytes_text(NODE_DESTINATIONS_KEY), true);
-    }
-    if (node_take_destinations_changed(n)) {
+    if (node_check_destinations(n)) {
         node_attach_waiting(n);
     }
     node_check_backlog(n);
@@ -499,6 +498,9 @@ uint64_t node_deadline_ms(const struct node *n)
     cores = deadline_earlier(cores, node_commit_deadline_ms(n));
     cores = deadline_earlier(cores, node_gathering_deadline_ms(n));
     cores = deadline_earlier(cores, node_sampling_deadline_ms(n));
+    if (n->destinations.due_ms != 0) {
+        cores = deadline_earlier(cores, n->destinations.due_ms);
+    }
     return deadline_earlier(
             cores, deadline_earlier(local_deadline_ms(&n->local), life_deadline_ms(n)));
 }

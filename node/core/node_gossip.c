@@ -354,7 +354,7 @@ static bool is_urgent(const struct node *n, const struct gossip_member *m, struc
     return m->is_self &&
            (bytes_equal_text(key, "weft:protocol") || bytes_equal_text(key, NODE_COMMITS_KEY) ||
                    bytes_starts_with(key, bytes_text("weft:sinks")) ||
-                   bytes_starts_with(key, bytes_text(NODE_DESTINATION_PREFIX)));
+                   node_destination_stage_of(key).size > 0);
 }
 
 void node_on_gossip(struct node *n, const struct gossip_action *event)
@@ -412,8 +412,11 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         node_checkpoint_read_entry(n, m, event->entry);
         if (!m->is_self) {
             node_destinations_read_entry(n, event->entry);
-            node_backlog_read_entry(n, event->entry);
+            node_backlog_read_entry(n, m, event->entry);
             node_gone_read_entry(n, m, event->entry);
+        } else if (n->options.checkpoint.has_disk &&
+                   node_destination_is_persistent(event->entry->node.key)) {
+            (void)node_value_changed(n, event->entry->node.key, kv_entry_is_visible(event->entry));
         }
         affects_shuffle = is_shuffle_entry(event->entry->node.key);
         break;

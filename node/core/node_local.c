@@ -94,7 +94,7 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
          * its pause, all its streams are about to fail. */
         wait_until_active(n, client, frame,
                 "this node was paused, and is checking whether the others declared it dead");
-    } else if (!node_admit_sink(n, client, &attach, &wait)) {
+    } else if (!node_admit_program(n, client, &attach, &wait)) {
         postpone_attach(n, client, frame, wait.code, wait.text);
     } else {
         shuffle_streams_attach(&n->streams, n->now_ms, node_program_of(client), &attach);
@@ -163,6 +163,7 @@ void node_remove_client(struct node *n, uint32_t client)
     checkpoint_cancel_request(&n->checkpoint, client);
     node_release_reports(n, client);
     shuffle_streams_on_client_closed(&n->streams, n->now_ms, node_program_of(client));
+    node_dismiss_program(n, client);
 }
 
 void node_client_gone(struct node *n, uint64_t now_ms, uint32_t client)

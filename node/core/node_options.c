@@ -76,6 +76,7 @@ struct node_options node_options_of(const struct conf *conf)
             .streams = streams_of(conf),
             .checkpoint = checkpoint_of(conf),
             .voters_max = (uint32_t)conf->checkpoint.voters_max,
+            .destination_timeout_ms = conf->shuffle.destination_timeout_ms,
             .memory_budget_bytes = conf->shuffle.memory_budget_bytes,
     };
 }

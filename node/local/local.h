@@ -128,11 +128,14 @@ struct local_forget {
     bool was_voter[CONTROL_VOTERS_MAX];
 };
 
-/* What a sink has stated about its destination. */
-struct local_sink {
-    char stage[SHUFFLE_STAGE_MAX + 1]; /* Empty unless the client is a sink. */
+/* What a source or sink has stated in its ATTACH frame. Written by node/admission. */
+struct local_program {
+    char stage[SHUFFLE_STAGE_MAX + 1]; /* Empty unless the client is a source or sink. */
+    bool is_source;
     bool may_use_database;
+    bool is_kept_out; /* The sink waits, because its stage has another destination. */
     uint64_t tables; /* 0 if they are unknown. */
+    uint64_t location; /* 0 if it is unknown. */
 };
 
 struct local_client {
@@ -155,7 +158,7 @@ struct local_client {
     struct outbox out;
     /* The frames that arrived before the client could attach, or NULL. */
     struct block *stash;
-    struct local_sink sink;
+    struct local_program program;
 
     /* The request that the client waits for. The use of the other fields depends on `wait`. */
     enum local_wait wait;

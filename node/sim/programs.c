@@ -541,6 +541,7 @@ size_t world_sink(struct world *w, const struct world_sink_options *o)
             .has_since = o->commits && o->sources != 0,
             .number = o->commits && o->partitions == 0 ? o->number : 0,
             .destination = o->destination,
+            .location = o->location,
             .partition = o->partition,
             .partitions = o->partitions};
     char text[SHUFFLE_SINK_OPTIONS_BYTES];

@@ -235,6 +235,7 @@ struct world_sink_options {
     uint32_t partitions;
     uint32_t interval_ms; /* With `commits`, the commit interval, or 0 to state none. */
     uint64_t destination; /* With `commits`, the id of a PostgreSQL worker's tables, or 0. */
+    uint64_t location; /* The location of those tables, or 0. */
 };
 
 /* These two functions start a program on a node that is up, and return the program's number. */

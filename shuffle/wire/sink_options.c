@@ -30,7 +30,7 @@ static struct bytes parse_partition(struct shuffle_sink_options *options, struct
     return name;
 }
 
-/* Parses the suffix @DESTINATION, and returns the rest of the name. PostgreSQL workers of release
+/* Parses the suffix after the @, and returns the rest of the name. PostgreSQL workers of release
  * 0.5 have no such suffix, and are recognized by the way in which they write empty options. */
 static struct bytes parse_destination(struct shuffle_sink_options *options, struct bytes name)
 {
@@ -41,6 +41,7 @@ static struct bytes parse_destination(struct shuffle_sink_options *options, stru
         options->may_use_database = bytes_equal_text(name, ".+0");
         return name;
     }
+    (void)parse_number(options, bytes_cut(&digits, '/'), &options->location);
     options->may_use_database = parse_number(options, digits, &options->destination);
     return rest;
 }
@@ -111,7 +112,8 @@ struct bytes shuffle_sink_options_format(uint8_t role, const struct shuffle_sink
         put_number(&w, "+", options->ended, "");
     }
     if (options->destination != 0) {
-        put_number(&w, "@", options->destination, "");
+        put_number(&w, "@", options->location, "/");
+        put_number(&w, "", options->destination, "");
     }
     return writer_bytes(&w);
 }

@@ -4,7 +4,7 @@
  *
  *   SHUFFLE_ROLE_SINK              [WORKERS]
  *   SHUFFLE_ROLE_COMMITTING_SINK   [SINCE]
- *   SHUFFLE_ROLE_WORKER            [SINCE.][NUMBER][+ENDED][@DESTINATION]
+ *   SHUFFLE_ROLE_WORKER            [SINCE.][NUMBER][+ENDED][@[LOCATION/]DESTINATION]
  *   SHUFFLE_ROLE_PARTITION         PARTITION/PARTITIONS:[SINCE.][NUMBER][+ENDED]
  *
  * Only this module knows the syntax. shuffle_wire_decode parses the options of each ATTACH. */
@@ -13,7 +13,7 @@
 #include "base/bytes.h"
 
 enum {
-    SHUFFLE_SINK_OPTIONS_BYTES = 96, /* Enough for the longest options. */
+    SHUFFLE_SINK_OPTIONS_BYTES = 128, /* Enough for the longest options. */
 };
 
 /* An option that is absent, or does not apply to the role, is 0. */
@@ -28,6 +28,7 @@ struct shuffle_sink_options {
     uint64_t number; /* The number that the worker had before it was left out. */
     uint64_t ended; /* How many other sources had ended when the worker detached. */
     uint64_t destination; /* The id of a PostgreSQL worker's tables. */
+    uint64_t location; /* A hash of the host, port, database and schema of those tables. */
     /* Parsing has found a destination, or the options of a PostgreSQL worker that has no id. */
     bool may_use_database;
     /* Parsing leaves both 0 unless partition < partitions <= SHUFFLE_PARTITIONS_MAX. */

@@ -148,7 +148,7 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
     struct commit_partition_forget *forget = &n->local.clients[client].forget_partitions;
     struct bytes stage = bytes_text(forget->stage);
     const struct node_destination *destination = node_find_destination(n, stage);
-    bool has_workers = destination != NULL && destination->lease.state >= NODE_LEASE_RUNNING;
+    bool has_workers = destination != NULL && destination->has_workers;
     bool is_done = false;
     struct error err;
     int code = commit_forget_partitions(&n->commit, n->now_ms, forget, &is_done, &err);
@@ -167,6 +167,9 @@ static bool continue_forgetting_partitions(struct node *n, uint32_t client)
     if (code != 0 && !is_done) {
         node_end_waiting(n, client, 1, report_error(err.text));
         return false;
+    }
+    if (is_done && forget->is_whole_stage) {
+        node_forget_destination(n, stage);
     }
     if (is_done) {
         node_forget_reports(n, stage, forget->is_whole_stage ? ROW_UNKNOWN : forget->index);

@@ -9,7 +9,6 @@
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
 #include "base/xmalloc.h"
-#include "node/admission/destinations.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/requests/events.h"
 #include "node/core/state/output.h"
@@ -67,9 +66,6 @@ static bool restore(struct node *n, struct bytes stored, uint8_t *buffer)
             (void)node_publish_sources(n);
         } else if (gossip_kv_set(&n->gossip, writer_bytes(&key), writer_bytes(&value), NULL) != 0) {
             return false;
-        }
-        if (bytes_equal_text(writer_bytes(&key), NODE_DESTINATIONS_KEY)) {
-            node_restore_destinations(n, writer_bytes(&value));
         }
         add_name(n, writer_bytes(&key));
     }

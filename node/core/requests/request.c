@@ -1,6 +1,7 @@
 #include "node/core/requests/request.h"
 
 #include "node/api/request.h"
+#include "node/admission/destinations.h"
 #include "node/api/request_json.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
@@ -231,6 +232,7 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
         if (node_store_report(n, client, r, &err) != 0) {
             node_answer_error(n, client, call, 1, &err);
         } else {
+            node_destinations_read_report(n, r);
             node_answer_report(n, client, call, 0, report_ended_sources(n, r->key));
         }
         return;

@@ -248,35 +248,48 @@ struct node_programs {
     size_t stages_count;
 };
 
-/* Nodes gossip these numbers. Each state from NODE_LEASE_HELD on keeps other sinks waiting. */
-enum node_lease_state {
-    NODE_LEASE_RELEASED = 0,
-    NODE_LEASE_HELD = 1, /* No worker is running, but a worker has run recently. */
-    NODE_LEASE_RUNNING = 2, /* A worker is running, whether or not it is attached. */
-    NODE_LEASE_REPORTING = 3, /* A running worker also knows the backlog. */
+/* The state of a stage's PostgreSQL workers. Nodes gossip these numbers. */
+enum node_workers {
+    NODE_WORKERS_NONE = 0,
+    NODE_WORKERS_AWAY = 1, /* No worker is running, but the stage still belongs to their tables. */
+    NODE_WORKERS_RUNNING = 2, /* A worker is running, whether or not it is attached. */
+    NODE_WORKERS_REPORTING = 3, /* A running worker also knows the backlog. */
 };
 
 /* The right of some tables to all records of a stage (node/admission/destinations.h). */
-struct node_lease {
+struct stage_claim {
+    uint64_t generation; /* The number of releases and replacements so far. */
+    bool is_held;
     uint64_t tables; /* The id of the tables, or 0 if no worker has stated it. */
-    uint64_t epoch; /* The latest epoch when the lease began. */
-    enum node_lease_state state;
+    uint64_t location; /* A hash of their host, port, database and schema, or 0 if it is unknown. */
+    uint64_t epoch; /* The latest epoch when the claim began. */
+};
+
+/* Whether this node's workers have left records in their tables. */
+enum node_remains {
+    NODE_REMAINS_UNKNOWN, /* The latest worker ran on another node. */
+    NODE_REMAINS_POSSIBLE,
+    NODE_REMAINS_NONE, /* The latest worker has stopped normally, and reported no records. */
 };
 
 struct node_destination {
     char stage[SHUFFLE_STAGE_MAX + 1];
-    struct node_lease lease;
-    /* When this node stops holding the lease. It is 0 if the node has seen no worker since the
-     * stage was forgotten. */
-    uint64_t until_ms;
-    /* The lease was read from disk. It may be outdated, so it binds no other node. */
-    bool is_restored;
+    struct stage_claim claim;
+    /* The next claim, which takes effect at its epoch. Its generation is 0 if there is none. */
+    struct stage_claim planned;
+    bool has_workers; /* A worker of the claimed tables runs on some node. */
+    bool expects_workers; /* node_find_destination returns this destination. */
+    uint64_t seen_ms; /* When a worker was last seen on any node. */
+    enum node_remains remains;
+    uint64_t remains_until_ms; /* A worker that runs elsewhere after this time is more recent. */
 };
 
 struct node_destinations {
     struct node_destination *items;
     size_t count;
     uint64_t check_ms;
+    uint64_t due_ms; /* When a change needs the next check, or 0. */
+    uint64_t error_logged_ms;
     bool has_changed; /* A waiting sink may now be admitted. */
 };
 

@@ -39,8 +39,9 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     json_add_flag(object, "partitions", true);
     /* This tells the client that the request `status` accepts reports. */
     json_add_flag(object, "reports", true);
-    /* This tells the client that ATTACH accepts a destination. */
+    /* This tells the client that ATTACH accepts a destination, and its location. */
     json_add_flag(object, "destinations", true);
+    json_add_flag(object, "locations", true);
     return json_finish(object);
 }
 

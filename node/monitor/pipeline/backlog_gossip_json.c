@@ -247,7 +247,9 @@ static void add_absent_workers(const struct node *n, struct stage_reasons *fault
             .text = "the stage is read by PostgreSQL workers, and weft stages shows their state"};
 
     for (size_t i = 0; i < n->destinations.count; i++) {
-        stage_reasons_add(faults, bytes_text(n->destinations.items[i].stage), &why);
+        if (n->destinations.items[i].expects_workers) {
+            stage_reasons_add(faults, bytes_text(n->destinations.items[i].stage), &why);
+        }
     }
 }
 
@@ -346,7 +348,6 @@ static void forget_locally(struct node *n, struct bytes stage, uint64_t partitio
     memcpy(order->stage, stage.data, stage.size);
     if (partition == ROW_UNKNOWN) {
         node_log(n, NODE_NOTICE, "stage %s was forgotten on request", order->stage);
-        node_forget_destination(n, stage);
     } else {
         node_log(n, NODE_NOTICE, "partition %" PRIu64 " of stage %s was forgotten on request",
                 partition, order->stage);
@@ -374,7 +375,8 @@ void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition)
     }
 }
 
-void node_backlog_read_entry(struct node *n, const struct kv_entry *entry)
+void node_backlog_read_entry(
+        struct node *n, const struct gossip_member *m, const struct kv_entry *entry)
 {
     uint64_t partition = ROW_UNKNOWN;
     struct bytes rest;
@@ -393,5 +395,10 @@ void node_backlog_read_entry(struct node *n, const struct kv_entry *entry)
     }
     if (shuffle_wire_is_stage(stage)) {
         forget_locally(n, stage, partition);
+    }
+    /* A node of release 0.6 cannot raise the generation itself. The entries of a member that is not
+     * live yet may be old. */
+    if (partition == ROW_UNKNOWN && gossip_member_is_live(m) && !node_member_knows_claims(m)) {
+        node_forget_destination(n, stage);
     }
 }

@@ -186,7 +186,7 @@ void pipeline_complete(struct pipeline_view *view, const struct node *n)
 
         stage->has_database |= d != NULL;
         if (stage->has_database) {
-            pipeline_view_add_database(stage, d != NULL ? d->lease.tables : 0);
+            pipeline_view_add_database(stage, d != NULL ? d->claim.tables : 0);
         }
         if (stage->nodes_count > 0) {
             qsort(stage->nodes, stage->nodes_count, sizeof(stage->nodes[0]), sort_compare_id);

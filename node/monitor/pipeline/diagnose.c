@@ -473,6 +473,11 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
             stage->total.sources + stage->total.sinks > 0) {
         describe_slow_disks(result, n, stage);
     }
+    if (stage->kept_out_node != 0) {
+        say_node(result, n, result->cause[0] == '\0' ? "a sink on " : "; a sink on ",
+                stage->kept_out_node);
+        say(result, " " PIPELINE_KEPT_OUT);
+    }
     if (has_failed_records) {
         describe_failed_records(result, n, stage);
     }

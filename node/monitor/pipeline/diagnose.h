@@ -23,6 +23,8 @@
 #include "node/core/state/state.h"
 #include "node/monitor/pipeline/view.h"
 
+#define PIPELINE_KEPT_OUT "is kept out, because the stage belongs to other tables in PostgreSQL"
+
 enum {
     PIPELINE_BEHIND_MS = 10000,
 };

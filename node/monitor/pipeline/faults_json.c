@@ -216,10 +216,21 @@ static void add_wait(struct listing *l, uint64_t node)
 
     if (pipeline_presence_of(l->n, l->view, node) != PIPELINE_ANSWERED) {
         remedy = "That node is down or does not answer. Start it, or repair its network.";
-    } else if (l->stage->total.sinks == 0) {
+    } else if (l->stage->total.sinks == 0 && l->stage->kept_out_node == 0) {
         remedy = "Check that a worker or another sink of the stage is running.";
     }
     add(l, node, remedy, "%s", wait->text);
+}
+
+static void add_kept_out(struct listing *l)
+{
+    char remedy[PIPELINE_CAUSE_BYTES];
+
+    (void)snprintf(remedy, sizeof(remedy),
+            "Stop that sink. To give it the stage instead, stop the workers of those tables, and "
+            "run: weft forget stage %s",
+            l->stage->name);
+    add(l, l->stage->kept_out_node, remedy, "a sink " PIPELINE_KEPT_OUT);
 }
 
 static void add_failed_records(struct listing *l)
@@ -269,6 +280,9 @@ void pipeline_faults_add(struct json_object *faults, const struct node *n,
 {
     struct listing l = {.faults = faults, .n = n, .view = view, .stage = stage};
 
+    if (stage->kept_out_node != 0) {
+        add_kept_out(&l);
+    }
     if (diagnosis->fault == FAULT_WAIT) {
         add_wait(&l, diagnosis->node);
     }

@@ -79,6 +79,18 @@ static bool copy_rows(struct json_object *to, struct json_object *from, bool fau
     return has_all;
 }
 
+/* Appends the stage of each sink that is kept out. Such a sink is unknown to the streams. */
+static void add_kept_out(struct json_object *names, const struct node *n, size_t *room)
+{
+    for (uint32_t i = 0; i < n->local.clients_count; i++) {
+        const struct local_program *program = &n->local.clients[i].program;
+
+        if (program->is_kept_out) {
+            (void)rows_append(names, json_object_new_string(program->stage), room);
+        }
+    }
+}
+
 char *pipeline_summary_write(const struct node *n, size_t bytes_max)
 {
     struct json_object *all = json_object_new_object();
@@ -101,6 +113,7 @@ char *pipeline_summary_write(const struct node *n, size_t bytes_max)
     has_all = copy_rows(stages, all_stages, true, &room);
     has_all &= copy_rows(programs, json_field(all, "programs"), true, &room);
     has_all &= copy_rows(sources, all_sources, true, &room);
+    add_kept_out(json_add_array(summary, "kept_out"), n, &room);
     has_all &= copy_rows(stages, all_stages, false, &room);
     has_all &= copy_rows(programs, json_field(all, "programs"), false, &room);
     has_all &= copy_rows(sources, all_sources, false, &room);
@@ -277,6 +290,18 @@ static void read_sources(struct pipeline_view *view, struct json_object *rows)
     }
 }
 
+static void read_kept_out(struct pipeline_view *view, uint64_t node, struct json_object *names)
+{
+    for (size_t i = 0; i < json_count(names); i++) {
+        struct pipeline_stage *stage = pipeline_view_stage(view, json_string(json_item(names, i)));
+
+        if (stage != NULL) {
+            stage->is_exactly_once = true;
+            stage->kept_out_node = node;
+        }
+    }
+}
+
 bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct bytes text)
 {
     struct json_object *summary = json_parse(text);
@@ -293,6 +318,7 @@ bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct byt
         read_stage(view, identity, json_item(stages, i), &allowance);
     }
     read_sources(view, is_valid ? json_field(summary, "source_rows") : NULL);
+    read_kept_out(view, node, is_valid ? json_field(summary, "kept_out") : NULL);
     view->is_truncated |= is_valid && json_flag(summary, "is_truncated");
     json_close(summary);
     return is_valid;

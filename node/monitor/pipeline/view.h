@@ -85,6 +85,7 @@ struct pipeline_stage {
     bool has_unknown_backlog;
     bool has_database; /* A worker of the stage keeps its batches in a database. */
     bool has_database_worker; /* Such a worker is running. */
+    uint64_t kept_out_node; /* A node whose sink waits because of the stage's destination, or 0. */
     uint64_t slow_sink_node; /* A node whose sink is slow to write to disk, or 0. */
     struct pipeline_wait wait; /* The longest wait. */
     struct pipeline_node *nodes;

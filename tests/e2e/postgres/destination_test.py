@@ -3,10 +3,12 @@ tests/sim/node/destinations_test.c cover several nodes and the times."""
 
 import os
 import pathlib
+import signal
+import subprocess
 
-from support.machine import needs
-from support.postgres_workers import PROLOGUE, SharedPostgresTest, Worker
-from support.released import FIFTH, released_python
+from support.machine import needs, program
+from support.postgres_workers import PROLOGUE, PostgresTest, SharedPostgresTest, Worker
+from support.released import FIFTH, SIXTH, released_python, released_weft
 
 LINES = [str(number) for number in range(100)]
 READER = """
@@ -58,3 +60,93 @@ class Destination(SharedPostgresTest):
                      self.postgres.url(), library=released_python(FIFTH, self.path("released")))
         self.addCleanup(old.kill)
         self.expect_sinks(2)
+
+    def test_recreated_tables_replace_those_of_a_killed_worker(self):
+        first = self.worker()
+        self.expect_sinks(1)
+        first.kill()
+        self.postgres.query(f"DROP TABLE {', '.join(self.tables())} CASCADE")
+        self.worker()
+        self.send(LINES)
+        self.expect_lines(LINES)
+
+    def tables(self):
+        return [name for (name,) in self.postgres.query(
+            "SELECT tablename FROM pg_tables WHERE tablename LIKE 'weft%'")]
+
+    def test_generated_migration_cannot_drop_the_tables(self):
+        self.worker()
+        self.expect_sinks(1)
+        self.workers[0].kill()
+        with self.assertRaisesRegex(Exception, "exclude_them_from_migrations"):
+            self.postgres.query("".join(f"DROP TABLE {name};" for name in self.tables()))
+        self.assertIn("weft_batches", self.tables())
+
+    @needs("releases")
+    def test_dump_of_release_0_6_is_restored_over_upgraded_tables(self):
+        old = self.worker("function = lambda batch, db: 1 / 0",
+                          library=released_python(SIXTH, self.path("released")))
+        self.send(["dumped"])
+        old.wait()
+        dump, url = self.path("dump"), self.postgres.url()
+        subprocess.run([program("pg_dump"), "-Fc", "-f", dump, url], check=True)
+        new = self.worker()
+        self.send(["later"])
+        self.expect_lines(["dumped", "later"])
+        new.kill()
+        subprocess.run([program("pg_restore"), "--clean", "-d", url, dump], check=True)
+        self.worker()
+        self.send(["restored"])
+        self.expect_lines(["dumped", "restored"])
+
+
+class DestinationWithoutWorkers(PostgresTest):
+    nodes_count = 2
+
+    def expect_kept_out(self, node):
+        log = pathlib.Path(self.path("stray.log"))
+        with log.open("wb") as file:
+            stray = self.spawn(node, "recv", "lines", stderr=file)
+        self.wait_until("the sink is kept out", lambda: "weft forget stage" in log.read_text())
+        return stray
+
+    def restart(self, node, executable):
+        node.stop()
+        node.weft, node.seeds = executable, self.cluster.seeds()
+        node.start()
+        self.assertEqual(node.run("members", "--wait", "2").returncode, 0)
+
+    def test_unused_stage_is_released(self):
+        worker = self.worker()
+        self.send(LINES, node=self.nodes[1])
+        self.expect_lines(LINES)
+        worker.signal(signal.SIGTERM)
+        self.wait_until("the release is logged", lambda: "no longer belongs" in self.nodes[1].log())
+        self.spawn(self.nodes[1], "recv", "lines", "--commit-to", self.path("out"))
+        self.send(LINES)
+
+    def test_setting_restores_the_expiry(self):
+        self.start_node(3, **{"shuffle.destination_timeout": "10s"})
+        worker = self.worker()
+        self.send(LINES)
+        self.expect_kept_out(self.nodes[0])
+        worker.kill()
+        self.wait_until("the stage expires", lambda: "no longer belongs" in self.nodes[0].log())
+
+    @needs("releases")
+    def test_upgrade_and_rollback_keep_the_destination(self):
+        current, released = self.nodes[0].weft, released_weft(SIXTH)
+        for node in self.nodes:
+            self.restart(node, released)
+        worker = self.worker(library=released_python(SIXTH, self.path("released")))
+        self.send(LINES)
+        self.expect_kept_out(self.nodes[1]).kill()
+        worker.kill()
+        for executable in (current, released):
+            for node in self.nodes:
+                self.restart(node, executable)
+                self.expect_kept_out(node).kill()
+        self.restart(self.nodes[0], current)
+        self.expect_kept_out(self.nodes[0])
+        self.assertEqual(self.nodes[1].run("forget", "stage", "lines").returncode, 0)
+        self.wait_until("the release is logged", lambda: "no longer belongs" in self.nodes[0].log())

@@ -1,7 +1,6 @@
 /* A stage with PostgreSQL workers admits only workers of the same tables. */
 #include "tests/sim/node/requests.h"
 
-#include "node/admission/destinations.h"
 #include "shuffle/stream/report.h"
 
 #define REPORT(fields)                                                                             \
@@ -9,6 +8,7 @@
 
 enum {
     SETTLE_MS = 3000,
+    LONG_MS = 20 * 60000, /* Gossip removes a dead node within this time. */
 };
 
 static size_t start(struct world *w, struct world_sink_options options)
@@ -91,24 +91,21 @@ TEST(destination_leaves_a_stage_with_partitions_alone)
     story_end(w);
 }
 
-TEST(destination_holds_while_a_worker_is_detached_and_for_a_minute_after_its_node_is_lost)
+TEST(destination_holds_while_a_worker_is_detached_and_after_its_node_is_lost)
 {
     struct world *w = begin_with_disks(3, NULL);
 
     call(w, 1, REPORT("\"destination\":7,\"error\":\"down\",\"error_ms\":0"));
-    world_run(w, 2 * NODE_DESTINATION_HOLD_MS);
+    world_run(w, 120000);
     expect_waiting(w, start_worker(w, 3, 6));
     world_apply(w, 1, WORLD_LOSE);
     world_run(w, 20000);
     world_apply(w, 2, WORLD_KILL);
     world_restart(w, 2, false);
     start_worker(w, 2, 0);
-    world_run(w, NODE_DESTINATION_HOLD_MS - 20000 - SETTLE_MS);
+    world_run(w, LONG_MS);
     assert_int_equal(logged(2, "detaching a sink"), 0);
     assert_int_equal(count_sinks(w, 2) + count_sinks(w, 3), 0);
-    world_run(w, 30000);
-    assert_int_equal(count_sinks(w, 2), 0);
-    assert_int_equal(count_sinks(w, 3), 1);
     story_end(w);
 }
 
@@ -122,8 +119,9 @@ TEST(destination_survives_a_restart_of_the_only_node)
     world_run(w, SETTLE_MS);
     expect_waiting(w, start_worker(w, 1, 0));
     expect_answer(w, 1, "{\"cmd\":\"pipeline\"}", 0, "\"backlog\":null");
-    world_run(w, NODE_DESTINATION_HOLD_MS);
-    assert_int_equal(count_sinks(w, 1), 1);
+    world_run(w, LONG_MS);
+    assert_int_equal(count_sinks(w, 1), 0);
+    expect_answer(w, 1, "{\"cmd\":\"pipeline\"}", 0, "run: weft forget stage s");
     story_end(w);
 }
 
@@ -164,5 +162,112 @@ TEST(destination_without_an_id_admits_any_worker_but_no_other_sink)
     start_worker(w, 2, 7);
     assert_int_equal(count_sinks(w, 2), 1);
     expect_waiting(w, start_worker(w, 1, 6));
+    story_end(w);
+}
+
+static void stop_normally(struct world *w, uint64_t node, size_t worker)
+{
+    world_kill_program(w, worker);
+    world_run(w, 100);
+    call(w, node, REPORT("\"destination\":7,\"batches\":0,\"is_final\":true"));
+    world_run(w, SETTLE_MS);
+}
+
+TEST(destination_is_released_when_its_last_worker_and_its_last_source_have_gone)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    size_t first = start_worker(w, 1, 7);
+    size_t second = start_worker(w, 2, 7);
+    size_t source =
+            world_source(w, &(struct world_source_options){.node = 3, .stage = "s", .sinks = 9});
+
+    stop_normally(w, 1, first);
+    stop_normally(w, 2, second);
+    assert_int_equal(logged(1, "no longer belongs"), 0);
+    world_kill_program(w, source);
+    world_run(w, SETTLE_MS);
+    assert_int_equal(logged(1, "no longer belongs to its PostgreSQL tables (generation 1)"), 1);
+    start_worker(w, 3, 0);
+    assert_int_equal(count_sinks(w, 3), 1);
+    story_end(w);
+}
+
+TEST(destination_is_kept_for_a_waiting_sink_even_if_its_node_restarts)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    size_t worker = start_worker(w, 1, 7);
+
+    start_worker(w, 2, 0);
+    stop_normally(w, 1, worker);
+    world_apply(w, 2, WORLD_KILL);
+    world_restart(w, 2, true);
+    world_run(w, LONG_MS);
+    expect_waiting(w, start_worker(w, 2, 0));
+    story_end(w);
+}
+
+TEST(destination_is_kept_if_a_worker_has_left_records)
+{
+    struct world *w = begin_with_disks(1, NULL);
+
+    world_kill_program(w, start_worker(w, 1, 7));
+    world_run(w, 100);
+    call(w, 1, REPORT("\"destination\":7,\"batches\":1,\"is_final\":true"));
+    world_run(w, LONG_MS);
+    expect_waiting(w, start_worker(w, 1, 0));
+    story_end(w);
+}
+
+static size_t start_at(struct world *w, uint64_t node, uint64_t tables, uint64_t location)
+{
+    return start(
+            w, (struct world_sink_options){
+                       .node = node, .commits = true, .destination = tables, .location = location});
+}
+
+TEST(destination_is_replaced_at_its_location_once_its_workers_have_gone)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    size_t worker = start_at(w, 1, 7, 100);
+
+    expect_waiting(w, start_at(w, 2, 8, 100));
+    expect_waiting(w, start_at(w, 3, 6, 101));
+    world_kill_program(w, worker);
+    world_run(w, SETTLE_MS);
+    assert_int_equal(count_sinks(w, 2), 1);
+    assert_int_equal(count_sinks(w, 3), 0);
+    assert_int_equal(logged(3, "now belongs to new PostgreSQL tables (generation 1)"), 1);
+    story_end(w);
+}
+
+TEST(destination_is_not_changed_by_a_node_that_is_cut_off)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    size_t worker = start_at(w, 1, 7, 100);
+
+    world_apply(w, 2, WORLD_LOSE);
+    world_apply(w, 3, WORLD_LOSE);
+    stop_normally(w, 1, worker);
+    start_at(w, 1, 8, 100);
+    world_run(w, LONG_MS);
+    assert_int_equal(logged(1, "PostgreSQL tables (generation"), 0);
+    assert_int_equal(count_sinks(w, 1), 0);
+    story_end(w);
+}
+
+TEST(destination_stays_moved_when_a_node_returns_with_a_former_worker)
+{
+    struct world *w = begin_with_disks(3, NULL);
+
+    start_worker(w, 2, 6);
+    world_apply(w, 2, WORLD_KILL);
+    world_run(w, 20000);
+    forget(w, 0, "\"s\"");
+    world_kill_program(w, start_worker(w, 1, 7));
+    world_restart(w, 2, true);
+    world_run(w, SETTLE_MS);
+    expect_waiting(w, start_worker(w, 2, 6));
+    start_worker(w, 3, 7);
+    assert_int_equal(count_sinks(w, 3), 1);
     story_end(w);
 }

@@ -637,11 +637,11 @@ class SinkStream(Stream):
                  workers: int = 1, is_shared: bool = False, ended: int = 0,
                  partition: Optional[tuple[int, int]] = None,
                  on_claim: Optional[Callable[[int], None]] = None, interval_ms: int = 0,
-                 destination: Optional[int] = None) -> None:
+                 destination: Optional[str] = None) -> None:
         """With `is_shared`, several programs of a node may each have a committing sink. `ended` is
         then the number of sources that had ended when this sink last detached, and
         `interval_ms` is the commit interval that the sink wants, or 0 for the node's default.
-        Only a PostgreSQL worker has a `destination`, which is the id of its tables or 0.
+        Only a PostgreSQL worker has a `destination`, which identifies its tables or is empty.
 
         A sink with a `partition` calls `on_claim` before its first record, with the last epoch that
         committed records to the partition."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import importlib.resources
 import logging
 import math
@@ -43,7 +44,10 @@ _WRONG_PASSWORD = ("authentication failed", "no password supplied")
 # A copy that was made with pg_dump or from a template has the same id, but other OIDs.
 _IDENTIFY = """
     SELECT max(version), hashtextextended(min(to_jsonb(f) ->> 'id') || min(tableoid) || ' ' ||
-        (SELECT oid FROM pg_database WHERE datname = current_database()), 0) FROM weft_format f"""
+        (SELECT oid FROM pg_database WHERE datname = current_database()), 0),
+        (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'weft_format'::regclass),
+        to_regclass('weft_upgrade') IS NOT NULL FROM weft_format f"""
+_IS_CURRENT = "SELECT EXISTS (SELECT FROM weft_upgrade WHERE batches = 'weft_batches'::regclass)"
 # libpq would take a password with an unescaped "@" or "/" for a part of the name of the host or
 # the database, which appear in messages and reports.
 _AMBIGUOUS_URL = re.compile(r"postgres(ql)?://[^@/]*[@/][^?]*@")
@@ -108,6 +112,8 @@ class Database:
         self._password = self._parameters.get("password", "")
         self._may_alter = may_alter
         self.tables_id = 0  # This is 0 until the worker has connected to upgraded tables.
+        self.location = 0  # A hash of the tables' host, port, database and schema.
+        self.is_current = False  # This release's script has created or upgraded the tables.
         self.upgrade_at = 0.0  # When a new connection next tries to upgrade the tables.
         self._upgrade_error = ""
         self._password_deadline = math.inf
@@ -197,13 +203,18 @@ class Database:
                             f", but Weft needs version {SERVER_VERSION_MIN // 10000} or later")
         if fetch(connection, "SELECT to_regclass('weft_format')::text")[0] is None:
             self._create_tables(connection)
-        version, tables_id = fetch(connection, _IDENTIFY)
+        self._identify_tables(connection)
+        if not self.is_current and self._may_alter and time.monotonic() >= self.upgrade_at:
+            self._upgrade_tables(connection)
+            self._identify_tables(connection)
+
+    def _identify_tables(self, connection: Connection) -> None:
+        version, tables_id, schema, has_marker = fetch(connection, _IDENTIFY)
         if version != FORMAT:
             raise WeftError(f"Weft's tables in {self.name} have format {version}, but this library "
                             f"supports only format {FORMAT}; upgrade the library")
-        if tables_id is None and self._may_alter and time.monotonic() >= self.upgrade_at:
-            self._upgrade_tables(connection)
-            _, tables_id = fetch(connection, _IDENTIFY)
+        self.is_current = has_marker and fetch(connection, _IS_CURRENT)[0]
+        self.location = _location_of(connection.info, schema)
         self.tables_id = 0 if tables_id is None else tables_id % (1 << 52) or 1
 
     def _upgrade_tables(self, connection: Connection) -> None:
@@ -231,6 +242,13 @@ class Database:
             raise WeftError(f"cannot create Weft's tables in {self.name}: {self.describe(error)}; "
                             "have an administrator run the SQL that `python3 -m weft.postgres` "
                             "prints, and grant this user access to the tables") from error
+
+
+def _location_of(info: psycopg.ConnectionInfo, schema: str) -> int:
+    """A loopback address or a Unix socket leads to a different server on each machine."""
+    is_local = info.host.startswith(("/", "@", "127.")) or info.host in ("localhost", "::1")
+    parts = socket.gethostname() if is_local else "", info.host, info.port, info.dbname, schema
+    return int.from_bytes(hashlib.sha256(ascii(parts).encode()).digest()[:8], "big")
 
 
 def _is_rejected(error: psycopg.OperationalError) -> bool:

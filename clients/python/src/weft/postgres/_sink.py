@@ -38,7 +38,7 @@ class InboxSink(CommittingSink):
         self._next_epoch = 0  # The epoch after the latest commit that this attachment has seen.
         self._undecided = (0, 0.0)  # The first undecided epoch, and since when rows have waited.
         self._has_hard_error = False
-        self._node_knows_destinations = False
+        self._destination = ""
 
     def _describe(self, error: BaseException) -> str:
         return _failed.describe_fatal(self._storage.session.database, error)
@@ -99,13 +99,19 @@ class InboxSink(CommittingSink):
         if answer["decided"] == "0":
             self._outcome(1, 0)  # This makes the node fetch the epochs, or the cluster decide one.
             raise NotReady("waiting for the node to learn the latest epoch")
-        self._node_knows_destinations = bool(answer.get("destinations"))
+        self._destination = self._destination_for(answer)
         self._expected_history = _history_of(answer)
         return answer
 
+    def _destination_for(self, answer: dict[str, Any]) -> str:
+        """Returns as much about the tables as the node understands."""
+        database = self._storage.session.database
+        if not database.tables_id or not answer.get("destinations"):
+            return ""
+        return f"{f'{database.location}/' if answer.get('locations') else ''}{database.tables_id}"
+
     def _new_stream(self, **options: Any) -> EncodedSinkStream:
-        destination = self._storage.destination if self._node_knows_destinations else 0
-        return super()._new_stream(destination=destination, **options)
+        return super()._new_stream(destination=self._destination, **options)
 
     def _ask(self, epoch: int, checkpoint: int, seconds: float) -> dict[str, Any]:
         answer = super()._ask(epoch, checkpoint, seconds)

@@ -232,7 +232,7 @@ class Worker:
     def _process_next(self, last_epoch: float) -> str:
         """Makes one call if it can. Returns its result, or else the state of weft_lock_batch."""
         inbox, latest = self._inbox, self._inbox.latest[1]
-        if not self._database.is_upgraded and time.monotonic() >= self._database.upgrade_at:
+        if not self._database.is_current and time.monotonic() >= self._database.upgrade_at:
             self._session.close()
         state, epoch = self._calls.lock()
         if state == "stopped":

@@ -85,6 +85,18 @@ EXCEPTION WHEN feature_not_supported THEN
     -- The server was built without lz4, and uses its default compression.
 END $$;
 
+-- Records which table this script has upgraded. Restoring a dump of an earlier release replaces
+-- that table, so the next worker runs the script again.
+CREATE TABLE IF NOT EXISTS weft_upgrade (batches regclass PRIMARY KEY);
+GRANT SELECT ON weft_upgrade TO PUBLIC;
+DELETE FROM weft_upgrade;
+INSERT INTO weft_upgrade VALUES ('weft_batches');
+
+-- A generated migration drops every table that has no model. This view makes it fail, and appears
+-- in the error. It depends on no table that pg_restore --clean drops for a dump of release 0.6.
+CREATE OR REPLACE VIEW weft_tables_hold_records_so_exclude_them_from_migrations AS
+    SELECT count(*) FROM weft_upgrade;
+
 -- Storing -----------------------------------------------------------------------------------------
 
 -- Returns the lower bound of all searches for batches.

@@ -1,0 +1,263 @@
+#include "node/admission/destination_entries.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/state/output.h"
+#include "node/monitor/programs/sink_reports.h"
+
+#define CLAIM_PREFIX "weft:tables:"
+#define WORKERS_PREFIX "weft:destination:"
+#define NEEDS_PREFIX "weft:needs:"
+#define CAPABILITY_KEY "weft:needs"
+
+enum {
+    KEY_BYTES = sizeof(WORKERS_PREFIX) + SHUFFLE_STAGE_MAX,
+    VALUE_BYTES = 5 * sizeof("18446744073709551615"),
+    LIST_BYTES = 4096, /* The destinations that do not fit are left out of the list. */
+};
+
+/* --- keys --- */
+
+static const char *key_of(const char *prefix, struct bytes stage, char key[static KEY_BYTES])
+{
+    (void)snprintf(key, KEY_BYTES, "%s%.*s", prefix, (int)stage.size, (const char *)stage.data);
+    return key;
+}
+
+static struct bytes value_of(const struct gossip_member *m, const char *prefix, struct bytes stage)
+{
+    char key[KEY_BYTES];
+
+    return node_member_value(m, key_of(prefix, stage, key));
+}
+
+struct bytes node_destination_stage_of(struct bytes key)
+{
+    static const char *const prefixes[] = {CLAIM_PREFIX, WORKERS_PREFIX, NEEDS_PREFIX};
+
+    for (size_t i = 0; i < COUNT_OF(prefixes); i++) {
+        if (bytes_starts_with(key, bytes_text(prefixes[i]))) {
+            return bytes_skip(key, strlen(prefixes[i]));
+        }
+    }
+    return bytes_of(NULL, 0);
+}
+
+bool node_destination_is_persistent(struct bytes key)
+{
+    return bytes_equal_text(key, NODE_DESTINATIONS_KEY) ||
+           bytes_starts_with(key, bytes_text(CLAIM_PREFIX));
+}
+
+bool node_member_knows_claims(const struct gossip_member *m)
+{
+    return node_member_value(m, CAPABILITY_KEY).size > 0;
+}
+
+/* --- reading --- */
+
+/* Decodes "TABLES EPOCH STATE" into a claim of generation 0. An invalid value claims nothing. */
+static enum node_workers decode_workers(struct bytes value, struct stage_claim *claim)
+{
+    uint64_t state;
+
+    *claim = (struct stage_claim){.is_held = false};
+    if (!bytes_to_u64(bytes_cut(&value, ' '), &claim->tables) ||
+            !bytes_to_u64(bytes_cut(&value, ' '), &claim->epoch) || !bytes_to_u64(value, &state) ||
+            state > NODE_WORKERS_REPORTING) {
+        *claim = (struct stage_claim){.is_held = false};
+        return NODE_WORKERS_NONE;
+    }
+    claim->is_held = state != NODE_WORKERS_NONE;
+    return (enum node_workers)state;
+}
+
+static struct stage_claim decode_claim(struct bytes value)
+{
+    struct stage_claim claim = {.is_held = false};
+    uint64_t generation;
+    uint64_t location;
+
+    if (bytes_to_u64(bytes_cut(&value, ' '), &generation) && generation <= INT64_MAX &&
+            bytes_to_u64(bytes_cut(&value, ' '), &location)) {
+        (void)decode_workers(value, &claim);
+        claim.generation = generation;
+        claim.location = location;
+    }
+    return claim;
+}
+
+/* Within one generation, nodes that have not heard of each other may have chosen different tables.
+ * They all prefer known tables, and then the older claim. */
+static struct stage_claim greater(struct stage_claim a, struct stage_claim b)
+{
+    const uint64_t ranks[][2] = {{a.generation, b.generation}, {a.is_held, b.is_held},
+            {a.tables != 0, b.tables != 0}, {b.epoch, a.epoch}, {b.tables, a.tables},
+            {a.location, b.location}};
+
+    for (size_t i = 0; i < COUNT_OF(ranks); i++) {
+        if (ranks[i][0] != ranks[i][1]) {
+            return ranks[i][0] > ranks[i][1] ? a : b;
+        }
+    }
+    return a;
+}
+
+static bool is_other_node(const struct node *n, const struct gossip_member *m)
+{
+    return !m->is_self && !gossip_member_is_superseded(&n->gossip.members, m);
+}
+
+static bool is_present(const struct gossip_member *m)
+{
+    return gossip_member_is_live(m) && !node_member_has_left(m);
+}
+
+/* A node of release 0.6 has no generations, but its running worker may take a released stage. */
+static struct stage_claim claim_of_released_node(
+        const struct gossip_member *m, struct bytes stage, const struct stage_claim *best)
+{
+    struct stage_claim claim;
+
+    if (decode_workers(value_of(m, WORKERS_PREFIX, stage), &claim) >= NODE_WORKERS_RUNNING &&
+            (!best->is_held || best->tables == 0)) {
+        claim.generation = best->generation;
+    }
+    return claim;
+}
+
+struct stage_claim node_merge_claims(
+        const struct node *n, struct bytes stage, struct stage_claim own)
+{
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (node_member_knows_claims(m)) {
+            own = greater(own, decode_claim(value_of(m, CLAIM_PREFIX, stage)));
+        }
+    }
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (is_other_node(n, m) && is_present(m) && !node_member_knows_claims(m)) {
+            own = greater(own, claim_of_released_node(m, stage, &own));
+        }
+    }
+    return own;
+}
+
+struct node_remote_use node_read_remote_use(const struct node *n, const struct node_destination *d)
+{
+    struct node_remote_use use = {.workers = NODE_WORKERS_NONE};
+    struct bytes stage = bytes_text(d->stage);
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+        bool is_needed = value_of(m, NEEDS_PREFIX, stage).size > 0;
+        struct stage_claim claim;
+        enum node_workers workers = decode_workers(value_of(m, WORKERS_PREFIX, stage), &claim);
+
+        if (!is_other_node(n, m)) {
+            continue;
+        }
+        if (!is_present(m)) {
+            use.was_in_use |= is_needed || workers >= NODE_WORKERS_RUNNING;
+            continue;
+        }
+        if (node_may_be_same_tables(claim.tables, d->claim.tables)) {
+            use.workers = MAX(use.workers, workers);
+        }
+        use.is_needed |= is_needed || (!node_member_knows_claims(m) &&
+                                              node_member_value(m, NODE_COMMITS_KEY).size > 0);
+    }
+    return use;
+}
+
+/* If the list names other tables than the claim does, release 0.6 has moved the stage after a
+ * rollback. That move counts as a replacement. */
+struct stage_claim node_stored_claim(const struct node *n, struct bytes stage, struct bytes listed)
+{
+    struct bytes stored = value_of(n->gossip.self, CLAIM_PREFIX, stage);
+    struct stage_claim claim = decode_claim(stored);
+    struct stage_claim former;
+
+    (void)decode_workers(listed, &former);
+    if (stored.size > 0 && (!former.is_held || (claim.is_held && claim.tables == former.tables))) {
+        return claim;
+    }
+    former.generation = claim.generation + (claim.is_held ? 1 : 0);
+    return former;
+}
+
+/* --- writing --- */
+
+/* Sets an entry, or deletes it if the value is empty. A persistent entry must respect the limits of
+ * a program's entries, because it is restored as one. */
+static void set_entry(struct node *n, const char *key, const char *value)
+{
+    struct error err;
+
+    if (bytes_equal_text(node_member_value(n->gossip.self, key), value)) {
+        return;
+    }
+    if (value[0] == '\0') {
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+    } else if (!node_destination_is_persistent(bytes_text(key))) {
+        node_publish(n, key, value);
+    } else if (gossip_kv_set(&n->gossip, bytes_text(key), bytes_text(value), &err) != 0 &&
+               node_may_log_again(n, &n->destinations.error_logged_ms)) {
+        node_log(n, NODE_ERROR, "cannot store %s: %s", key, err.text);
+    }
+}
+
+void node_publish_destination(
+        struct node *n, const struct node_destination *d, enum node_workers workers, bool is_needed)
+{
+    const struct stage_claim *claim = &d->claim;
+    struct bytes stage = bytes_text(d->stage);
+    char key[KEY_BYTES];
+    char value[VALUE_BYTES] = "";
+
+    set_entry(n, key_of(NEEDS_PREFIX, stage, key), claim->is_held && is_needed ? "1" : "");
+    set_entry(n, CAPABILITY_KEY, "1");
+    if (claim->is_held) {
+        (void)snprintf(value, sizeof(value), "%" PRIu64 " %" PRIu64 " %d", claim->tables,
+                claim->epoch, (int)MAX(workers, NODE_WORKERS_AWAY));
+    }
+    set_entry(n, key_of(WORKERS_PREFIX, stage, key), value);
+    (void)snprintf(value, sizeof(value), "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %d",
+            claim->generation, claim->location, claim->tables, claim->epoch, claim->is_held);
+    if (!bytes_equal_text(value_of(n->gossip.self, CLAIM_PREFIX, stage), value)) {
+        set_entry(n, key_of(CLAIM_PREFIX, stage, key), value);
+        node_list_destinations(n); /* Both entries must reach the disk in the same write. */
+    }
+}
+
+void node_withdraw_destination(struct node *n, const struct node_destination *d)
+{
+    char key[KEY_BYTES];
+
+    set_entry(n, key_of(CLAIM_PREFIX, bytes_text(d->stage), key), "");
+}
+
+void node_list_destinations(struct node *n)
+{
+    size_t size_max = MIN((size_t)LIST_BYTES, n->options.gossip.value_max_bytes);
+    char text[LIST_BYTES];
+    size_t size = 0;
+
+    for (size_t i = 0; i < n->destinations.count; i++) {
+        const struct node_destination *d = &n->destinations.items[i];
+        size_t added =
+                (size_t)snprintf(text + size, sizeof(text) - size, "%s %" PRIu64 " %" PRIu64 " %d,",
+                        d->stage, d->claim.tables, d->claim.epoch, d->claim.is_held);
+
+        size += d->expects_workers && size + added < size_max ? added : 0;
+    }
+    text[size] = '\0';
+    set_entry(n, NODE_DESTINATIONS_KEY, text);
+}
