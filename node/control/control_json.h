@@ -66,7 +66,7 @@ enum {
     CONTROL_LEAVING_MAX = 256,
 
     /* The maximum number of lists in one message. */
-    CONTROL_LISTS_MAX = 8,
+    CONTROL_LISTS_MAX = 9,
 };
 
 enum checkpoint_phase {

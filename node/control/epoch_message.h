@@ -103,6 +103,9 @@ struct epoch_state {
     const struct shuffle_name *names;
     size_t names_count;
     uint64_t removal_epoch;
+    /* The sources that have begun in a job and have not finished. */
+    const struct shuffle_name *unfinished;
+    size_t unfinished_count;
     /* The entries and the two epochs of struct commit_partition_table. */
     const struct shuffle_partition *partitions;
     size_t partitions_count;

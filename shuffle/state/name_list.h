@@ -20,6 +20,8 @@ struct shuffle_name {
     struct bytes position;
     /* The number of records before the position. It never exceeds `records`. */
     uint64_t position_at;
+    /* Used only in a table of unfinished sources (shuffle/state/unfinished.h). */
+    uint64_t began;
     /* In a request or an epoch: the name is to be removed from the table. */
     bool is_removed;
 };

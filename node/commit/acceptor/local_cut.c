@@ -10,6 +10,7 @@
 #include "node/commit/state/participants.h"
 #include "node/commit/state/stages.h"
 #include "node/control/compat.h"
+#include "shuffle/state/unfinished.h"
 
 enum {
     /* The interval at which a failing disk is reported to the leader. */
@@ -116,6 +117,7 @@ void commit_local_cut_list_names(
             shuffle_names_set(&c->local_cut.named_sources, &name);
         }
     }
+    shuffle_unfinished_trim_notes(&c->local_cut.named_sources, CONTROL_NAMES_MAX);
 }
 
 void commit_local_cut_send_written(struct commit *c)

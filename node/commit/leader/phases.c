@@ -17,6 +17,7 @@
 #include "node/commit/state/participants.h"
 #include "node/commit/state/state.h"
 #include "node/control/compat.h"
+#include "shuffle/state/unfinished.h"
 
 enum {
     ROUND_RANDOM_BITS = 24,
@@ -248,6 +249,7 @@ static bool add_names_to_value(struct commit *c)
     if (c->lead.named_sources.count == 0) {
         return true;
     }
+    shuffle_unfinished_trim_notes(&c->lead.named_sources, CONTROL_NAMES_MAX);
     next = c->lead.value.decoded;
     next.names = c->lead.named_sources.items;
     next.names_count = c->lead.named_sources.count;

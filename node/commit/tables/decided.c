@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
+#include "shuffle/state/unfinished.h"
 
 /* --- placements --- */
 
@@ -132,6 +133,9 @@ static void remove_name(struct commit_decided *d, struct commit_changes *changes
         const struct shuffle_name *known, enum commit_removal removal)
 {
     if (known != NULL) {
+        if (known->ended != 0) {
+            shuffle_unfinished_remove(&d->unfinished, known);
+        }
         report_name(changes, (struct commit_name_change){.before = known, .removal = removal});
         shuffle_names_remove(&d->named_sources, (size_t)(known - d->named_sources.items));
     }
@@ -178,15 +182,28 @@ static void set_name(
     if (known != NULL && name->records > known->records) {
         commit_partition_table_note_passed(&d->partitions, name);
     }
+    if (next.ended != 0) {
+        shuffle_unfinished_remove(&d->unfinished, name);
+    }
     shuffle_names_set(&d->named_sources, &next);
 }
 
 static void apply_names(
         struct commit_decided *d, struct commit_changes *changes, const struct epoch_value *value)
 {
+    /* Notes come first, because they refer to the holders of names before this epoch. */
+    for (size_t i = 0; i < value->names_count; i++) {
+        if (shuffle_unfinished_is_note(&value->names[i])) {
+            shuffle_unfinished_apply(
+                    &d->unfinished, &d->named_sources, &value->names[i], value->epoch);
+        }
+    }
     for (size_t i = 0; i < value->names_count; i++) {
         const struct shuffle_name *name = &value->names[i];
 
+        if (shuffle_unfinished_is_note(name)) {
+            continue;
+        }
         if (name->is_removed) {
             remove_name(d, changes, find_name(d, name),
                     name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED : COMMIT_FORGOTTEN);
@@ -223,6 +240,22 @@ static void load_names(struct commit_decided *d, struct commit_changes *changes,
     d->named_sources = names;
     if (d->removal_epoch < state->removal_epoch) {
         d->removal_epoch = state->removal_epoch;
+    }
+}
+
+/* The state of a release before 0.7 lacks this table, so the entries of names that are still
+ * unfinished are kept. */
+static void load_unfinished(struct commit_decided *d, const struct epoch_state *state)
+{
+    for (size_t i = d->unfinished.count; i > 0; i--) {
+        const struct shuffle_name *name = find_name(d, &d->unfinished.items[i - 1]);
+
+        if (state->unfinished_count > 0 || name == NULL || name->ended != 0) {
+            shuffle_names_remove(&d->unfinished, i - 1);
+        }
+    }
+    for (size_t i = 0; i < state->unfinished_count; i++) {
+        shuffle_unfinished_add(&d->unfinished, &state->unfinished[i]);
     }
 }
 
@@ -302,6 +335,7 @@ bool commit_decided_load(
             return false;
         }
         load_names(d, changes, state, head);
+        load_unfinished(d, state);
     }
     if (is_new || state->partitions_epoch > d->partitions.changed_epoch) {
         load_placements(d, state);
@@ -325,6 +359,8 @@ struct epoch_state commit_decided_export(
             .lagging = lists->lagging,
             .names = d->named_sources.items,
             .names_count = d->named_sources.count,
+            .unfinished = d->unfinished.items,
+            .unfinished_count = d->unfinished.count,
             .removal_epoch = d->removal_epoch};
 
     for (size_t i = 0; i < d->placements_count; i++) {
@@ -361,6 +397,7 @@ void commit_decided_close(struct commit_decided *d)
 {
     clear_placements(d);
     shuffle_names_clear(&d->named_sources);
+    shuffle_names_clear(&d->unfinished);
     commit_partition_table_clear(&d->partitions);
 }
 

@@ -1,5 +1,6 @@
 /* The table of source names at its limit: eviction, waiting, and `weft forget source`. */
 #include "tests/sim/commits/cluster.h"
+#include "shuffle/state/unfinished.h"
 
 enum {
     DONE_MS = 30000,
@@ -268,6 +269,13 @@ CLUSTER_TEST(largest_table_reaches_a_new_node)
                                                .ended = 2,
                                                .position = bytes_of(position, sizeof(position)),
                                                .position_at = UINT64_MAX});
+            shuffle_unfinished_add(&world_node(c->w, node)->commit.decided.unfinished,
+                    &(struct shuffle_name){.stage = bytes_text(name),
+                            .name = bytes_text(name),
+                            .node = UINT64_MAX,
+                            .generation = UINT64_MAX,
+                            .number = INT32_MAX,
+                            .began = UINT64_MAX});
         }
     }
     store_tables(c, 2);
