@@ -51,6 +51,7 @@ static struct shuffle_streams_options streams_of(const struct conf *conf)
     o.connect_timeout_ms = conf->shuffle.connect_timeout_ms;
     o.peer_timeout_ms = conf->shuffle.peer_timeout_ms;
     o.align_timeout_ms = conf->checkpoint.align_timeout_ms;
+    o.allows_partial_jobs = conf->checkpoint.partial_jobs == CONF_YES;
     return o;
 }
 

@@ -12,6 +12,7 @@
 #include "shuffle/cut/pace.h"
 #include "shuffle/cut/recovery.h"
 #include "shuffle/endpoint/claims.h"
+#include "shuffle/endpoint/job.h"
 #include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/sink.h"
@@ -261,6 +262,11 @@ bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuff
     }
     sink->commit.cut_records = sink->output.delivered_records;
     shuffle_claims_on_mark(st, sink, &st->commit->written_partitions);
+    /* Nodes that support commit intervals also tolerate notes. */
+    if (st->commit->can_skip_stages &&
+            (st->commit->supports_intervals || st->options.unfinished->count > 0)) {
+        shuffle_job_add_notes(st, sink, st->commit->cut.cut_id, &st->commit->named_sources);
+    }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         if (in->mark.cut_id == st->commit->cut.cut_id) {
             st->commit->stream_checksum -=
@@ -407,6 +413,7 @@ static void start_next_epoch(
         shuffle_recovery_install_placement(st, &placements[i]);
     }
     shuffle_cut_release_sources(st, &st->commit->cut);
+    shuffle_job_on_epoch(st);
 }
 
 void shuffle_streams_apply_commit_outcome(

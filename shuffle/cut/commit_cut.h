@@ -66,7 +66,8 @@ struct shuffle_commit {
     bool has_slow_sink;
     uint64_t checked_ms; /* when `blocked` was last rebuilt */
     uint64_t reported_ms; /* when `blocked` was last reported */
-    /* The names of local sources, each with its record count at the cut. */
+    /* The names of local sources, each with its record count at the cut, and the notes of local
+     * sinks (shuffle/state/unfinished.h). */
     struct shuffle_names named_sources;
     bool has_all_names; /* that list includes the sources without changes */
     uint64_t all_names_ms; /* when it next has to */

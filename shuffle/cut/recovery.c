@@ -9,6 +9,7 @@
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/demand.h"
 #include "shuffle/endpoint/claims.h"
+#include "shuffle/endpoint/job.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/sink.h"
@@ -180,6 +181,7 @@ static bool is_in_checksum(const struct shuffle_streams *st, const struct shuffl
 
 void shuffle_commit_on_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
 {
+    shuffle_job_on_source_lost(st, in);
     if (!is_in_checksum(st, in)) {
         shuffle_cut_remove_mark(in);
     }
@@ -346,6 +348,9 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         shuffle_sink_evict(st, sink, "was detached, because its placement has other partitions");
     } else if (is_placed) {
         shuffle_sink_set_placement(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
+        if (sink->stage->job_epoch == 0) {
+            sink->stage->job_epoch = sinks->epoch;
+        }
         remove_decided_marks(st, sink);
     } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
                shuffle_claims_of(sink) == NULL && shuffle_sink_is_fully_committed(sink)) {

@@ -10,6 +10,7 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/endpoint/claims.h"
+#include "shuffle/endpoint/job.h"
 #include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/workers.h"
@@ -25,8 +26,8 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    /* Delay before the client is told that sources are running without the sink. Usually a
-     * checkpoint gives the sink its share sooner. */
+    /* Delay before the client is told that sources are running without the sink, or that its job
+     * lacks a source. Usually a checkpoint or a reconnection ends the wait sooner. */
     LATE_NOTIFY_MS = 2000,
 };
 
@@ -90,6 +91,7 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
     if (sink->workers == NULL) {
         shuffle_workers_share(st, sink);
     }
+    sink->status.has_reported_loss = false;
     shuffle_workers_add(st, sink, client, attach);
     start_if_gathered(st, sink);
     shuffle_sink_repeat_reason(st, sink);
@@ -106,8 +108,10 @@ static void continue_run(
                    st->now_ms < stage->evicted_ms + SHUFFLE_REATTACH_MS;
 
     stage->evicted_ms = 0;
+    stage->job_epoch = is_same ? stage->job_epoch : 0;
     shuffle_sink_count_ended(sink, is_same ? MAX(stage->evicted_ended, reported) : reported);
-    if (is_same && !stage->had_running_source && shuffle_sink_has_enough_sources(sink)) {
+    if (is_same && !stage->had_running_source && shuffle_sink_has_enough_sources(sink) &&
+            !shuffle_job_may_have_running_source(st, stage)) {
         sink->may_lack_sources = false;
     }
 }
@@ -142,6 +146,8 @@ void shuffle_sink_attach(
     sink->may_lack_sources = commits;
     if (attach->role != SHUFFLE_ROLE_PARTITION) {
         continue_run(st, sink, attach->options.ended);
+    } else {
+        stage->job_epoch = 0;
     }
     shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
@@ -155,11 +161,29 @@ void shuffle_sink_attach(
     shuffle_sink_update(st, sink);
 }
 
+/* True once the sink has been waiting for LATE_NOTIFY_MS. */
+static bool has_waited_long(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->status.late_ms == 0) {
+        sink->status.late_ms = st->now_ms;
+    }
+    if (st->now_ms >= sink->status.late_ms + LATE_NOTIFY_MS) {
+        return true;
+    }
+    shuffle_streams_arm(st, sink->status.late_ms + LATE_NOTIFY_MS);
+    return false;
+}
+
 /* If the sink is waiting, fills in `why` and returns true. */
 static bool why_sink_waits(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
 {
     if (sink->mode->is_placed_by_epochs) {
+        if (!shuffle_job_why_waiting(st, sink, why)) {
+            sink->status.late_ms = 0;
+        } else if (has_waited_long(st, sink)) {
+            return true;
+        }
         return (!sink->status.had_source || shuffle_stage_is_long_stalled(st, sink->stage)) &&
                shuffle_stage_why_waiting(st, sink->stage, why);
     }
@@ -170,11 +194,7 @@ static bool why_sink_waits(
         sink->status.late_ms = 0;
         return false;
     }
-    if (sink->status.late_ms == 0) {
-        sink->status.late_ms = st->now_ms;
-    }
-    if (st->options.asks_for_placement && st->now_ms < sink->status.late_ms + LATE_NOTIFY_MS) {
-        shuffle_streams_arm(st, sink->status.late_ms + LATE_NOTIFY_MS);
+    if (st->options.asks_for_placement && !has_waited_long(st, sink)) {
         return false;
     }
     return shuffle_reason_set(why, SHUFFLE_WAIT_EARLIER_SOURCES, 0,
@@ -359,6 +379,8 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
     if (!shuffle_source_has_name(&in->source)) { /* a named source can be resumed */
         /* The run has failed, and must be able to end even if the cluster can no longer commit. */
         sink->may_lack_sources = false;
+        sink->status.has_reported_loss =
+                sink->workers == NULL || sink->workers->active_count == sink->workers->count;
         shuffle_notify_fail(
                 st, sink->program.client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
     }
@@ -454,7 +476,8 @@ void shuffle_sink_on_commit(
 
 bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
 {
-    bool is_enough = shuffle_sink_has_enough_sources(sink) && !sink->may_lack_sources;
+    bool is_enough = shuffle_sink_has_enough_sources(sink) && !sink->may_lack_sources &&
+                     !sink->job.awaits_name;
 
     return (is_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
 }
@@ -474,6 +497,7 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
             shuffle_sink_has_delivered_all(sink)) {
         sink->state = SHUFFLE_SINK_END_SENT;
         shuffle_claims_defer_unfinished(st, sink);
+        shuffle_job_report_failure(st, sink);
         shuffle_notify(st, sink->program.client, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.records_before = sink->output.delivered_records,
                         .flags = SHUFFLE_FLAG_DRAIN});
@@ -496,6 +520,7 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
     shuffle_shares_settle(st, sink);
     shuffle_sink_deliver(st, sink);
+    shuffle_job_review(st, sink);
     settle_streams(st, sink);
     end_run(st, sink);
     if (st->drain_at_ms != 0) {

@@ -84,8 +84,8 @@ bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink);
 void shuffle_sink_on_commit(
         const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes);
 
-/* True if the sink will receive no more records, because enough sources have ended or it was
- * removed from the placement, and no stream is open. */
+/* True if the sink will receive no more records, because enough sources have ended and its job
+ * awaits no other (job.h), or it was removed from the placement, and no stream is open. */
 bool shuffle_sink_is_run_over(const struct shuffle_sink *sink);
 
 struct shuffle_sink_id shuffle_sink_id(

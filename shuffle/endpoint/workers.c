@@ -306,7 +306,9 @@ static bool is_for_active(const struct shuffle_sink *sink, enum shuffle_tag tag,
     case SHUFFLE_TAG_MARK:
         return (mark->flags & SHUFFLE_FLAG_DRAIN) == 0;
     case SHUFFLE_TAG_FAIL:
-        return fail->code == SHUFFLE_FAIL_SOURCE_LOST;
+        /* The failure of a job goes to every worker that is sent the end of that job. */
+        return fail->code == SHUFFLE_FAIL_SOURCE_LOST &&
+               (sink->state != SHUFFLE_SINK_END_SENT || sink->workers->claims != NULL);
     default:
         return false;
     }

@@ -11,6 +11,7 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/state/actions.h"
 #include "shuffle/state/member_table.h"
+#include "shuffle/state/name_list.h"
 #include "shuffle/state/stage_reasons.h"
 #include "shuffle/state/partition_list.h"
 
@@ -37,6 +38,11 @@ struct shuffle_streams_options {
     uint32_t streams_max; /* the limit on incoming streams */
     bool can_commit; /* the node takes part in commits */
     bool asks_for_placement; /* sources ask the node for a placement instead of choosing one */
+    bool allows_partial_jobs; /* a job may succeed although one of its sources has not finished */
+    /* The decided tables of source names and of unfinished sources, which the node keeps current.
+     * Both must outlive the streams. */
+    const struct shuffle_names *names;
+    const struct shuffle_names *unfinished;
     struct block_pool *blocks; /* supplies the frames of sources; must outlive the streams */
     struct budget *budget; /* the node's shared budget; must outlive the streams */
     uint64_t seed;
@@ -60,6 +66,7 @@ struct shuffle_streams {
     struct prng prng;
     struct actions actions;
     struct shuffle_members members;
+    struct shuffle_names lost_sources; /* The sources that local jobs have lost; see job.h. */
 
     /* The only ways in which a lower layer calls a higher one. */
     const struct shuffle_mode *at_most_once;

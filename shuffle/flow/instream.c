@@ -134,7 +134,7 @@ static void settle(struct shuffle_instream *in)
         in->state = SHUFFLE_IN_DRAINED;
         in->expires_ms = UINT64_MAX;
         if (!in->sink->ended.counts_names || !shuffle_source_has_name(&in->source)) {
-            shuffle_sink_count_ended(in->sink, 1);
+            shuffle_sink_count_finished(in->sink);
         }
     }
 }

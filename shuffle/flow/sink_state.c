@@ -25,6 +25,12 @@ void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources)
     sink->ended.count += sources;
 }
 
+void shuffle_sink_count_finished(struct shuffle_sink *sink)
+{
+    sink->ended.count++;
+    sink->ended.finished_count++;
+}
+
 void shuffle_sink_count_names_since(struct shuffle_sink *sink, uint64_t epoch)
 {
     if (!sink->ended.counts_names || epoch < sink->ended.names_since) {

@@ -48,17 +48,27 @@ enum shuffle_sink_pace_state {
 struct shuffle_sink_status {
     bool is_waiting; /* the latest STATE frame gave a reason for waiting */
     bool had_source; /* the arrival of the first source has been reported */
+    bool has_reported_loss; /* all its programs have been told of a lost source */
     uint64_t next_ms; /* when the reason for waiting is repeated */
-    uint64_t late_ms; /* since when sources have been running without this sink, or 0 */
+    uint64_t late_ms; /* since when it has had a reason for waiting that may pass, or 0 */
 };
 
 /* The sources that have finished or failed. The run ends when `count` reaches the sink's `want`. */
 struct shuffle_sink_ended {
     uint64_t count;
+    uint64_t finished_count; /* The sources in `count` that finished in a stream to this sink. */
     /* True if the node counts the named sources, even those that had no stream to this sink. */
     bool counts_names;
     uint64_t named_count; /* the named sources in `count`; valid only if `counts_names` is set */
     uint64_t names_since; /* only named sources that ended after this epoch are counted */
+};
+
+/* The kinds of unfinished sources in the sink's job (shuffle/endpoint/job.h). All fields are false
+ * while the sink has an open stream. */
+struct shuffle_sink_job {
+    bool awaits_name;
+    bool has_forgotten_name;
+    bool lacks_unnamed_source;
 };
 
 /* The placement that the sink's streams must use. */
@@ -146,6 +156,9 @@ struct shuffle_sink {
     /* Written by sink_state.c. */
     struct shuffle_sink_ended ended;
 
+    /* Written by job.c. */
+    struct shuffle_sink_job job;
+
     /* Written by sink_placement.c. */
     struct shuffle_sink_placement placement;
 
@@ -196,7 +209,8 @@ static inline bool shuffle_sink_has_enough_sources(const struct shuffle_sink *si
 static inline bool shuffle_sink_awaits_commit(const struct shuffle_sink *sink)
 {
     return !shuffle_sink_is_fully_committed(sink) ||
-           (sink->may_lack_sources && shuffle_sink_has_enough_sources(sink));
+           (sink->may_lack_sources &&
+                   (shuffle_sink_has_enough_sources(sink) || sink->job.lacks_unnamed_source));
 }
 
 /* Returns how many sources have ended, without those that the node counts by name. */
@@ -221,6 +235,9 @@ struct shuffle_sink *shuffle_sink_with_mode(
 
 /* Adds to the number of sources that have ended. */
 void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources);
+
+/* Counts a source whose stream to the sink is complete. */
+void shuffle_sink_count_finished(struct shuffle_sink *sink);
 
 /* From now on the node counts the named sources that end after the epoch. The earliest epoch of
  * all calls applies. */

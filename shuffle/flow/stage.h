@@ -70,6 +70,7 @@ struct shuffle_stage {
      * of them was last fast. Written by pace.c. */
     uint64_t slow_marks;
     bool had_running_source; /* The previous sink left while a source may have been running. */
+    uint64_t job_epoch; /* The epoch of the first placement in the local sink's run, or 0. */
     /* An exactly-once sink that is evicted and attaches again continues its run. These fields keep
      * its count of ended sources and its `want`. */
     uint64_t evicted_ended;

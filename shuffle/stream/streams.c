@@ -47,6 +47,8 @@ static_assert(SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * sizeof(struct shuffle_summary
 
 struct shuffle_streams_options shuffle_streams_defaults(void)
 {
+    static const struct shuffle_names empty;
+
     return (struct shuffle_streams_options){
             .vnodes = 256,
             .window_bytes = 2 << 20,
@@ -55,6 +57,8 @@ struct shuffle_streams_options shuffle_streams_defaults(void)
             .peer_timeout_ms = 30000,
             .align_timeout_ms = 8000,
             .streams_max = 4096,
+            .names = &empty,
+            .unfinished = &empty,
     };
 }
 
@@ -118,6 +122,7 @@ void shuffle_streams_close(struct shuffle_streams *st)
     shuffle_laminar_close(st);
     shuffle_open_accept_close(&st->deferred);
     shuffle_barriers_close(st->barriers);
+    shuffle_names_clear(&st->lost_sources);
     shuffle_commit_close(st->commit);
     shuffle_placements_close(st);
     stage_reasons_clear(&st->waits);

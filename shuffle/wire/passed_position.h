@@ -13,6 +13,9 @@
 
 #include "base/bytes.h"
 
+/* The last position of any pipe whose job has lost a source. It fails the job of the next stage. */
+#define SHUFFLE_INCOMPLETE_POSITION "\x89WP-incomplete"
+
 enum {
     SHUFFLE_PASSED_BYTES = 24,
 };

@@ -36,6 +36,7 @@ enum shuffle_reason_code {
     SHUFFLE_WAIT_MORE_WORKERS = 40,
     SHUFFLE_WAIT_EARLIER_SOURCES = 41, /* The running sources do not send to this sink. */
     SHUFFLE_WAIT_DESTINATION = 42, /* The stage belongs to PostgreSQL workers of other tables. */
+    SHUFFLE_WAIT_UNFINISHED_SOURCE = 43, /* The sink's job cannot end without a named source. */
 
     /* An exactly-once stage that cannot commit. */
     SHUFFLE_WAIT_CLUSTER = 48, /* The cluster cannot commit or has not decided yet. */

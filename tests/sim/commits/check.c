@@ -53,7 +53,8 @@ static bool is_same_name(const struct shuffle_name *a, const struct shuffle_name
 {
     return bytes_equal(a->stage, b->stage) && bytes_equal(a->name, b->name) &&
            shuffle_name_has_same_source(a, b) && a->records == b->records && a->ended == b->ended &&
-           a->position_at == b->position_at && bytes_equal(a->position, b->position);
+           a->began == b->began && a->position_at == b->position_at &&
+           bytes_equal(a->position, b->position);
 }
 
 static bool are_same_names(const struct shuffle_names *a, const struct shuffle_names *b)
@@ -76,8 +77,10 @@ static void check_names(struct world *w, const struct world_node *n)
 
         if (other != NULL && other->commit.decided.roster.history == own->decided.roster.history &&
                 commit_head(&other->commit) == commit_head(own) &&
-                !are_same_names(
-                        &own->decided.named_sources, &other->commit.decided.named_sources)) {
+                (!are_same_names(
+                         &own->decided.named_sources, &other->commit.decided.named_sources) ||
+                        !are_same_names(
+                                &own->decided.unfinished, &other->commit.decided.unfinished))) {
             world_fail(w, n->number,
                     "has other source names than node %" PRIu64 " at epoch %" PRIu64, i,
                     commit_head(own));
@@ -337,6 +340,46 @@ static void on_end(struct world *w, struct world_program *source)
 void world_recv_check_source(struct world *w, size_t source)
 {
     world_program(w, source)->on = (struct world_handlers){.outcome = on_outcome, .ended = on_end};
+}
+
+/* A source has begun for certain once a commit has included it. */
+static bool has_begun(const struct world *w, const struct world_program *source)
+{
+    for (size_t i = 0; i < source->marks_count; i++) {
+        if (is_committed(w, source->marks[i].epoch, source->marks[i].checkpoint)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if the source, or another source with its name, has reached the end of its input. */
+static bool has_finished(const struct world *w, const struct world_program *source)
+{
+    for (size_t i = 0; i < w->programs_count; i++) {
+        if (w->programs[i]->origin == source->origin && w->programs[i]->has_drained) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void world_check_job(struct world *w, const struct world_recv *r)
+{
+    const struct node *node = world_node(w, r->node);
+
+    /* The sink of a node that shuts down leaves the rest of the job to other sinks. */
+    if (r->sources == 0 || node == NULL || node->state != NODE_ACTIVE) {
+        return;
+    }
+    for (size_t i = 0; i < w->programs_count; i++) {
+        const struct world_program *c = w->programs[i];
+
+        if (c->role == WORLD_SOURCE && strcmp(c->stage, r->stage) == 0 && has_begun(w, c) &&
+                !has_finished(w, c)) {
+            world_fail(w, r->node, "has ended a job whose source %zu is unfinished", i);
+        }
+    }
 }
 
 size_t world_checked_source(struct world *w, const struct world_source_options *options)

@@ -62,6 +62,8 @@ static void run_job(uint64_t seed, void (*disturb)(struct job *job))
     world_end_source(w, job.sources[0]);
     if (!world_program_has_ended(w, job.sources[1])) {
         world_end_source(w, job.sources[1]);
+    } else if (world_program(w, job.sources[1])->state == WORLD_FAILED) {
+        world_end_source(w, start_source(w, 1, "other", 0));
     }
     expect_exit(w, job.sources[0], WORLD_DONE, LIMIT_MS);
     assert_true(world_within(w, has_sink_exited, 0, 2000));

@@ -481,6 +481,7 @@ static void on_sink_over(struct world *w, struct world_recv *r)
 
     r->sink = NULL;
     if (sink->state == WORLD_DONE) {
+        world_check_job(w, r);
         lifecycle_input_ended(&r->life, now_ms(w), false);
         return;
     }

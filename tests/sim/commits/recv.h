@@ -142,6 +142,8 @@ void world_check_files(struct world *w, const char *stage);
 void world_check_name(struct world *w, const struct world_recv *r, const char *name);
 /* Checks the outcomes and the end of a source whose sinks are all such commands. */
 void world_recv_check_source(struct world *w, size_t source);
+/* Checks that every source that began in the command's job has finished, when that job succeeds. */
+void world_check_job(struct world *w, const struct world_recv *r);
 /* Starts a source that is checked in this way. */
 size_t world_checked_source(struct world *w, const struct world_source_options *options);
 /* Checks that each command has settled its files at the end of a run. */
