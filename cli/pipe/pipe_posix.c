@@ -17,7 +17,9 @@
 #include "cli/recv/standby_posix.h"
 #include "cli/send/send_posix.h"
 #include "clients/c/batches/batches_posix.h"
+#include "clients/c/source_posix.h"
 #include "node/api/client_posix.h"
+#include "shuffle/wire/passed_position.h"
 
 enum {
     FENCE_MS = 1000, /* How often an idle pipe checks that the directory is still its own. */
@@ -113,35 +115,38 @@ static bool is_still_owner(const struct pipe *p)
 /* Waits for the next batches. Returns WEFT_AGAIN if the thread must exit. */
 static int next_batches(const struct pipe *p, uint64_t *epoch)
 {
-    bool is_kept_out = false;
-    bool is_explained = false;
+    bool needs_operator = false;
+    struct error explained = {.text = ""};
     int rc;
 
     while ((rc = weft_batches_next_all(p->dir.batches, epoch)) == WEFT_AGAIN) {
         struct weft_poll batches = weft_batches_poll(p->dir.batches);
         struct pollfd fds[] = {{batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
 
-        if (is_kept_out && !is_explained) {
-            cmd_notice("%s", weft_batches_error(p->dir.batches));
+        if (needs_operator && batches_need_operator(p->dir.batches) &&
+                strcmp(explained.text, weft_batches_error(p->dir.batches)) != 0) {
+            (void)error_set(&explained, 0, "%s", weft_batches_error(p->dir.batches));
+            cmd_notice("%s", explained.text);
         }
-        is_explained = is_kept_out;
         if ((poll(fds, 2, FENCE_MS) == 0 && !is_still_owner(p)) || fds[1].revents != 0) {
             return WEFT_AGAIN;
         }
-        is_kept_out = batches_are_kept_out(p->dir.batches);
+        needs_operator = batches_need_operator(p->dir.batches);
     }
     return rc;
 }
 
 /* --- the thread --- */
 
-/* Waits until the output of the completed runs is committed, or the thread must exit. */
-static void drain_output(const struct pipe *p)
+/* Waits until the output of the completed runs is committed. Returns false if the thread must exit
+ * before then. */
+static bool drain_output(const struct pipe *p)
 {
     struct pollfd stop = {p->stop_fd, POLLIN, 0};
 
     while (spool_bytes(&p->dir.spool) > 0 && poll(&stop, 1, DRAIN_MS) <= 0) {
     }
+    return spool_bytes(&p->dir.spool) == 0;
 }
 
 static bool end_input(struct pipe *p)
@@ -156,6 +161,7 @@ static void *run_batches(void *context)
 {
     struct pipe *p = context;
     uint64_t epoch;
+    bool may_end;
     int rc = WEFT_OK;
 
     while (rc == WEFT_OK && (rc = next_batches(p, &epoch)) == WEFT_OK) {
@@ -164,13 +170,12 @@ static void *run_batches(void *context)
     if (rc == WEFT_ERROR) {
         p->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(p->dir.batches));
     }
-    /* An error of the batches, such as a lost history, may recur at every start. */
-    if (rc == WEFT_ERROR && !batches_are_over(p->dir.batches)) {
-        drain_output(p);
-    }
+    /* An error of the batches, such as a lost history, may recur at every start. After a lost
+     * source, the position of the last output must be committed before on_finish replaces it. */
+    may_end = (rc != WEFT_ERROR || drain_output(p)) && batches_are_over(p->dir.batches);
     runner_report_unread(&p->runner);
     if (!runner_is_interrupted(&p->runner)) {
-        spool_finish(&p->dir.spool, batches_are_over(p->dir.batches) && end_input(p));
+        spool_finish(&p->dir.spool, may_end && end_input(p));
     }
     return NULL;
 }
@@ -320,11 +325,21 @@ static void on_send(void *context, struct weft_source *source, const char *path)
     }
 }
 
+/* The input has ended, so an exit code other than 0 means that it has lost a source. */
+static void on_finish(void *context, struct weft_source *source)
+{
+    const struct pipe *p = context;
+
+    if (p->exit != CLI_EXIT_DONE) {
+        source_put_position(source, bytes_text(SHUFFLE_INCOMPLETE_POSITION));
+    }
+}
+
 /* --- the command --- */
 
 static int send_output(struct pipe *p)
 {
-    const struct send_input_hooks hooks = {on_named, on_take, on_send, p};
+    const struct send_input_hooks hooks = {on_named, on_take, on_send, on_finish, p};
     struct send_options options = send_options_of(p->cli);
     struct client client;
     struct error err;

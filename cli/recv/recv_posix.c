@@ -285,6 +285,9 @@ static void on_waiting(struct recv *r, const char *text)
         status_reporter_stand_by(r->options->committer->reporter);
     }
     if (r->state == RUNNING && *text != '\0') {
+        if (sink_needs_operator(r->sink)) {
+            progress_clear(&r->progress); /* The progress line does not show this reason. */
+        }
         progress_stall(&r->progress, text);
         return;
     }

@@ -137,6 +137,9 @@ static void send_files(struct send *s)
     if (rc < 0) {
         give_up(s, CLI_EXIT_FAILURE);
     } else if (rc == 1) {
+        if (s->options->files.hooks != NULL) {
+            s->options->files.hooks->on_finish(s->options->files.hooks->context, s->source);
+        }
         (void)weft_source_finish(s->source);
         s->state = DRAINING;
     }

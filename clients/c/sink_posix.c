@@ -295,9 +295,11 @@ bool sink_is_standby(const struct weft_sink *s)
     return s->stream.has_reported_wait && s->stream.reason_code == SHUFFLE_WAIT_PARTITION_HELD;
 }
 
-bool sink_is_kept_out(const struct weft_sink *s)
+bool sink_needs_operator(const struct weft_sink *s)
 {
-    return s->stream.has_reported_wait && s->stream.reason_code == SHUFFLE_WAIT_DESTINATION;
+    return s->stream.has_reported_wait &&
+           (s->stream.reason_code == SHUFFLE_WAIT_DESTINATION ||
+                   s->stream.reason_code == SHUFFLE_WAIT_UNFINISHED_SOURCE);
 }
 
 enum lifecycle_loss sink_loss(const struct weft_sink *s)

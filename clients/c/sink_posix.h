@@ -47,8 +47,9 @@ void sink_set_interval(struct weft_sink *s, uint32_t interval_ms);
 /* True if the latest event WEFT_WAITING means that another worker holds the sink's partition. */
 bool sink_is_standby(const struct weft_sink *s);
 
-/* True if that event means that the stage belongs to PostgreSQL workers. */
-bool sink_is_kept_out(const struct weft_sink *s);
+/* True if that event reports a wait that does not end by itself: the stage belongs to PostgreSQL
+ * workers, or the job lacks a named source. */
+bool sink_needs_operator(const struct weft_sink *s);
 
 /* Returns why a committing sink has failed. */
 enum lifecycle_loss sink_loss(const struct weft_sink *s);

@@ -19,6 +19,8 @@ struct send_input_hooks {
     int (*on_take)(void *context, struct error *err);
     /* The source is running, and is about to send records of the file at `path`. */
     void (*on_send)(void *context, struct weft_source *source, const char *path);
+    /* The source has sent all records, and is about to announce the end of its input. */
+    void (*on_finish)(void *context, struct weft_source *source);
     void *context;
 };
 

@@ -194,13 +194,14 @@ static int on_batch_event(void *context, const struct weft_event *event)
             status_reporter_stand_by(&s->reporter);
         }
         batch_sink_set_reason(s, *event->text == '\0' ? "no batch is complete yet" : event->text);
-        atomic_store(&s->is_kept_out, sink_is_kept_out(s->sink));
+        atomic_store(&s->needs_operator, sink_needs_operator(s->sink));
         return 0;
     case WEFT_ATTACHED:
-        atomic_store(&s->is_kept_out, false);
+        atomic_store(&s->needs_operator, false);
         explain_attached(s);
         return 0;
     case WEFT_STARTED:
+        atomic_store(&s->needs_operator, false);
         status_close(&s->status);
         batch_sink_set_reason(s, "no batch is complete yet");
         return 0;

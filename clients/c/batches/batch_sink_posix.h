@@ -69,7 +69,7 @@ struct batch_sink {
     uint32_t interval_ms; /* The commit interval that the program wants. */
     bool is_pipe; /* A pipe keeps its lock even while the node is gone, because it then exits. */
     struct lease lease;
-    atomic_bool is_kept_out; /* `progress.reason` says that the stage has another destination. */
+    atomic_bool needs_operator; /* `progress.reason` is a wait that does not end by itself. */
     atomic_uint_least64_t taken; /* The number of the latest batch that the program has taken. */
 
     /* The fields from here to `error` belong to the thread. */

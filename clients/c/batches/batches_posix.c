@@ -156,9 +156,9 @@ struct status_reporter *batches_reporter(const struct weft_batches *b)
     return b == NULL || b->sink == NULL ? NULL : &b->sink->reporter;
 }
 
-bool batches_are_kept_out(const struct weft_batches *b)
+bool batches_need_operator(const struct weft_batches *b)
 {
-    return b->sink != NULL && atomic_load(&b->sink->is_kept_out);
+    return b->sink != NULL && atomic_load(&b->sink->needs_operator);
 }
 
 bool batches_are_over(const struct weft_batches *b)

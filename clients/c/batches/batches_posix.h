@@ -15,8 +15,8 @@ struct weft_batches *batches_open_for_pipe(
 /* Returns NULL if the batches could not be opened. */
 struct status_reporter *batches_reporter(const struct weft_batches *b);
 
-/* True while the stage belongs to PostgreSQL workers. The next result WEFT_AGAIN explains that. */
-bool batches_are_kept_out(const struct weft_batches *b);
+/* True during a wait that does not end by itself. The next result WEFT_AGAIN explains that wait. */
+bool batches_need_operator(const struct weft_batches *b);
 
 /* True after the last batch, even if a source was lost. */
 bool batches_are_over(const struct weft_batches *b);

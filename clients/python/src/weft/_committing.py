@@ -324,7 +324,7 @@ class CommittingSink:
             self._reporter.activate()
         elif stream.is_standby:
             self._reporter.stand_by()
-        elif stream.is_kept_out:
+        if stream.needs_operator:
             logging.getLogger("weft").warning("the sink of stage %s is %s", self._options.stage,
                                               stream.waits_for)
 

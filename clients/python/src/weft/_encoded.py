@@ -16,6 +16,7 @@ _LENGTH = struct.Struct("<I")
 _PLACE = struct.Struct("<IQ")  # DATA and MARK begin with a stream and a count of earlier records.
 _PARTITION_HELD = 39  # The reason code of a sink whose partition another worker holds.
 _OTHER_DESTINATION = 42  # The reason code of a sink whose stage has another destination.
+_UNFINISHED_SOURCE = 43  # The reason code of a sink whose job lacks a named source.
 _COUNTED_BYTES = 2048  # The records of a frame of up to this size are counted at once.
 
 
@@ -71,8 +72,11 @@ class EncodedSinkStream(SinkStream):
         return not self.is_attached and self._reason_code == _PARTITION_HELD
 
     @property
-    def is_kept_out(self) -> bool:
-        """True while the sink is waiting because the stage has another destination."""
+    def needs_operator(self) -> bool:
+        """True while the sink is waiting because the stage has another destination, or because
+        its job lacks a named source."""
+        if self._reason_code == _UNFINISHED_SOURCE:
+            return self.waits_for != self.default_waits_for
         return not self.is_attached and self._reason_code == _OTHER_DESTINATION
 
     def _handle_state(self, payload: bytes) -> None:
