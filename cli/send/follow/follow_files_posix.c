@@ -30,6 +30,11 @@ struct open_file {
     uint64_t block_offset;
     size_t block_size;
     bool is_at_end;
+    /* The file was empty or incomplete when it was opened, so its format is unknown. Every read
+     * then returns no bytes and the result of that first attempt. */
+    bool is_unchecked;
+    int first_rc;
+    struct error first_error;
 };
 
 static struct follow_stat convert(const struct stat *st)
@@ -222,6 +227,10 @@ static int read_file(void *handle, uint64_t offset, uint8_t *to, size_t capacity
 {
     struct open_file *file = handle;
 
+    if (file->is_unchecked) {
+        *size = 0;
+        return error_set(err, file->first_rc, "%s", file->first_error.text);
+    }
     return file->block == NULL ? read_plain(file, offset, to, capacity, size, err)
                                : read_compressed(file, offset, to, capacity, size, err);
 }
@@ -246,17 +255,19 @@ static int check_format(struct open_file *file, bool is_live, struct error *err)
     size_t size;
     int rc = read_plain(file, 0, begin, sizeof(begin), &size, err);
 
-    if (rc != 0 || size == 0 || begin[0] == '\0') {
-        return rc;
-    }
-    if (decompress_detect(bytes_of(begin, size), true) != COMPRESSION_NONE) {
+    if (rc == 0 && size > 0 && decompress_detect(bytes_of(begin, size), true) != COMPRESSION_NONE) {
+        if (is_live) {
+            return error_set(err, ERR_INVALID,
+                    "cannot follow %.300s, which is compressed; send it without --follow",
+                    file->name);
+        }
         input_file_init(&file->decoder, file->fd, file->name, true);
         file->block = xmalloc(BLOCK_BYTES);
-        return is_live ? error_set(err, ERR_INVALID,
-                                 "cannot follow %.300s, which is compressed; send it without "
-                                 "--follow",
-                                 file->name)
-                       : 0;
+        file->first_rc = read_compressed(file, 0, begin, sizeof(begin), &size, &file->first_error);
+    }
+    file->is_unchecked = size == 0 || file->first_rc != 0;
+    if (rc != 0 || file->is_unchecked || begin[0] == '\0') {
+        return rc;
     }
     /* A first line that merely does not look like JSON or CSV is a bad line like any other. */
     if (send_input_are_checked(options) &&

@@ -7,6 +7,7 @@ import lzma
 import os
 import pathlib
 import signal
+import tarfile
 import time
 
 from support.cluster import ClusterTest, freeze, wait_until
@@ -289,6 +290,17 @@ class RotatedWhileDown(Following):
         self.expect_failure("the file with the number 1 is missing")
         self.follow("--accept-gap")
         self.expect("a", "c")
+
+    def test_compressed_archive_is_refused(self):
+        self.send_and_stop("a")
+        self.log.rename(self.beside(".2"))
+        self.append("b\n")
+        with tarfile.open(self.beside(".1.gz"), "w:gz") as archive:
+            archive.add(self.log, "app.log")
+        self.log.write_text("c\n")
+        self.follow()
+        self.expect_failure("app.log.1.gz is a tar archive")
+        self.expect("a")
 
     def test_file_that_holds_only_the_banner_is_followed_by_the_next(self):
         self.send_and_stop("starting")
