@@ -40,10 +40,29 @@ static struct follow_place beginning_of(uint64_t head, uint64_t modified_ns)
 
 /* --- life cycle --- */
 
+/* Adds the files before the entry `own` to the history, unless their times contradict the order. */
+static void remember_older(
+        struct follow *f, const struct follow_listing *l, size_t own, uint64_t until_ns)
+{
+    for (size_t i = own - MIN(own, FOLLOW_HISTORY_MAX); i < own; i++) {
+        struct follow_file file;
+
+        if (((l->order == FOLLOW_BY_TIME && own < l->count) ||
+                    l->entries[i].stat.modified_ns <= until_ns) &&
+                follow_listing_open(l, i, &file, NULL) == 0) {
+            if (follow_entry_is_unchanged(&l->entries[i], &file)) {
+                follow_history_presume(&f->history, &f->log, &file, 0);
+            }
+            follow_file_close(&f->log, &file);
+        }
+    }
+}
+
 int follow_init(struct follow *f, const struct follow_files *files, struct rows *rows,
         struct follow_options options, struct error *err)
 {
     struct follow_listing l;
+    size_t rotated;
     int rc;
 
     *f = (struct follow){.log = {files, rows->options},
@@ -53,7 +72,9 @@ int follow_init(struct follow *f, const struct follow_files *files, struct rows 
     rows_begin(rows, files->path);
     rc = follow_listing_read(&l, &f->log, err);
     f->live = live_of(&l);
-    for (size_t i = l.count - (f->live.inode != 0 ? 1 : 0); i-- > 0;) {
+    rotated = l.count - (f->live.inode != 0 ? 1 : 0);
+    remember_older(f, &l, rotated, UINT64_MAX);
+    for (size_t i = rotated; i-- > 0;) {
         struct follow_file file;
 
         f->reading.modified_ns = MAX(f->reading.modified_ns, l.entries[i].stat.modified_ns);
@@ -75,6 +96,7 @@ void follow_close(struct follow *f)
     follow_file_close(&f->log, &f->reading.file);
     follow_file_close(&f->log, &f->leaving.next.file);
     follow_file_close(&f->log, &f->previous.file);
+    follow_history_close(&f->history);
 }
 
 int follow_resume(
@@ -102,6 +124,7 @@ int follow_resume(
     }
     f->previous = (struct follow_previous){
             .place = beginning_of(f->stored.previous_head, 0), .size = f->stored.previous_size};
+    follow_history_close(&f->history);
     f->skip = skip;
     f->state = FOLLOW_SEEKING;
     return 0;
@@ -179,6 +202,14 @@ static int move_to_next_file(struct follow *f)
         follow_file_close(&f->log, &f->previous.file);
         f->previous =
                 (struct follow_previous){f->reading.file, place_of_offset(f), f->reading.offset};
+        follow_history_add(
+                &f->history, (struct follow_fingerprint){
+                                     .start = bytes_of(f->reading.start, f->reading.start_size),
+                                     .end = f->previous.place,
+                                     .inode = f->reading.file.stat.inode});
+    }
+    if (next->warning.text[0] != '\0') {
+        follow_watch_report(f, FOLLOW_WARNING, "%s", next->warning.text);
     }
     if (next->loss.text[0] != '\0') {
         follow_watch_report(f, FOLLOW_LOSS, "%s", next->loss.text);
@@ -227,6 +258,8 @@ static int handle_gap(struct follow *f, uint64_t now_ms, struct error *err)
 /* Continues in the file that holds the follower's place. */
 static void continue_in(struct follow *f, const struct follow_listing *l, struct follow_file *file)
 {
+    size_t own = follow_listing_find(l, file->stat.inode);
+
     if (f->state != FOLLOW_SEEKING) {
         follow_file_close(&f->log, &f->reading.file);
         f->reading.file = *file;
@@ -239,8 +272,12 @@ static void continue_in(struct follow *f, const struct follow_listing *l, struct
     f->reading.is_original |=
             f->stored.is_finished || file->stat.modified_ns == f->stored.place.modified_ns;
     f->state = f->stored.place.offset > file->begin ? FOLLOW_PRIMING : FOLLOW_READING;
+    remember_older(f, l, own, f->stored.place.modified_ns);
     if (f->previous.place.head != file->head) {
-        (void)follow_search_place(l, &f->previous.place, 0, &f->previous.file);
+        follow_search_previous(l, own, f->previous.place.head, f->previous.size, &f->previous.file);
+    }
+    if (f->previous.file.handle != NULL) {
+        follow_history_presume(&f->history, &f->log, &f->previous.file, f->previous.size);
     }
     follow_watch_report(f, FOLLOW_NOTICE, "resuming at line %" PRIu64 " of %s",
             f->stored.lines + f->skip + 1, file->name);
@@ -271,6 +308,7 @@ static struct follow_end end_of(const struct follow *f)
             .previous = f->previous.place,
             .previous_size = f->previous.size,
             .start = bytes_of(r->start, r->start_size),
+            .history = &f->history,
             .begun_ns = r->begun_ns,
             .was_live = r->file.is_live,
             .is_original = r->is_original,
@@ -438,6 +476,8 @@ static int jump_to_position(struct follow *f, struct error *err)
 
     rows_jump(f->rows, f->stored.lines);
     f->reading.offset = f->stored.place.offset;
+    f->reading.start_size =
+            (size_t)MIN(f->reading.start_size, f->reading.offset - f->reading.file.begin);
     rc = follow_file_read_window(
             &f->log, &f->reading.file, f->reading.offset, &f->reading.before_offset, err);
     if (rc < 0) {

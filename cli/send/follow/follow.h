@@ -126,6 +126,7 @@ struct follow {
     struct follow_searching searching;
     struct follow_leaving leaving;
     struct follow_previous previous;
+    struct follow_history history;
     struct follow_watch watch;
     struct follow_stat live; /* The live file at the latest look, or zeros. */
     uint64_t read_ms; /* When a read last returned bytes. */

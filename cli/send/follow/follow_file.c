@@ -112,6 +112,15 @@ void follow_file_close(const struct follow_log *log, struct follow_file *file)
     file->handle = NULL;
 }
 
+struct bytes follow_file_start(const struct follow_log *log, const struct follow_file *file,
+        uint8_t memory[static FOLLOW_BANNER_BYTES])
+{
+    size_t size;
+    int rc = log->files->read(file->handle, file->begin, memory, FOLLOW_BANNER_BYTES, &size, NULL);
+
+    return bytes_of(memory, rc == 0 ? size : 0);
+}
+
 int follow_file_read_window(const struct follow_log *log, const struct follow_file *file,
         uint64_t offset, struct follow_window *window, struct error *err)
 {

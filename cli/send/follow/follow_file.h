@@ -6,6 +6,8 @@
 
 enum {
     FOLLOW_HEAD_BYTES_MAX = 1 << 20, /* A longer first record is identified by this much of it. */
+    /* Different files of a log are assumed to differ within this many bytes. */
+    FOLLOW_BANNER_BYTES = 4096,
 };
 
 /* How the files of a log are read. */
@@ -31,6 +33,10 @@ struct follow_file {
 int follow_file_open(const struct follow_log *log, const char *name, bool is_live,
         struct follow_file *file, struct error *err);
 void follow_file_close(const struct follow_log *log, struct follow_file *file);
+
+/* Returns the beginning of the content, or no bytes after an error. */
+struct bytes follow_file_start(const struct follow_log *log, const struct follow_file *file,
+        uint8_t memory[static FOLLOW_BANNER_BYTES]);
 
 /* Reads the window before an offset. Returns 1, 0 if the file is shorter, or an error. */
 int follow_file_read_window(const struct follow_log *log, const struct follow_file *file,

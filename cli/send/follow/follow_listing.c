@@ -345,6 +345,16 @@ int follow_listing_read(struct follow_listing *l, const struct follow_log *log, 
     return rc;
 }
 
+size_t follow_listing_find(const struct follow_listing *l, uint64_t inode)
+{
+    size_t index = 0;
+
+    while (index < l->total && l->entries[index].stat.inode != inode) {
+        index++;
+    }
+    return index;
+}
+
 int follow_listing_open(
         const struct follow_listing *l, size_t index, struct follow_file *file, struct error *err)
 {

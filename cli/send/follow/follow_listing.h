@@ -42,6 +42,14 @@ static inline bool follow_entry_is_compressed(const struct follow_entry *entry)
     return entry->name[entry->stem_size] != '\0';
 }
 
+/* True if a file that was opened by the entry's name is still as it was listed. */
+static inline bool follow_entry_is_unchanged(
+        const struct follow_entry *entry, const struct follow_file *file)
+{
+    return entry->stat.inode == file->stat.inode && entry->stat.size == file->stat.size &&
+           entry->stat.modified_ns == file->stat.modified_ns;
+}
+
 /* Lists the files. A file that is still being compressed is listed only in its uncompressed form.
  * The listing must be closed, even after an error. */
 int follow_listing_read(struct follow_listing *l, const struct follow_log *log, struct error *err);
@@ -49,6 +57,9 @@ void follow_listing_close(struct follow_listing *l);
 
 /* Makes the counters run in the other direction. */
 void follow_listing_reverse(struct follow_listing *l);
+
+/* Returns the index of the first entry with this inode, or `total`. */
+size_t follow_listing_find(const struct follow_listing *l, uint64_t inode);
 
 int follow_listing_open(
         const struct follow_listing *l, size_t index, struct follow_file *file, struct error *err);

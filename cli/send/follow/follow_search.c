@@ -1,5 +1,6 @@
 #include "cli/send/follow/follow_search.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <string.h>
 
@@ -80,7 +81,8 @@ static enum match rate(const struct follow_listing *l, size_t index, const struc
     return file->stat.modified_ns < place->modified_ns ? EARLIER : LATER;
 }
 
-size_t follow_search_place(const struct follow_listing *l, const struct follow_place *place,
+/* Opens the file that holds a place. Returns its index, or the listing's `total`. */
+static size_t find_place(const struct follow_listing *l, const struct follow_place *place,
         uint64_t previous_size, struct follow_file *found)
 {
     enum match best = NO_MATCH;
@@ -140,18 +142,15 @@ static size_t find_end(
         const struct follow_listing *l, const struct follow_end *end, struct follow_file *same)
 {
     struct follow_listing placed = *l;
-    size_t index = 0;
+    size_t index = follow_listing_find(l, end->stat.inode);
     bool is_temporary;
 
-    while (index < l->total && l->entries[index].stat.inode != end->stat.inode) {
-        index++;
-    }
     if (index < l->count) {
         return index;
     }
     is_temporary = index < l->total;
     placed.total = end->stat.inode != 0 ? l->count : l->total;
-    index = follow_search_place(&placed, &end->place, end->previous_size, same);
+    index = find_place(&placed, &end->place, end->previous_size, same);
     if (index == placed.total || (is_temporary && same->is_live)) {
         follow_file_close(l->log, same);
         return find_partial_copy(l, end);
@@ -162,6 +161,94 @@ static size_t find_end(
         follow_file_close(l->log, same);
     }
     return index;
+}
+
+/* Several files can have the same head, so the nearest older file wins. If times decide the order,
+ * a late line or a compression can also have moved the file after the follower's file. */
+void follow_search_previous(const struct follow_listing *l, size_t own, uint64_t head,
+        uint64_t size, struct follow_file *found)
+{
+    for (size_t step = 1; head != 0 && step < l->total; step++) {
+        size_t i = step <= own ? own - step : step;
+
+        if ((i < own || l->order == FOLLOW_BY_TIME) &&
+                follow_listing_open(l, i, found, NULL) == 0 && found->head == head &&
+                probe(l->log, found, size - 1) > 0) {
+            return;
+        }
+        follow_file_close(l->log, found);
+    }
+}
+
+/* --- files that were already sent --- */
+
+/* True if an entry is named as a further rotation would name it. Such a file may well repeat the few
+ * lines of an earlier file. */
+static bool is_named_in_turn(const struct follow_listing *l, size_t own, size_t index)
+{
+    const char *name = l->entries[index].name;
+    size_t last = strlen(name) - 1;
+
+    return l->order != FOLLOW_BY_TIME ||
+           (own < l->count && !follow_entry_is_compressed(&l->entries[index]) &&
+                   strlen(l->entries[own].name) == last + 1 &&
+                   (isdigit((uint8_t)name[last]) || l->entries[own].name[last] == name[last]));
+}
+
+/* True if a file that begins with `start` holds nothing but the content of a passed file. Unless it
+ * is named in turn, it may be short, or a copy that is not complete yet. */
+static bool is_copy(const struct follow_log *log, const struct follow_file *file,
+        struct bytes start, bool is_in_turn, const struct follow_fingerprint *passed)
+{
+    if (!bytes_starts_with(passed->start, start) ||
+            (is_in_turn && passed->end.offset <= FOLLOW_BANNER_BYTES)) {
+        return false;
+    }
+    return follow_file_contains(log, file, &passed->end, NULL) == 1
+                   ? passed->is_partial || probe(log, file, passed->end.offset) == 0
+                   : !is_in_turn && probe(log, file, passed->end.offset - 1) == 0;
+}
+
+/* True if the file is a passed file that a late line or a compression has made look newer. */
+static bool has_returned(const struct follow_listing *l, const struct follow_end *end,
+        const struct follow_file *file, const struct follow_fingerprint *passed)
+{
+    bool is_long = passed->end.offset > FOLLOW_BANNER_BYTES;
+    /* A new file can begin with all of a short file by chance. */
+    int signs = (l->order == FOLLOW_BY_TIME) + (file->head == end->previous.head) +
+                (file->stat.inode == passed->inode);
+
+    return l->order != FOLLOW_BY_COUNTER && end->place.head != 0 && (is_long || signs >= 2) &&
+           !bytes_starts_with(end->start, passed->start) &&
+           follow_file_contains(l->log, file, &passed->end, NULL) == 1;
+}
+
+/* True if the open file of an entry must not be sent. A later file begins with `banner`, so that
+ * content does not show a copy. */
+static bool was_passed(const struct follow_listing *l, const struct follow_end *end, size_t index,
+        const struct follow_file *file, struct bytes banner)
+{
+    const struct follow_fingerprint own = {.start = end->start, .end = end->place};
+    bool is_in_turn = is_named_in_turn(l, follow_listing_find(l, end->stat.inode), index);
+    uint8_t memory[FOLLOW_BANNER_BYTES];
+    struct bytes start = follow_file_start(l->log, file, memory);
+
+    if ((file->is_live && !l->log->files->is_dated) || bytes_starts_with(banner, start)) {
+        return false;
+    }
+    for (size_t i = 0; i < end->history->count; i++) {
+        const struct follow_fingerprint *passed = &end->history->files[i];
+
+        /* The direction of a counter may have been misjudged at the start. */
+        if (passed->end.head == file->head &&
+                !(passed->is_presumed && l->order == FOLLOW_BY_COUNTER) &&
+                (is_copy(l->log, file, start, is_in_turn, passed) ||
+                        (bytes_starts_with(start, passed->start) &&
+                                has_returned(l, end, file, passed)))) {
+            return true;
+        }
+    }
+    return is_copy(l->log, file, start, is_in_turn, &own);
 }
 
 /* --- the next file --- */
@@ -180,7 +267,7 @@ static size_t first_after_lost(const struct follow_listing *l, const struct foll
         older--;
     }
     placed.total = l->count;
-    index = follow_search_place(&placed, &end->previous, 0, &file);
+    index = find_place(&placed, &end->previous, 0, &file);
     follow_file_close(l->log, &file);
     /* Before the first file, a new file may match the previous one merely by its banner. */
     if (index < older && end->previous.head != end->place.head &&
@@ -201,9 +288,9 @@ static bool is_previous(const struct follow_end *end, uint64_t head)
            head != end->place.head;
 }
 
-/* Opens the first file with a record from `index` on, and advances `index` to it. */
-static int open_successor(const struct follow_listing *l, const struct follow_end *end,
-        size_t *index, struct follow_found *found, struct error *err)
+/* Opens the first file with new records from `index` on, and advances `index` to it. */
+static int open_new_file(const struct follow_listing *l, const struct follow_end *end,
+        struct bytes banner, size_t *index, struct follow_found *found, struct error *err)
 {
     for (; *index < l->count; ++*index) {
         const struct follow_entry *entry = &l->entries[*index];
@@ -219,15 +306,35 @@ static int open_successor(const struct follow_listing *l, const struct follow_en
             found->is_doubtful = found->file.stat.is_compressed;
             return rc;
         }
-        /* A late line or a compression can put the previous file here, if times decide. */
-        if (found->file.head != 0 &&
-                !(l->order != FOLLOW_BY_COUNTER && is_previous(end, found->file.head) &&
-                        (!found->file.is_live || l->log->files->is_dated))) {
-            return FOLLOW_FOUND_NEXT;
+        if (found->file.head != 0) {
+            if (!was_passed(l, end, *index, &found->file, banner)) {
+                return FOLLOW_FOUND_NEXT;
+            }
+            (void)error_set(&found->warning, 0, "skipping %.300s, which repeats an earlier file",
+                    entry->name);
         }
         follow_file_close(l->log, &found->file);
     }
     return FOLLOW_FOUND_NOTHING;
+}
+
+/* The first new file shows whether the files that were skipped before it merely hold a banner. */
+static int open_successor(const struct follow_listing *l, const struct follow_end *end,
+        size_t *index, struct follow_found *found, struct error *err)
+{
+    uint8_t memory[FOLLOW_BANNER_BYTES];
+    struct bytes banner = bytes_text("");
+    size_t first = *index;
+    int rc = open_new_file(l, end, banner, index, found, err);
+
+    if (rc != FOLLOW_FOUND_NEXT || found->warning.text[0] == '\0') {
+        return rc;
+    }
+    banner = follow_file_start(l->log, &found->file, memory);
+    follow_file_close(l->log, &found->file);
+    found->warning.text[0] = '\0';
+    *index = first;
+    return open_new_file(l, end, banner, index, found, err);
 }
 
 /* A file that waits for its compression under a temporary name may come before the next file. */

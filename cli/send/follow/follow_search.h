@@ -5,12 +5,8 @@
  * it for a while. Every message says what the user can do. */
 #pragma once
 
+#include "cli/send/follow/follow_history.h"
 #include "cli/send/follow/follow_listing.h"
-
-enum {
-    /* Different files of a log are assumed to differ within this many bytes. */
-    FOLLOW_BANNER_BYTES = 4096,
-};
 
 /* What is known about the file that the follower has read. */
 struct follow_end {
@@ -20,6 +16,7 @@ struct follow_end {
     uint64_t begun_ns; /* The file's earliest known modification time. */
     struct follow_stat stat; /* Zeros unless the file is open. */
     struct bytes start; /* Its first bytes, if they were read. */
+    const struct follow_history *history;
     bool was_live; /* The open file was the live file, so it is not a copy. */
     bool is_original; /* It is known in some other way not to be a copy of the live file. */
     bool accepts_gap; /* A missing file is a loss, and not an error. */
@@ -37,12 +34,13 @@ struct follow_found {
     /* A later search may do better. After an error, that can take as long as a compression. */
     bool is_doubtful;
     struct error loss; /* Unless it is empty, this must be reported on moving to the file. */
+    struct error warning; /* The same for a copy that was skipped, which is not a loss. */
 };
 
 /* Returns enum follow_finding, or an error. It may correct the order of the listing. */
 int follow_search(struct follow_listing *l, const struct follow_end *end,
         struct follow_found *found, struct error *err);
 
-/* Opens the file that holds a place. Returns its index, or the listing's `total`. */
-size_t follow_search_place(const struct follow_listing *l, const struct follow_place *place,
-        uint64_t previous_size, struct follow_file *found);
+/* Opens the file that was left at `size` before the entry `own`, if it still exists. */
+void follow_search_previous(const struct follow_listing *l, size_t own, uint64_t head,
+        uint64_t size, struct follow_file *found);

@@ -46,6 +46,7 @@ enum rotator {
     DOCKER,
     DATED,
     RSYNC,
+    SVLOGD,
     ROTATORS,
 };
 
@@ -134,7 +135,7 @@ static struct file *create(struct world *w, const char *name)
         assert_true(++file < w->files + FILES_MAX);
     }
     (void)snprintf(file->name, NAME_BYTES, "%s", name);
-    file->is_compressed = strstr(name, ".gz") != NULL;
+    file->is_compressed = strstr(name, ".gz") != NULL || strstr(name, ".part") != NULL;
     file->is_partial = false;
     file->size = 0;
     file->world = w;
@@ -193,6 +194,7 @@ static struct name name_of(const struct world *w, unsigned n, const char *ending
             [LOG4J2] = {"log-", ".txt"},
             [LUMBERJACK] = {"log-2026-03-01T10-00-00.", ".txt"},
             [KUBELET] = {"log.20260301-100", ""},
+            [SVLOGD] = {"log@", ""},
             [DATED] = {"log-2026-03-01_100", ".txt"}};
     const char *const *part = parts[w->rotator];
     struct name name;
@@ -313,6 +315,12 @@ static void plan_rotation(struct world *w)
         break;
     case PYTHON_BY_DAY:
         plan_switch(w, n, "");
+        break;
+    case SVLOGD: /* The names do not show that one file is the compressed copy of the other. */
+        plan_switch(w, n, ".u");
+        plan_copy(w, name_of(w, n, ".u").text, name_of(w, n, ".part").text);
+        plan(w, RENAME, name_of(w, n, ".part").text, name_of(w, n, "").text);
+        plan(w, RENAME, name_of(w, n, ".u").text, "");
         break;
     case DATED:
         plan(w, CREATE, w->written->name, name_of(w, n, "").text);
@@ -588,7 +596,7 @@ static struct world *open_world(uint64_t seed)
 
     prng_init(&w->chance, seed);
     w->now_ms = 1;
-    w->is_csv = seed % 2 == 0;
+    w->is_csv = seed / ROTATORS % 2 == 1;
     w->rotator = (enum rotator)(seed % ROTATORS);
     w->kept = seed % 5 == 4 ? 3 : ROTATIONS_MAX;
     w->written = create(w, w->rotator == DATED ? name_of(w, 0, "").text : "log");
@@ -597,7 +605,8 @@ static struct world *open_world(uint64_t seed)
                 .kind = RECORD_KEY_CSV, .format.delimiter = ',', .name = "text"};
     }
     w->interface = (struct follow_files){.path = "log",
-            .has_pattern = w->rotator == LOG4J2 || w->rotator == LUMBERJACK || w->rotator == DATED,
+            .has_pattern = w->rotator == LOG4J2 || w->rotator == LUMBERJACK ||
+                           w->rotator == DATED || w->rotator == SVLOGD,
             .is_dated = w->rotator == DATED,
             .context = w,
             .list = list_files,
@@ -738,6 +747,43 @@ TEST(files_with_only_a_banner_are_told_apart)
     rotate_to(w, "log-20260302", "B\n");
     rotate_to(w, "log-20260303", "B\n2\n");
     expect(w, "1BB2", "");
+    stop_follower(w);
+    free(w);
+}
+
+TEST(copies_of_sent_files_are_skipped_with_and_without_a_restart)
+{
+    for (int restarts = 0; restarts < 2; restarts++) {
+        struct world *w = open_quiet_world("1\n2\n");
+
+        w->interface.has_pattern = true;
+        expect(w, "12", "");
+        rotate_to(w, "log.20260301", "3\n");
+        rotate_to(w, "log.20260302", "4\n5\n");
+        expect(w, "345", "");
+        rotate_to(w, "log.20260303", "6\n");
+        append(create(w, "log.saved.gz"), "1\n2\n", 4);
+        append(create(w, "log.bak"), "4\n5\n", 4);
+        append(create(w, "log.half"), "4\n", 2);
+        if (restarts > 0) {
+            restart(w);
+        }
+        expect(w, "6", "");
+        stop_follower(w);
+        free(w);
+    }
+}
+
+TEST(files_that_repeat_a_line_or_a_banner_are_not_taken_for_copies)
+{
+    struct world *w = open_quiet_world("B\n1\n");
+
+    w->interface.has_pattern = true;
+    expect(w, "B1", "");
+    rotate_to(w, "log.Mon.txt", "B\n1\n");
+    rotate_to(w, "log.Tue.txt", "B\n");
+    rotate_to(w, "log.Wednesday.txt", "B\n2\n");
+    expect(w, "B1BB2", "");
     stop_follower(w);
     free(w);
 }
