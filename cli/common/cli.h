@@ -104,6 +104,7 @@ enum cli_flag_id {
     CLI_ROTATED,
     CLI_SKIP_BAD,
     CLI_ACCEPT_GAP,
+    CLI_JOIN_LINES,
     CLI_NODES,
     CLI_DIR,
     CLI_MAX_BYTES,

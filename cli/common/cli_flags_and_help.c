@@ -96,6 +96,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "with --follow, skip and report malformed and overlong lines, instead of failing"},
     [CLI_ACCEPT_GAP] = {0, "accept-gap", NULL, CLI_NOTHING, 0, 0,
         "with --follow, continue with the newer files if a rotated file is missing"},
+    [CLI_JOIN_LINES] = {0, "join-lines", NULL, CLI_NOTHING, 0, 0,
+        "with --follow, join a line that a rotation has cut in two (automatic with --json)"},
     [CLI_NODES] = {0, "nodes", "N", CLI_NUMBER, 1, CLI_DEV_NODES_MAX, "number of nodes in a new cluster (default: 3)"},
     [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory in which the command keeps its state"},
     [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0,
@@ -191,7 +193,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) | BIT(CLI_DELIMITER) |
             BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_SKIP_LINES) | BIT(CLI_JSON) | BIT(CLI_NULL) |
             BIT(CLI_SKIP_LONG) | BIT(CLI_RAW) | BIT(CLI_TO) | BIT(CLI_NAME) | BIT(CLI_FROM) | BIT(CLI_FOLLOW) |
-            BIT(CLI_INCLUDE) | BIT(CLI_BINARY) | BIT(CLI_ROTATED) | BIT(CLI_SKIP_BAD) | BIT(CLI_ACCEPT_GAP),
+            BIT(CLI_INCLUDE) | BIT(CLI_BINARY) | BIT(CLI_ROTATED) | BIT(CLI_SKIP_BAD) | BIT(CLI_ACCEPT_GAP) |
+            BIT(CLI_JOIN_LINES),
         "send records to a stage, distributed by key",
         "A stage is a named stream of records. This command is a source of STAGE: it sends each "
         "line as one record, and records with the same key go to the same sink (see weft "
@@ -208,7 +211,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "part of the input that is already committed, and sends the rest. It refuses an input "
         "that has changed other than by growing.\n\n"
         "With --follow and --name, it follows FILE as tail -F does, and sends each line exactly "
-        "once, also across rotations and crashes. It never changes the file.\n\n"
+        "once, also across rotations and crashes. It never changes the file. For a log with "
+        "dated names, FILE may be a quoted pattern. Each log needs its own follower.\n\n"
         "With --from, it sends each file in DIR exactly once and then deletes the file. "
         "Temporary files such as *.part and *.tmp are left alone, and a file that is not text is "
         "refused. Add --follow to wait for new files. Both --name and --from require "

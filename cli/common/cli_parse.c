@@ -381,6 +381,8 @@ static const struct rule {
         {CLI_SKIP_BAD, CLI_FROM, false},
         {CLI_ACCEPT_GAP, CLI_FOLLOW, true},
         {CLI_ACCEPT_GAP, CLI_FROM, false},
+        {CLI_JOIN_LINES, CLI_FOLLOW, true},
+        {CLI_JOIN_LINES, CLI_FROM, false},
         {CLI_SUFFIX, CLI_COMMIT_TO, true},
 };
 

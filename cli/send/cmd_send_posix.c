@@ -271,6 +271,7 @@ static int follow_file(const struct cli *cli, struct send_options options)
     options.files.rotated = cli->flag[CLI_ROTATED].text;
     options.files.skips_bad = cli->flag[CLI_SKIP_BAD].given;
     options.files.accepts_gap = cli->flag[CLI_ACCEPT_GAP].given;
+    options.files.joins_lines = cli->flag[CLI_JOIN_LINES].given;
     while ((code = connect_and_send(cli, options)) == SEND_AGAIN) {
         options.deadline_ms = UINT64_MAX;
     }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/macros.h"
+#include "cli/send/follow/follow_join.h"
 #include "cli/send/follow/follow_watch.h"
 
 enum {
@@ -70,6 +71,12 @@ int follow_init(struct follow *f, const struct follow_files *files, struct rows 
             .rows = rows,
             .state = FOLLOW_READING};
     rows_begin(rows, files->path);
+    if (options.joins_lines &&
+            (rows->options->lines_to_skip > 0 || record_key_has_header(&rows->options->keys))) {
+        return error_set(err, ERR_INVALID,
+                "--join-lines cannot be used for files that begin with a header or with lines to "
+                "skip");
+    }
     rc = follow_listing_read(&l, &f->log, err);
     f->live = live_of(&l);
     rotated = l.count - (f->live.inode != 0 ? 1 : 0);
@@ -79,7 +86,13 @@ int follow_init(struct follow *f, const struct follow_files *files, struct rows 
 
         f->reading.modified_ns = MAX(f->reading.modified_ns, l.entries[i].stat.modified_ns);
         if (f->previous.place.head == 0 && follow_listing_open(&l, i, &file, NULL) == 0) {
+            struct follow_window last;
+
             f->previous.place = beginning_of(file.head, file.stat.modified_ns);
+            f->previous.is_cut =
+                    !file.stat.is_compressed &&
+                    follow_file_read_window(&f->log, &file, file.stat.size, &last, NULL) == 1 &&
+                    last.size > 0 && last.data[last.size - 1] != rows->input.terminator;
             follow_file_close(&f->log, &file);
         }
     }
@@ -108,6 +121,12 @@ int follow_resume(
             follow_watch_report(f, FOLLOW_NOTICE,
                     "nothing is committed under this name yet, so the files that were "
                     "rotated before now are not sent");
+        }
+        if (f->previous.is_cut && f->log.rows->keys.kind != RECORD_KEY_JSON) {
+            follow_watch_report(f, FOLLOW_LOSS,
+                    "the first line of %.200s may lack its beginning, because the file before it "
+                    "ends in the middle of a line",
+                    f->log.files->path);
         }
         return 0;
     }
@@ -161,28 +180,35 @@ struct bytes follow_position(const struct follow *f, uint8_t memory[static FOLLO
                                       : parsed_offset(f) == f->reading.file.begin;
 
     if (f->state < FOLLOW_READING || f->skip > 0 || f->reading.file.handle == NULL ||
-            !is_between_records) {
+            f->reading.is_joining || !is_between_records) {
         return bytes_text("");
     }
     follow_window_add(&window, bytes_of(in->data, in->start));
+    /* The beginning of a joined line is in the buffer, but not in this file. */
+    follow_window_limit(&window, position.place.offset - f->reading.file.begin);
     position.place.window = follow_window_hash(&window);
     return follow_position_encode(&position, memory);
 }
 
 /* --- changing the file --- */
 
-static void begin_file(struct follow *f, struct follow_file *file)
+static void begin_file(struct follow *f, struct follow_file *file, bool is_joining)
 {
     f->reading = (struct follow_reading){.file = *file,
             .offset = file->begin,
             .modified_ns = file->stat.modified_ns,
             .begun_ns = file->stat.modified_ns,
+            .is_joining = is_joining,
             .is_original = file->head == f->previous.place.head};
     file->handle = NULL;
     f->searching = (struct follow_searching){.due_ms = 0};
     f->state = FOLLOW_READING;
     f->is_position_due = true;
-    rows_begin(f->rows, f->reading.file.name);
+    if (is_joining) {
+        f->rows->input.count = f->rows->input.newlines = 0;
+    } else {
+        rows_begin(f->rows, f->reading.file.name);
+    }
     rows_forget_columns(f->rows);
 }
 
@@ -193,15 +219,15 @@ static void keep_reading(struct follow *f)
     f->state = MIN(f->state, FOLLOW_READING);
 }
 
-static int move_to_next_file(struct follow *f)
+static int move_to_next_file(struct follow *f, bool is_joining)
 {
     struct follow_found *next = &f->leaving.next;
 
     if (f->reading.file.head != 0) {
         follow_watch_previous(f);
         follow_file_close(&f->log, &f->previous.file);
-        f->previous =
-                (struct follow_previous){f->reading.file, place_of_offset(f), f->reading.offset};
+        f->previous = (struct follow_previous){
+                f->reading.file, place_of_offset(f), f->reading.offset, false};
         follow_history_add(
                 &f->history, (struct follow_fingerprint){
                                      .start = bytes_of(f->reading.start, f->reading.start_size),
@@ -217,8 +243,8 @@ static int move_to_next_file(struct follow *f)
     if (!next->file.is_live) {
         follow_watch_report(f, FOLLOW_NOTICE, "sending the rotated file %s", next->file.name);
     }
-    f->skip = 0;
-    begin_file(f, &next->file);
+    f->skip = is_joining ? f->skip : 0;
+    begin_file(f, &next->file, is_joining);
     return FOLLOW_AGAIN;
 }
 
@@ -267,7 +293,7 @@ static void continue_in(struct follow *f, const struct follow_listing *l, struct
         keep_reading(f);
         return;
     }
-    begin_file(f, file);
+    begin_file(f, file, false);
     f->reading.begun_ns = f->stored.place.modified_ns;
     f->reading.is_original |=
             f->stored.is_finished || file->stat.modified_ns == f->stored.place.modified_ns;
@@ -420,11 +446,36 @@ static int handle_lost_records(struct follow *f, struct error *err)
     return FOLLOW_AGAIN;
 }
 
+/* Joins or ends the file's unfinished last line. In JSON, a fragment is reported as a bad line. */
+static int leave_inside_line(struct follow *f)
+{
+    bool joins = follow_join_is_due(f);
+
+    if (follow_file_has_same_head(&f->log, &f->leaving.next.file, NULL) != 1) {
+        keep_reading(f); /* The next file has been truncated since it was found. */
+        return FOLLOW_AGAIN;
+    }
+    if (joins) {
+        return move_to_next_file(f, true);
+    }
+    if (f->skip == 0 && f->log.rows->keys.kind != RECORD_KEY_JSON) {
+        follow_watch_report(f, FOLLOW_LOSS,
+                "the file before %.200s ends in the middle of a line, which may arrive in two "
+                "parts%s",
+                f->leaving.next.file.name,
+                f->options.joins_lines ? "" : "; if rotations cut lines, add --join-lines");
+    }
+    rows_end(f->rows);
+    f->state = FOLLOW_COMMITTING;
+    return FOLLOW_AGAIN;
+}
+
 /* Decides what to do when the file has nothing more to read. */
 static int handle_end(struct follow *f, uint64_t now_ms, bool is_committed, struct error *err)
 {
     bool is_open = f->reading.file.handle != NULL;
-    bool has_rest = is_open && input_unread(&f->rows->input).size > 0;
+    bool has_rest = is_open && (input_unread(&f->rows->input).size > 0 ||
+                                       f->rows->input.is_skipping || f->rows->lines_to_skip > 0);
 
     if (is_open && f->skip > 0 && (!has_rest || f->state == FOLLOW_COMMITTING)) {
         /* The file may be a copy that is still growing. */
@@ -434,11 +485,11 @@ static int handle_end(struct follow *f, uint64_t now_ms, bool is_committed, stru
         return handle_lost_records(f, err);
     }
     if (f->state == FOLLOW_COMMITTING) {
-        return is_committed ? move_to_next_file(f) : FOLLOW_IDLE;
+        return is_committed ? move_to_next_file(f, false) : FOLLOW_IDLE;
     }
     if (f->state == FOLLOW_LEAVING && is_committed && may_leave(f, now_ms)) {
         if (has_rest) {
-            rows_end(f->rows);
+            return leave_inside_line(f);
         }
         f->state = FOLLOW_COMMITTING;
         return FOLLOW_AGAIN;
@@ -570,7 +621,8 @@ static bool adopt_columns(struct follow *f, struct row *row)
 
     if (f->reading.samples != 1 || f->rows->error != ROWS_BAD_KEY ||
             keys->options.kind != RECORD_KEY_CSV || record_key_has_header(&keys->options) ||
-            !(f->options.skips_bad || f->state == FOLLOW_PRIMING || f->skip > 0)) {
+            !(f->options.skips_bad || f->options.joins_lines || f->state == FOLLOW_PRIMING ||
+                    f->skip > 0)) {
         return false;
     }
     keys->columns = row->record.fields;
@@ -604,6 +656,7 @@ static int handle_record(struct follow *f, struct error *err)
     const struct record_key_finder *keys = &f->rows->keys;
 
     f->reading.has_passed_head = true;
+    f->reading.is_joining = false;
     if (f->reading.samples < SAMPLES &&
             (keys->options.kind != RECORD_KEY_CSV || keys->columns > 0 || keys->last <= 1)) {
         f->reading.samples++;
@@ -636,7 +689,7 @@ static int prepare(struct follow *f, uint64_t now_ms, struct error *err)
     }
     if (f->state == FOLLOW_PRIMING || f->skip > 0) {
         f->rows->input.line_max = f->stored.line_max;
-    } else if (f->is_position_due) {
+    } else if (f->is_position_due && !f->reading.is_joining) {
         f->rows->input.line_max = f->line_max;
         f->is_position_due = false;
         return FOLLOW_POSITION;

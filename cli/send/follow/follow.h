@@ -10,7 +10,8 @@
  *   - The follower leaves a file only when all of its records are committed.
  *   - The position of the next file is stored before any of that file's records is sent.
  *
- * The records to skip therefore always lie in the file of the position.
+ * The records to skip therefore always begin in the file of the position. If the next file continues
+ * an unfinished line (follow_join.h), its first position is stored right after the joined record.
  *
  * After a rotation by renaming, the program may still write to the old file. The follower leaves
  * it only when a later file contains a record, and the old file has been quiet for FOLLOW_QUIET_MS
@@ -69,6 +70,7 @@ struct follow_reading {
     uint8_t start[FOLLOW_BANNER_BYTES];
     size_t start_size;
     bool has_passed_head; /* The file's first record has been read. */
+    bool is_joining; /* The first record begins in an earlier file, and has not been read yet. */
     unsigned samples; /* How many records have shown the number of columns, up to two. */
     bool has_successor; /* A later file has been found. */
     bool is_original; /* See struct follow_end. */
@@ -94,6 +96,7 @@ struct follow_previous {
     struct follow_file file;
     struct follow_place place;
     uint64_t size;
+    bool is_cut; /* It was rotated before the first start, and ends in the middle of a line. */
 };
 
 /* The state of follow_watch.c. */
@@ -109,6 +112,7 @@ struct follow_watch {
 struct follow_options {
     bool skips_bad;
     bool accepts_gap;
+    bool joins_lines;
 };
 
 struct follow {

@@ -271,9 +271,11 @@ static int check_format(struct open_file *file, bool is_live, struct error *err)
     }
     /* A first line that merely does not look like JSON or CSV is a bad line like any other. */
     if (send_input_are_checked(options) &&
-            (options->skips_bad ? magic_find(bytes_of(begin, size), false, false, &magic)
-                                : send_input_find_magic(bytes_of(begin, size), false, options,
-                                          &magic)) == MAGIC_FOUND) {
+            (options->skips_bad || (file->directory->has_position &&
+                                           options->rows.keys.kind == RECORD_KEY_JSON)
+                            ? magic_find(bytes_of(begin, size), false, false, &magic)
+                            : send_input_find_magic(bytes_of(begin, size), false, options,
+                                      &magic)) == MAGIC_FOUND) {
         return error_set(err, ERR_INVALID, "%.300s %s", file->name, magic->what);
     }
     return 0;

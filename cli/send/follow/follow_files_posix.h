@@ -13,6 +13,7 @@ struct follow_directory {
     void (*print)(void *context, bool is_problem, const char *text);
     void *context;
     struct source_status *status; /* NULL until the source has started. */
+    bool has_position; /* The log has been read before, so a file may begin inside a line. */
     uint64_t wait_hash; /* The latest wait that was printed. */
 };
 

@@ -10,14 +10,21 @@
 
 static const char MAGIC[] = "wf\1";
 
+void follow_window_limit(struct follow_window *w, uint64_t size_max)
+{
+    size_t kept = (size_t)MIN(w->size, size_max);
+
+    memmove(w->data, w->data + w->size - kept, kept);
+    w->size = kept;
+}
+
 void follow_window_add(struct follow_window *w, struct bytes next)
 {
     size_t added = MIN(next.size, sizeof(w->data));
-    size_t kept = MIN(w->size, sizeof(w->data) - added);
 
-    memmove(w->data, w->data + w->size - kept, kept);
-    memcpy(w->data + kept, next.data + next.size - added, added);
-    w->size = kept + added;
+    follow_window_limit(w, sizeof(w->data) - added);
+    memcpy(w->data + w->size, next.data + next.size - added, added);
+    w->size += added;
 }
 
 uint32_t follow_window_hash(const struct follow_window *w)

@@ -43,6 +43,7 @@ struct follow_window {
 };
 
 void follow_window_add(struct follow_window *w, struct bytes next);
+void follow_window_limit(struct follow_window *w, uint64_t size_max);
 uint32_t follow_window_hash(const struct follow_window *w);
 
 /* Returns a hash of the options that decide which records a file contains. The keys are included,

@@ -17,7 +17,8 @@ int send_follow_open(struct send_follow *s, struct send_input *input, struct err
     s->directory.options = options;
     follow_directory_init(&s->directory);
     return follow_init(&s->follow, &s->directory.files, &input->rows,
-            (struct follow_options){options->skips_bad, options->accepts_gap}, err);
+            (struct follow_options){options->skips_bad, options->accepts_gap, options->joins_lines},
+            err);
 }
 
 void send_follow_close(struct send_follow *s)
@@ -41,6 +42,7 @@ int send_follow_begin(struct send_follow *s, struct error *err)
                 "this node cannot store the position in a file; upgrade it to follow a file");
     }
     s->directory.status = source_status_of(source);
+    s->directory.has_position = position.size > 0;
     return follow_resume(&s->follow, bytes_of(position.data, position.size), skip,
             weft_source_record_max(source), err);
 }
@@ -117,6 +119,7 @@ int send_follow_send(struct send_follow *s, struct error *err)
     if (status == FOLLOW_POSITION || input->records > records) {
         position = follow_position(&s->follow, memory);
         if (position.size > 0) {
+            s->directory.has_position = true;
             source_put_position(input->source, position);
         }
     }

@@ -34,10 +34,11 @@ struct send_input_options {
     uint64_t to; /* LaminarDB node that gets raw records */
     const char *name; /* the name of the source, or NULL */
     bool is_followed; /* The only path is a log that keeps growing. */
-    /* These three fields apply only to such a log. */
+    /* These four fields apply only to such a log. */
     const char *rotated; /* A pattern that matches its rotated files, or NULL. */
     bool skips_bad;
     bool accepts_gap;
+    bool joins_lines;
     struct spool *spool; /* a spool directory that replaces `paths`, or NULL */
     const struct send_input_hooks *hooks; /* NULL unless the spool holds the output of a pipe */
 };

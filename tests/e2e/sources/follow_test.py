@@ -12,7 +12,7 @@ import time
 
 from support.cluster import ClusterTest, freeze, wait_until
 from support.machine import needs
-from support.released import FIFTH, released_weft
+from support.released import FIFTH, SIXTH, released_weft
 
 
 class Following(ClusterTest):
@@ -235,6 +235,81 @@ class FollowedFormats(Following):
             self.assertNotEqual(result.returncode, 0)
             self.assertIn(text, result.stderr.decode())
         self.assertEqual(self.node.run("send", "s", self.beside(".gz")).returncode, 0)
+
+
+class CutLines(Following):
+    def rotate(self, day, text):
+        self.log.rename(self.beside(f"-202603{day:02}"))
+        self.append(text)
+
+    def test_cut_line_is_reported_unless_it_is_joined(self):
+        self.send_lines("a")
+        self.append("b")
+        self.rotate(1, "c\nd")
+        self.expect("a", "b", "c")
+        wait_until("the stage shows the cut",
+                   lambda: b"--join-lines" in self.node.run("stages").stdout)
+        self.kill()
+        self.rotate(2, "e")
+        self.rotate(3, "f\ng\n")
+        self.follow("--join-lines")
+        self.expect("a", "b", "c", "def", "g")
+
+    def test_json_is_joined_unless_its_writer_has_crashed(self):
+        self.send_lines('{"k":1}', flags=("--json", "k"))
+        self.append('{"k":2,"v":')
+        self.rotate(1, '[]}\n{"k":3}')
+        self.rotate(2, '\n{"k":4}\n{"k":5,"v":')
+        self.rotate(3, '{"k":6}\n')
+        self.expect_failure("add --skip-bad")
+        self.follow("--json", "k", "--skip-bad")
+        self.expect('{"k":1}', '{"k":2,"v":[]}', '{"k":3}', '{"k":4}', '{"k":6}')
+
+    def test_csv_record_is_joined_inside_its_quotes(self):
+        flags = ("--csv", "--key-field", "2", "--join-lines")
+        self.send_lines("a,1,x", flags=flags)
+        self.append('b,"2')
+        self.rotate(1, '2",y\n')
+        self.expect("a,1,x", 'b,"22",y')
+        self.kill()
+        self.append("c,3,z\n")
+        self.follow(*flags)
+        self.expect("a,1,x", 'b,"22",y', "c,3,z")
+        self.kill()
+        self.follow(*flags, "--header", name="other")
+        self.expect_failure("--join-lines cannot be used")
+
+    def test_both_parts_of_an_overlong_line_are_skipped(self):
+        self.send_lines("a", flags=("--join-lines", "--skip-bad"))
+        self.append("x" * (17 << 20))
+        self.rotate(1, "x\nb\n")
+        self.expect("a", "b")
+
+    def test_first_start_in_the_middle_of_a_line_is_reported(self):
+        self.append("a\nb", self.beside(".1"))
+        self.send_lines("c")
+        self.expect_message("may lack its beginning")
+
+    @needs("releases")
+    def test_earlier_releases_resume_after_a_joined_line_and_hand_over_before_one(self):
+        self.send_and_stop("a")
+        self.append("b")
+        lines = ["a"]
+        for day, release in enumerate((FIFTH, SIXTH), 1):
+            self.rotate(day, f"{day}\nnew\n")
+            self.follow("--join-lines")
+            lines += [f"b{day}", "new"]
+            self.expect(*lines)
+            self.kill()
+            self.append("old\nb")
+            command = self.node.command("send", "s", self.log, "--follow", "--name", "n")
+            self.follower = self.start_process([released_weft(release), *command[1:]])
+            lines.append("old")
+            self.expect(*lines)
+            self.kill()
+        self.rotate(3, "3\n")
+        self.follow("--join-lines")
+        self.expect(*lines, "b3")
 
 
 class RotatedWhileDown(Following):

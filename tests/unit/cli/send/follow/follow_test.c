@@ -5,6 +5,7 @@
  * and the follower has reported a loss. */
 #include "cli/send/follow/follow.h"
 
+#include "base/hash.h"
 #include "base/macros.h"
 #include "base/prng.h"
 #include "base/xmalloc.h"
@@ -76,12 +77,15 @@ struct world {
     uint64_t now_ms;
     uint64_t clock_ns; /* The time of the latest modification. */
     bool is_csv;
+    bool is_json;
+    bool cuts_lines; /* The writer changes its file in the middle of a line. */
     enum rotator rotator;
     unsigned kept; /* The number of rotated files that do not expire. */
     struct file files[FILES_MAX];
 
     struct file *written; /* The writer's open file, or NULL. */
     char rest[2 * LINE_MAX_BYTES]; /* The part of the current line that is not written yet. */
+    uint64_t hashes[LINES_MAX]; /* The hash of each good line. */
     uint64_t lines; /* The good lines that the writer has begun. */
     struct step steps[STEPS_MAX];
     size_t steps_count;
@@ -155,9 +159,12 @@ static void begin_line(struct world *w)
         (void)snprintf(w->rest, sizeof(w->rest), "%sbad,%" PRIu64 ",line\n", header, w->clock_ns);
     } else {
         (void)snprintf(w->rest, sizeof(w->rest),
-                w->is_csv && happens(w, 5) ? "%s%" PRIu64 ",\"two\nlines%*s\"\n"
-                                           : "%s%" PRIu64 ",text%*s\n",
-                header, w->lines++, width, "");
+                w->is_json                   ? "%s{\"n\":%" PRIu64 ",\"text\":[\"%*s\"]}\n"
+                : w->is_csv && happens(w, 5) ? "%s%" PRIu64 ",\"two\nlines%*s\"\n"
+                                             : "%s%" PRIu64 ",text%*s\n",
+                header, w->lines, width, "");
+        w->hashes[w->lines++] =
+                hash_xxh3(bytes_of(w->rest + strlen(header), strlen(w->rest) - strlen(header) - 1));
     }
 }
 
@@ -365,7 +372,10 @@ static void take_step(struct world *w, const struct step *step)
         break;
     case CLOSE:
     case REOPEN:
-        finish_line(w);
+        if (!w->cuts_lines || w->lines == LINES_MAX) {
+            w->written = w->written == NULL ? from : w->written;
+            finish_line(w);
+        }
         w->written = step->action == REOPEN ? from : NULL;
         break;
     }
@@ -500,8 +510,9 @@ static void start_follower(struct world *w)
     w->sent = w->committed;
     rows_init(&w->rows, &w->options, LINE_MAX_BYTES);
     assert_int_equal(follow_init(&w->follow, &w->interface, &w->rows,
-                             (struct follow_options){
-                                     .skips_bad = true, .accepts_gap = w->kept < ROTATIONS_MAX},
+                             (struct follow_options){.skips_bad = true,
+                                     .joins_lines = w->cuts_lines && !w->is_json,
+                                     .accepts_gap = w->kept < ROTATIONS_MAX},
                              &err),
             0);
     assert_int_equal(
@@ -546,13 +557,12 @@ static void run_follower(struct world *w)
     } else if (status == FOLLOW_POSITION) {
         assert_true(store_position(w));
     } else if (status == FOLLOW_RECORD) {
-        struct bytes record = row.record.body;
+        struct bytes record = bytes_skip(row.record.body, w->is_json ? strlen("{\"n\":") : 0);
 
         assert_true(bytes_to_u64(bytes_cut(&record, ','), &number));
         assert_in_range(number, w->numbers[w->sent], w->has_loss ? LINES_MAX : w->numbers[w->sent]);
         w->numbers[++w->sent] = number + 1;
-        assert_true(bytes_starts_with(record, bytes_text("text")) ||
-                    record.data[record.size - 1] == '"');
+        assert_int_equal(hash_xxh3(row.record.body), w->hashes[number]);
     } else if (status == FOLLOW_IDLE) {
         w->now_ms += (uint64_t)follow_wait_ms(&w->follow, w->now_ms);
     }
@@ -596,13 +606,17 @@ static struct world *open_world(uint64_t seed)
 
     prng_init(&w->chance, seed);
     w->now_ms = 1;
-    w->is_csv = seed / ROTATORS % 2 == 1;
+    w->is_csv = seed / ROTATORS % 4 == 1;
+    w->is_json = seed / ROTATORS % 4 == 2;
     w->rotator = (enum rotator)(seed % ROTATORS);
     w->kept = seed % 5 == 4 ? 3 : ROTATIONS_MAX;
+    w->cuts_lines = seed / ROTATORS % 4 >= 2 && w->kept == ROTATIONS_MAX;
     w->written = create(w, w->rotator == DATED ? name_of(w, 0, "").text : "log");
     if (w->is_csv) {
         w->options.keys = (struct record_key_options){
                 .kind = RECORD_KEY_CSV, .format.delimiter = ',', .name = "text"};
+    } else if (w->is_json) {
+        w->options.keys = (struct record_key_options){.kind = RECORD_KEY_JSON, .name = "n"};
     }
     w->interface = (struct follow_files){.path = "log",
             .has_pattern = w->rotator == LOG4J2 || w->rotator == LUMBERJACK ||
@@ -623,7 +637,7 @@ TEST(every_line_is_committed_once_and_in_order_despite_rotations_and_crashes)
 {
     unsigned rotations = 0;
     unsigned crashes = 0;
-    struct seeds s = seeds_from(1, 330);
+    struct seeds s = seeds_from(1, 480);
 
     while (seeds_next(&s)) {
         struct world *w = open_world(s.seed);
