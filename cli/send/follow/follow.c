@@ -78,6 +78,9 @@ int follow_init(struct follow *f, const struct follow_files *files, struct rows 
                 "skip");
     }
     rc = follow_listing_read(&l, &f->log, err);
+    if (rc == 0 && files->is_dated) {
+        rc = follow_listing_check_names(&l, err);
+    }
     f->live = live_of(&l);
     rotated = l.count - (f->live.inode != 0 ? 1 : 0);
     remember_older(f, &l, rotated, UINT64_MAX);
@@ -110,6 +113,7 @@ void follow_close(struct follow *f)
     follow_file_close(&f->log, &f->leaving.next.file);
     follow_file_close(&f->log, &f->previous.file);
     follow_history_close(&f->history);
+    follow_listing_close(&f->watch.matches);
 }
 
 int follow_resume(

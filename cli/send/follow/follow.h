@@ -107,6 +107,8 @@ struct follow_watch {
     uint64_t rest_bytes; /* The first size of the incomplete line that was seen since then. */
     uint64_t waiting_ms; /* Since when there has been a reason to report a wait, or 0. */
     uint64_t begun_ns; /* Identifies the file that was being read then. */
+    struct follow_listing matches; /* The files that a pattern matched at the latest look. */
+    uint64_t matches_due_ms;
 };
 
 struct follow_options {

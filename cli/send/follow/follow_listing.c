@@ -380,3 +380,68 @@ bool follow_listing_is_current(const struct follow_listing *l)
     follow_listing_close(&now);
     return is_current;
 }
+
+/* --- several logs --- */
+
+static bool is_calendar_word(const char *word)
+{
+    static const char words[] =
+            " mon tue wed thu fri sat sun jan feb mar apr may jun jul aug sep oct nov dec am pm ";
+    char wanted[6] = " ";
+    size_t size = 0;
+
+    for (; size < 3 && isalpha((uint8_t)word[size]); size++) {
+        wanted[size + 1] = (char)tolower((uint8_t)word[size]);
+    }
+    wanted[size + 1] = ' ';
+    return strstr(words, wanted) != NULL;
+}
+
+/* True if two names differ only in words, as access-1.log and error-1.log do. A rotation changes a
+ * number, a weekday or a month, or appends something to the name. */
+static bool differ_in_words(const struct follow_entry *a, const struct follow_entry *b)
+{
+    size_t from = 0;
+    size_t tail = 0;
+    size_t size = MIN(a->stem_size, b->stem_size);
+
+    if (strncmp(a->name, b->name, size) == 0) {
+        return false;
+    }
+    for (size_t i = 0; a->name[i] == b->name[i]; i++) {
+        from = isalnum((uint8_t)a->name[i]) ? from : i + 1;
+    }
+    for (size_t i = 1; i <= size - from && a->name[a->stem_size - i] == b->name[b->stem_size - i];
+            i++) {
+        tail = isalnum((uint8_t)a->name[a->stem_size - i]) ? tail : i;
+    }
+    return from + strcspn(a->name + from, DIGITS) >= a->stem_size - tail &&
+           from + strcspn(b->name + from, DIGITS) >= b->stem_size - tail &&
+           !(is_calendar_word(a->name + from) && is_calendar_word(b->name + from));
+}
+
+/* Rotated files without any number may have arbitrary names, and so may a copy. */
+int follow_listing_check_names(const struct follow_listing *l, struct error *err)
+{
+    const struct follow_files *files = l->log->files;
+    const struct follow_entry *newest = NULL;
+
+    for (size_t i = l->count; files->has_pattern && i-- > 0;) {
+        const struct follow_entry *e = &l->entries[i];
+        const char *number = e->name + e->counter_at;
+
+        if (!files->is_dated && (e->kind == FOLLOW_LIVE || !isdigit((uint8_t)*number) ||
+                                        strchr(number, '/') != NULL)) {
+            continue;
+        }
+        newest = newest == NULL ? e : newest;
+        if (differ_in_words(e, newest) && !is_copy_of(l->log, newest->name, e->name) &&
+                !is_copy_of(l->log, e->name, newest->name)) {
+            return error_set(err, ERR_INVALID,
+                    "the pattern matches several logs, such as %.150s and %.150s; "
+                    "each log needs its own follower, with its own --name",
+                    e->name, newest->name);
+        }
+    }
+    return 0;
+}

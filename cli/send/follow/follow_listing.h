@@ -16,6 +16,7 @@ struct follow_entry {
     size_t counter_at; /* The offset of the last number in the name. */
     int64_t counter; /* That number. It is negated if higher numbers mean older files. */
     struct follow_stat stat;
+    bool is_passed; /* follow_watch.c sets this for a file that the follower will not read. */
     enum {
         FOLLOW_ROTATED,
         FOLLOW_LIVE,
@@ -54,6 +55,9 @@ static inline bool follow_entry_is_unchanged(
  * The listing must be closed, even after an error. */
 int follow_listing_read(struct follow_listing *l, const struct follow_log *log, struct error *err);
 void follow_listing_close(struct follow_listing *l);
+
+/* Fails if the names show that a pattern matches the files of several logs. */
+int follow_listing_check_names(const struct follow_listing *l, struct error *err);
 
 /* Makes the counters run in the other direction. */
 void follow_listing_reverse(struct follow_listing *l);

@@ -482,7 +482,8 @@ int follow_search(struct follow_listing *l, const struct follow_end *end,
     int rc;
 
     *found = (struct follow_found){.is_lost = false};
-    rc = search(l, end, found, err);
+    rc = follow_listing_check_names(l, err);
+    rc = rc == 0 ? search(l, end, found, err) : rc;
     if ((rc != FOLLOW_FOUND_NOTHING || found->is_lost) && !follow_listing_is_current(l)) {
         found->is_doubtful = true;
         rc = error_set(err, ERR_IO, "the files beside %.300s are being renamed all the time",

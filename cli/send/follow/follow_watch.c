@@ -8,6 +8,7 @@
 
 enum {
     CHECK_MS = 1000,
+    MATCHES_MS = 3000, /* The time between two looks at the older files of a pattern. */
 };
 
 void follow_watch_report(const struct follow *f, enum follow_level level, const char *format, ...)
@@ -60,13 +61,80 @@ void follow_watch_previous(struct follow *f)
     if (late > 0) {
         follow_watch_report(f, FOLLOW_LOSS,
                 "gap: %s bytes were appended to the previous file of %.200s after byte %" PRIu64
-                ", too late to be sent; make the program reopen its log after each rotation",
-                format_count(late, count), files->path, f->previous.size);
+                ", too late to be sent; make the program reopen its log after each rotation%s",
+                format_count(late, count), files->path, f->previous.size,
+                files->has_pattern ? ", and note that each log needs its own follower" : "");
         f->previous.size += late;
     }
     if (stat.is_deleted || stat.is_compressed) {
         follow_file_close(&f->log, &f->previous.file);
     }
+}
+
+/* True if a passed file has grown since the listing `before`, other than by being compressed. */
+static bool has_grown(
+        const struct follow_listing *before, const struct follow_listing *l, size_t index)
+{
+    const struct follow_entry *now = &l->entries[index];
+
+    for (size_t i = 0; i < before->count; i++) {
+        const struct follow_entry *then = &before->entries[(index + i) % before->count];
+        struct follow_file file;
+
+        if (then->stat.inode != now->stat.inode) {
+            continue;
+        }
+        if (!then->is_passed || now->stat.size <= then->stat.size ||
+                strcmp(then->name, now->name) != 0 ||
+                follow_listing_open(l, index, &file, NULL) != 0) {
+            return false;
+        }
+        follow_file_close(l->log, &file);
+        return !file.stat.is_compressed;
+    }
+    return false;
+}
+
+/* An inode can be reused, so the content must agree too. */
+static bool is_in_history(const struct follow *f, const struct follow_listing *l, size_t index)
+{
+    bool is_known = false;
+
+    for (size_t i = 0; !is_known && i < f->history.count; i++) {
+        const struct follow_fingerprint *passed = &f->history.files[i];
+        struct follow_file file;
+
+        if (passed->inode == l->entries[index].stat.inode &&
+                follow_listing_open(l, index, &file, NULL) == 0) {
+            is_known = follow_file_contains(l->log, &file, &passed->end, NULL) == 1;
+            follow_file_close(l->log, &file);
+        }
+    }
+    return is_known;
+}
+
+/* A pattern may match several live logs although their names do not show it. */
+static void watch_matches(struct follow *f)
+{
+    struct follow_listing l;
+    int rc = follow_listing_read(&l, &f->log, NULL);
+    size_t own = follow_listing_find(&l, f->reading.file.stat.inode);
+
+    for (size_t i = 0; rc == 0 && own < l.count && i < l.count; i++) {
+        struct follow_entry *e = &l.entries[i];
+
+        e->is_passed = i < own || (i > own && l.order == FOLLOW_BY_TIME && is_in_history(f, &l, i));
+        if (e->is_passed &&
+                (f->previous.file.handle == NULL || e->stat.inode != f->previous.file.stat.inode) &&
+                has_grown(&f->watch.matches, &l, i)) {
+            follow_watch_report(f, FOLLOW_LOSS,
+                    "gap: the new lines of %.200s are not sent, because it is an older "
+                    "match of the pattern; each log needs its own follower",
+                    e->name);
+        }
+    }
+    follow_listing_close(&f->watch.matches);
+    f->watch.matches = l;
 }
 
 /* A program that buffers its output may leave a short line incomplete for any length of time. */
@@ -120,6 +188,11 @@ void follow_watch_check(struct follow *f, uint64_t now_ms)
 {
     const char *obstacle;
 
+    if (f->log.files->has_pattern && f->reading.file.handle != NULL &&
+            now_ms >= f->watch.matches_due_ms) {
+        f->watch.matches_due_ms = now_ms + MATCHES_MS;
+        watch_matches(f);
+    }
     if (now_ms < f->watch.check_ms) {
         return;
     }

@@ -802,6 +802,64 @@ TEST(files_that_repeat_a_line_or_a_banner_are_not_taken_for_copies)
     free(w);
 }
 
+/* Creates files that contain their own names, for a follower whose FILE is a pattern. */
+static struct world *open_matches(const char *const *names, size_t count)
+{
+    struct world *w = open_world(DATED);
+
+    w->lines = LINES_MAX;
+    w->interface.report = keep_report;
+    w->written->name[0] = '\0';
+    for (size_t i = 0; i < count; i++) {
+        w->written = create(w, names[i]);
+        append(w->written, names[i], strlen(names[i]));
+        append(w->written, "\n", 1);
+    }
+    return w;
+}
+
+TEST(pattern_is_refused_only_if_two_names_differ_in_words)
+{
+    static const struct {
+        const char *names[2];
+        int rc;
+    } cases[] = {{{"l/web.log", "l/db.log"}, ERR_INVALID},
+            {{"l/web-20260301.log", "l/db-20260301.log"}, ERR_INVALID},
+            {{"l/app.log", "l/app-error.log"}, ERR_INVALID},
+            {{"l/web/0.log", "l/db/0.log"}, ERR_INVALID}, {{"l/pg-Tue.log", "l/pg-Thu.log"}, 0},
+            {{"l/01-June.log", "l/01-July.log"}, 0}, {{"l/@40a.s", "l/@40b.s"}, 0},
+            {{"l/app.log.old", "l/app.log"}, 0}};
+
+    for (size_t i = 0; i < COUNT_OF(cases); i++) {
+        struct world *w = open_matches(cases[i].names, 2);
+
+        rows_init(&w->rows, &w->options, LINE_MAX_BYTES);
+        assert_int_equal(
+                follow_init(&w->follow, &w->interface, &w->rows, (struct follow_options){0}, NULL),
+                cases[i].rc);
+        stop_follower(w);
+        free(w);
+    }
+}
+
+TEST(older_match_that_grows_is_reported_and_nothing_is_repeated)
+{
+    static const char *const names[][3] = {{"l1", "l2", "l3"}, {"l977", "l15", "l402"}};
+
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
+        struct world *w = open_matches(names[i], 3);
+
+        start_follower(w);
+        expect(w, names[i][2], "");
+        for (size_t turn = 0; turn < 6; turn++) {
+            append(find(w, names[i][turn % 3]), "x\n", 2);
+            expect(w, turn % 3 == 2 ? "x" : "", turn % 3 == 2 ? "" : "its own follower");
+        }
+        stop_follower(w);
+        free(w);
+    }
+}
+
 TEST(late_line_does_not_reverse_the_order_of_two_numbered_files)
 {
     struct world *w = open_quiet_world("1\n");
