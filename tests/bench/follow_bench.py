@@ -5,6 +5,7 @@
 
 A backlog of 800 MB is followed, and is sent by a plain `weft send` as the baseline. Both times end
 when the node has received the last line. Single lines are then appended to the quiet file.
+Backlogs of 100 and 1,000 rotated files show how the processor time grows with their number.
 """
 
 import os
@@ -80,9 +81,42 @@ def bench_follow(cluster, rounds):
               statistics.median(plain), statistics.median(f / p for f, p in zip(followed, plain)))
 
 
+def send_rotated_files(node, directory, count):
+    """Returns the processor time in which a follower that resumes sends this many rotated files."""
+    from support.cluster import wait_until  # It reads WEFT, which rows.begin sets.
+
+    directory.mkdir()
+    stage, log, out = directory.name, directory / "app.log", directory / "out"
+    command = ("send", stage, log, "--follow", "--name", "log", "--quiet")
+    log.write_text("first\n")
+    programs = [node.spawn("recv", stage, "--follow", "--commit-to", out, "--quiet"),
+                node.spawn(*command)]
+    try:
+        wait_until("the first line is committed", lambda: any(out.glob(f"{stage}-*")), quiet=True)
+        programs[-1].kill()
+        programs[-1].wait()
+        for number in range(count, 0, -1):
+            log.rename(f"{log}.{number}")
+            log.write_text("".join(f"line {line} of file {number}\n" for line in range(10)))
+        programs.append(node.spawn(*command))
+        wait_for_records(node, stage, 1 + 10 * count)
+        return cpu_seconds(programs[-1])
+    finally:
+        for program in programs:
+            program.kill()
+            program.communicate()
+
+
+def bench_rotated_files(cluster):
+    (node,) = start(cluster, 1)
+    few, many = (1000 * send_rotated_files(node, pathlib.Path(cluster.dir, f"files{count}"), count)
+                 for count in (100, 1000))
+    rows.tell("processor time for 1,000 rotated files", many, "ms", "100 files", few, many / few)
+
+
 def main():
     arguments = rows.begin(__doc__.splitlines()[0])
-    rows.run([lambda cluster: bench_follow(cluster, arguments.rounds)])
+    rows.run([lambda cluster: bench_follow(cluster, arguments.rounds), bench_rotated_files])
 
 
 if __name__ == "__main__":

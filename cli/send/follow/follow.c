@@ -10,6 +10,7 @@
 enum {
     SEARCH_MS = 1000, /* The time between two searches while the live file does not change. */
     RETRY_MS = 100, /* The same, after a search that has failed or has left a doubt. */
+    BACKLOG_MS = 10000, /* How long one listing is used for the files of a backlog. */
     SAMPLES = 2,
 };
 
@@ -113,6 +114,7 @@ void follow_close(struct follow *f)
     follow_file_close(&f->log, &f->leaving.next.file);
     follow_file_close(&f->log, &f->previous.file);
     follow_history_close(&f->history);
+    follow_listing_close(&f->backlog);
     follow_listing_close(&f->watch.matches);
 }
 
@@ -314,12 +316,13 @@ static void continue_in(struct follow *f, const struct follow_listing *l, struct
 }
 
 /* The first of several doubtful files is kept, because it may have gone out of sight since. */
-static void begin_leaving(struct follow *f, uint64_t now_ms, struct follow_found *found)
+static int begin_leaving(struct follow *f, uint64_t now_ms, struct follow_found *found)
 {
+    f->searching = (struct follow_searching){.due_ms = now_ms + RETRY_MS};
     if (f->state == FOLLOW_LEAVING && found->is_doubtful && found->is_lost &&
             f->leaving.next.is_lost) {
         follow_file_close(&f->log, &found->file);
-        return;
+        return FOLLOW_AGAIN;
     }
     if (f->state != FOLLOW_LEAVING || found->file.stat.inode != f->leaving.next.file.stat.inode) {
         f->leaving.found_ms = now_ms;
@@ -328,6 +331,7 @@ static void begin_leaving(struct follow *f, uint64_t now_ms, struct follow_found
     f->leaving.next = *found;
     f->reading.has_successor = true;
     f->state = FOLLOW_LEAVING;
+    return FOLLOW_AGAIN;
 }
 
 static struct follow_end end_of(const struct follow *f)
@@ -361,9 +365,15 @@ static int search(struct follow *f, uint64_t now_ms, struct error *err)
     const struct follow_end end = end_of(f);
     struct follow_found found = {.is_lost = false};
     struct follow_listing l;
-    int rc = follow_listing_read(&l, &f->log, err);
-    uint64_t sizes_hash = l.sizes_hash;
+    uint64_t sizes_hash;
+    int rc;
 
+    if (now_ms < f->backlog_ms + BACKLOG_MS && follow_search_backlog(&f->backlog, &end, &found)) {
+        return begin_leaving(f, now_ms, &found);
+    }
+    follow_listing_close(&f->backlog);
+    rc = follow_listing_read(&l, &f->log, err);
+    sizes_hash = l.sizes_hash;
     f->live = live_of(&l);
     if (rc == 0 && sizes_hash != f->searching.fruitless_listing) {
         rc = follow_search(&l, &end, &found, err);
@@ -371,7 +381,12 @@ static int search(struct follow *f, uint64_t now_ms, struct error *err)
     if (rc == FOLLOW_FOUND_SAME) {
         continue_in(f, &l, &found.file);
     }
-    follow_listing_close(&l);
+    if (rc == FOLLOW_FOUND_NEXT && !found.is_doubtful) {
+        f->backlog = l;
+        f->backlog_ms = now_ms;
+    } else {
+        follow_listing_close(&l);
+    }
     if (rc == FOLLOW_FOUND_SAME) {
         return FOLLOW_AGAIN;
     }
@@ -395,9 +410,7 @@ static int search(struct follow *f, uint64_t now_ms, struct error *err)
             now_ms < f->searching.due_ms + SEARCH_MS) {
         found = (struct follow_found){.file = found.file};
     }
-    f->searching = (struct follow_searching){.due_ms = now_ms + RETRY_MS};
-    begin_leaving(f, now_ms, &found);
-    return FOLLOW_AGAIN;
+    return begin_leaving(f, now_ms, &found);
 }
 
 /* Looks at the live file. Only a listing can show whether a dated file is still the live one. */

@@ -133,6 +133,8 @@ struct follow {
     struct follow_leaving leaving;
     struct follow_previous previous;
     struct follow_history history;
+    struct follow_listing backlog; /* The latest search's listing, if it has found a next file. */
+    uint64_t backlog_ms; /* When that listing was read. */
     struct follow_watch watch;
     struct follow_stat live; /* The live file at the latest look, or zeros. */
     uint64_t read_ms; /* When a read last returned bytes. */

@@ -494,3 +494,26 @@ int follow_search(struct follow_listing *l, const struct follow_end *end,
     }
     return rc;
 }
+
+bool follow_search_backlog(
+        const struct follow_listing *l, const struct follow_end *end, struct follow_found *found)
+{
+    size_t from = follow_listing_find(l, end->stat.inode);
+    struct follow_file *file = &found->file;
+
+    for (size_t to = from + 1; l->total == l->count && to < l->count && file->head == 0; to++) {
+        if (follow_listing_open(l, to, file, NULL) != 0 || file->is_live ||
+                !follow_entry_is_unchanged(&l->entries[to], file)) {
+            break;
+        }
+        if (!file->is_unended && !is_order_wrong(l, end, from) &&
+                !was_passed(l, end, to, file, bytes_text("")) &&
+                check_twins(l, end, from, found, NULL) == 0 &&
+                check_counters(l, end, from, to, found, NULL) == 0 && !found->is_doubtful) {
+            return true;
+        }
+        follow_file_close(l->log, file);
+    }
+    follow_file_close(l->log, file);
+    return false;
+}

@@ -44,3 +44,9 @@ int follow_search(struct follow_listing *l, const struct follow_end *end,
 /* Opens the file that was left at `size` before the entry `own`, if it still exists. */
 void follow_search_previous(const struct follow_listing *l, size_t own, uint64_t head,
         uint64_t size, struct follow_file *found);
+
+/* Finds the next file of a backlog in the listing of an earlier search, so that the cost of a file
+ * does not depend on the size of the directory. Returns false if a full search is needed, because
+ * a file has changed or anything is in doubt. */
+bool follow_search_backlog(
+        const struct follow_listing *l, const struct follow_end *end, struct follow_found *found);

@@ -101,6 +101,7 @@ struct world {
     struct stored_position positions[POSITIONS_MAX];
     size_t positions_count;
     unsigned crashes;
+    unsigned listings;
     uint64_t numbers[LINES_MAX + 1]; /* The line that should follow each count of records. */
     bool has_loss; /* A loss has been reported. */
     struct error reported;
@@ -418,6 +419,7 @@ static int list_files(void *context, follow_add_function *add, void *listing, st
 {
     struct world *w = context;
 
+    w->listings++;
     for (size_t i = 0; i < FILES_MAX; i++) {
         if (w->files[i].name[0] == 'l') {
             const struct follow_stat stat = stat_of(&w->files[i]);
@@ -858,6 +860,22 @@ TEST(older_match_that_grows_is_reported_and_nothing_is_repeated)
         stop_follower(w);
         free(w);
     }
+}
+
+TEST(backlog_is_not_listed_again_for_each_file)
+{
+    static const char lines[] = "abcdefghijklmnopqrstuvwxyz";
+    struct world *w = open_quiet_world("1\n");
+
+    expect(w, "1", "");
+    for (unsigned i = 0; i < 26; i++) {
+        rotate_to(w, name_of(w, 26 - i, "").text, (const char[]){lines[i], '\n', '\0'});
+    }
+    w->listings = 0;
+    expect(w, lines, "");
+    assert_in_range(w->listings, 1, 6);
+    stop_follower(w);
+    free(w);
 }
 
 TEST(late_line_does_not_reverse_the_order_of_two_numbered_files)
