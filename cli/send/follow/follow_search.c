@@ -226,8 +226,9 @@ static bool has_returned(const struct follow_listing *l, const struct follow_end
 /* True if the open file of an entry must not be sent. A later file begins with `banner`, so that
  * content does not show a copy. */
 static bool was_passed(const struct follow_listing *l, const struct follow_end *end, size_t index,
-        const struct follow_file *file, struct bytes banner)
+        struct follow_found *found, struct bytes banner)
 {
+    const struct follow_file *file = &found->file;
     const struct follow_fingerprint own = {.start = end->start, .end = end->place};
     bool is_in_turn = is_named_in_turn(l, follow_listing_find(l, end->stat.inode), index);
     uint8_t memory[FOLLOW_BANNER_BYTES];
@@ -240,11 +241,18 @@ static bool was_passed(const struct follow_listing *l, const struct follow_end *
         const struct follow_fingerprint *passed = &end->history->files[i];
 
         /* The direction of a counter may have been misjudged at the start. */
-        if (passed->end.head == file->head &&
-                !(passed->is_presumed && l->order == FOLLOW_BY_COUNTER) &&
-                (is_copy(l->log, file, start, is_in_turn, passed) ||
-                        (bytes_starts_with(start, passed->start) &&
-                                has_returned(l, end, file, passed)))) {
+        if (passed->end.head != file->head ||
+                (passed->is_presumed && l->order == FOLLOW_BY_COUNTER)) {
+            continue;
+        }
+        if (is_copy(l->log, file, start, is_in_turn, passed)) {
+            return true;
+        }
+        if (bytes_starts_with(start, passed->start) && has_returned(l, end, file, passed)) {
+            if (file->head != end->previous.head) {
+                (void)error_set(
+                        &found->loss, 0, "gap: %.300s has grown too late to be sent", file->name);
+            }
             return true;
         }
     }
@@ -307,7 +315,7 @@ static int open_new_file(const struct follow_listing *l, const struct follow_end
             return rc;
         }
         if (found->file.head != 0) {
-            if (!was_passed(l, end, *index, &found->file, banner)) {
+            if (!was_passed(l, end, *index, found, banner)) {
                 return FOLLOW_FOUND_NEXT;
             }
             (void)error_set(&found->warning, 0, "skipping %.300s, which repeats an earlier file",
@@ -507,7 +515,7 @@ bool follow_search_backlog(
             break;
         }
         if (!file->is_unended && !is_order_wrong(l, end, from) &&
-                !was_passed(l, end, to, file, bytes_text("")) &&
+                !was_passed(l, end, to, found, bytes_text("")) &&
                 check_twins(l, end, from, found, NULL) == 0 &&
                 check_counters(l, end, from, to, found, NULL) == 0 && !found->is_doubtful) {
             return true;

@@ -878,6 +878,21 @@ TEST(backlog_is_not_listed_again_for_each_file)
     free(w);
 }
 
+TEST(older_file_with_a_late_line_is_a_gap_and_is_not_sent_again)
+{
+    struct world *w = open_quiet_world("1\n");
+
+    expect(w, "1", "");
+    rotate_to(w, "log.30-03-2026", "2\n");
+    rotate_to(w, "log.31-03-2026", "3\n");
+    expect(w, "23", "");
+    append(find(w, "log.30-03-2026"), "late\n", 5);
+    rotate_to(w, "log.01-04-2026", "4\n");
+    expect(w, "4", "log.30-03-2026 has grown too late");
+    stop_follower(w);
+    free(w);
+}
+
 TEST(late_line_does_not_reverse_the_order_of_two_numbered_files)
 {
     struct world *w = open_quiet_world("1\n");
