@@ -175,6 +175,7 @@ TARGETS = {
     "syncs until a result is in PostgreSQL": (AT_MOST, 6, 3),
     "backlog of a followed file": (AT_LEAST, 0.8, 1.0),
     "a line of a followed file until the node has it, worst": (AT_MOST, 50, 45),
+    "processor time for 1,000 rotated files": (AT_MOST, 15, 10),
     "processor time of an idle follower": (AT_MOST, 0.5, 0.2),
     "job with polars, time": (AT_MOST, 0.55, 0.45),
     "job with polars, CPU": (AT_MOST, 0.45, 0.35),

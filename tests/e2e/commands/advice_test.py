@@ -71,6 +71,7 @@ ELSEWHERE = (
     "add --accept-gap to continue at its end",  # follow_test.c
     "add --skip-bad to skip and report such lines",  # follow_test.py
     "remove a file that is a copy, or else use another --name",  # follow_test.py
+    "if rotations cut lines, add --join-lines",  # follow_test.py
     "put it back, or add --accept-gap",  # follow_test.py
     "which is compressed; send it without --follow",  # follow_test.py
     "upgrade it to follow a file",  # follow_test.py uses a current node
