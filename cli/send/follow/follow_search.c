@@ -399,9 +399,14 @@ static int check_counters(const struct follow_listing *l, const struct follow_en
 static int check_twins(const struct follow_listing *l, const struct follow_end *end, size_t from,
         struct follow_found *found, struct error *err)
 {
-    if (end->was_live || l->log->files->is_dated ||
-            follow_file_contains(l->log, &found->file, &end->place, NULL) != 1) {
+    if (end->was_live || l->log->files->is_dated || found->file.head != end->place.head) {
         return 0;
+    }
+    if (follow_file_contains(l->log, &found->file, &end->place, NULL) != 1) {
+        return follow_file_has_same_head(l->log, &found->file, NULL) == 1
+                       ? 0
+                       : error_set(err, ERR_IO, "%.300s is being truncated all the time",
+                                 found->file.name);
     }
     if (end->is_original && end->place.offset <= FOLLOW_BANNER_BYTES) {
         found->is_doubtful |= found->file.is_live;

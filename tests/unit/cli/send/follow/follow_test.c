@@ -484,12 +484,14 @@ static void close_file(void *handle)
     assert_true(file->opens-- > 0);
 }
 
-/* No gap may be reported unless files expire. */
+/* No gap may be reported unless files expire. The writer acts only between system calls, which are
+ * rare before the first dated file, so its first line can really take ten seconds. */
 static void check_report(void *context, enum follow_level level, const char *text)
 {
     struct world *w = context;
 
-    if (level >= FOLLOW_WAIT && strstr(text, "skipped") == NULL) {
+    if (level >= FOLLOW_WAIT && strstr(text, "skipped") == NULL &&
+            !(level == FOLLOW_WAIT && w->rotator == DATED && w->lines == 1)) {
         w->has_loss |= level == FOLLOW_LOSS;
         if (w->rotations <= w->kept) {
             fail_msg("%s", text);
@@ -650,6 +652,19 @@ TEST(every_line_is_committed_once_and_in_order_despite_rotations_and_crashes)
         free(w);
     }
     assert_true(s.is_replay || (rotations > 1000 && crashes > 500));
+}
+
+/* With these seeds, copytruncate empties the next file while the follower is examining it. */
+TEST(next_file_that_is_truncated_during_a_search_or_a_join_is_found_again)
+{
+    static const uint64_t seeds[] = {100345, 100921, 103513, 104221};
+
+    for (size_t i = 0; i < COUNT_OF(seeds); i++) {
+        struct world *w = open_world(seeds[i]);
+
+        run_story(w);
+        free(w);
+    }
 }
 
 static void keep_report(void *context, enum follow_level level, const char *text)
