@@ -270,7 +270,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_FORGET_SOURCE] = {"forget source", "STAGE NAME", 2, 2, 10000, 0,
         "make the cluster forget a named source's progress",
         "The next weft send --name NAME starts at the beginning of its input. Records that were "
-        "committed under the name stay committed, so sending them again duplicates them.\n\n"
+        "committed under the name stay committed, so sending them again duplicates them. A job "
+        "that is waiting for the name fails, unless the name begins again before the job ends.\n\n"
         "The exit code is 1 if the name does not exist or a running source uses it. To list all "
         "names, run weft info -o json.",
         "weft forget source orders import"},
