@@ -35,6 +35,7 @@ class Mutation:
             (copy / "postgres" / name).write_text(text, encoding="utf-8")
 
 
+STORING, BATCHES = "schema/storing.sql", "schema/batches.sql"
 INSERT = "self._insert(self._marked)"
 KEEP_ABORTED = "self._full[:0] = marked.parts"
 FIND_OLDEST = "FROM weft_batches b WHERE stage = stage_ AND epoch >= oldest_ ORDER BY epoch LIMIT 1"
@@ -47,8 +48,8 @@ MUTATIONS = {
     # The counter of inserts would notice the loss and stop the stage, so it is disabled too.
     "insert_is_not_durable": Mutation(
         ["crash_database", "leave_stray_row"],
-        ("schema.sql", "SET LOCAL synchronous_commit = on;", "NULL;"),
-        ("schema.sql", "RETURN number_ = 0", "RETURN true")),
+        (STORING, "SET LOCAL synchronous_commit = on;", "NULL;"),
+        (STORING, "RETURN number_ = 0", "RETURN true")),
     "mark_is_returned_before_the_insert": Mutation(
         ["break_insert before"],
         ("_inbox.py", INSERT, "pass"),
@@ -77,20 +78,20 @@ MUTATIONS = {
     # --- processing ---
 
     "undecided_cut_is_processed": Mutation(
-        ["kill_worker_in_cut"], ("schema.sql", IS_UNRESOLVED, "IF NOT FOUND THEN")),
+        ["kill_worker_in_cut"], (BATCHES, IS_UNRESOLVED, "IF NOT FOUND THEN")),
     "undecided_cut_is_deleted": Mutation(
         ["pause_worker", "add_worker"],
         ("_inbox.py", 'elif state == "aborted":', 'elif state in ("aborted", "unknown"):')),
     "newest_epoch_is_processed_first": Mutation(
         ["pause_worker_in_batch"],
-        ("schema.sql", FIND_OLDEST, FIND_OLDEST.replace("LIMIT", "DESC LIMIT"))),
+        (BATCHES, FIND_OLDEST, FIND_OLDEST.replace("LIMIT", "DESC LIMIT"))),
     "unresolved_epoch_is_skipped": Mutation(
         ["leave_commit_unrecorded"],
-        ("schema.sql", FIND_OLDEST,
+        (BATCHES, FIND_OLDEST,
          FIND_OLDEST.replace("ORDER", "AND cut IN (SELECT cut FROM weft_commits) ORDER"))),
     "commit_is_awaited_without_a_new_search": Mutation(
         ["leave_stray_row", "pause_worker_in_batch"],
-        ("schema.sql", IS_UNRESOLVED, """FOR poll IN 1..500 LOOP
+        (BATCHES, IS_UNRESOLVED, """FOR poll IN 1..500 LOOP
             EXIT WHEN epoch_ IS NULL OR committed_cut IS NOT NULL;
             PERFORM pg_sleep(0.01);
             SELECT cut, cut INTO cut_, committed_cut FROM weft_commits WHERE epoch = epoch_;
@@ -100,12 +101,12 @@ MUTATIONS = {
     # A row that another worker has deleted first would merely crash the mutant.
     "batch_is_not_locked": Mutation(
         ["pause_worker_in_batch"],
-        ("schema.sql", "DESC LIMIT 1 FOR UPDATE SKIP LOCKED", "DESC LIMIT 1"),
-        ("schema.sql", "SET next_byte = next_byte WHERE", "SET next_byte = 0 WHERE false AND"),
-        ("schema.sql", "INTO STRICT part_, byte_, header_, pid, records_;", """INTO part_;
+        (BATCHES, "DESC LIMIT 1 FOR UPDATE SKIP LOCKED", "DESC LIMIT 1"),
+        (BATCHES, "SET next_byte = next_byte WHERE", "SET next_byte = 0 WHERE false AND"),
+        (BATCHES, "INTO STRICT part_, byte_, header_, pid, records_;", """INTO part_;
         SELECT next_part, next_byte INTO part_, byte_ FROM weft_batches
             WHERE epoch = epoch_ AND attachment = attachment_ AND part = 0;"""),
-        ("schema.sql", "RAISE 'the claimed batch", "RAISE DEBUG 'the claimed batch")),
+        (BATCHES, "RAISE 'the claimed batch", "RAISE DEBUG 'the claimed batch")),
     "progress_is_committed_before_the_function": Mutation(
         ["kill_worker_in_batch"],
         ("_calls.py", CALL, f"""self._commit(transaction, claim, end, further)
@@ -115,14 +116,14 @@ MUTATIONS = {
             return 'advanced'""")),
     "locked_epoch_is_skipped": Mutation(
         ["pause_worker_in_batch"],
-        ("schema.sql", FIND_OLDEST, FIND_OLDEST.replace("ORDER", "AND part = 0 ORDER")
+        (BATCHES, FIND_OLDEST, FIND_OLDEST.replace("ORDER", "AND part = 0 ORDER")
          + " FOR UPDATE OF b SKIP LOCKED")),
     "bound_passes_unprocessed_batches": Mutation(
-        ["pause_worker_in_batch"], ("schema.sql", "least(epoch_,", "greatest(epoch_,")),
+        ["pause_worker_in_batch"], (STORING, "least(epoch_,", "greatest(epoch_,")),
     "bound_advances_to_an_uncommitted_epoch": Mutation(
         ["leave_stray_row"],
-        ("schema.sql", "least(epoch_,", "greatest(oldest_,"),
-        ("schema.sql", "WITH pending AS", """UPDATE weft_commits SET oldest = greatest(oldest, (
+        (STORING, "least(epoch_,", "greatest(oldest_,"),
+        (STORING, "WITH pending AS", """UPDATE weft_commits SET oldest = greatest(oldest, (
         SELECT min(epoch) FROM weft_batches WHERE epoch >= oldest_)) WHERE epoch = epoch_;
     WITH pending AS""")),
     "copy_is_used_from_its_own_progress": Mutation(

@@ -24,7 +24,8 @@ from .._protocol import WeftError
 if TYPE_CHECKING:
     from typing_extensions import TypeAlias
 
-FORMAT = 1  # The version of the tables in schema.sql.
+FORMAT = 1  # The version of the tables in the folder schema.
+_SCRIPTS = ("tables", "storing", "batches", "released", "operators", "plans")
 SERVER_VERSION_MIN = 140000
 ERROR_CHARACTERS = 2000  # A longer error is truncated in reports and in the table weft_failed.
 UPGRADE_AGAIN_S = 30.0  # The pause between two attempts to upgrade the tables.
@@ -59,7 +60,8 @@ _log = logging.getLogger("weft")
 
 
 def read_schema() -> str:
-    return (importlib.resources.files(__package__) / "schema.sql").read_text(encoding="utf-8")
+    folder = importlib.resources.files(__package__) / "schema"
+    return "\n".join((folder / f"{name}.sql").read_text(encoding="utf-8") for name in _SCRIPTS)
 
 
 def causes(error: Optional[BaseException]) -> Iterator[BaseException]:

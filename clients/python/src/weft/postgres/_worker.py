@@ -2,7 +2,7 @@
 
     the program           Worker ─► Calls ─► Claims ──────────┐
                              ▲ new commits                    ▼
-    the sink's thread     InboxSink ─► Inbox ─────────────► the tables of schema.sql
+    the sink's thread     InboxSink ─► Inbox ─────────────► the tables (schema/)
     the reporter's thread Reporter
     the watchdog's thread Watchdog
 

@@ -1,0 +1,12 @@
+-- The tables are nearly empty whenever they are analyzed, so the planner would scan them whole,
+-- including all deleted rows that an old snapshot keeps alive.
+DO $$ DECLARE name text; BEGIN
+    FOREACH name IN ARRAY '{weft_store, weft_record_commit, weft_record_abort, weft_survey_from,
+            weft_sweep, weft_end_overdue, weft_lock_batch, weft_claim, weft_claim_following,
+            weft_consume, weft_take, weft_take_part, weft_guard_progress}'::text[] LOOP
+        EXECUTE format('ALTER FUNCTION %I SET enable_seqscan = off SET enable_bitmapscan = off '
+                       'SET jit = off SET plan_cache_mode = force_generic_plan', name);
+    END LOOP;
+END $$;
+
+COMMIT;
