@@ -110,10 +110,10 @@ MUTATIONS = {
     "progress_is_committed_before_the_function": Mutation(
         ["kill_worker_in_batch"],
         ("_calls.py", CALL, f"""self._commit(transaction, claim, end, further)
-            self._session.fetch("SET TRANSACTION READ WRITE")
-            {CALL}
-            self._session.connection.commit()
-            return 'advanced'""")),
+                self._session.fetch("SET TRANSACTION READ WRITE")
+                {CALL}
+                self._session.connection.commit()
+                return Result.ADVANCED""")),
     "locked_epoch_is_skipped": Mutation(
         ["pause_worker_in_batch"],
         (BATCHES, FIND_OLDEST, FIND_OLDEST.replace("ORDER", "AND part = 0 ORDER")

@@ -29,10 +29,9 @@ from .._client import Node, connect
 from .._committing import Options
 from .._protocol import SinkStream
 from . import _failed, _inspection
-from ._calls import Rules
 from ._database import Address, Database
 from ._pace import RECORDS_MAX
-from ._transaction import Function
+from ._transaction import Function, Rules
 from ._worker import Worker
 
 __all__ = ["process", "retry_failed", "wait"]

@@ -8,44 +8,35 @@ the function itself is probably wrong, and they all stay in their batch."""
 from __future__ import annotations
 
 import dataclasses
+import enum
 import logging
 import math
 import time
-from typing import NamedTuple, Optional
+from typing import Optional
 
 from .._encoded import decode
 from .._protocol import WeftError
 from . import _failed
-from ._claim import Claim, Claims, Place
+from ._claim import Claim, Claims, Found, Place
 from ._database import Session, has_state
 from ._inbox import Inbox, Part
 from ._pace import Pace
-from ._transaction import BadBatch, Function, Misuse, Temporary, Transaction
+from ._transaction import BadBatch, Failure, Rules, Temporary, TimeLimit, Transaction
 
-UNWATCHED_S = 1.0  # A shorter call is not worth the query that looks for its lock waits.
 TIME_LIMIT_S = 300.0  # A record is bad once it has run into time limits for this long.
 LONG_BACKLOG = 100  # From this number of batches on, a call may get several batches.
-# The timeouts for a statement, for an idle transaction, and for a whole transaction.
-_TIME_LIMIT_STATES = ("57014", "25P03", "25P04")
 _DEADLOCK_STATE = "40P01"
 
 _log = logging.getLogger("weft")
 
 
-class Rules(NamedTuple):
-    """The arguments of `process` that concern the function."""
+class Result(enum.Enum):
+    """What a transaction has done with the batch that it had taken."""
 
-    function: Function
-    max_failed: int
-    max_records: int
-    timeout_s: float
-    temporary: tuple[type[Exception], ...]
-    is_retrying: bool
-
-    @property
-    def patience_s(self) -> float:
-        """How long a transaction waits for other workers before it begins again."""
-        return min(max(self.timeout_s / 20, 0.01), 0.5)
+    FINISHED = enum.auto()  # The batch is gone.
+    ADVANCED = enum.auto()  # A part of the batch is left.
+    SEARCHING = enum.auto()  # The search for bad records continues.
+    FAILED = enum.auto()  # The worker has survived an error, and has paused.
 
 
 @dataclasses.dataclass
@@ -71,7 +62,7 @@ class Calls:
         self._further = 0
         self.has_left_progress = False
 
-    def lock(self) -> tuple[str, int]:
+    def lock(self) -> tuple[Found, int]:
         """Begins a transaction. If it has taken a batch, `call` must follow."""
         now = time.monotonic()
         may_merge = (self._inbox.survey.batches >= LONG_BACKLOG
@@ -81,49 +72,48 @@ class Calls:
                                  self._further > 0 or now < self._pace.alone_until,
                                  int(1000 * self._rules.patience_s))
 
-    def call(self) -> str:
-        """Ends the transaction. Returns "finished" if the batch is gone, "advanced" if a part of it
-        is left, and "searching" during the search for bad records."""
+    def call(self) -> Result:
+        """Ends the transaction."""
         claim = self._claims.read()
         place, rules = claim.place, self._rules
         transaction = Transaction(self._session.connection, self._claims.transaction, place.epoch,
-                                  rules.function, rules.temporary)
+                                  rules)
         self._suspects = {at: run for at, run in self._suspects.items() if at.epoch == place.epoch}
         suspects = self._suspects.get(place) or _Suspects(place.offset)
         if suspects.errors:
             self._check_room(place, suspects)
             if suspects.is_complete or suspects.end == len(claim.records):
                 self._set_aside(transaction, claim, suspects)
-                return "searching"
+                return Result.SEARCHING
         is_watched = suspects.slow_since < math.inf
         end = claim.skip(suspects.end, 1 if suspects.errors or is_watched else self._pace.records)
         is_last = end == len(claim.records) and place.part + 1 == place.parts
         began = time.monotonic()
         further = self._merge(claim) if is_last and place not in self._suspects else []
         records = b"".join([claim.records[suspects.end:end], *(each.records for each in further)])
-        self._inbox.watched = self._claims.server_pid, began + (0 if is_watched else UNWATCHED_S)
         try:
-            transaction.call(Part(claim.header, records))
-            if suspects.errors:
-                transaction.check_and_roll_back()
-                suspects.is_complete = True
-                return "searching"
-            self._commit(transaction, claim, end, further)
+            with self._inbox.lock_waits.watching(self._claims.server_pid, is_watched) as watch:
+                transaction.call(Part(claim.header, records))
+                if suspects.errors:
+                    transaction.check_and_roll_back()
+                    suspects.is_complete = True
+                    return Result.SEARCHING
+                self._commit(transaction, claim, end, further)
         except (BadBatch, Temporary) as failure:
+            if watch.was_blocked:
+                suspects.slow_since = math.inf
             if further and isinstance(failure, BadBatch):  # Each batch may still succeed alone.
                 self._pace.stop_merging(time.monotonic(), time.monotonic() - began)
                 self._session.roll_back()
             else:
                 self._fail(failure, time.monotonic() - began, records, place, suspects)
-            return "searching"
-        finally:
-            self._inbox.watched = 0, math.inf
+            return Result.SEARCHING
         epochs = len({each.place.epoch for each in (claim, *further)}) if self._further else 0
         self._pace.succeed(time.monotonic(), time.monotonic() - began, epochs)
         self._inbox.call_s = self._pace.call_s
         if is_last:
             self._claims.unfinished = None
-        return "finished" if is_last else "advanced"
+        return Result.FINISHED if is_last else Result.ADVANCED
 
     def _merge(self, first: Claim) -> list[Claim]:
         further = self._claims.following(first, self._further) if self._further else []
@@ -143,23 +133,19 @@ class Calls:
 
     # --- failures ---
 
-    def _fail(self, failure: Exception, took_s: float, records: bytes, place: Place,
+    def _fail(self, failure: Failure, took_s: float, records: bytes, place: Place,
               suspects: _Suspects) -> None:
         """Raises the failure, unless it advances the search for bad records."""
-        now, count, error = time.monotonic(), _count(records), failure.__cause__ or failure
+        now, count, error = time.monotonic(), _count(records), failure.error
         self._pace.fail(now, took_s, count)
-        is_overdue = took_s >= self._rules.timeout_s and self._session.connection.broken
-        if is_overdue:
-            error = WeftError("a batch took longer than the batch_timeout of "
-                              f"{self._rules.timeout_s:g} s")
-        elif has_state(error, _DEADLOCK_STATE):
+        if has_state(error, _DEADLOCK_STATE):
             self._pace.deadlock(now)
             error = WeftError(f"{self._session.database.describe(error)}, so the workers take "
                               "turns for a while; update shared rows in sorted order")
         if isinstance(failure, Temporary):
-            is_slow = is_overdue or has_state(error, _TIME_LIMIT_STATES)
-            if not self._is_too_slow(is_slow and count == 1, now - took_s, place, suspects):
-                raise Temporary from error
+            is_slow = isinstance(failure, TimeLimit) and count == 1
+            if not self._is_too_slow(is_slow, place, suspects):
+                raise Temporary(error)
         elif self._rules.max_failed == 0:
             raise failure
         self._session.roll_back()
@@ -168,14 +154,12 @@ class Calls:
                 suspects.end + len(records),
                 [*suspects.errors, _failed.storable(self._session, error)], error)
 
-    def _is_too_slow(self, is_slow: bool, began: float, place: Place, suspects: _Suspects) -> bool:
+    def _is_too_slow(self, is_slow: bool, place: Place, suspects: _Suspects) -> bool:
         """Any other error, and any wait for a lock, restart the record's time."""
         if not is_slow or self._rules.max_failed == 0:
             suspects.slow_since = math.inf
             return False
-        was_watched = suspects.slow_since < math.inf
-        if not was_watched or self._inbox.blocked_at >= began:
-            suspects.slow_since = time.monotonic()
+        suspects.slow_since = min(suspects.slow_since, time.monotonic())
         self._suspects[place] = suspects
         return time.monotonic() >= suspects.slow_since + TIME_LIMIT_S
 
@@ -184,11 +168,7 @@ class Calls:
                                         (self._stage,))
         if failed + len(suspects.errors) > self._rules.max_failed:
             del self._suspects[place]
-            raise Misuse(
-                f"more than {self._rules.max_failed:,} records of stage {self._stage} have failed, "
-                f"the latest with {suspects.errors[-1]}; correct the function and call "
-                "weft.postgres.retry_failed, delete rows from weft_failed, or raise max_failed"
-            ) from suspects.cause
+            raise _failed.too_many(self._stage, self._rules, suspects.errors[-1], suspects.cause)
 
     def _set_aside(self, transaction: Transaction, claim: Claim, suspects: _Suspects) -> None:
         records = decode(claim.records[claim.place.offset:suspects.end])[0]

@@ -5,6 +5,7 @@ the progress, so there the rest of a batch is rewritten instead, like weft_make_
 
 from __future__ import annotations
 
+import enum
 import secrets
 import struct
 from typing import NamedTuple, Optional
@@ -13,6 +14,16 @@ from ._database import Session, fetch_all
 from ._transaction import begin, literals
 
 LENGTH = struct.Struct("<I")
+
+
+class Found(enum.Enum):
+    """The answers of weft_lock_batch, which explains them."""
+
+    TAKEN = "taken"
+    EMPTY = "empty"
+    UNRESOLVED = "unresolved"
+    LOCKED = "locked"
+    STOPPED = "stopped"
 
 
 class Place(NamedTuple):
@@ -54,23 +65,23 @@ class Claims:
         self.transaction = ""
         self.server_pid = 0
 
-    def lock(self, attachment: int, is_exclusive: bool, patience_ms: int) -> tuple[str, int]:
-        """Begins a transaction. Returns a state of weft_lock_batch, and the oldest epoch."""
+    def lock(self, attachment: int, is_exclusive: bool, patience_ms: int) -> tuple[Found, int]:
+        """Begins a transaction. Returns what it has found, and the oldest epoch."""
         connection = self._session.connection
         self._is_upgraded = self._session.database.is_upgraded
         if self.unfinished is not None:
             attachment = self.unfinished.place.attachment
         if self._is_upgraded:
-            row = begin(connection, "weft_claim", self._stage, attachment, is_exclusive,
-                        patience_ms)
+            (row,) = begin(connection, "weft_claim", self._stage, attachment, is_exclusive,
+                           patience_ms)
         else:
-            row = *begin(connection, "weft_take", self._stage, 0, attachment), 0, 0, b"", None, 0
+            row = *begin(connection, "weft_take", self._stage, 0, attachment)[0], 0, 0, b"", None, 0
         state, *batch, self.transaction, part, offset, header, records, self.server_pid = row
         self._place = Place._make((*batch, part, offset))
         self._small = None if records is None else Claim(self._place, header, records)
-        if state == "empty":
+        if Found(state) is Found.EMPTY:
             self.unfinished = None
-        return state, self._place.epoch
+        return Found(state), self._place.epoch
 
     def read(self) -> Claim:
         place, copy = self._place, self._small or self.unfinished

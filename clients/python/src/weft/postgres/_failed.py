@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from typing import Optional
 
 import psycopg
 
@@ -11,7 +12,7 @@ from . import _transaction
 from ._claim import LENGTH
 from ._database import Database, Session, fetch, has_state
 from ._inbox import Part
-from ._transaction import BadBatch, Function, Misuse, Temporary, Transaction
+from ._transaction import BadBatch, Function, Misuse, Rules, Temporary, Transaction
 
 
 def describe(database: Database, error: BaseException) -> str:
@@ -30,6 +31,13 @@ def storable(session: Session, error: BaseException) -> str:
     return text.encode(encoding, "backslashreplace").decode(encoding)
 
 
+def too_many(stage: str, rules: Rules, latest: str, cause: Optional[BaseException]) -> Misuse:
+    return Misuse(f"more than {rules.max_failed:,} records of stage {stage} have failed, the "
+                  f"latest with {latest}; correct the function and call "
+                  "weft.postgres.retry_failed, delete rows from weft_failed, or raise max_failed",
+                  cause)
+
+
 def retry(stage: str, database: Database, function: Function) -> int:
     """Implements `retry_failed`."""
     with contextlib.closing(Session(database, _transaction.configure)) as session:
@@ -37,21 +45,21 @@ def retry(stage: str, database: Database, function: Function) -> int:
             return _retry(stage, session, function)
         except psycopg.Error as error:
             raise database.failure(error) from error
-        except Misuse as error:
-            raise WeftError(str(error)) from error.__cause__
-        except Temporary as error:
+        except Misuse as failure:
+            raise failure.error from failure.error.__cause__
+        except Temporary as failure:
             raise WeftError(f"cannot use {database.name}: "
-                            f"{database.describe(error.__cause__ or error)}") from error.__cause__
+                            f"{database.describe(failure.error)}") from failure.error
 
 
 def _retry(stage: str, session: Session, function: Function) -> int:
     last = failed = 0
     while True:
         last, epoch, header, record, number = _transaction.begin(
-            session.connection, "weft_take_failed", stage, last)
+            session.connection, "weft_take_failed", stage, last)[0]
         if last is None:
             return failed
-        transaction = Transaction(session.connection, number, epoch, function)
+        transaction = Transaction(session.connection, number, epoch, Rules(function))
         try:
             transaction.call(Part(header, LENGTH.pack(len(record)) + record))
             transaction.commit()
@@ -64,5 +72,5 @@ def _retry(stage: str, session: Session, function: Function) -> int:
             fetch(session.connection, "SET TRANSACTION READ WRITE")
             session.fetch("UPDATE weft_failed SET error = %s, failed = now() "
                           "WHERE stage = %s AND id = %s",
-                          (storable(session, failure.__cause__ or failure), stage, last))
+                          (storable(session, failure.error), stage, last))
             session.connection.commit()

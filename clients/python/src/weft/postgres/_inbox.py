@@ -24,6 +24,7 @@ from .._protocol import Mark, Outcome, WeftError
 from .._shared import lease_clock
 from .._storage import Ask, AtLimit, Backlog
 from ._database import Connection, Database, Session, fetch
+from ._lock_waits import LockWaits
 
 PART_BYTES = 16 << 20  # A row is full when its records have reached this size.
 SURVEY_S = 0.4  # The shortest pause between two surveys. The sink adds a little to it.
@@ -43,11 +44,6 @@ class Detach(Exception):
 class Part(NamedTuple):
     header: bytes
     records: bytes  # The records are encoded (_encoded.py).
-
-
-class LockWait(NamedTuple):
-    holder: int  # The server's process that blocks the function.
-    since: float
 
 
 class _Marked(NamedTuple):
@@ -127,8 +123,8 @@ class Inbox:
     """Implements `Storage`. Other workers leave rows behind at any time, so there is always
     something to settle, and the sink surveys the table twice a second.
 
-    The program's thread writes `reached`, `call_s` and `watched`, and the sink's thread writes
-    all other attributes."""
+    The program's thread writes `reached` and `call_s`, and the sink's thread writes all other
+    attributes."""
 
     must_settle = True
 
@@ -139,10 +135,7 @@ class Inbox:
         self.latest = (0, 0)  # The epochs of this worker's last two committed batches.
         self.reached = 0  # The batches up to this epoch no longer wait for this worker.
         self.call_s = 0.0  # How long the function has recently needed for a successful call.
-        # The server's process for the running call, and from when surveys look for its lock waits.
-        self.watched = (0, math.inf)
-        self.lock_wait: Optional[LockWait] = None
-        self.blocked_at = -math.inf  # When that process was last seen waiting for a lock.
+        self.lock_waits = LockWaits()
         self.sightings = 0  # Counts the surveys that have found committed batches.
         self.survey = _Survey()
         self.history = ""  # The history of the cluster, once it has been checked.
@@ -213,17 +206,9 @@ class Inbox:
                                                         float(self._timeout_s))[0]:
             _log.warning("ended a transaction of stage %s that had exceeded the batch_timeout",
                          self._stage)
-        self._look_for_lock_wait()
-
-    def _look_for_lock_wait(self) -> None:
-        (pid, watched_from), now, last = self.watched, time.monotonic(), self.lock_wait
-        holders = now >= watched_from and self._run("SELECT %s, pg_blocking_pids(%s)", pid)[1]
-        if not holders:
-            self.lock_wait = None
-            return
-        self.blocked_at = time.monotonic()
-        if last is None or last.holder not in holders:
-            self.lock_wait = LockWait(min(holders), now)
+        self.lock_waits.update(lambda pids: self._run(
+            "SELECT %s, ARRAY(SELECT coalesce((pg_blocking_pids(pid))[1], 0) "
+            "FROM unnest(%s::int[]) pid)", pids)[1])
 
     def measure_last(self) -> None:
         """Updates the backlog after the sink has stopped, because the last report stays."""

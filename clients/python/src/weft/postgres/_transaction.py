@@ -7,17 +7,22 @@ is read-only, and weft_finish verifies the transaction's id."""
 from __future__ import annotations
 
 import inspect
-from typing import Any, Callable
+import math
+import time
+from typing import Any, Callable, NamedTuple, Optional
 
 import psycopg
 from psycopg import adapt, errors, generators, pq, sql
 
 from .._batch import Batch, MemoryBatch
-from ._database import Connection, causes, fetch, has_state, has_temporary_state
+from .._protocol import WeftError
+from ._database import Connection, causes, has_state, has_temporary_state
 from ._inbox import Part
 
 Function = Callable[[Batch, Connection], object]
 
+# The timeouts for a statement, for an idle transaction, and for a whole transaction.
+_TIME_LIMIT_STATES = ("57014", "25P03", "25P04")
 # The guard's error, and a write in a read-only transaction.
 _ENDED_STATES = ("WF001", "25006")
 _ENDED = ("the function has ended the transaction of its batch, so nothing was stored; it must not "
@@ -26,20 +31,48 @@ _SWALLOWED = ("the function has ignored an SQL error, so nothing was stored; to 
               "error, put the statement into a `with db.transaction():` block")
 
 
-class Temporary(Exception):
-    """The function has met a temporary error, which is this exception's cause."""
+class Rules(NamedTuple):
+    """The arguments of `process` that concern the function."""
+
+    function: Function
+    max_failed: int = 0
+    max_records: int = 1
+    timeout_s: float = math.inf
+    temporary: tuple[type[Exception], ...] = ()
+    is_retrying: bool = False
+
+    @property
+    def patience_s(self) -> float:
+        """How long a transaction waits for other workers before it begins again."""
+        return min(max(self.timeout_s / 20, 0.01), 0.5)
 
 
-class BadBatch(Exception):
-    """The function has failed, or its changes violate a constraint."""
+class Failure(Exception):
+    """A call has failed. The subclass says why, and `error` is what the user gets to see."""
 
-    def __init__(self, error: Exception) -> None:
+    def __init__(self, error: BaseException) -> None:
         super().__init__()
         self.error = error
 
 
-class Misuse(Exception):
-    """The function itself is wrong, so no record is to blame. The user receives a WeftError."""
+class Temporary(Failure):
+    """The function has met a temporary error."""
+
+
+class TimeLimit(Temporary):
+    """The call has run into a time limit."""
+
+
+class BadBatch(Failure):
+    """The function has failed, or its changes violate a constraint."""
+
+
+class Misuse(Failure):
+    """The function itself is wrong, so no record is to blame."""
+
+    def __init__(self, text: str, cause: Optional[BaseException] = None) -> None:
+        super().__init__(WeftError(text))
+        self.error.__cause__ = cause
 
 
 def configure(connection: Connection) -> None:
@@ -52,39 +85,47 @@ def literals(connection: Connection, *values: object) -> str:
     return ", ".join(sql.quote(value, connection) for value in values)
 
 
-def begin(connection: Connection, function: str, *values: object) -> tuple[Any, ...]:
-    """Begins a transaction that may write, and returns the result of an SQL function in it. A
-    cursor would spend a round trip on a BEGIN of its own."""
+def execute(connection: Connection, statements: str) -> list[tuple[Any, ...]]:
+    """Runs statements in one round trip, and returns the rows of the last query among them. A
+    cursor would spend another round trip on a BEGIN of its own."""
     encoding = connection.info.encoding
-    connection.pgconn.send_query(
-        "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; "
-        "SELECT set_config('weft.role', current_setting('role'), true); "
-        f"SELECT * FROM {function}({literals(connection, *values)})".encode(encoding))
-    results = connection.wait(generators.execute(connection.pgconn))
-    for result in results:
+    connection.pgconn.send_query(statements.encode(encoding))
+    last = None
+    for result in connection.wait(generators.execute(connection.pgconn)):
         if result.status == pq.ExecStatus.FATAL_ERROR:
             error = errors.error_from_result(result, encoding)
             raise error if error.sqlstate else psycopg.OperationalError(str(error))
+        last = result if result.nfields else last
+    if last is None or last.ntuples == 0:
+        return []
     loader = adapt.Transformer(connection)
-    loader.set_pgresult(results[-1])
-    return tuple(loader.load_row(0, list) or ())
+    loader.set_pgresult(last)
+    return loader.load_rows(0, last.ntuples, tuple)
+
+
+def begin(connection: Connection, function: str, *values: object,
+          then: str = "") -> list[tuple[Any, ...]]:
+    """Begins a transaction that may write, and returns the result of an SQL function in it. `then`
+    is a statement that follows in the same round trip."""
+    return execute(connection, "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; "
+                   "SELECT set_config('weft.role', current_setting('role'), true); "
+                   f"SELECT * FROM {function}({literals(connection, *values)}); {then}")
 
 
 class Transaction:
-    """An open transaction that has taken records of an epoch. After any exception but BadBatch, the
-    caller must close the connection."""
+    """An open transaction that has taken records of an epoch. Its methods raise `Failure`. After
+    a `Misuse`, the caller must close the connection."""
 
-    def __init__(self, connection: Connection, number: str, epoch: int, function: Function,
-                 temporary: tuple[type[Exception], ...] = ()) -> None:
+    def __init__(self, connection: Connection, number: str, epoch: int, rules: Rules) -> None:
         self.connection = connection
         self.epoch = epoch
         self._number = int(number)
-        self._function = function
-        self._temporary = temporary
+        self._rules = rules
+        self._deadline = time.monotonic() + rules.timeout_s
 
     def call(self, part: Part) -> None:
         try:
-            result = self._function(MemoryBatch(self.epoch, *part), self.connection)
+            result = self._rules.function(MemoryBatch(self.epoch, *part), self.connection)
         except Exception as error:
             raise self._classify(error) from error
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
@@ -92,7 +133,7 @@ class Transaction:
                             "coroutine or a generator")
         status = self.connection.pgconn.transaction_status
         if self.connection.broken:
-            raise Temporary from psycopg.OperationalError("the connection was lost")
+            raise self._classify(psycopg.OperationalError("the connection was lost"))
         if status != pq.TransactionStatus.INTRANS:
             raise Misuse(_SWALLOWED if status == pq.TransactionStatus.INERROR else _ENDED)
 
@@ -109,16 +150,21 @@ class Transaction:
     def _run(self, statements: str) -> None:
         """Runs statements that may fail because of something that the function has done."""
         try:
-            fetch(self.connection, statements)
+            execute(self.connection, statements)
         except psycopg.Error as error:
             raise self._classify(error) from error
 
-    def _classify(self, error: Exception) -> Exception:
+    def _classify(self, error: BaseException) -> Failure:
+        if self.connection.broken and time.monotonic() >= self._deadline:
+            return TimeLimit(WeftError("a batch took longer than the batch_timeout of "
+                                       f"{self._rules.timeout_s:g} s"))
+        if has_state(error, _TIME_LIMIT_STATES):
+            return TimeLimit(error)
         if (self.connection.broken or has_temporary_state(error)
-                or any(isinstance(cause, self._temporary) for cause in causes(error))):
-            return Temporary()
+                or any(isinstance(cause, self._rules.temporary) for cause in causes(error))):
+            return Temporary(error)
         if self.connection.closed or has_state(error, _ENDED_STATES):
-            return Misuse(_ENDED)
+            return Misuse(_ENDED, error)
         if has_state(error, "25P02"):
-            return Misuse(_SWALLOWED)
+            return Misuse(_SWALLOWED, error)
         return BadBatch(error)

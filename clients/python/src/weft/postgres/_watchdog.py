@@ -17,7 +17,6 @@ from ._trouble import Trouble
 
 TICK_S = 0.2
 SLOW_S = 5.0
-LOCK_WAIT_S = 3.0  # Shorter waits for one lock are normal.
 _CONSEQUENCE = "after about 7 s, the node evicts the worker and its records are sent again"
 
 
@@ -60,12 +59,11 @@ class Watchdog:
                 self._waits.add(f"{self._session.database.name} needs more than {SLOW_S:.0f} s to "
                                 f"answer; {_CONSEQUENCE}")
                 explained = busy_since
-            self._report_lock_wait(now)
+            self._report_lock_wait()
             ticked_at = now
 
-    def _report_lock_wait(self, now: float) -> None:
-        wait, (pid, _) = self._inbox.lock_wait, self._inbox.watched
-        holder = wait.holder if pid and wait and now - wait.since >= LOCK_WAIT_S else None
+    def _report_lock_wait(self) -> None:
+        holder = self._inbox.lock_waits.long_holder()
         if holder is None:
             self._locks.end(is_certain=True)
         elif holder != self._reported_holder:

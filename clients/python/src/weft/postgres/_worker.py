@@ -22,7 +22,7 @@ import signal
 import threading
 import time
 from types import FrameType
-from typing import Any, Iterator, Optional
+from typing import Any, Iterator, Optional, Union
 
 import psycopg
 
@@ -33,17 +33,18 @@ from .._reporter import Reporter
 from .._shared import Shared
 from .._threads import Wakeup
 from . import _failed, _transaction
-from ._calls import Calls, Rules
+from ._calls import Calls, Result
+from ._claim import Found
 from ._database import Database, Session, is_temporary
 from ._inbox import Inbox, stopped_error
 from ._sink import InboxSink
-from ._transaction import BadBatch, Misuse, Temporary
+from ._transaction import Failure, Rules, Temporary
 from ._trouble import Trouble
 from ._watchdog import Watchdog
 
 SINK_STOP_S = 1.0  # How long the sink may take to stop before its connection is aborted.
 LEAVE_S = 3.0  # How long a worker that stops waits for its last statements.
-_BUSY_STATES = ("finished", "advanced", "searching")  # The results of `Calls.call`.
+_BUSY = (Result.FINISHED, Result.ADVANCED, Result.SEARCHING)
 _DEFAULT_HANDLERS: dict[int, Any] = {signal.SIGTERM: signal.SIG_DFL,
                                      signal.SIGINT: signal.default_int_handler}
 
@@ -172,11 +173,11 @@ class Worker:
                 progress_at = time.monotonic()
                 continue
             state = self._try_next(math.inf)
-            if state in ("empty", "unresolved"):
+            if state in (Found.EMPTY, Found.UNRESOLVED):
                 searched = sightings
-            elif state in ("failed", "advanced", "searching"):
+            elif state in (Result.FAILED, Result.ADVANCED, Result.SEARCHING):
                 searched = -1
-            if state != "unresolved":
+            if state is not Found.UNRESOLVED:
                 progress_at = time.monotonic()
             elif inbox.latest[1] > inbox.reached:
                 self._changed.wait(poll_pause(time.monotonic() - progress_at))
@@ -186,25 +187,22 @@ class Worker:
         raises the sink's error. Later batches are the business of other workers."""
         error = self._shared.result.error if self._shared.result is not None else None
         last = max(self._inbox.survey.epoch or 0, self._inbox.latest[1])
-        while last and not self._is_stopping and self._try_next(last) in _BUSY_STATES:
+        while last and not self._is_stopping and self._try_next(last) in _BUSY:
             pass
         raise error or WeftError("the worker's sink has stopped")
 
-    def _try_next(self, last_epoch: float) -> str:
-        """Like `_process_next`, but after an error that it survives, it returns "failed"."""
+    def _try_next(self, last_epoch: float) -> Union[Found, Result]:
+        """Like `_process_next`, but after an error that it survives, it returns FAILED."""
         try:
             state = self._process_next(last_epoch)
-            has_succeeded = state in ("finished", "advanced")
-            self._trouble.end(is_certain=has_succeeded or state == "empty")
+            has_succeeded = state in (Result.FINISHED, Result.ADVANCED)
+            self._trouble.end(is_certain=has_succeeded or state is Found.EMPTY)
             self._function_trouble.end(is_certain=has_succeeded)
             return state
-        except BadBatch as bad:
-            error: BaseException = bad.error
-        except Misuse as misuse:
-            error = WeftError(str(misuse))
-            error.__cause__ = misuse.__cause__
-        except Temporary as temporary:
-            return self._recover(temporary.__cause__ or temporary)
+        except Temporary as failure:
+            return self._recover(failure.error)
+        except Failure as failure:
+            error = failure.error
         except psycopg.Error as failure:
             if is_temporary(failure):
                 return self._recover(failure)
@@ -215,38 +213,38 @@ class Worker:
         return self._pause(self._function_trouble, _failed.describe_fatal(self._database, error),
                            error)
 
-    def _recover(self, error: BaseException) -> str:
+    def _recover(self, error: BaseException) -> Result:
         text = (self._database.describe(error) if isinstance(error, psycopg.Error)
                 else _failed.describe_fatal(self._database, error))
         return self._pause(self._trouble,
                            f"cannot process batches in {self._database.name}: {text}")
 
-    def _pause(self, trouble: Trouble, text: str, error: Optional[BaseException] = None) -> str:
+    def _pause(self, trouble: Trouble, text: str, error: Optional[BaseException] = None) -> Result:
         self._is_calling = False
         self._session.close()
         until = 0 if self._is_stopping else time.monotonic() + trouble.add(text, error)
         while not self._is_stopping and time.monotonic() < until:
             self._changed.wait(until - time.monotonic())
-        return "failed"
+        return Result.FAILED
 
-    def _process_next(self, last_epoch: float) -> str:
-        """Makes one call if it can. Returns its result, or else the state of weft_lock_batch."""
+    def _process_next(self, last_epoch: float) -> Union[Found, Result]:
+        """Makes one call if it can. Returns its result, or else what it has found."""
         inbox, latest = self._inbox, self._inbox.latest[1]
         if not self._database.is_current and time.monotonic() >= self._database.upgrade_at:
             self._session.close()
-        state, epoch = self._calls.lock()
-        if state == "stopped":
+        found, epoch = self._calls.lock()
+        if found is Found.STOPPED:
             raise stopped_error(self._stage, self._database)
-        if state == "empty":
+        if found is Found.EMPTY:
             inbox.reached = latest
         elif epoch > 0:
-            inbox.reached = min(latest, epoch - 1 if state == "unresolved" else epoch)
-        if state != "taken" or epoch > last_epoch:
+            inbox.reached = min(latest, epoch - 1 if found is Found.UNRESOLVED else epoch)
+        if found is not Found.TAKEN or epoch > last_epoch:
             self._session.connection.rollback()
-            return "empty" if state == "taken" else state
+            return Found.EMPTY if found is Found.TAKEN else found
         self._is_calling = True
-        state = self._calls.call()
+        result = self._calls.call()
         self._is_calling = False
-        if state != "searching":
+        if result is not Result.SEARCHING:
             self._reporter.finish_batch()
-        return state
+        return result
