@@ -207,6 +207,11 @@ class Reporter:
                                           last.failures + 1)
         self.activate()
 
+    def count_failure(self, origin: str) -> None:
+        """Counts a failure that holds nothing up."""
+        last = self._troubles.get(origin, _Trouble("", 0, 0, 0))
+        self._troubles[origin] = last._replace(failures=last.failures + 1)
+
     def end_failures(self, origin: str, delay: float) -> None:
         """Ends the series of failures after `delay`, unless there is another failure by then."""
         last = self._troubles.get(origin)

@@ -27,7 +27,7 @@ class Rows:
         self._batch = batch
         self._first_line = first_line
         self._escape = escape
-        self._delimiters = delimiter or _find_delimiters(first_line)
+        self._delimiters = delimiter or find_delimiters(first_line)
         # An unusual delimiter may also be a character in the name of the only column.
         is_unusual = not delimiter and self._delimiters[0] not in _DELIMITER_GROUPS[0]
         self._candidates = self._delimiters + (b"," if is_unusual else b"")
@@ -148,7 +148,7 @@ class _Dialect:
 _dialect = functools.cache(_Dialect)
 
 
-def _find_delimiters(line: bytes) -> bytes:
+def find_delimiters(line: bytes) -> bytes:
     """Returns the likely delimiters of a line."""
     unquoted = set(re.sub(rb'(?<![A-Za-z0-9])(?:"[^"]*")+', b"", line))
     found = (bytes(sorted(unquoted.intersection(group))) for group in _DELIMITER_GROUPS)

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import math
 import threading
-from typing import Literal, Optional
+from typing import Literal, Optional, Union
 
 try:
     import psycopg  # noqa: F401
@@ -27,17 +27,21 @@ except ImportError as error:
 from .._arguments import INTERVAL_S, MAX_BYTES, check_number, interval_ms_of
 from .._client import Node, connect
 from .._committing import Options
-from .._protocol import SinkStream
+from .._protocol import KeyOf, SinkStream
 from . import _failed, _inspection
 from ._database import Address, Database
 from ._pace import RECORDS_MAX
+from ._record_key import reader_of
 from ._transaction import Function, Rules
 from ._worker import Worker
 
 __all__ = ["process", "retry_failed", "wait"]
 
+_THREADS_MAX = 1000
 
-def process(stage: str, database: Address, function: Function, *, max_failed: int = 0,
+
+def process(stage: str, database: Address, function: Function, *,
+            key: Union[str, KeyOf, None] = None, threads: int = 1, max_failed: int = 0,
             on_error: Literal["raise", "retry"] = "raise",
             temporary: tuple[type[Exception], ...] = (), max_records: Optional[int] = None,
             batch_timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
@@ -56,13 +60,17 @@ def process(stage: str, database: Address, function: Function, *, max_failed: in
 
     - `database` is a libpq connection string, or a function that returns a new connection and may
       be called from any thread.
+    - `key` gives each key [its own queue](postgres.md#a-queue-for-each-key), so that a slow or
+      failing record delays only its own key. It is the name of a JSON field or CSV column, or a
+      function that receives a record as bytes and returns bytes or a str. Use the sources' key.
+    - `threads` is the number of calls that this worker runs at once. It needs `key`.
     - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage may
       set aside in the table `weft_failed`, instead of raising the function's exception.
     - `on_error="retry"` logs and reports the function's exception instead of raising it, and tries
       again. The worker keeps storing new records meanwhile, so use this in a service.
     - `temporary` lists further exceptions, such as `(ConnectionError, TimeoutError)`, after which
       the call is retried without counting any record as failed.
-    - `max_records` limits the number of records in one call.
+    - `max_records` limits the number of records in one call. With `key`, the default is 1.
     - `batch_timeout` is the number of seconds after which the workers tell the server to terminate
       a transaction, which is then tried again with fewer records. Give all workers the same value
       and the same database user.
@@ -70,9 +78,9 @@ def process(stage: str, database: Address, function: Function, *, max_failed: in
       the sources wait until half of that size is left, and `weft info` shows this reason.
     - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
       seconds.
-    - `stop` is an event. When it is set, the worker completes the running call and returns. In the
+    - `stop` is an event. When it is set, the worker completes the running calls and returns. In the
       main thread, SIGTERM and Ctrl-C do the same, unless the program handles them itself. A second
-      signal rolls the call back.
+      signal rolls the calls back.
     - `node` is a result of `weft.connect()`, and by default the local node."""
     _check(stage, function)
     if batch_timeout is not None and not 0.001 <= batch_timeout <= 86400:
@@ -83,13 +91,22 @@ def process(stage: str, database: Address, function: Function, *, max_failed: in
     kinds = tuple(temporary) if isinstance(temporary, (tuple, list)) else (temporary,)
     if not all(isinstance(kind, type) and issubclass(kind, Exception) for kind in kinds):
         raise TypeError(f"temporary is {temporary!r}, and must be a tuple of exception classes")
-    records = RECORDS_MAX if max_records is None else check_number("max_records", max_records, 1)
+    read_key = None if key is None else reader_of(key)
+    if check_number("threads", threads, 1) > _THREADS_MAX:
+        raise ValueError(f"threads is {threads}, and must be at most {_THREADS_MAX}, because each "
+                         "thread needs a connection")
+    if threads > 1 and key is None:
+        raise ValueError("threads needs the argument key, which tells the worker which records "
+                         "may be processed at the same time")
+    if max_records is None:
+        max_records = RECORDS_MAX if key is None else 1
+    records = min(check_number("max_records", max_records, 1), RECORDS_MAX)
     rules = Rules(function, check_number("max_failed", max_failed, 0), records,
                   batch_timeout or math.inf, kinds, on_error == "retry")
     max_bytes = check_number("max_bytes", max_bytes, 1)
     interval_ms, target = interval_ms_of(commit_interval), Database(database)
     options = Options((node or connect()).path, stage, 0, interval_ms)
-    Worker(options, target, rules, max_bytes, stop or threading.Event()).run()
+    Worker(options, target, rules, max_bytes, stop or threading.Event(), read_key, threads).run()
 
 
 def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None:
@@ -109,9 +126,10 @@ def retry_failed(stage: str, database: Address, function: Function) -> int:
     and returns the number of records on which it has failed again. Those records stay in the table
     with their new error, and the others are removed in the function's transaction.
 
-    The call needs no node, and you need not stop your workers. While it processes a record, every
-    worker that uses this database waits, whatever its stage. A database error raises WeftError,
-    and you can then repeat the call."""
+    The call needs no node, and you need not stop your workers. While it processes a record that a
+    worker with `key` has set aside, only that key waits. For any other record, every worker that
+    uses this database waits. A database error raises WeftError, and you can then repeat the
+    call."""
     _check(stage, function)
     return _failed.retry(stage, Database(database), function)
 

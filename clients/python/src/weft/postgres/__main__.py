@@ -10,7 +10,7 @@ import sys
 from typing import Iterable
 
 from .._protocol import WeftError
-from . import _inspection, retry_failed, wait
+from . import _inspection, _key_commands, retry_failed, wait
 from ._database import read_schema
 
 _COMMANDS = {
@@ -18,6 +18,7 @@ _COMMANDS = {
     "waiting": "Print the committed records that have not been processed.",
     "failed": "Print the failed records, and write their errors to standard error.",
     "retry": "Process the failed records again.",
+    "keys": "List the failing and the most delayed keys, or release a failing key.",
 }
 
 
@@ -30,7 +31,18 @@ def _parse() -> argparse.Namespace:
         command.add_argument("database", help="a libpq connection string")
     commands.choices["wait"].add_argument("--timeout", type=float, metavar="SECONDS")
     commands.choices["retry"].add_argument("function", help="the function, as module:function")
-    return parser.parse_args()
+    keys = commands.choices["keys"]
+    keys.add_argument("key", nargs="?", help="a key, or the id that the list shows for it")
+    actions = keys.add_mutually_exclusive_group()
+    actions.add_argument("--retry", dest="action", action="store_const", const=_key_commands.retry,
+                         help="try the key's next record now")
+    actions.add_argument("--set-aside", dest="action", action="store_const",
+                         const=_key_commands.set_aside,
+                         help="move the key's next record to weft_failed")
+    arguments = parser.parse_args()
+    if arguments.command == "keys" and arguments.action and arguments.key is None:
+        keys.error("--retry and --set-aside need a key")
+    return arguments
 
 
 def _print(records: Iterable[_inspection.Record]) -> None:
@@ -69,6 +81,9 @@ def _run(arguments: argparse.Namespace) -> None:
         _print(_inspection.waiting(arguments.stage, arguments.database))
     elif arguments.command == "failed":
         _print(_inspection.failed(arguments.stage, arguments.database))
+    elif arguments.command == "keys":
+        action = arguments.action or _key_commands.show
+        print(action(arguments.stage, arguments.database, arguments.key))
     elif any(_inspection.failed(arguments.stage, arguments.database)):
         _retry(arguments.stage, arguments.database, arguments.function)
 

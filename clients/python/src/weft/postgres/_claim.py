@@ -55,7 +55,9 @@ class Claim(NamedTuple):
 
 
 class Claims:
-    def __init__(self, session: Session, stage: str) -> None:
+    def __init__(self, session: Session, stage: str, first: str = "") -> None:
+        """Each transaction begins with the statements `first`."""
+        self._first = first
         self._session = session
         self._stage = stage
         self._is_upgraded = False
@@ -73,7 +75,7 @@ class Claims:
             attachment = self.unfinished.place.attachment
         if self._is_upgraded:
             (row,) = begin(connection, "weft_claim", self._stage, attachment, is_exclusive,
-                           patience_ms)
+                           patience_ms, first=self._first)
         else:
             row = *begin(connection, "weft_take", self._stage, 0, attachment)[0], 0, 0, b"", None, 0
         state, *batch, self.transaction, part, offset, header, records, self.server_pid = row

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from typing_extensions import TypeAlias
 
 FORMAT = 1  # The version of the tables in the folder schema.
-_SCRIPTS = ("tables", "storing", "batches", "released", "operators", "plans")
+_SCRIPTS = ("tables", "storing", "batches", "queues", "keys", "released", "operators", "plans")
 SERVER_VERSION_MIN = 140000
 ERROR_CHARACTERS = 2000  # A longer error is truncated in reports and in the table weft_failed.
 UPGRADE_AGAIN_S = 30.0  # The pause between two attempts to upgrade the tables.
@@ -49,6 +49,7 @@ _IDENTIFY = """
         (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'weft_format'::regclass),
         to_regclass('weft_upgrade') IS NOT NULL FROM weft_format f"""
 _IS_CURRENT = "SELECT EXISTS (SELECT FROM weft_upgrade WHERE batches = 'weft_batches'::regclass)"
+_HAS_QUEUED = "SELECT EXISTS (SELECT FROM weft_queue)"
 # libpq would take a password with an unescaped "@" or "/" for a part of the name of the host or
 # the database, which appear in messages and reports.
 _AMBIGUOUS_URL = re.compile(r"postgres(ql)?://[^@/]*[@/][^?]*@")
@@ -116,8 +117,9 @@ class Database:
         self.tables_id = 0  # This is 0 until the worker has connected to upgraded tables.
         self.location = 0  # A hash of the tables' host, port, database and schema.
         self.is_current = False  # This release's script has created or upgraded the tables.
+        self.has_queues = False
         self.upgrade_at = 0.0  # When a new connection next tries to upgrade the tables.
-        self._upgrade_error = ""
+        self.upgrade_error: Optional[psycopg.Error] = None
         self._password_deadline = math.inf
         self._has_connected = False
         self._returned: weakref.WeakSet[Connection] = weakref.WeakSet()
@@ -209,13 +211,16 @@ class Database:
         if not self.is_current and self._may_alter and time.monotonic() >= self.upgrade_at:
             self._upgrade_tables(connection)
             self._identify_tables(connection)
+        if self.has_queues and not self.is_current and fetch(connection, _HAS_QUEUED)[0]:
+            raise WeftError(f"a restore has left later records in the queues of {self.name}; run: "
+                            "TRUNCATE weft_queue, weft_keys, weft_queue_sizes")
 
     def _identify_tables(self, connection: Connection) -> None:
-        version, tables_id, schema, has_marker = fetch(connection, _IDENTIFY)
+        version, tables_id, schema, self.has_queues = fetch(connection, _IDENTIFY)
         if version != FORMAT:
             raise WeftError(f"Weft's tables in {self.name} have format {version}, but this library "
                             f"supports only format {FORMAT}; upgrade the library")
-        self.is_current = has_marker and fetch(connection, _IS_CURRENT)[0]
+        self.is_current = self.has_queues and fetch(connection, _IS_CURRENT)[0]
         self.location = _location_of(connection.info, schema)
         self.tables_id = 0 if tables_id is None else tables_id % (1 << 52) or 1
 
@@ -225,8 +230,9 @@ class Database:
         except psycopg.Error as error:
             connection.rollback()
             self.upgrade_at = time.monotonic() + UPGRADE_AGAIN_S
-            if self._upgrade_error != (text := self.describe(error)):
-                self._upgrade_error = text
+            previous, self.upgrade_error = self.upgrade_error, error
+            text = self.describe(error)
+            if previous is None or self.describe(previous) != text:
                 _log.warning("cannot upgrade Weft's tables in %s: %s; the worker continues with "
                              "them as they are, until it succeeds or their owner runs "
                              '`python3 -m weft.postgres | psql "$DATABASE_URL"`', self.name, text)
@@ -307,6 +313,26 @@ class Session:
     def fetch(self, statement: Any, values: Optional[Sequence[object]] = None,
               is_binary: bool = False) -> tuple[Any, ...]:
         return fetch(self.connection, statement, values, is_binary)
+
+    def require_queues(self) -> None:
+        """Raises unless the tables have the queues that `key` needs. An error is temporary if the
+        calls of older workers have kept the tables from being upgraded."""
+        database, is_new = self.database, self._connection is None
+        connection, error = self.connection, database.upgrade_error
+        if not database.is_current and error is not None and is_temporary(error):
+            database.upgrade_at = 0.0
+            raise psycopg.OperationalError("the argument key needs an upgrade of Weft's tables, "
+                                           "which waits for the calls of older workers; stop them")
+        if not database.is_current:
+            raise WeftError(f"the argument key needs an upgrade of Weft's tables in {database.name}"
+                            "; have their owner run the SQL that `python3 -m weft.postgres` prints")
+        if is_new:
+            may_write = fetch(connection, "SELECT has_table_privilege('weft_keys', 'UPDATE')")[0]
+            connection.rollback()
+            if not may_write:
+                raise WeftError("the argument key needs access to three more tables; have their "
+                                "owner run: GRANT SELECT, INSERT, UPDATE, DELETE ON weft_queue, "
+                                f"weft_keys, weft_queue_sizes TO {connection.info.user}")
 
     @contextlib.contextmanager
     def timed(self) -> Iterator[Connection]:

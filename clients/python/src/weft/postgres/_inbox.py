@@ -31,6 +31,7 @@ SURVEY_S = 0.4  # The shortest pause between two surveys. The sink adds a little
 SURVEY_BATCH_S = 0.00005  # Each batch that a survey has read lengthens the pause.
 RANGE_EPOCHS = 128  # The size of the ranges of weft_survey_from.
 SWEEP_S = 60.0
+HINTS_S = 10.0  # The interval of the surveys that search the queues from their beginning.
 # weft_sweep deletes a worker's latest insert after 30 days, so the worker forgets it earlier.
 REMEMBER_S = 29 * 86400
 
@@ -70,6 +71,20 @@ class _Survey(NamedTuple):
     unresolved: Sequence[str] = ()
     head: Optional[int] = None  # The epoch of the oldest row.
     ranges: Sequence[Sequence[int]] = ()
+
+
+class Queues(NamedTuple):
+    """The result of weft_survey_queues."""
+
+    size_id: int = 0
+    epoch: int = 0
+    has_keys: bool = False
+    records: int = 0
+    size: int = 0
+    age_s: float = 0.0
+    failing: int = 0
+    name: Optional[bytes] = None  # The key that has been failing longest, and its error.
+    error: Optional[str] = None
 
 
 class _Ranges:
@@ -138,14 +153,16 @@ class Inbox:
         self.lock_waits = LockWaits()
         self.sightings = 0  # Counts the surveys that have found committed batches.
         self.survey = _Survey()
+        self.queues = Queues()
         self.history = ""  # The history of the cluster, once it has been checked.
         self._stage = stage
         self._max_bytes = max_bytes
         self._timeout_s = timeout_s
         self._backlog: Optional[Backlog] = None
         self._oldest = _Oldest()
+        self._before_queues = _Survey()  # The survey that preceded the latest look at the queues.
         self._ranges = _Ranges()
-        self._survey_at = self._sweep_at = 0.0
+        self._survey_at = self._sweep_at = self._hints_until = 0.0
         self._checked: Optional[_Survey] = None  # The survey that the history check is examining.
         self._inserts = 0
         self._inserted = (0, -math.inf)  # The number and time of the latest successful insert.
@@ -174,7 +191,7 @@ class Inbox:
         self.session.close()
         self._backlog = self._checked = None
         self._ranges = _Ranges()
-        self._survey_at = 0.0
+        self._survey_at = self._hints_until = 0.0
 
     def _run(self, statement: str, *values: object) -> tuple[Any, ...]:
         """Runs a statement in a transaction of its own. Its first value is the stage."""
@@ -197,22 +214,27 @@ class Inbox:
             return
         self.survey = survey = self._take_survey()
         self.name = self.session.database.name  # Only a connection reveals the complete name.
-        self._backlog = Backlog(survey.batches, survey.size, self._oldest.update(survey),
-                                survey.failed)
+        self.queues = queues = self._survey_queues()
+        oldest = self._oldest.update(survey._replace(first_epoch=queues.epoch, age_s=queues.age_s)
+                                     if queues.records else survey)
+        # A queued record is processed on its own, so it counts as a batch.
+        self._backlog = Backlog(survey.batches + queues.records, self._size, oldest, survey.failed)
         if survey.is_stopped:
             raise stopped_error(self._stage, self.session.database)
         self.sightings += survey.batches > 0
-        if survey.age_s > self._timeout_s and self._run("SELECT weft_end_overdue(%s, %s)",
-                                                        float(self._timeout_s))[0]:
-            _log.warning("ended a transaction of stage %s that had exceeded the batch_timeout",
-                         self._stage)
+        for age_s, function in ((survey.age_s, "weft_end_overdue"),
+                                (queues.age_s, "weft_end_overdue_keys")):
+            if age_s > self._timeout_s and self._run(f"SELECT {function}(%s, %s)",
+                                                     float(self._timeout_s))[0]:
+                _log.warning("ended a transaction of stage %s that had exceeded the batch_timeout",
+                             self._stage)
         self.lock_waits.update(lambda pids: self._run(
             "SELECT %s, ARRAY(SELECT coalesce((pg_blocking_pids(pid))[1], 0) "
             "FROM unnest(%s::int[]) pid)", pids)[1])
 
     def measure_last(self) -> None:
         """Updates the backlog after the sink has stopped, because the last report stays."""
-        self._ranges, self._survey_at = _Ranges(), 0.0
+        self._ranges, self._survey_at, self._hints_until = _Ranges(), 0.0, 0.0
         try:
             self.measure()
         except Exception as error:
@@ -231,8 +253,25 @@ class Inbox:
         self._survey_at = time.monotonic() + SURVEY_S + SURVEY_BATCH_S * survey.batches
         return self._ranges.complete(survey) if is_upgraded else survey
 
+    def _survey_queues(self) -> Queues:
+        """Records reach the queues through commits and batches, so an idle stage needs no query."""
+        hints, last, survey = self.queues[:2], self._before_queues, self.survey
+        self._before_queues = survey
+        if not self.session.database.is_current:
+            return Queues()
+        if time.monotonic() >= self._hints_until:
+            hints, self._hints_until = (0, 0), time.monotonic() + HINTS_S
+        elif not (self.queues.has_keys or last.batches or survey.batches
+                  or last.epoch != survey.epoch):
+            return self.queues
+        return Queues(*self._run("SELECT * FROM weft_survey_queues(%s, %s, %s)", *hints))
+
+    @property
+    def _size(self) -> int:
+        return self.survey.size + self.queues.size
+
     def has_made_room(self) -> bool:
-        return self.survey.size <= self._max_bytes // 2
+        return self._size <= self._max_bytes // 2
 
     def backlog(self, is_last: bool) -> Optional[Backlog]:
         return self._backlog
@@ -300,7 +339,7 @@ class Inbox:
 
     def write(self, data: bytes) -> None:
         """The limit is ignored while a mark awaits its outcome, which may end a source."""
-        if self.survey.size > self._max_bytes and self._marked is None:
+        if self._size > self._max_bytes and self._marked is None:
             raise AtLimit(f"the unprocessed batches in {self.name} have reached the limit of "
                           f"{self._max_bytes:,} bytes")
         self._frames += data

@@ -14,21 +14,25 @@ from psycopg.rows import tuple_row
 from .._committing import poll_pause
 from .._encoded import decode
 from .._protocol import WeftError
-from ._database import Address, Database, Session
+from ._database import Address, Database, Session, fetch
 from ._inbox import stopped_error
 
 GRACE_S = 2.0  # The database may take this long to answer the last question before a timeout.
 
-# One snapshot must show both the batches and the failed records, because records move between them.
+# One snapshot must show the batches, the queues and the failed records, because records move.
 # A row below the bound whose commit is not recorded is the late insert of an aborted cut.
 _STATE = """
     SELECT is_stopped, (SELECT count(*) FROM weft_failed WHERE stage = s.stage),
+        least((SELECT min(epoch) FROM {queue} WHERE stage = s.stage),
         (SELECT epoch FROM weft_batches b WHERE stage = s.stage
          AND (epoch >= (SELECT weft_oldest(s.stage))
               OR cut = (SELECT cut FROM weft_commits WHERE stage = s.stage AND epoch = b.epoch))
-         ORDER BY epoch LIMIT 1),
-        (SELECT max(epoch) FROM weft_batches WHERE stage = s.stage)
+         ORDER BY epoch LIMIT 1)),
+        greatest((SELECT max(epoch) FROM {queue} WHERE stage = s.stage),
+                 (SELECT max(epoch) FROM weft_batches WHERE stage = s.stage))
     FROM weft_stages s WHERE stage = %s"""
+_NO_QUEUE = "(SELECT NULL AS stage, 0 AS epoch) q"
+_QUEUED = "SELECT header, record FROM weft_queue WHERE stage = %s ORDER BY id"
 _WAITING = """
     SELECT part, {progress}, header, records FROM weft_batches b WHERE stage = %s
     AND cut = (SELECT cut FROM weft_commits WHERE stage = b.stage AND epoch = b.epoch)
@@ -42,7 +46,7 @@ class Record(NamedTuple):
 
 
 @contextlib.contextmanager
-def _reading(address: Address) -> Iterator[Session]:
+def reading(address: Address) -> Iterator[Session]:
     database = Database(address, may_alter=False)
     with contextlib.closing(Session(database, lambda connection: None)) as session:
         try:
@@ -51,8 +55,14 @@ def _reading(address: Address) -> Iterator[Session]:
             raise database.failure(error) from error
 
 
-def _state(session: Session, stage: str) -> tuple[Any, ...]:
-    row = session.fetch(_STATE, (stage,))
+def state_of(session: Session, stage: str) -> tuple[Any, ...]:
+    """The tables may be upgraded at any time, so their lack of queues is checked afterwards."""
+    connection, database = session.connection, session.database
+    if not database.has_queues:
+        row = fetch(connection, _STATE.format(queue=_NO_QUEUE), (stage,))
+        (database.has_queues,) = fetch(connection, "SELECT to_regclass('weft_queue') IS NOT NULL")
+    if database.has_queues:
+        row = fetch(connection, _STATE.format(queue="weft_queue"), (stage,))
     if not row:
         raise WeftError(f"{session.database.name} does not know stage {stage}, because no worker "
                         "has stored a batch of it there; check both names")
@@ -61,7 +71,7 @@ def _state(session: Session, stage: str) -> tuple[Any, ...]:
 
 def wait(stage: str, address: Address, timeout_s: float) -> None:
     deadline = time.monotonic() + timeout_s
-    with _reading(address) as session:
+    with reading(address) as session:
         timer = threading.Timer(min(timeout_s + GRACE_S, threading.TIMEOUT_MAX), session.abort)
         timer.daemon = True
         timer.start()
@@ -84,7 +94,7 @@ def _wait(session: Session, stage: str, deadline: float) -> bool:
                         "connect to the primary")
     began, target = time.monotonic(), math.inf
     while True:
-        is_stopped, failed, first, last = _state(session, stage)
+        is_stopped, failed, first, last = state_of(session, stage)
         if is_stopped:
             raise stopped_error(stage, session.database)
         if failed:
@@ -107,8 +117,12 @@ def _rows(session: Session, statement: str, stage: str) -> Iterator[tuple[Any, .
 
 
 def waiting(stage: str, address: Address) -> Iterator[Record]:
-    with _reading(address) as session:
-        _state(session, stage)
+    with reading(address) as session, session.connection.transaction():
+        session.fetch("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        state_of(session, stage)
+        if session.database.is_current and session.fetch("SELECT weft_first_queued(%s)",
+                                                         (stage,))[0] is not None:
+            yield from (Record(*row) for row in _rows(session, _QUEUED, stage))
         statement = _WAITING.format(
             progress="next_part, next_byte" if session.database.is_upgraded else "0, 0")
         next_part = next_byte = 0
@@ -121,8 +135,8 @@ def waiting(stage: str, address: Address) -> Iterator[Record]:
 
 
 def failed(stage: str, address: Address) -> Iterator[Record]:
-    with _reading(address) as session:
-        _state(session, stage)
+    with reading(address) as session:
+        state_of(session, stage)
         yield from map(Record._make, _rows(
             session, "SELECT header, record, error FROM weft_failed WHERE stage = %s ORDER BY id",
             stage))

@@ -21,6 +21,7 @@ from ._inbox import Part
 
 Function = Callable[[Batch, Connection], object]
 
+BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE"
 # The timeouts for a statement, for an idle transaction, and for a whole transaction.
 _TIME_LIMIT_STATES = ("57014", "25P03", "25P04")
 # The guard's error, and a write in a read-only transaction.
@@ -104,10 +105,10 @@ def execute(connection: Connection, statements: str) -> list[tuple[Any, ...]]:
 
 
 def begin(connection: Connection, function: str, *values: object,
-          then: str = "") -> list[tuple[Any, ...]]:
-    """Begins a transaction that may write, and returns the result of an SQL function in it. `then`
-    is a statement that follows in the same round trip."""
-    return execute(connection, "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE; "
+          first: str = "", then: str = "") -> list[tuple[Any, ...]]:
+    """Begins a transaction that may write, and returns the result of an SQL function in it. The
+    statements `first` and `then` surround that function in the same round trip."""
+    return execute(connection, f"{BEGIN}; {first} "
                    "SELECT set_config('weft.role', current_setting('role'), true); "
                    f"SELECT * FROM {function}({literals(connection, *values)}); {then}")
 

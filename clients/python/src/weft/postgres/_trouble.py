@@ -39,6 +39,13 @@ class Trouble:
         self._pause_s = min(2 * self._pause_s or FIRST_PAUSE_S, PAUSE_MAX_S)
         return self._pause_s * _chance.uniform(0.5, 1)
 
+    def show(self, text: Optional[str]) -> None:
+        """Reports a lasting condition, or its end if the text is None."""
+        if text is None:
+            self.end(is_certain=True)
+        elif not self._pause_s or text != self._logged[0]:
+            self.add(text)
+
     def end(self, is_certain: bool) -> None:
         if self._pause_s:
             self._reporter.end_failures(self._activity, LINGER_S if is_certain else DOUBT_S)

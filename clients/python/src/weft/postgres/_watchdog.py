@@ -29,7 +29,6 @@ class Watchdog:
         self._stalls = Trouble(reporter, "stalling", stage)
         self._waits = Trouble(reporter, "waiting", stage)
         self._locks = Trouble(reporter, "locking", stage)
-        self._reported_holder: Optional[int] = None
         self._wakeup = Wakeup()
         self._is_stopped = False
 
@@ -64,9 +63,6 @@ class Watchdog:
 
     def _report_lock_wait(self) -> None:
         holder = self._inbox.lock_waits.long_holder()
-        if holder is None:
-            self._locks.end(is_certain=True)
-        elif holder != self._reported_holder:
-            self._locks.add(f"the function is waiting for a lock behind PostgreSQL process {holder}"
-                            ", which you can look up in pg_stat_activity")
-        self._reported_holder = holder
+        self._locks.show(None if holder is None else
+                         f"the function is waiting for a lock behind PostgreSQL process {holder}"
+                         ", which you can look up in pg_stat_activity")

@@ -6,6 +6,8 @@
     the reporter's thread Reporter
     the watchdog's thread Watchdog
 
+With `key`, Moves takes the place of Calls, and a Picker hands the queued keys to Caller threads.
+
 The batches of one epoch have no key in common, so workers process them at the same time. No batch
 is started while a committed batch of an earlier epoch remains, which keeps each key's records in
 order. The row lock fences a worker that wakes up from a pause, so nobody has to decide whether a
@@ -37,6 +39,9 @@ from ._calls import Calls, Result
 from ._claim import Found
 from ._database import Database, Session, is_temporary
 from ._inbox import Inbox, stopped_error
+from ._moves import Moves
+from ._picker import Picker
+from ._record_key import KeyReader, show_key
 from ._sink import InboxSink
 from ._transaction import Failure, Rules, Temporary
 from ._trouble import Trouble
@@ -55,7 +60,7 @@ class _Interrupted(KeyboardInterrupt):
 
 class Worker:
     def __init__(self, options: Options, database: Database, rules: Rules, max_bytes: int,
-                 stop: threading.Event) -> None:
+                 stop: threading.Event, read_key: Optional[KeyReader], threads: int) -> None:
         self._stage = options.stage
         self._database = database
         self._is_retrying = rules.is_retrying
@@ -64,17 +69,26 @@ class Worker:
         # The wait for other workers does not count towards the batch_timeout.
         self._inbox = inbox = Inbox(database, options.stage, max_bytes,
                                     rules.timeout_s + 2 * rules.patience_s)
-        self._calls = Calls(self._session, options.stage, inbox, rules)
         self._reporter = Reporter(options.path, options.stage, self._subject, inbox.backlog)
         self._trouble = Trouble(self._reporter, "processing", options.stage)
         self._function_trouble = Trouble(self._reporter, "calling", options.stage)
+        self._queue_trouble = Trouble(self._reporter, "queueing", options.stage)
         self._changed = Wakeup()
+        self._picker: Optional[Picker] = None
+        self._calls: Union[Calls, Moves]
+        if read_key is None:
+            self._calls = Calls(self._session, options.stage, inbox, rules)
+        else:
+            self._picker = Picker(options.stage, inbox, self._reporter, rules, read_key, threads,
+                                  self._begin_stopping)
+            self._calls = Moves(self._session, options.stage, inbox, read_key, self._picker.on_move)
         self._shared = Shared(0)
         self._shared.on_change = self._changed.notify
         sink = InboxSink(options, inbox, self._shared, self._reporter)
         self._sink_thread = threading.Thread(target=sink.run, name="weft-batches", daemon=True)
-        self._watchdog = Watchdog(options.stage, self._reporter, inbox, self._check_stop)
+        self._watchdog = Watchdog(options.stage, self._reporter, inbox, self._on_tick)
         self._is_stopping = False
+        self._is_aborting = False  # A signal has arrived while the worker was stopping.
         self._is_calling = False
         left_to_parent.add(self)
 
@@ -90,7 +104,8 @@ class Worker:
             try:
                 self._sink_thread.start()
                 self._watchdog.start()
-                self._work()
+                with self._picking():
+                    self._work()
             except _Interrupted:
                 pass
             except Exception as error:
@@ -101,6 +116,38 @@ class Worker:
                 self._is_calling = False
                 self._close()
                 self._reporter.stop(is_final=not has_failed)
+
+    @contextlib.contextmanager
+    def _picking(self) -> Iterator[None]:
+        """With `key`, the running calls are completed unless the program is interrupted."""
+        picker = self._picker
+        if picker is None:
+            yield
+            return
+        with contextlib.closing(picker):
+            picker.start()
+            try:
+                yield
+            except Exception:
+                self._finish_calls(picker)
+                raise
+            self._finish_calls(picker)
+        if picker.error is not None:
+            raise picker.error
+
+    def _finish_calls(self, picker: Picker, last_epoch: int = -1) -> None:
+        self._session.close()
+        picker.stop(last_epoch)
+        self._is_calling = True
+        if not self._is_aborting:
+            picker.join()
+        self._is_calling = False
+
+    def _begin_stopping(self) -> None:
+        self._is_stopping = True
+        self._changed.notify()
+        if self._picker is not None:
+            self._picker.stop()
 
     def _close(self) -> None:
         self._session.close()
@@ -144,19 +191,30 @@ class Worker:
         self._restore_signals()
 
     def _on_signal(self, number: int, frame: Optional[FrameType]) -> None:
-        was_stopping, self._is_stopping = self._is_stopping, True
-        self._changed.notify()
-        if was_stopping and self._is_calling:
+        self._is_aborting = self._is_stopping
+        self._begin_stopping()
+        if self._is_aborting and self._is_calling:
             self._is_calling = False  # If the database hangs, the watchdog now ends the wait.
             raise _Interrupted
 
-    def _check_stop(self) -> None:
+    def _on_tick(self) -> None:
         """Called by the watchdog. It ends a wait for the database that belongs to no batch."""
         if self._is_stopping and not self._is_calling:
             self._session.abort()
         if self._stop.is_set():
-            self._is_stopping = True
-            self._changed.notify()
+            self._begin_stopping()
+        self._queue_trouble.show(self._describe_queues())
+
+    def _describe_queues(self) -> Optional[str]:
+        queues = self._inbox.queues
+        if self._picker is None and queues.has_keys and self._inbox.survey.batches:
+            return ("this worker has no key, so it processes nothing until workers with the "
+                    "argument key have emptied the stage's queues")
+        if queues.failing == 0:
+            return None
+        subject = "1 key is failing:" if queues.failing == 1 else (
+            f"{queues.failing:,} keys are failing, for example")
+        return f"{subject} {show_key(queues.name)[:60]}, with {queues.error}"
 
     # --- the loop ---
 
@@ -189,6 +247,8 @@ class Worker:
         last = max(self._inbox.survey.epoch or 0, self._inbox.latest[1])
         while last and not self._is_stopping and self._try_next(last) in _BUSY:
             pass
+        if last and self._picker is not None and self._database.is_current:
+            self._finish_calls(self._picker, last)
         raise error or WeftError("the worker's sink has stopped")
 
     def _try_next(self, last_epoch: float) -> Union[Found, Result]:

@@ -35,7 +35,8 @@ END $$;
 --
 --     taken        the other results describe the batch
 --     empty        the stage has no rows
---     unresolved   the oldest row's cut is not known to be committed
+--     unresolved   the oldest row's cut is not known to be committed, or the stage has queued
+--                  records, which a worker without `key` must not overtake
 --     locked       other workers are still processing the oldest epoch
 --     stopped      the stage is stopped
 CREATE OR REPLACE FUNCTION weft_lock_batch(stage_ text, preferred bigint, must_be_whole boolean,
@@ -44,6 +45,7 @@ CREATE OR REPLACE FUNCTION weft_lock_batch(stage_ text, preferred bigint, must_b
     OUT transaction_ text) LANGUAGE plpgsql SET lock_timeout = 0 AS $$
 DECLARE
     tables integer := 'weft_batches'::regclass::oid::integer;
+    is_moving boolean := current_setting('weft.is_moving', true) IS NOT DISTINCT FROM 'on';
     oldest_ bigint;
     committed_cut text;
 BEGIN
@@ -58,7 +60,10 @@ BEGIN
         ELSE
             PERFORM pg_advisory_xact_lock_shared(tables, hashtext(stage_));
         END IF;
-        -- The first of these locks excludes weft_take_failed.
+        -- The next two locks exclude weft_take_failed.
+        IF NOT is_moving THEN
+            PERFORM pg_advisory_xact_lock_shared(tables, hashtext(stage_ || ' calls'));
+        END IF;
         LOCK TABLE weft_failed, weft_batches IN ROW EXCLUSIVE MODE;
     EXCEPTION WHEN lock_not_available OR query_canceled THEN
         RETURN;
@@ -83,7 +88,11 @@ BEGIN
             WHERE stage = stage_ AND epoch = epoch_ AND cut = cut_ AND part = 0
             AND NOT (must_be_whole AND next_part + next_byte > 0)
             ORDER BY attachment = preferred DESC LIMIT 1 FOR UPDATE SKIP LOCKED;
-        IF FOUND THEN
+        -- This statement has a new snapshot, so it sees the queued part of the locked batch.
+        IF FOUND AND NOT is_moving AND weft_first_queued(stage_) IS NOT NULL THEN
+            state := 'unresolved';
+            EXIT;
+        ELSIF FOUND THEN
             state := 'taken';
             transaction_ := pg_current_xact_id();
             RETURN;
@@ -166,16 +175,32 @@ CREATE OR REPLACE FUNCTION weft_consume(stage_ text, epoch_ bigint, cut_ text, a
     END IF;
 END $$;
 
--- Deletes and returns the next failed record. No batch is processed until the transaction ends,
--- because a batch may contain the same key.
+-- Deletes and returns the next failed record. Until the transaction ends, nothing that may contain
+-- the same key is processed: no batch, and no queue of that key, or no queue if the key is unknown.
 CREATE OR REPLACE FUNCTION weft_take_failed(
     stage_ text, after bigint, OUT id_ bigint, OUT epoch_ bigint,
-    OUT header_ bytea, OUT record_ bytea, OUT transaction_ text) LANGUAGE plpgsql AS $$ BEGIN
+    OUT header_ bytea, OUT record_ bytea, OUT transaction_ text) LANGUAGE plpgsql AS $$
+DECLARE
+    key_ uuid;
+BEGIN
     PERFORM weft_open();
-    LOCK TABLE weft_failed IN SHARE ROW EXCLUSIVE MODE;
-    DELETE FROM weft_failed WHERE stage = stage_
-        AND id = (SELECT min(id) FROM weft_failed WHERE stage = stage_ AND id > after)
-        RETURNING id, epoch, header, record INTO id_, epoch_, header_, record_;
+    WHILE id_ IS NULL LOOP
+        SELECT id, key INTO after, key_
+            FROM weft_failed WHERE stage = stage_ AND id > after ORDER BY id LIMIT 1;
+        EXIT WHEN NOT FOUND;
+        IF key_ IS NOT NULL THEN
+            PERFORM pg_advisory_xact_lock('weft_batches'::regclass::oid::integer,
+                                          hashtext(stage_ || ' calls'));
+            PERFORM pg_advisory_xact_lock(uuid_hash_extended(key_, 0));
+        ELSE
+            LOCK TABLE weft_failed IN SHARE ROW EXCLUSIVE MODE;
+            IF weft_first_queued(stage_) IS NOT NULL THEN
+                PERFORM FROM weft_keys WHERE stage = stage_ FOR NO KEY UPDATE;
+            END IF;
+        END IF;
+        DELETE FROM weft_failed WHERE stage = stage_ AND id = after
+            RETURNING id, epoch, header, record INTO id_, epoch_, header_, record_;
+    END LOOP;
     transaction_ := pg_current_xact_id();
 END $$;
 

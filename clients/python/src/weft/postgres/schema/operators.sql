@@ -41,7 +41,7 @@ BEGIN
                 'that batch, or SELECT weft_record_abort(%1$L, %5$L, %3$s, %4$L) to discard it. '
                 'Then start a worker.', stage_, history_, blocker.epoch, blocker.cut,
                 blocker.history);
-    ELSIF last_committed IS NOT NULL THEN
+    ELSIF last_committed IS NOT NULL OR weft_first_queued(stage_) IS NOT NULL THEN
         RAISE 'stage % still has committed batches', stage_
             USING HINT = 'Start a worker, which processes them before it reports its error.';
     END IF;

@@ -159,17 +159,22 @@ BEGIN
         FOR UPDATE SKIP LOCKED));
 END $$;
 
--- Ends the transactions that have held a batch for too long, and returns their number.
-CREATE OR REPLACE FUNCTION weft_end_overdue(stage_ text, seconds double precision) RETURNS bigint
-LANGUAGE plpgsql AS $$
-DECLARE
-    oldest_ bigint := weft_oldest(stage_);
-    holders xid[] := ARRAY(SELECT xmax FROM weft_batches WHERE stage = stage_ AND epoch = (
-        SELECT min(epoch) FROM weft_batches WHERE stage = stage_ AND epoch >= oldest_));
-BEGIN
+-- Ends those of the given transactions that are too old, and returns their number.
+CREATE OR REPLACE FUNCTION weft_terminate(holders xid[], seconds double precision) RETURNS bigint
+LANGUAGE plpgsql AS $$ BEGIN
     -- Only the user who has logged in may see and end that user's other sessions.
     SET LOCAL ROLE NONE;
     RETURN (SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity
         WHERE usename = session_user AND xact_start < now() - make_interval(secs => seconds)
         AND backend_xid = ANY (holders));
+END $$;
+
+-- Ends the transactions that have held a batch for too long, and returns their number.
+CREATE OR REPLACE FUNCTION weft_end_overdue(stage_ text, seconds double precision) RETURNS bigint
+LANGUAGE plpgsql AS $$
+DECLARE
+    oldest_ bigint := weft_oldest(stage_);
+BEGIN
+    RETURN weft_terminate(ARRAY(SELECT xmax FROM weft_batches WHERE stage = stage_ AND epoch = (
+        SELECT min(epoch) FROM weft_batches WHERE stage = stage_ AND epoch >= oldest_)), seconds);
 END $$;

@@ -2,9 +2,9 @@
 -- the search path. This script also upgrades existing tables, while their workers are running.
 -- docs/reference/postgres.md explains how they are used.
 --
--- No row is updated more than a few times, and every search starts from a known key. A long
--- transaction elsewhere in the database, which keeps deleted rows from being removed, therefore
--- does not slow the workers down.
+-- Outside weft_keys, no row is updated more than a few times, and every search starts from a known
+-- key. A long transaction elsewhere in the database, which keeps deleted rows from being removed,
+-- therefore hardly slows the workers down.
 BEGIN ISOLATION LEVEL READ COMMITTED;
 SET LOCAL client_min_messages = warning;
 
@@ -78,6 +78,8 @@ ALTER TABLE weft_format ADD IF NOT EXISTS id uuid NOT NULL DEFAULT gen_random_uu
 LOCK TABLE weft_failed, weft_batches;  -- Workers lock them in this order too.
 ALTER TABLE weft_batches ADD IF NOT EXISTS next_part integer NOT NULL DEFAULT 0,
     ADD IF NOT EXISTS next_byte integer NOT NULL DEFAULT 0;
+-- The tables of release 0.6 lack the record's key, which is NULL unless it had a queue.
+ALTER TABLE weft_failed ADD IF NOT EXISTS key uuid;
 
 DO $$ BEGIN
     ALTER TABLE weft_batches ALTER records SET COMPRESSION lz4;
@@ -89,6 +91,15 @@ END $$;
 -- that table, so the next worker runs the script again.
 CREATE TABLE IF NOT EXISTS weft_upgrade (batches regclass PRIMARY KEY);
 GRANT SELECT ON weft_upgrade TO PUBLIC;
+DO $$ BEGIN
+    IF EXISTS (SELECT FROM weft_upgrade WHERE batches <> 'weft_batches'::regclass)
+            AND to_regclass('weft_queue') IS NOT NULL THEN
+        IF EXISTS (SELECT FROM weft_queue) THEN
+            RAISE 'a restore has left queued records behind' USING ERRCODE = 'WF002', HINT =
+                'To return to the dump''s state, run: TRUNCATE weft_queue, weft_keys, weft_queue_sizes';
+        END IF;
+    END IF;
+END $$;
 DELETE FROM weft_upgrade;
 INSERT INTO weft_upgrade VALUES ('weft_batches');
 

@@ -1,0 +1,160 @@
+"""A thread that calls the user's function for the keys that its worker has picked.
+
+Each call has a transaction that holds the lock on its key (schema/keys.sql). The function runs in a
+savepoint, so the lock outlasts an SQL error, and the failure is recorded before the key is
+released. If that is impossible, the picker records it on its own connection."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import enum
+import queue
+import threading
+from typing import Any, Callable, Optional
+
+import psycopg
+
+from .._protocol import WeftError
+from . import _calls, _failed, _transaction
+from ._claim import LENGTH
+from ._database import Database, Session, is_temporary
+from ._inbox import Part
+from ._lock_waits import LockWaits
+from ._record_key import KeyReader
+from ._transaction import BadBatch, Failure, Misuse, Rules, TimeLimit, Transaction
+
+
+class Setback(enum.Enum):
+    """Why an attempt has consumed nothing."""
+
+    UNTRIED = "untried"  # The function was not called.
+    TEMPORARY = "temporary"  # The record is not to blame.
+    SLOW = "slow"  # The record has run into a time limit without waiting for a lock.
+    EXCEPTION = "exception"
+    UNREADABLE = "unreadable"  # The record has no readable key.
+
+
+class Verdict(enum.Enum):
+    """The answers of weft_fail_key."""
+
+    RETRY = "retry"
+    SET_ASIDE = "set aside"
+    NO_ROOM = "no room"  # The record is bad, but weft_failed has reached max_failed.
+    LOCKED = "locked"  # The setback is not recorded yet.
+
+
+@dataclasses.dataclass(eq=False)
+class Attempt:
+    """A pick, which a thread completes with its outcome."""
+
+    key: str
+    pick: str
+    state: str  # The key's state before the pick.
+    name: Optional[bytes] = None
+    epoch: int = 0
+    setback: Optional[Setback] = Setback.UNTRIED  # None after a success.
+    # A `Failure` of the call, a temporary error of the database, or an error that ends the worker.
+    error: Optional[BaseException] = None
+    verdict: Verdict = Verdict.LOCKED
+
+    def record_setback(self, session: Session, rules: Rules, beginning: str) -> None:
+        """`beginning` is the statement that provides a usable transaction."""
+        assert self.setback is not None
+        error = self.error.error if isinstance(self.error, Failure) else self.error
+        values = _transaction.literals(
+            session.connection, self.key, self.pick, self.setback.value,
+            "" if error is None else _failed.storable(session, error), rules.max_failed,
+            _calls.TIME_LIMIT_S)
+        self.verdict = Verdict(_transaction.execute(
+            session.connection, f"{beginning}; SELECT weft_fail_key({values}); COMMIT")[0][0])
+
+
+class Caller:
+    """Its connection is opened for its first call."""
+
+    def __init__(self, database: Database, rules: Rules, read_key: KeyReader, lock_waits: LockWaits,
+                 on_done: Callable[[Caller], None]) -> None:
+        self.session = Session(database, _transaction.configure)
+        self.thread = threading.Thread(target=self._run, name="weft-calls", daemon=True)
+        self._rules = rules
+        self._read_key = read_key
+        self._lock_waits = lock_waits
+        self._on_done = on_done
+        self._tasks: queue.SimpleQueue[Optional[Callable[[], None]]] = queue.SimpleQueue()
+
+    # --- for the picker ---
+
+    def start_attempt(self, attempt: Attempt) -> None:
+        self._tasks.put(lambda: self._attempt(attempt))
+
+    def disconnect(self) -> None:
+        self._tasks.put(self.session.close)
+
+    def stop(self) -> None:
+        self.disconnect()
+        self._tasks.put(None)
+
+    # --- the thread ---
+
+    def _run(self) -> None:
+        while (task := self._tasks.get()) is not None:
+            task()
+
+    def _attempt(self, attempt: Attempt) -> None:
+        try:
+            self._claim_and_call(attempt)
+        except Failure as failure:
+            attempt.error = failure
+            if not isinstance(failure, Misuse):
+                with contextlib.suppress(psycopg.Error):
+                    attempt.record_setback(self.session, self._rules, "ROLLBACK TO weft_call")
+        except psycopg.Error as error:
+            attempt.error = error if is_temporary(error) else self.session.database.failure(error)
+        except BaseException as error:
+            attempt.error = error
+        finally:
+            if attempt.error is not None and attempt.verdict is Verdict.LOCKED:
+                self.session.close()
+            self._on_done(self)
+
+    def _claim_and_call(self, attempt: Attempt) -> None:
+        connection, is_first = self.session.connection, attempt.state == "ready"
+        rows = _transaction.begin(connection, "weft_claim_key", attempt.key, attempt.pick,
+                                  self._rules.max_records if is_first else 1,
+                                  then="SAVEPOINT weft_call")
+        if not rows:
+            return connection.rollback()
+        number, pid, attempt.name, done, _, attempt.epoch, header, record = rows[0]
+        if attempt.name is None:
+            attempt.setback = Setback.UNREADABLE
+            raise BadBatch(self._explain_unreadable(header, record))
+        attempt.setback = Setback.TEMPORARY
+        transaction = Transaction(connection, number, attempt.epoch, self._rules)
+        with self._lock_waits.watching(pid, at_once=not is_first) as watch:
+            try:
+                transaction.call(Part(header, _encode(rows)))
+                transaction.commit(
+                    "SET CONSTRAINTS ALL IMMEDIATE", "RELEASE weft_call",
+                    f"SELECT weft_consume_key('{attempt.key}', {done}, {rows[-1][4]})")
+            except (BadBatch, TimeLimit) as failure:
+                if len(rows) == 1 and isinstance(failure, BadBatch):
+                    attempt.setback = Setback.EXCEPTION
+                elif len(rows) == 1 and not watch.was_blocked:
+                    attempt.setback = Setback.SLOW
+                raise
+        attempt.setback = None
+
+    def _explain_unreadable(self, header: bytes, record: bytes) -> WeftError:
+        try:
+            self._read_key(header, record)
+            cause = "the argument key was different when it was queued"
+        except Exception as error:
+            cause = _failed.describe(self.session.database, error)
+        return WeftError(f"cannot read the key of a record ({cause}); to move such records to "
+                         "weft_failed, set max_failed, or run: python3 -m weft.postgres keys STAGE "
+                         "DATABASE '(unreadable)' --set-aside")
+
+
+def _encode(rows: list[tuple[Any, ...]]) -> bytes:
+    return b"".join(LENGTH.pack(len(row[-1])) + row[-1] for row in rows)

@@ -1,0 +1,258 @@
+"""The scheduler of a worker with `key`: picks the keys that are due, one for each free thread.
+
+The picker's thread owns all state here. It picks at once after a move or a call, and otherwise
+polls while the stage has keys. It also reports the outcomes of all calls."""
+
+from __future__ import annotations
+
+import collections
+import logging
+import math
+import threading
+import time
+from typing import Any, Callable, Optional
+
+import psycopg
+
+from .._protocol import WeftError
+from .._reporter import Reporter
+from .._threads import Wakeup
+from . import _failed, _transaction
+from ._database import Session, is_temporary
+from ._inbox import Inbox
+from ._key_calls import Attempt, Caller, Setback, Verdict
+from ._record_key import KeyReader, show_key
+from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules
+from ._trouble import Trouble
+
+POLL_S, QUIET_POLL_S = 0.05, 0.25  # The second applies after QUIET_S without a move or a call.
+QUIET_S = 2.0
+RECOVER_S = 1.0  # The interval of the searches without a hint, and of those for lost attempts.
+STORING_S = 0.25  # A sink that waits this long for the database may lack a connection of a pool.
+# After this many failed first attempts in a row, calls begin only every THROTTLED_S.
+FAILURES_MAX, THROTTLED_S = 20, 0.25
+LOG_S = 1.0  # The shortest time between two logged failures.
+ABORT_S = 2.0  # How long an aborted worker waits for its threads.
+
+_log = logging.getLogger("weft")
+
+
+class Picker:
+    def __init__(self, stage: str, inbox: Inbox, reporter: Reporter, rules: Rules,
+                 read_key: KeyReader, threads: int, on_end: Callable[[], None]) -> None:
+        self.error: Optional[BaseException] = None  # It ends the worker after the running calls.
+        self._stage = stage
+        self._inbox = inbox
+        self._reporter = reporter
+        self._rules = rules
+        self._on_end = on_end
+        self._database = inbox.session.database
+        self._session = Session(self._database, _transaction.configure)
+        self._trouble = Trouble(reporter, "picking", stage)
+        self._thread_trouble = Trouble(reporter, "connecting", stage)
+        self._thread = threading.Thread(target=self._run, name="weft-picker", daemon=True)
+        self._wakeup = Wakeup()
+        self._callers = [Caller(self._database, rules, read_key, inbox.lock_waits, self._on_done)
+                         for _ in range(threads)]
+        self._free = list(self._callers)  # The last is used first, so few need a connection.
+        self._resting: list[Caller] = []  # They could not use the database, and wait a little.
+        self._rest_until = 0.0
+        self._running: dict[Caller, Attempt] = {}
+        self._done: collections.deque[Caller] = collections.deque()
+        self._unrecorded: list[Attempt] = []
+        self._last_epoch = math.inf  # While this is finite, the picker ends when nothing is due.
+        self._active_at = -math.inf
+        self._hint = self._recover_at = self._pick_at = self._logged_at = 0.0
+        self._failures = 0  # The first attempts that have failed since the latest success.
+        self._was_retry = False  # The latest pick was a retry.
+
+    # --- for other threads ---
+
+    def start(self) -> None:
+        for caller in self._callers:
+            caller.thread.start()
+        self._thread.start()
+
+    def on_move(self) -> None:
+        self._active_at = time.monotonic()
+        self._wakeup.notify()
+
+    def _on_done(self, caller: Caller) -> None:
+        self._done.append(caller)
+        self.on_move()
+
+    def stop(self, last_epoch: int = -1) -> None:
+        """Lets the picker end once no record up to this epoch is due, and no call is running."""
+        self._last_epoch = min(self._last_epoch, last_epoch)
+        self._wakeup.notify()
+
+    def join(self) -> None:
+        """Waits for the running calls, but only briefly for the picker's own statements."""
+        while self._thread.is_alive() and (
+                len(self._running) > len(self._done) or self._last_epoch >= 0):
+            self._thread.join(POLL_S)
+        if self._thread.is_alive():
+            self._thread.join(ABORT_S)
+
+    def close(self) -> None:
+        """Rolls back any call that is still running."""
+        self.stop()
+        self._session.abort()
+        deadline = time.monotonic() + ABORT_S
+        for caller in self._callers:
+            if caller in self._running:
+                caller.session.abort()
+            caller.stop()
+        for thread in (*(caller.thread for caller in self._callers), self._thread):
+            if thread.is_alive():
+                thread.join(max(deadline - time.monotonic(), 0))
+
+    # --- the loop ---
+
+    def _run(self) -> None:
+        while True:
+            try:
+                pause_s = self._turn()
+            except BaseException as error:
+                self._session.close()
+                pause_s = self._survive(error, self._trouble)
+                self._pick_at = time.monotonic() + pause_s
+                if self._last_epoch < math.inf:
+                    self.stop()
+            if self._last_epoch < 0 and not self._running:
+                return self._session.close()
+            self._wakeup.wait(pause_s)
+
+    def _survive(self, error: BaseException, trouble: Trouble) -> float:
+        """Returns the pause after an error of the database, or ends the worker."""
+        if isinstance(error, psycopg.Error) and is_temporary(error):
+            return trouble.add(f"cannot process batches in {self._database.name}: "
+                               f"{self._database.describe(error)}")
+        self._end(self._database.failure(error) if isinstance(error, psycopg.Error) else error)
+        return QUIET_POLL_S
+
+    def _end(self, error: BaseException) -> None:
+        if self.error is None:
+            self.error = error
+            self.stop()
+            self._on_end()
+
+    def _turn(self) -> float:
+        """Returns the time until the next turn."""
+        while self._done:
+            self._complete(self._done.popleft())
+        for attempt in list(self._unrecorded):
+            attempt.record_setback(self._session, self._rules, BEGIN)
+            if attempt.verdict is not Verdict.LOCKED:
+                self._unrecorded.remove(attempt)
+                self._judge(attempt)
+        now = time.monotonic()
+        if self._resting and now >= self._rest_until:
+            self._free[:0], self._resting = self._resting, []
+            self._thread_trouble.end(is_certain=False)
+        is_active = now < self._active_at + QUIET_S
+        if self._last_epoch < 0:
+            if is_active and not self._running:
+                self._fetch("weft_drop_empty_keys", "-infinity")
+        elif self._last_epoch < math.inf:
+            self._pick(now)
+            if not self._running:
+                self.stop()
+        elif not is_active and not self._inbox.queues.has_keys:
+            self._trouble.end(is_certain=True)
+        elif self._is_storing_well(now) and now >= self._pick_at:
+            self._pick(now)
+        return POLL_S if is_active else QUIET_POLL_S
+
+    def _is_storing_well(self, now: float) -> bool:
+        """The sources wait for the sink, so it has the first right to a connection."""
+        if self._inbox.backlog(is_last=False) is None:
+            for caller in self._free:
+                caller.disconnect()
+            return False
+        return now < (self._inbox.session.busy_since or now) + STORING_S
+
+    # --- picking ---
+
+    def _fetch(self, function: str, *values: object) -> list[tuple[Any, ...]]:
+        connection = self._session.connection
+        arguments = _transaction.literals(connection, self._stage, *values)
+        return _transaction.execute(connection,
+                                    f"{BEGIN}; SELECT * FROM {function}({arguments}); COMMIT")
+
+    def _pick(self, now: float) -> None:
+        if not self._free:
+            return
+        is_thorough = now >= self._recover_at
+        if is_thorough:
+            own = ",".join(each.key for each in (*self._running.values(), *self._unrecorded))
+            self._fetch("weft_recover_keys", f"{{{own}}}", self._rules.max_failed)
+        # Only the oldest keys may be failing, so a throttled worker tries the newest.
+        is_throttled = self._failures >= FAILURES_MAX
+        count = 1 if is_throttled else len(self._free)
+        states = [attempt.state for attempt in self._running.values()]
+        retries = len(self._callers) // 2 - len(states) + states.count("ready")
+        if is_throttled or len(self._callers) == 1:
+            retries = int(not self._was_retry)
+        rows = self._fetch("weft_pick", count, retries, int("lost" not in states),
+                           0 if is_thorough else self._hint, is_throttled)
+        if is_thorough:  # Beside an old snapshot, these searches pass many deleted rows.
+            self._recover_at = now + min(max(RECOVER_S, 20 * (time.monotonic() - now)), 5)
+        self._trouble.end(is_certain=True)
+        self._was_retry = False
+        for key, pick, state, due in rows:
+            caller = self._free.pop()
+            self._running[caller] = Attempt(key, pick, state)
+            caller.start_attempt(self._running[caller])
+            self._was_retry = state != "ready"
+            self._hint = self._hint if self._was_retry else due
+        if rows and is_throttled:
+            self._pick_at = now + THROTTLED_S
+
+    # --- outcomes ---
+
+    def _complete(self, caller: Caller) -> None:
+        attempt = self._running.pop(caller)
+        if attempt.error is None or isinstance(attempt.error, Failure):
+            self._free.append(caller)
+        else:
+            self._resting.append(caller)
+            self._rest_until = time.monotonic() + self._survive(attempt.error, self._thread_trouble)
+        if attempt.epoch > self._last_epoch:
+            self.stop()
+        if attempt.setback is None:
+            self._failures, self._pick_at = 0, 0.0
+            return self._reporter.finish_batch()
+        if isinstance(attempt.error, Failure):
+            self._note_failure(attempt, attempt.error)
+        if attempt.verdict is Verdict.LOCKED:
+            self._unrecorded.append(attempt)
+        else:
+            self._judge(attempt)
+
+    def _note_failure(self, attempt: Attempt, failure: Failure) -> None:
+        is_fatal = isinstance(failure, Misuse) or (
+            isinstance(failure, BadBatch) and self._rules.max_failed == 0)
+        if is_fatal and not self._rules.is_retrying:
+            return self._end(failure.error)
+        self._failures += attempt.state == "ready" and attempt.setback is not Setback.UNREADABLE
+        self._reporter.count_failure("keys")
+        self._log(attempt, failure.error, isinstance(failure, BadBatch))
+
+    def _log(self, attempt: Attempt, error: BaseException, has_traceback: bool = False) -> None:
+        if time.monotonic() >= self._logged_at + LOG_S:
+            self._logged_at = time.monotonic()
+            _log.warning("a call for key %s of stage %s has failed: %s", show_key(attempt.name),
+                         self._stage, _failed.describe_fatal(self._database, error),
+                         exc_info=error if has_traceback and not isinstance(error, WeftError)
+                         else None)
+
+    def _judge(self, attempt: Attempt) -> None:
+        if attempt.verdict is Verdict.RETRY or not isinstance(attempt.error, Failure):
+            return
+        text = _failed.describe(self._database, attempt.error.error)
+        if attempt.verdict is Verdict.SET_ASIDE:
+            _log.warning("moved a record of key %s of stage %s to weft_failed, after %s",
+                         show_key(attempt.name), self._stage, text)
+        elif not self._rules.is_retrying:
+            self._end(_failed.too_many(self._stage, self._rules, text, attempt.error.error).error)

@@ -1,0 +1,265 @@
+"""Workers with `key`: a record waits only for earlier records of its key, and for a free thread."""
+
+import json
+import signal
+import subprocess
+import textwrap
+import unittest
+
+from support.machine import needs, program
+from support.postgres import PYTHONPATH, PgBouncer
+from support.postgres_workers import GRANT, HOLDING, SharedPostgresTest, python
+from support.released import SIXTH, released_python
+
+BY_LETTER = "key=lambda record: record[:1], "
+RETRYING = BY_LETTER + "on_error='retry', "
+
+
+def unless_released(statement, record="a1"):
+    """Returns a function that runs the statement for one record, until the test releases it."""
+    return ("def function(batch, db):\n    store(batch, db)\n"
+            f"    if b'{record}' in batch and not os.path.exists(stage + '.released'):\n"
+            f"        print('trying')\n{textwrap.indent(statement, ' ' * 8)}\n")
+
+
+class KeysTest(SharedPostgresTest):
+    def send(self, lines, *arguments):
+        """The sources use the same key as the workers, unless the test chooses one."""
+        import weft
+        if arguments:
+            return super().send(lines, *arguments)
+        with weft.connect(self.nodes[0].socket).source(self.name, key=lambda r: r[:1]) as source:
+            source.send_many(list(lines))
+            source.wait_for_commit(60)
+
+    def expect_stored(self, lines):
+        """Compares the order within each key."""
+        self.wait_until("the results are stored", lambda: self.count("lines") >= len(lines))
+        self.assertEqual(*(sorted(each, key=lambda r: r[0]) for each in (self.lines(), lines)))
+
+    def command(self, name, *arguments, code=0):
+        result = python("-m", "weft.postgres", name, self.name, self.postgres.url(), *arguments)
+        self.assertEqual(result.returncode, code, result.stderr)
+        return result.stdout + result.stderr
+
+    def hurry_until(self, what, condition):
+        """Skips the pauses between attempts."""
+        def is_met():
+            self.postgres.query("UPDATE weft_keys SET due = now() WHERE state = 'failed'")
+            return condition()
+        self.wait_until(what, is_met)
+
+
+class Keys(KeysTest):
+    def test_failing_key_holds_up_only_itself_and_can_be_released(self):
+        self.worker(unless_released("db.execute('SELECT 1 / 0')"), RETRYING + "threads=3")
+        self.send(["a1", "b1", "a2", "c1", "b2"])
+        self.expect_stored(["b1", "b2", "c1"])
+        self.expect_report("1 key is failing: a, with DivisionByZero", "cause")
+        self.expect_metric("database_backlog_bytes", 12)
+        self.assertRegex(self.command("keys"), r"\na +\w+ +2 +\d+ s +\d+ +DivisionByZero")
+        self.assertEqual(self.command("waiting"), "a1\na2\n")
+        self.assertIn("not processed", self.command("wait", "--timeout", "0", code=1))
+        self.assertIn("no failing key b", self.command("keys", "b", "--set-aside", code=1))
+        with self.assertRaisesRegex(Exception, "still has committed"):
+            self.postgres.query(f"SELECT weft_reset('{self.name}')")
+        self.command("keys", "a", "--set-aside")
+        self.expect_stored(["b1", "b2", "c1", "a2"])
+        self.assertIn("a1", self.command("failed"))
+        self.wait_until("the empty keys are deleted", lambda: self.count("weft_keys") == 0)
+        self.expect_metric("database_backlog_bytes", 0)
+
+    def test_slow_call_delays_neither_moving_nor_other_keys_nor_retry_failed(self):
+        import weft.postgres
+        worker = self.worker("""
+            def function(batch, db):
+                store(batch, db)
+                assert b"c1" not in batch
+                while b"a1" in batch and not os.path.exists(f"{stage}.released"):
+                    time.sleep(0.02)""", BY_LETTER + "threads=2, max_failed=1")
+        self.send(["a1", "c1"])
+        self.hurry_until("c1 is set aside", lambda: self.count("weft_failed") == 1)
+        self.send(["a2", "b1"])
+        self.expect_stored(["b1"])
+        self.assertEqual(weft.postgres.retry_failed(self.name, self.postgres.url(), print), 0)
+        worker.signal(signal.SIGTERM)
+        self.release()
+        self.assertEqual(worker.wait(), 0, worker.log())
+        self.assertEqual(self.lines()[:2], ["a1", "b1"])
+
+    def test_second_signal_rolls_the_calls_back(self):
+        worker = self.holder(["a1"], options=BY_LETTER)
+        worker.signal(signal.SIGTERM)
+        worker.signal(signal.SIGINT)
+        self.assertEqual((worker.wait(), self.lines()), (0, []), worker.log())
+        self.worker(options=BY_LETTER)
+        self.expect_stored(["a1"])
+
+    def test_call_gets_several_records_of_one_key_and_one_after_a_failure(self):
+        worker = self.worker("""
+            errors = [ValueError()]
+            def function(batch, db):
+                print("call", *batch.text())
+                if errors:
+                    raise errors.pop()
+                store(batch, db)""", RETRYING + "max_records=3")
+        self.send(lines := ["a1", "a2", "a3", "a4", "a5"])
+        self.expect_stored(lines)
+        self.assertEqual([line for line in worker.log().splitlines() if line.startswith("call")],
+                         ["call a1 a2 a3", "call a1", "call a2 a3 a4", "call a5"])
+
+    def test_named_keys_may_be_long_and_records_without_one_fail_without_a_call(self):
+        self.worker(options="key='user.id', on_error='retry'")
+        good = [json.dumps({"user": {"id": key}}) for key in (7, "\0'" * 9000)]
+        self.send(["{}", *good, "not JSON", ""])
+        self.send(["n;user.id", '1;"x;y"'], "--csv", "--key-field", "user.id", "--delimiter", ";")
+        self.expect_stored([*good, '1;"x;y"'])
+        self.assertRegex(self.command("keys"), r"\(unreadable\) +\w+ +3 .* no field 'user.id'")
+        self.assertIn("Moved 3 records", self.command("keys", "(unreadable)", "--set-aside"))
+
+    def test_full_pool_and_lack_of_connections_cost_no_attempts(self):
+        pool = PgBouncer(self.cluster.dir, self.postgres, default_pool_size=2, max_client_conn=7)
+        self.addCleanup(pool.close)
+        self.worker("function = lambda batch, db: (time.sleep(0.2), store(batch, db))",
+                    BY_LETTER + "threads=12, max_failed=9", database=pool.start().url())
+        lines = [f"{key}{number}" for number in range(2) for key in "abcdefghijkl"]
+        self.send(lines[:12])
+        self.send(lines[12:])
+        self.expect_stored(lines)
+
+
+class FailingKeys(KeysTest):
+    def test_exception_and_misuse_end_the_worker_and_consume_nothing(self):
+        for statement, error in (("raise KeyError('x')", "KeyError"),
+                                 ("db.commit()", "has ended the transaction"),
+                                 ("db.rollback()", "has ended the transaction")):
+            self.new_stage()
+            worker = self.worker(unless_released(statement), BY_LETTER)
+            self.send(["a1"])
+            self.expect_exit(worker, error)
+        self.assertEqual((self.lines(), self.count("weft_keys WHERE state = 'failed'")), ([], 3))
+
+    def test_deferred_violation_is_set_aside_after_three_attempts_until_there_is_no_room(self):
+        self.postgres.query("CREATE TABLE once (n int UNIQUE INITIALLY DEFERRED)")
+        worker = self.worker(unless_released("db.execute('INSERT INTO once VALUES (1), (1)')"),
+                             BY_LETTER + "max_failed=1")
+        self.send(["a1", "a2", "a1"])
+        self.hurry_until("the worker exits", lambda: worker.process.poll() is not None)
+        self.expect_exit(worker, "more than 1 records")
+        self.assertEqual((worker.log().count("trying\n"), self.lines()), (6, ["a2"]))
+
+    def test_record_that_crashes_its_worker_five_times_is_parked(self):
+        crashing = unless_released("os._exit(9)")
+        for attempt in range(5):
+            worker = self.worker(crashing, BY_LETTER + "threads=4")
+            if attempt == 0:
+                self.send(["a1", "a2", "b1"])
+            self.assertEqual(worker.wait(), 9, worker.log())
+            # A clock that was set back must not delay the key.
+            self.postgres.query("UPDATE weft_keys SET due = now() + interval '1 day'")
+        self.worker(crashing, BY_LETTER)
+        self.wait_until("the key is parked", lambda: "parked" in self.command("keys", "a"))
+        self.expect_stored(["b1"])
+        self.release()
+        self.command("keys", "a", "--retry")
+        self.expect_stored(["a1", "a2", "b1"])
+
+    def test_batch_timeout_is_an_outcome_and_a_record_that_always_meets_it_is_bad(self):
+        self.worker(unless_released("db.execute('SELECT pg_sleep(600)')")
+                    + "weft.postgres._calls.TIME_LIMIT_S = 0.01",
+                    BY_LETTER + "batch_timeout=2, max_failed=1")
+        self.send(["a1", "a2"])
+        self.expect_stored(["a2"])
+        self.assertIn("longer than the batch_timeout", self.command("failed"))
+
+    def test_lock_wait_is_reported(self):
+        with self.postgres.connect(autocommit=False) as migration:
+            migration.execute("LOCK lines")
+            self.worker(options=BY_LETTER + "threads=2")
+            self.send(["a1", "b1"])
+            self.expect_report(f"PostgreSQL process {migration.info.backend_pid}")
+        self.expect_stored(["a1", "b1"])
+
+    def test_many_failing_keys_are_throttled_and_let_a_later_key_pass(self):
+        self.worker("function = lambda batch, db: store(batch, db) if b'good' in batch else 1 / 0",
+                    "key=bytes, threads=4, on_error='retry'")
+        self.send([*map(str, range(5000)), "good"])
+        self.expect_stored(["good"])
+        self.assertLess(self.count("weft_keys WHERE attempts > 0"), 1000)
+
+
+@needs("releases")
+class KeysAndRelease6(KeysTest):
+    def setUp(self):
+        super().setUp()
+        self.library = released_python(SIXTH, self.path("released"))
+        self.postgres.query(python("-m", "weft.postgres", path=[self.library, *PYTHONPATH]).stdout)
+
+    def user(self, name):
+        self.postgres.query(f"CREATE USER {name} PASSWORD 'word'; {GRANT.format(name)}; "
+                            f"GRANT ALL ON lines, lines_id_seq TO {name}")
+        return self.postgres.url(user=name, password="word")
+
+    def test_grants_are_copied_and_workers_without_key_need_no_new_grant(self):
+        early = self.user("early")
+        self.expect_exit(self.worker(options=BY_LETTER, database=early), "needs an upgrade")
+        self.postgres.query(python("-m", "weft.postgres").stdout)
+        late = self.user("late")
+        self.expect_exit(self.worker(options=BY_LETTER, database=late), "GRANT .* TO late")
+        for number, options in enumerate([dict(database=early, options=BY_LETTER),
+                                          dict(database=late),
+                                          dict(database=late, library=self.library)]):
+            worker = self.worker(**options)
+            self.send([f"a{number}"])
+            self.expect_stored(["a0", "a1", "a2"][:number + 1])
+            worker.kill()
+
+    def test_workers_without_key_wait_for_the_queues(self):
+        self.holder(["a1"], options=BY_LETTER).kill()
+        self.worker(library=self.library)
+        self.worker()
+        self.expect_sinks(2)
+        self.send(["a2"])
+        self.expect_report("this worker has no key")
+        self.assertEqual(self.lines(), [])
+        self.worker(options=BY_LETTER)
+        self.expect_stored(["a1", "a2"])
+
+    def test_restored_dump_stops_the_stage_while_later_records_are_queued(self):
+        dump, url = self.path("dump"), self.postgres.url()
+        subprocess.run([program("pg_dump"), "-Fc", "-f", dump, url], check=True)
+        worker = self.worker(HOLDING, BY_LETTER)
+        self.send(["a1"])
+        self.expect_log(worker, "holding")
+        worker.kill()
+        subprocess.run([program("pg_restore"), "--clean", "-d", url, dump], check=True)
+        self.postgres.query(self.expect_exit(self.worker(options=BY_LETTER), "TRUNCATE.*")[0])
+        self.worker(options=BY_LETTER)
+        self.send(["a2"])
+        self.expect_stored(["a2"])
+
+
+@needs("postgresql")
+class KeyArguments(unittest.TestCase):
+    def test_wrong_arguments_are_refused_at_the_start(self):
+        import weft.postgres
+        for options, text in ((dict(threads=2), "needs the argument key"),
+                              (dict(key=1), "key is 1"), (dict(key=""), "key is empty"),
+                              (dict(key="k", threads=0), "1 or more"),
+                              (dict(key="k", threads="4"), "must be an int"),
+                              (dict(key="k", threads=10**6), "at most")):
+            with self.assertRaisesRegex((TypeError, ValueError), text):
+                weft.postgres.process("s", "dbname=none", print, **options)
+
+    def test_named_keys_are_read_as_weft_send_reads_them(self):
+        from weft.postgres._record_key import reader_of
+        for name, header, record, key in (
+                ("k", "", '\ufeff{"k": 1.0}\r', "1.0"), ("k", "", '{"k": "\\u00e9"}', "é"),
+                ("a.b,c", "", '{"a": {"b": true}, "c": ""}', "true\x1f"),
+                ("a.b", "", '{"a": {"b": 1}, "a.b": 2}', "2"),
+                ("k", '\ufeffn\t"k"\r', "1\tx\r", "x"), ("k", "n, k", '5" disk, "a,""b" ', 'a,"b'),
+                ("user id", "user id", "a b", "a b"), ("k,n", "n|k", "1|", "\x1f1")):
+            self.assertEqual(reader_of(name)(header.encode(), record.encode()), key.encode())
+        for header, record in ((b"", b'{"k": null}'), (b"", b'{"k": [1]}'), (b"", b'"k"'),
+                               (b"n,k", b"1"), (b"n,k", b"1,2,3"), (b"n,m", b"1,2")):
+            self.assertRaises(ValueError, reader_of("k"), header, record)
