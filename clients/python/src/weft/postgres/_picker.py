@@ -25,8 +25,11 @@ from ._record_key import KeyReader, show_key
 from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules
 from ._trouble import Trouble
 
-POLL_S, QUIET_POLL_S = 0.05, 0.25  # The second applies after QUIET_S without a move or a call.
+# Polls find the keys for which another worker had no free thread, so they are most frequent just
+# after this worker's own activity, and stop after QUIET_S unless the stage has keys.
+POLL_MIN_S, POLL_MAX_S = 0.01, 0.25
 QUIET_S = 2.0
+GATHER_S = 0.01  # With a backlog, calls that end within this time of their pick share the next one.
 RECOVER_S = 1.0  # The interval of the searches without a hint, and of those for lost attempts.
 STORING_S = 0.25  # A sink that waits this long for the database may lack a connection of a pool.
 # After this many failed first attempts in a row, calls begin only every THROTTLED_S.
@@ -63,6 +66,8 @@ class Picker:
         self._last_epoch = math.inf  # While this is finite, the picker ends when nothing is due.
         self._active_at = -math.inf
         self._hint = self._recover_at = self._pick_at = self._logged_at = 0.0
+        self._gathered: set[Caller] = set()  # The next pick waits briefly for these threads.
+        self._gather_until = 0.0
         self._failures = 0  # The first attempts that have failed since the latest success.
         self._was_retry = False  # The latest pick was a retry.
 
@@ -90,7 +95,7 @@ class Picker:
         """Waits for the running calls, but only briefly for the picker's own statements."""
         while self._thread.is_alive() and (
                 len(self._running) > len(self._done) or self._last_epoch >= 0):
-            self._thread.join(POLL_S)
+            self._thread.join(POLL_MAX_S)
         if self._thread.is_alive():
             self._thread.join(ABORT_S)
 
@@ -129,7 +134,7 @@ class Picker:
             return trouble.add(f"cannot process batches in {self._database.name}: "
                                f"{self._database.describe(error)}")
         self._end(self._database.failure(error) if isinstance(error, psycopg.Error) else error)
-        return QUIET_POLL_S
+        return POLL_MAX_S
 
     def _end(self, error: BaseException) -> None:
         if self.error is None:
@@ -153,16 +158,18 @@ class Picker:
         is_active = now < self._active_at + QUIET_S
         if self._last_epoch < 0:
             if is_active and not self._running:
-                self._fetch("weft_drop_empty_keys", "-infinity")
+                self._fetch("weft_pick", 0, 0, 0, 0, False)  # This deletes the empty keys.
         elif self._last_epoch < math.inf:
             self._pick(now)
             if not self._running:
                 self.stop()
         elif not is_active and not self._inbox.queues.has_keys:
             self._trouble.end(is_certain=True)
+        elif self._gathered and now < self._gather_until:
+            return self._gather_until - now
         elif self._is_storing_well(now) and now >= self._pick_at:
             self._pick(now)
-        return POLL_S if is_active else QUIET_POLL_S
+        return min(POLL_MIN_S + max(now - self._active_at, 0) / 16, POLL_MAX_S)
 
     def _is_storing_well(self, now: float) -> bool:
         """The sources wait for the sink, so it has the first right to a connection."""
@@ -200,6 +207,8 @@ class Picker:
             self._recover_at = now + min(max(RECOVER_S, 20 * (time.monotonic() - now)), 5)
         self._trouble.end(is_certain=True)
         self._was_retry = False
+        self._gathered = set(self._free if len(rows) == len(self._free) else ())
+        self._gather_until = time.monotonic() + GATHER_S
         for key, pick, state, due in rows:
             caller = self._free.pop()
             self._running[caller] = Attempt(key, pick, state)
@@ -213,6 +222,7 @@ class Picker:
 
     def _complete(self, caller: Caller) -> None:
         attempt = self._running.pop(caller)
+        self._gathered.discard(caller)
         if attempt.error is None or isinstance(attempt.error, Failure):
             self._free.append(caller)
         else:

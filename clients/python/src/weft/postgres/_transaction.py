@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import inspect
 import math
+import re
 import time
 from typing import Any, Callable, NamedTuple, Optional
 
@@ -22,6 +23,7 @@ from ._inbox import Part
 Function = Callable[[Batch, Connection], object]
 
 BEGIN = "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE"
+_PLAIN = re.compile(r"[A-Za-z0-9_.-]*")
 # The timeouts for a statement, for an idle transaction, and for a whole transaction.
 _TIME_LIMIT_STATES = ("57014", "25P03", "25P04")
 # The guard's error, and a write in a read-only transaction.
@@ -83,7 +85,10 @@ def configure(connection: Connection) -> None:
 
 
 def literals(connection: Connection, *values: object) -> str:
-    return ", ".join(sql.quote(value, connection) for value in values)
+    """Integers and ids need no escaping, which is a noticeable part of a short call."""
+    return ", ".join(str(value) if isinstance(value, int)
+                     else f"'{value}'" if isinstance(value, str) and _PLAIN.fullmatch(value)
+                     else sql.quote(value, connection) for value in values)
 
 
 def execute(connection: Connection, statements: str) -> list[tuple[Any, ...]]:
