@@ -59,6 +59,8 @@ SETTINGS = (
 
 # Advice whose words are put together from parts, or that other tests follow.
 ELSEWHERE = (
+    "send its input under that name, or let the job fail",  # whole_jobs_test.py
+    "run it again, or give it up with: weft forget source",  # whole_jobs_test.py
     "upgrade the node, which then stops the newer source",  # columns_test.py
     "use another stage, or send again when that source has finished",  # columns_test.py
     "did not follow a file; use another --name",  # follow_test.py
