@@ -188,6 +188,67 @@ class FailingKeys(KeysTest):
         self.assertLess(self.count("weft_keys WHERE attempts > 0"), 1000)
 
 
+class CompetingKeys(KeysTest):
+    def add_failing_keys(self):
+        """Starts a worker that has retries for many minutes, all of which are overdue."""
+        self.worker("""
+            def function(batch, db):
+                if next(iter(batch)).isdigit():
+                    time.sleep(0.5 + hash(next(iter(batch))) % 100 / 100)
+                    raise ValueError()
+                store(batch, db)""", "key=bytes, threads=8, on_error='retry'")
+        self.send(map(str, range(3000)))
+        self.wait_until("the records are queued", lambda: self.count("weft_keys") == 3000)
+        self.postgres.query("""UPDATE weft_keys SET state = 'failed', attempts = 1 WHERE key IN (
+            SELECT key FROM weft_keys WHERE state = 'ready' FOR UPDATE SKIP LOCKED)""")
+        self.wait_until("all threads are retrying", lambda: self.count(
+            "weft_keys WHERE state = 'picked' AND attempts > 1") == 8)
+
+    def test_interrupted_keys_do_not_wait_for_all_failing_keys(self):
+        """The test acts as a worker that picks two keys. It finds the connection for one of them
+        closed, and dies during the call for the other."""
+        self.add_failing_keys()
+        records = f"'{{{b'closed'.hex()},{b'died'.hex()}}}'"
+        self.postgres.query(f"""
+            SELECT weft_enqueue('{self.name}', max(epoch), '', {records}, {records})
+                FROM weft_commits;
+            UPDATE weft_keys SET state = 'picked', pick = key, attempts = 1
+                WHERE name IN ('closed', 'died');
+            SELECT weft_fail_key(key, pick, 'untried', 'the connection is closed', 0, 60)
+                FROM weft_keys WHERE name = 'closed'""")
+        self.expect_stored(["closed", "died"])
+
+    def test_worker_that_stalls_during_a_move_is_replaced_and_survives(self):
+        stalled = self.worker("""
+            def read_key(record):
+                print("moving")
+                while not os.path.exists(f"{stage}.released"):
+                    time.sleep(0.02)
+                return record[:1]""", "key=read_key")
+        self.send(["a1"])
+        self.expect_log(stalled, "moving")
+        other = self.worker(options=BY_LETTER)
+        self.expect_stored(["a1"])
+        other.kill()
+        self.release()
+        self.send(["a2"])
+        self.expect_stored(["a1", "a2"])
+
+    def test_threads_that_fail_together_respect_max_failed(self):
+        worker = self.worker("function = lambda batch, db: 1 / 0",
+                             BY_LETTER + "threads=4, max_failed=1")
+        self.expect_sinks(1)
+        self.postgres.query("""
+            CREATE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql AS
+                'BEGIN PERFORM pg_sleep(1); RETURN NULL; END';
+            CREATE TRIGGER delay AFTER INSERT ON weft_failed EXECUTE FUNCTION delay()""")
+        self.send(["a1", "b1", "c1", "d1"])
+        self.hurry_until("the limit is reached or passed", lambda: self.count("weft_failed") > 1
+                         or worker.process.poll() is not None)
+        self.assertEqual(self.count("weft_failed"), 1)
+        self.expect_exit(worker, "more than 1 records")
+
+
 @needs("releases")
 class KeysAndRelease6(KeysTest):
     def setUp(self):

@@ -40,6 +40,9 @@ DECLARE
     q record;
 BEGIN
     SELECT * INTO k FROM weft_keys WHERE key = key_;
+    IF max_failed > 0 THEN  -- Other keys may be competing for the last place.
+        PERFORM pg_advisory_xact_lock('weft_failed'::regclass::oid::integer, hashtext(k.stage));
+    END IF;
     SELECT * INTO q FROM weft_queue WHERE key = key_ AND id > k.done ORDER BY id LIMIT 1;
     IF NOT FOUND OR (max_failed IS NOT NULL
             AND (SELECT count(*) FROM weft_failed WHERE stage = k.stage) >= max_failed) THEN
@@ -99,10 +102,10 @@ BEGIN
     END LOOP;
 END $$;
 
--- Picks up to `count_` keys, and returns their former states. Up to `retries` failed or lost keys
--- come first, then the ready keys, and then further failed keys. `hint` is the `due_` of an earlier
--- ready key, below which the search would only find deleted rows, or 0. With `is_probe`, the newest
--- ready keys are picked instead of the oldest.
+-- Picks up to `count_` keys, and returns their former states. Up to `lost` lost keys come first,
+-- then failed keys until there are `retries` of both, then the ready keys, and then further failed
+-- keys. `hint` is the `due_` of an earlier ready key, below which the search would only find
+-- deleted rows, or 0. With `is_probe`, the newest ready keys are picked instead of the oldest.
 CREATE OR REPLACE FUNCTION weft_pick(stage_ text, count_ integer, retries integer, lost integer,
     hint double precision, is_probe boolean)
 RETURNS TABLE (key_ text, pick_ text, state_ text, due_ double precision) LANGUAGE plpgsql AS $$
@@ -121,7 +124,7 @@ BEGIN
     END IF;
     FOR step IN 1..4 LOOP
         state_ := (ARRAY['lost', 'failed', 'ready', 'failed'])[step];
-        room := least(count_, (ARRAY[least(lost, retries), retries, count_, count_])[step]);
+        room := least(count_, (ARRAY[lost, retries, count_, count_])[step]);
         CONTINUE WHEN room <= 0 OR (step = 4 AND NOT has_more_failed);
         IF state_ <> 'ready' THEN
             OPEN keys_ FOR SELECT key, date_part('epoch', due) FROM weft_keys WHERE stage = stage_
@@ -200,10 +203,12 @@ BEGIN
         UPDATE weft_keys SET losses = losses - 1 WHERE key = key_ AND losses > 0;
         RETURN 'retry';
     ELSIF kind = 'untried' THEN
+        -- After an error the thread pauses, so a healthy key need not queue behind the failed ones.
         UPDATE weft_keys SET pick = NULL, attempts = attempts - 1, due = now() + interval '0.1s',
             losses = losses - (state <> 'picked')::integer, state = CASE
                 WHEN NOT EXISTS (SELECT FROM weft_queue WHERE key = key_ AND id > k.done)
-                THEN 'empty' WHEN losses > 0 THEN 'lost' ELSE 'failed' END
+                THEN 'empty' WHEN losses > 0 THEN 'lost'
+                WHEN attempts = 1 AND error_ <> '' THEN 'ready' ELSE 'failed' END
             WHERE key = key_;
         RETURN 'retry';
     END IF;
