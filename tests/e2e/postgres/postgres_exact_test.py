@@ -9,8 +9,10 @@ and the order of the faults, but not their timing.
 postgres_mutants.py shows that this test fails if a rule of the library is broken."""
 
 import collections
+import json
 import os
 import random
+import re
 import shutil
 import signal
 import tempfile
@@ -18,6 +20,7 @@ import time
 import unittest
 
 from support import clicks
+from support.clicks_worker import OVERLAP
 from support.cluster import DEFAULT_PHI, REPEAT, ClusterTest, agree, freeze, seeded, wait_until
 from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, Hosts
 from support.machine import needs
@@ -52,11 +55,15 @@ class Exactness(ClusterTest):
     faults = FAULTS
     seconds = SECONDS
     library = None  # A directory with another copy of the library, for the workers.
+    driver = "psycopg"  # An entry of DRIVERS in clicks_worker.py.
+    clicks_per_s = 70  # The rate of one source.
+    quirks = {"bad": 0.003}
 
     def setUp(self):
         super().setUp()
         self.chance = seeded()
         self.done = collections.Counter()
+        self.all_workers = []  # It includes those that have ended.
         self.began = self.check_at = time.monotonic()
         self.hosts = Hosts(DATABASE_HOST)
         self.addCleanup(self.hosts.close)
@@ -89,12 +96,22 @@ class Exactness(ClusterTest):
             "security.insecure": "yes", "checkpoint.expect": len(MACHINES),
             "node.data_dir": tempfile.mkdtemp(prefix="data-", dir=self.cluster.dir)}).start()
 
+    def options(self, route):
+        """Returns further arguments of `process` for a new worker."""
+        return {"max_records": 10} if route == "direct" else {}
+
+    def choose_library(self):
+        return self.library
+
     def start_worker(self, machine, route):
         """Most workers store small parts, so that batches of several parts are common."""
         breaker = Breaker(self.cluster.dir, self.postgres) if route == "breaker" else None
         url = breaker.url if breaker else (self.pool if route == "pool" else self.postgres).url()
-        worker = Worker(self.cluster.dir, self.nodes[machine], clicks.PROGRAM, url, route,
-                        str(1 << 20 if breaker else 400), library=self.library)
+        settings = dict(self.options(route), stage=STAGE, url=url, driver=self.driver, route=route,
+                        part_bytes=1 << 20 if breaker else 400)
+        worker = Worker(self.cluster.dir, self.nodes[machine], clicks.PROGRAM, json.dumps(settings),
+                        library=self.choose_library())
+        self.all_workers.append(worker)
         worker.machine, worker.route, worker.breaker = machine, route, breaker
         self.addCleanup(self.end, worker)
         return worker
@@ -102,7 +119,8 @@ class Exactness(ClusterTest):
     def start_source(self, machine):
         chance = random.Random(self.chance.random())
         source = clicks.Source(f"web{machine}", chance, self.nodes[machine],
-                               lambda: random.choice(list(self.nodes.values())))
+                               lambda: random.choice(list(self.nodes.values())),
+                               self.clicks_per_s, self.quirks)
         self.addCleanup(setattr, source, "is_abandoned", True)
         source.start()
         return source
@@ -125,6 +143,9 @@ class Exactness(ClusterTest):
         return self.query(statement, values)[0][0]
 
     def check(self):
+        for worker in self.all_workers:
+            if overlap := re.search(f"{OVERLAP} .*", worker.log()):
+                raise clicks.WrongResult(overlap[0])
         self.judge.check_progress()
         for worker in self.workers:
             if worker.process.poll() is not None:
@@ -172,9 +193,9 @@ class Exactness(ClusterTest):
     def choose(self, *routes):
         return self.chance.choice([w for w in self.workers if w.route in (routes or ROUTES)])
 
-    def hold(self, worker):
-        """Waits until the worker stops in the middle of a batch. Returns its transaction's id."""
-        open(self.path(f"hold-{worker.process.pid}"), "x").close()
+    def hold(self, worker, place="call"):
+        """Waits until the worker stops in a call or a move. Returns a call's transaction id."""
+        open(self.path(f"hold-{place}-{worker.process.pid}"), "x").close()
         path = self.path(f"holding-{worker.process.pid}")
         self.wait("the worker holds a batch", lambda: os.path.exists(path))
         with open(path, encoding="ascii") as file:
@@ -215,9 +236,9 @@ class Exactness(ClusterTest):
         self.kill(worker)
         self.replace(worker)
 
-    def kill_worker_in_batch(self):
+    def kill_worker_in_batch(self, place="call"):
         worker = self.choose()
-        self.hold(worker)
+        self.hold(worker, place)
         self.sleep(self.chance.uniform(0, 0.5))
         self.kill(worker)
         self.release(worker)
@@ -238,10 +259,10 @@ class Exactness(ClusterTest):
         self.sleep(self.chance.uniform(0.2, 1.5))
         worker.process.send_signal(signal.SIGCONT)
 
-    def pause_worker_in_batch(self):
+    def pause_worker_in_batch(self, place="call"):
         """The worker's sink keeps running at first, so that later epochs are waiting."""
         worker = self.choose()
-        self.hold(worker)
+        self.hold(worker, place)
         self.sleep(1)
         freeze(worker.process)
         self.release(worker)
@@ -426,7 +447,11 @@ class Exactness(ClusterTest):
               f"    faults: {dict(sorted(self.done.items()))}")
         self.assertLessEqual(set(self.faults), set(self.done))
         self.assertCountEqual([route for route, _, _ in batches], ROUTES)
-        self.assertTrue(any(split for _, _, split in batches), "no batch was half processed")
+        self.check_variety()
+
+    def check_variety(self):
+        self.assertTrue(self.value("SELECT bool_or(is_continued) FROM calls"),
+                        "no batch was half processed")
 
 
 class Mutations(unittest.TestCase):

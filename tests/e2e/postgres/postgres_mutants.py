@@ -1,6 +1,6 @@
-"""Shows that postgres_exact_test.py finds a wrong result if a rule of the library is broken.
+"""Shows that the exactness tests find a wrong result if a rule of the library is broken.
 
-    tests/e2e/run.py postgres.postgres_mutants[.Mutants.test_NAME]
+    tests/e2e/run.py postgres.postgres_mutants[.CLASS.test_NAME]
 
 Each test runs workers with one mutation of support/postgres_mutations.py, and repeats the faults
 that expose it until the database contains a wrong result. A worker that crashes is replaced, so a
@@ -8,14 +8,19 @@ crash does not count. The whole run takes a few minutes, and is therefore not a 
 
 import time
 
-from postgres import postgres_exact_test
+from postgres import postgres_exact_keys_test, postgres_exact_test
 from support.clicks import WrongResult
-from support.postgres_mutations import MUTATIONS
+from support.postgres_mutations import MUTATIONS, QUEUE_MUTATIONS, SWITCH_MUTATIONS
 
 
-class Mutants(postgres_exact_test.Exactness):
+class Mutated:
     seconds = postgres_exact_test.SECONDS or 180
     test_sessions_equal_those_of_an_independent_computation = None
+
+    def __init_subclass__(cls):
+        super().__init_subclass__()
+        for name, mutation in cls.mutations.items():
+            setattr(cls, f"test_{name}", lambda self, mutation=mutation: self.expose(mutation))
 
     def on_exit(self, worker):
         print(f"    a worker has exited: {worker.log().splitlines()[-1:]}", flush=True)
@@ -29,5 +34,13 @@ class Mutants(postgres_exact_test.Exactness):
         print(f"    caught after {time.monotonic() - self.began:.0f} s: {caught.exception}")
 
 
-for name, mutation in MUTATIONS.items():
-    setattr(Mutants, f"test_{name}", lambda self, mutation=mutation: self.expose(mutation))
+class Mutants(Mutated, postgres_exact_test.Exactness):
+    mutations = MUTATIONS
+
+
+class QueueMutants(Mutated, postgres_exact_keys_test.KeysAndLostConnections):
+    mutations = QUEUE_MUTATIONS
+
+
+class SwitchMutants(Mutated, postgres_exact_keys_test.SwitchFromRelease6):
+    mutations = SWITCH_MUTATIONS

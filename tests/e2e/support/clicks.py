@@ -1,79 +1,30 @@
-"""A service that divides the clicks of users into sessions: its worker's program, its sources, and
-an independent computation of its results.
+"""A service that divides the clicks of users into sessions: its sources, and an independent
+computation of its results. clicks_worker.py is its worker.
 
-The program reads a user's state and writes it back without a lock. The state includes a checksum of
-all the user's records, so it is wrong for good after one record was lost, repeated or reordered, or
-after two workers have processed the same user at once."""
+A user's state includes a checksum of all the user's records, so it is wrong for good after one
+record was lost, repeated or reordered."""
 
 import collections
 import itertools
+import pathlib
 import threading
 import time
 import zlib
 
+from support import clicks_worker
+from support.clicks_worker import GAP
 from support.postgres_workers import STAGE
 
-GAP = 1800  # A longer pause between two clicks ends a session.
 USERS = 40  # Each source has this many users of its own.
-CLICKS_PER_S = 70  # The rate of one source.
 TICK_S = 0.1
-BAD_SHARE = 0.003  # This share of the records has no valid time.
 
 TABLES = """
 CREATE TABLE users (name text PRIMARY KEY, total int, checksum bigint,
                     started int, ended int, clicks int);
 CREATE TABLE sessions (name text, started int, ended int, clicks int);
-CREATE TABLE calls (route text, is_continued boolean);
+CREATE TABLE calls (route text, records int, is_continued boolean);
 """
-# The test creates the file hold-PID to stop a worker in the middle of a batch. The worker renames
-# the file to holding-PID, and continues when the test has removed it. The file run-PID holds an SQL
-# statement that the worker runs once, after it has written its results.
-PROGRAM = f"""\
-import json, os, sys, time, zlib
-import weft.postgres
-
-database, route, part_bytes = sys.argv[1:]
-assert weft.postgres._inbox.PART_BYTES
-weft.postgres._inbox.PART_BYTES = int(part_bytes)
-hold, holding, run = (f"{{word}}-{{os.getpid()}}" for word in ("hold", "holding", "run"))
-
-def add(batch, db):
-    clicks = [(record, *record.decode().split()) for record in batch]
-    users = {{name: state for name, *state in db.execute(
-        "SELECT * FROM users WHERE name = ANY(%s)", ([name for _, name, _ in clicks],))}}
-    if os.path.exists(hold):
-        with open(hold, "w") as file:
-            file.write(db.execute("SELECT pg_current_xact_id()::text").fetchone()[0])
-        os.rename(hold, holding)
-        while os.path.exists(holding):
-            time.sleep(0.02)
-    closed = []
-    for record, name, at in clicks:
-        at = int(at)
-        total, checksum, started, ended, count = users.get(name, (0, 0, at, at, 0))
-        if at - ended > {GAP}:
-            closed.append((name, started, ended, count))
-            started, count = at, 0
-        users[name] = total + 1, zlib.crc32(record, checksum), started, at, count + 1
-    db.execute('''
-        WITH called AS (INSERT INTO calls SELECT %s, bool_or(next_byte > 0) FROM weft_batches
-                        WHERE xmin = pg_current_xact_id()::xid),
-        closed AS (INSERT INTO sessions SELECT s->>0, (s->1)::int, (s->2)::int, (s->3)::int
-                   FROM jsonb_array_elements(%s) s)
-        INSERT INTO users SELECT name, (u->0)::int, (u->1)::bigint, (u->2)::int, (u->3)::int,
-            (u->4)::int FROM jsonb_each(%s) AS _ (name, u)
-        ON CONFLICT (name) DO UPDATE SET (total, checksum, started, ended, clicks) = (
-            excluded.total, excluded.checksum, excluded.started, excluded.ended,
-            excluded.clicks)''',
-        (route, json.dumps(closed), json.dumps(users)))
-    if os.path.exists(run):
-        with open(run) as file:
-            os.remove(run)
-            db.execute(file.read())
-
-weft.postgres.process("{STAGE}", database, add, commit_interval=0.2, max_failed=100_000,
-                      max_records=10 if route == "direct" else None)
-"""
+PROGRAM = pathlib.Path(clicks_worker.__file__).read_text(encoding="utf-8")
 
 
 class WrongResult(AssertionError):
@@ -82,11 +33,16 @@ class WrongResult(AssertionError):
 
 class Source(threading.Thread):
     """A named source of random clicks. After an error it resumes on the node that `choose_node`
-    returns. It ends when `is_ending` is set and all of its records are committed."""
+    returns. It ends when `is_ending` is set and all of its records are committed.
 
-    def __init__(self, name, chance, node, choose_node):
+    `quirks` maps each kind of unusual record to its share. A bad record has no valid time, and the
+    worker acts out the other kinds."""
+
+    def __init__(self, name, chance, node, choose_node, clicks_per_s, quirks):
         super().__init__(name=name, daemon=True)
         self.node = node
+        self.clicks_per_s = clicks_per_s
+        self.next_quirks = [""]  # These replace the random quirks of the next records.
         self.records = []
         self.by_user = collections.defaultdict(list)
         self.bad = []
@@ -95,8 +51,9 @@ class Source(threading.Thread):
         self.is_ending = self.is_abandoned = self.is_committed = False
         self._chance = chance
         self._choose_node = choose_node
-        self._began = time.monotonic()
-        self._clock = 0
+        self._quirks = {**quirks, "": 1 - sum(quirks.values())}
+        self._generated_at = time.monotonic()
+        self._clock = self._due = 0
 
     def run(self):
         import weft
@@ -122,16 +79,17 @@ class Source(threading.Thread):
 
     def _generate(self):
         """A few users click much more often than the others, so they occur in every batch."""
-        due = 0 if self.is_ending else (time.monotonic() - self._began) * CLICKS_PER_S
-        while len(self.records) < due:
+        previous, self._generated_at = self._generated_at, time.monotonic()
+        self._due += (self._generated_at - previous) * self.clicks_per_s
+        while len(self.records) < self._due and not self.is_ending:
             user = f"{self.name}-{int(USERS * self._chance.random() ** 3)}"
             self._clock += self._chance.randrange(100)
-            if self._chance.random() < BAD_SHARE and self.records:
-                self.bad.append(f"{user} at-{self._clock}".encode())
-                self.records.append(self.bad[-1])
-                continue
-            self.records.append(f"{user} {self._clock}".encode())
-            self.by_user[user].append(self.records[-1])
+            (quirk,) = self._chance.choices(list(self._quirks), self._quirks.values())
+            if self.next_quirks:
+                quirk = self.next_quirks.pop()
+            text = f"at-{self._clock}" if quirk == "bad" else f"{self._clock} {quirk}".strip()
+            self.records.append(f"{user} {text}".encode())
+            (self.bad if quirk in ("bad", "crash") else self.by_user[user]).append(self.records[-1])
 
 
 class Judge:

@@ -134,3 +134,22 @@ MUTATIONS = {
         ["pause_worker"], ("_transaction.py", "weft_check_constraints('{self._number}'); ROLLBACK",
                            "weft_finish('{self._number}'); COMMIT")),
 }
+
+# The faults of the remaining mutations are those of postgres_exact_keys_test.py.
+QUEUES, KEYS = "schema/queues.sql", "schema/keys.sql"
+
+QUEUE_MUTATIONS = {
+    "key_is_not_locked": Mutation(
+        ["prolong_call"],
+        (KEYS, "pick = pick_ FOR NO KEY UPDATE;", "pick = pick_;"),
+        (KEYS, "pg_try_advisory_xact_lock(uuid_hash_extended(key_, 0))", "true"),
+        (KEYS, "id > done_ ORDER BY id LIMIT 1", "id > done_ ORDER BY id FOR UPDATE SKIP LOCKED "
+                                                 "LIMIT 1")),
+    "key_is_deleted_during_a_move": Mutation(["prolong_moves"], (QUEUES, " FOR KEY SHARE", "")),
+    "changes_of_a_failed_call_are_kept": Mutation(
+        ["prolong_call"], ("_key_calls.py", "ROLLBACK TO weft_call", "RELEASE weft_call")),
+}
+SWITCH_MUTATIONS = {
+    "batch_overtakes_queued_records": Mutation(
+        ["switch_to_keys_and_back"], (BATCHES, "IF FOUND AND NOT is_moving", "IF false")),
+}
