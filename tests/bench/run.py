@@ -69,6 +69,7 @@ BENCHES = {
     "job-postgres": ("the job with its totals in PostgreSQL", nodes("postgres")),
     "job-postgres-soak": ("PostgreSQL workers for an hour, and during a long snapshot",
                           nodes("postgres", "soak")),
+    "keys": ("costly calls in order for each key, compared with Procrastinate", nodes("keys")),
     "static": ("processor time and memory of the static executable, beside the dynamic one",
                nodes("static")),
     "laminar": ("one process to another, beside LaminarDB's own shuffle",
@@ -198,6 +199,14 @@ TARGETS = {
     "latency after 15 minutes of a snapshot, p50": (AT_MOST, 2, 1.2),
     "size of the tables before the snapshot": (AT_MOST, 1.2, 1),
     "size of the tables after an hour": (AT_MOST, 1.2, 1),
+    "wait for a call, p50": (AT_MOST, 1.5, 1),
+    "wait for a call, p95": (AT_MOST, 2.5, 1),
+    "wait beside a failing key, p50": (AT_MOST, 1.5, 1),
+    "wait beside a failing key, p95": (AT_MOST, 2.5, 1),
+    "share of busy threads after adding workers": (AT_LEAST, 0.95, 0.98),
+    "calls with 10,000 waiting, one key first": (AT_LEAST, 15, 20),
+    "calls with 100,000 waiting, one key first": (AT_LEAST, 60, 100),
+    "calls with ten times the backlog": (AT_LEAST, 0.75, 0.95),
     "static: lines between two nodes": (AT_MOST, 1.15, 1.0),
     "static: lines, encrypted": (AT_MOST, 1.15, 1.0),
     "static: lines into committed files": (AT_MOST, 1.3, 1.0),
@@ -208,7 +217,8 @@ TARGETS = {
 }
 
 # Rows with a baseline whose target is an absolute value.
-OF_VALUE = {"lines of 100 B, send to recv", "checkpoint, 3 idle nodes, p99"}
+OF_VALUE = {"lines of 100 B, send to recv", "checkpoint, 3 idle nodes, p99",
+            "share of busy threads after adding workers"}
 
 
 def parse():
