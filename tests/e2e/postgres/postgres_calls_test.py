@@ -14,6 +14,7 @@ class Calls(SharedPostgresTest):
 
     def test_calls_shrink_after_temporary_errors_and_grow_up_to_max_records(self):
         self.worker("""
+            weft.postgres._pace.FIRST_BYTES = 1 << 20
             errors = [ConnectionError(), psycopg.errors.LockNotAvailable()]
             def function(batch, db):
                 store(batch, db)
@@ -57,6 +58,7 @@ class Calls(SharedPostgresTest):
                             "ALTER ROLE app SET role = owner; GRANT ALL ON SCHEMA public TO owner; "
                             "GRANT ALL ON lines, lines_id_seq TO owner")
         worker = self.worker("""
+            weft.postgres._pace.FIRST_BYTES = 1 << 20
             def function(batch, db):
                 db.execute("SELECT pg_sleep(%s)", (600 * (len(list(batch)) > 50),))
                 store(batch, db)""", ONE_BATCH + "batch_timeout=1",
@@ -82,7 +84,6 @@ class Calls(SharedPostgresTest):
     def test_broken_function_keeps_storing_and_its_backlog_is_processed_in_few_calls(self):
         import weft
         worker = self.worker("""
-            weft.postgres._sink.InboxSink._interval_ms = lambda *_, **__: 1
             def function(batch, db):
                 store(batch, db)
                 db.execute("SELECT pg_sleep(0.02)")

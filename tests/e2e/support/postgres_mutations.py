@@ -109,7 +109,7 @@ MUTATIONS = {
         (BATCHES, "RAISE 'the claimed batch", "RAISE DEBUG 'the claimed batch")),
     "progress_is_committed_before_the_function": Mutation(
         ["kill_worker_in_batch"],
-        ("_calls.py", CALL, f"""self._commit(transaction, claim, end, further)
+        ("_calls.py", CALL, f"""self._commit(transaction, shares)
                 self._session.fetch("SET TRANSACTION READ WRITE")
                 {CALL}
                 self._session.connection.commit()

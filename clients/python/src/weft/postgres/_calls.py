@@ -17,15 +17,17 @@ from typing import Optional
 from .._encoded import decode
 from .._protocol import WeftError
 from . import _failed
-from ._claim import Claim, Claims, Found, Place
+from ._claim import LENGTH, Claim, Claims, Found, Place
 from ._database import Session, has_state
 from ._inbox import Inbox, Part
-from ._pace import Pace
+from ._pace import Pace, Success
 from ._transaction import BadBatch, Failure, Rules, Temporary, TimeLimit, Transaction
 
 TIME_LIMIT_S = 300.0  # A record is bad once it has run into time limits for this long.
-LONG_BACKLOG = 100  # From this number of batches on, a call may get several batches.
+MERGED_MAX, MERGED_BYTES_MAX = 4096, 15 << 20  # The limits on the further batches of one call.
 _DEADLOCK_STATE = "40P01"
+
+Share = tuple[Claim, int]  # A claim, and the offset up to which a call gets its records.
 
 _log = logging.getLogger("weft")
 
@@ -59,17 +61,19 @@ class Calls:
         self._claims = Claims(session, stage)
         self._pace = Pace(rules.max_records)
         self._suspects: dict[Place, _Suspects] = {}  # Workers may swap batches between two calls.
-        self._further = 0
+        self._is_merging = False
+        self._finished_epoch = 0  # The epoch of the batch that the latest call has finished, or 0.
         self.has_left_progress = False
 
     def lock(self) -> tuple[Found, int]:
         """Begins a transaction. If it has taken a batch, `call` must follow."""
         now = time.monotonic()
-        may_merge = (self._inbox.survey.batches >= LONG_BACKLOG
-                     and self._session.database.is_upgraded)
-        self._further = self._pace.further_batches(now) if may_merge else 0
+        survey = self._inbox.survey
+        waiting_epoch = max(self._inbox.latest[0], (survey.epoch or 0) if survey.batches > 2 else 0)
+        self._is_merging = (0 < self._finished_epoch < waiting_epoch and self._pace.may_merge(now)
+                            and self._session.database.is_upgraded)
         return self._claims.lock(self._inbox.attachment,
-                                 self._further > 0 or now < self._pace.alone_until,
+                                 self._is_merging or now < self._pace.alone_until,
                                  int(1000 * self._rules.patience_s))
 
     def call(self) -> Result:
@@ -86,11 +90,13 @@ class Calls:
                 self._set_aside(transaction, claim, suspects)
                 return Result.SEARCHING
         is_watched = suspects.slow_since < math.inf
-        end = claim.skip(suspects.end, 1 if suspects.errors or is_watched else self._pace.records)
-        is_last = end == len(claim.records) and place.part + 1 == place.parts
+        limit = 1 if suspects.errors or is_watched else self._pace.records
+        shares = [(claim, claim.skip(suspects.end, limit, self._pace.size))]
         began = time.monotonic()
-        further = self._merge(claim) if is_last and place not in self._suspects else []
-        records = b"".join([claim.records[suspects.end:end], *(each.records for each in further)])
+        if self._is_merging and place not in self._suspects and claim.ends_at(shares[0][1]):
+            shares += self._merge(claim)
+        records = b"".join([claim.records[suspects.end:shares[0][1]],
+                            *(each.records[:end] for each, end in shares[1:])])
         try:
             with self._inbox.lock_waits.watching(self._claims.server_pid, is_watched) as watch:
                 transaction.call(Part(claim.header, records))
@@ -98,38 +104,53 @@ class Calls:
                     transaction.check_and_roll_back()
                     suspects.is_complete = True
                     return Result.SEARCHING
-                self._commit(transaction, claim, end, further)
+                self._commit(transaction, shares)
         except (BadBatch, Temporary) as failure:
             if watch.was_blocked:
                 suspects.slow_since = math.inf
-            if further and isinstance(failure, BadBatch):  # Each batch may still succeed alone.
+            if shares[1:] and isinstance(failure, BadBatch):  # Each batch may succeed alone.
                 self._pace.stop_merging(time.monotonic(), time.monotonic() - began)
                 self._session.roll_back()
             else:
                 self._fail(failure, time.monotonic() - began, records, place, suspects)
             return Result.SEARCHING
-        epochs = len({each.place.epoch for each in (claim, *further)}) if self._further else 0
-        self._pace.succeed(time.monotonic(), time.monotonic() - began, epochs)
-        self._inbox.call_s = self._pace.call_s
-        if is_last:
-            self._claims.unfinished = None
-        return Result.FINISHED if is_last else Result.ADVANCED
+        return self._succeed(shares, records, time.monotonic() - began)
 
-    def _merge(self, first: Claim) -> list[Claim]:
-        further = self._claims.following(first, self._further) if self._further else []
-        room = self._pace.records - (_count(first.records[first.place.offset:]) if further else 0)
-        for number, claim in enumerate(further):
-            room -= _count(claim.records)
-            if room < 0:
-                return further[:number]
-        return further
+    def _succeed(self, shares: list[Share], records: bytes, took_s: float) -> Result:
+        (last, end), size = shares[-1], len(records)
+        epochs = len({claim.place.epoch for claim, _ in shares}) if self._is_merging else 0
+        self._pace.succeed(time.monotonic(), Success(
+            took_s, size, is_single=size == LENGTH.size + LENGTH.unpack_from(records)[0],
+            is_full=size >= self._pace.size, merged_epochs=epochs))
+        self._finished_epoch = last.place.epoch if shares[1:] or last.ends_at(end) else 0
+        if not last.ends_at(end):
+            return Result.ADVANCED
+        self._claims.unfinished = None
+        return Result.FINISHED
 
-    def _commit(self, transaction: Transaction, claim: Claim, end: int,
-                further: list[Claim]) -> None:
-        self.has_left_progress |= end < len(claim.records) or claim.place.parts > 1
-        transaction.commit(self._claims.consume(claim, end),
-                           *(self._claims.consume(each, len(each.records)) for each in further))
-        self._suspects.pop(claim.place, None)
+    def _merge(self, first: Claim) -> list[Share]:
+        """Returns as much of the following batches as fits into the call."""
+        rest = first.records[first.place.offset:]
+        size, limit = min(self._pace.size, MERGED_BYTES_MAX) - len(rest), self._pace.records
+        is_counted = LENGTH.size * limit < self._pace.size + len(rest)
+        limit -= _count(rest) if is_counted else 0
+        shares: list[Share] = []
+        for claim in self._claims.following(first, min(limit, MERGED_MAX), size):
+            if size <= 0 or limit <= 0:
+                break
+            end = claim.skip(0, limit, size)
+            shares.append((claim, end))
+            if end < len(claim.records):
+                break
+            size -= end
+            limit -= _count(claim.records) if is_counted else 0
+        return shares
+
+    def _commit(self, transaction: Transaction, shares: list[Share]) -> None:
+        last, end = shares[-1]
+        self.has_left_progress |= not last.ends_at(end)
+        transaction.commit(*(self._claims.consume(*share) for share in shares))
+        self._suspects.pop(shares[0][0].place, None)
 
     # --- failures ---
 
@@ -176,7 +197,7 @@ class Calls:
             self._session.fetch("INSERT INTO weft_failed (stage, epoch, header, record, error) "
                                 "VALUES (%s, %s, %b, %b, %s)",
                                 (self._stage, claim.place.epoch, claim.header, record, error))
-        self._commit(transaction, claim, suspects.end, [])
+        self._commit(transaction, [(claim, suspects.end)])
         _log.warning("moved %d of the records of stage %s to weft_failed, the first with %s",
                      len(records), self._stage, suspects.errors[0])
 

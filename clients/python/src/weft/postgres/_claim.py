@@ -6,6 +6,7 @@ the progress, so there the rest of a batch is rewritten instead, like weft_make_
 from __future__ import annotations
 
 import enum
+import math
 import secrets
 import struct
 from typing import NamedTuple, Optional
@@ -44,14 +45,20 @@ class Claim(NamedTuple):
     header: bytes
     records: bytes
 
-    def skip(self, offset: int, limit: int) -> int:
-        """Returns the offset after at most `limit` further records."""
-        if len(self.records) - offset <= LENGTH.size * limit:
+    def skip(self, offset: int, limit: int, size: float = math.inf) -> int:
+        """Returns the offset after `limit` further records, or after the record that reaches
+        `size` bytes, whichever comes first."""
+        if len(self.records) - offset <= min(LENGTH.size * limit, size):
             return len(self.records)
-        while limit > 0 and offset < len(self.records):
+        end = min(len(self.records), offset + size)
+        while limit > 0 and offset < end:
             offset += LENGTH.size + LENGTH.unpack_from(self.records, offset)[0]
             limit -= 1
         return offset
+
+    def ends_at(self, offset: int) -> bool:
+        """Returns True if the batch has no record after this offset."""
+        return offset == len(self.records) and self.place.part + 1 == self.place.parts
 
 
 class Claims:
@@ -96,10 +103,13 @@ class Claims:
         self.unfinished = copy._replace(place=place)
         return self.unfinished
 
-    def following(self, first: Claim, count: int) -> list[Claim]:
+    def following(self, first: Claim, count: int, size: int = 1 << 20) -> list[Claim]:
         """Locks and returns small batches that may be processed directly after `first`."""
+        function = (f"weft_claim_further(%s, %s, %s, %b, %s, {size})"
+                    if self._session.database.is_current
+                    else "weft_claim_following(%s, %s, %s, %b, %s)")
         rows = fetch_all(
-            self._session.connection, "SELECT * FROM weft_claim_following(%s, %s, %s, %b, %s)",
+            self._session.connection, f"SELECT * FROM {function}",
             (self._stage, first.place.epoch, first.place.attachment, first.header, count), True)
         return [Claim(Place(epoch, cut, attachment, 1), first.header, records)
                 for epoch, cut, attachment, records in rows]

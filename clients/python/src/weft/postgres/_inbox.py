@@ -138,10 +138,10 @@ class Inbox:
     """Implements `Storage`. Other workers leave rows behind at any time, so there is always
     something to settle, and the sink surveys the table twice a second.
 
-    The program's thread writes `reached` and `call_s`, and the sink's thread writes all other
-    attributes."""
+    The program's thread writes `reached`, and the sink's thread writes all other attributes."""
 
     must_settle = True
+    is_behind = False  # The worker merges waiting batches instead of slowing the sink.
 
     def __init__(self, database: Database, stage: str, max_bytes: int, timeout_s: float) -> None:
         self.session = Session(database, _configure)
@@ -149,7 +149,6 @@ class Inbox:
         self.worker = secrets.randbits(52)  # A JSON number cannot hold more.
         self.latest = (0, 0)  # The epochs of this worker's last two committed batches.
         self.reached = 0  # The batches up to this epoch no longer wait for this worker.
-        self.call_s = 0.0  # How long the function has recently needed for a successful call.
         self.lock_waits = LockWaits()
         self.sightings = 0  # Counts the surveys that have found committed batches.
         self.survey = _Survey()
@@ -275,10 +274,6 @@ class Inbox:
 
     def backlog(self, is_last: bool) -> Optional[Backlog]:
         return self._backlog
-
-    @property
-    def is_behind(self) -> bool:
-        return self.latest[0] > self.reached
 
     # --- the history check ---
 

@@ -69,7 +69,7 @@ class Moves:
             f"SELECT weft_enqueue({literals(self._session.connection, self._stage, place.epoch)}, "
             f"'{claim.header.hex()}', '{{{','.join(names)}}}', '{{{texts}}}')",
             self._claims.consume(claim, end)]
-        return end == len(claim.records) and place.part + 1 == place.parts
+        return claim.ends_at(end)
 
     def _name_of(self, header: bytes, record: bytes) -> str:
         """Returns an element of an SQL array. An error is reported when the record's turn comes."""

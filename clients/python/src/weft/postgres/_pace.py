@@ -1,54 +1,84 @@
-"""Chooses how much the next call of the function gets, and whether it runs alone.
+"""Adaptive batching: chooses how many records the next call gets, and whether it runs alone.
 
-After a failure, the next call gets half as many records, and successes double that number again.
-A long backlog of small batches is processed several batches at a time, but only while that is
-quicker than processing each epoch with all workers. Times are monotonic seconds."""
+Calls begin with one record, and grow until they take about a second. Their size is measured in
+bytes, because counting records would cost more than many functions do. After a failure, the next
+call gets half as many records, and successes double that number again.
+
+Waiting batches are merged into one call, but only while that is quicker than processing each epoch
+with all workers. Times are monotonic seconds."""
 
 from __future__ import annotations
 
 import math
+from typing import NamedTuple
 
 RECORDS_MAX = 1 << 30  # No part has this many records.
+FIRST_BYTES = 1  # A call always gets at least one record.
+CALL_S = 1.0
 ALONE_S, ALONE_MAX_S = 30.0, 600.0  # How long calls exclude each other after a deadlock.
-MERGED_MIN, MERGED_MAX = 16, 512  # The number of further batches in one call.
-QUICK_S = 0.25  # A call that takes longer gains little from further batches.
+# After a merge that did not help, merging pauses for this multiple of its duration.
+BACKOFF_MIN, BACKOFF_MAX = 2, 128
+
+
+class Success(NamedTuple):
+    took_s: float
+    size: int
+    is_single: bool  # The call had one record.
+    is_full: bool  # Only the limit on its size has kept the call from getting more.
+    merged_epochs: int  # This is 0 unless further batches were sought.
 
 
 class Pace:
     def __init__(self, max_records: int) -> None:
         self.records = self._max_records = max_records
-        self.call_s = 0.0  # The moving average of the successful calls with one batch.
+        self.size = FIRST_BYTES
         self.alone_until = -math.inf
         self._alone_s = 0.0
+        self._fixed_s = math.inf  # The estimated part of a call that does not depend on its size.
+        self._call_s = 0.0  # The moving average of the successful calls with one batch.
         self._failed_s = 0.0  # The duration of the latest failed call.
-        self._grow_at = -math.inf
-        self._merged = MERGED_MIN
-        self._merge_at = -math.inf
+        self._grow_at = self._merge_at = -math.inf
+        self._backoff = BACKOFF_MIN
 
-    def further_batches(self, now: float) -> int:
-        """Returns how many more batches of a long backlog the next call may get."""
-        is_quick = 0 < self.call_s < QUICK_S
-        return min(self._merged, self.records - 1) if is_quick and now >= self._merge_at else 0
+    def may_merge(self, now: float) -> bool:
+        return self._call_s > 0 and self.records > 1 and now >= self._merge_at
 
     def fail(self, now: float, took_s: float, records: int) -> None:
         self.records = max(records // 2, 1)
         self._failed_s, self._grow_at = took_s, now + 4 * took_s
 
-    def succeed(self, now: float, took_s: float, merged_epochs: int) -> None:
+    def succeed(self, now: float, call: Success) -> None:
         """A call of twice the size may run into the same time limit as the failed call, so that is
-        tried only rarely. `merged_epochs` is 0 unless further batches were sought."""
-        if 3 * took_s < self._failed_s or now >= self._grow_at:
+        tried only rarely."""
+        if 3 * call.took_s < self._failed_s or now >= self._grow_at:
             self.records = min(2 * self.records, self._max_records)
-        if merged_epochs == 0:
-            self.call_s = (self.call_s + took_s) / 2 if self.call_s else took_s
-        elif merged_epochs == 1 or took_s > merged_epochs * self.call_s:
-            self.stop_merging(now, took_s)
-        elif took_s < QUICK_S:
-            self._merged = min(2 * self._merged, MERGED_MAX)
+        is_growing = self._resize(call)
+        if call.merged_epochs == 0:
+            self._call_s = (self._call_s + call.took_s) / 2 if self._call_s else call.took_s
+        elif call.merged_epochs > 1 and call.took_s < call.merged_epochs * self._call_s:
+            self._backoff = BACKOFF_MIN
+        elif not is_growing:
+            self.stop_merging(now, call.took_s)
+
+    def _resize(self, call: Success) -> bool:
+        """Returns True if the next call may be at least twice as large.
+
+        A function with a high fixed cost may spend as much again on its records. Its calls also
+        grow faster, because each step takes long."""
+        self._fixed_s = call.took_s if call.is_single else min(self._fixed_s, call.took_s)
+        budget_s = max(CALL_S - self._fixed_s, self._fixed_s)
+        factor = min(budget_s / max(call.took_s - self._fixed_s, 1e-6),
+                     8 if self._fixed_s > CALL_S / 5 and not call.is_single else 2)
+        if factor < 1:
+            self.size = max(int(call.size * factor), 1)
+        elif call.is_full:
+            self.size = max(self.size, int(call.size * factor))
+        return call.is_full and factor >= 2
 
     def stop_merging(self, now: float, took_s: float) -> None:
         """The pause keeps the time that is wasted on such attempts small."""
-        self._merged, self._merge_at = MERGED_MIN, now + 50 * took_s
+        self._merge_at = now + self._backoff * took_s
+        self._backoff = min(4 * self._backoff, BACKOFF_MAX)
 
     def deadlock(self, now: float) -> None:
         """The period doubles if the deadlocks return soon after it."""

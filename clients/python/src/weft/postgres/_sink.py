@@ -161,11 +161,8 @@ class InboxSink(CommittingSink):
     # --- receiving ---
 
     def _interval_ms(self, is_waiting: bool) -> int:
-        """A backlog makes the batches larger, but only as far as that helps the function. A
-        function that is blocked or failing therefore hardly slows down the sources."""
-        inbox = self._storage
-        behind_ms = min(max(int(20 * inbox.call_s), 1) * 100, 1000)
-        return max(self._options.interval_ms, behind_ms if inbox.is_behind else 0)
+        """A backlog does not lengthen the interval, because producers wait for each commit."""
+        return self._options.interval_ms
 
     def _on_mark(self, mark: Mark) -> None:
         """A row must carry the history of its cut. A change of history takes epochs of its own, so

@@ -136,12 +136,12 @@ CREATE OR REPLACE FUNCTION weft_claim(stage_ text, preferred bigint, is_exclusiv
     END IF;
 END $$;
 
--- Locks and returns up to 1 MiB of the batches that follow a claimed batch, without skipping any.
-CREATE OR REPLACE FUNCTION weft_claim_following(stage_ text, claimed_epoch bigint,
-    claimed_attachment bigint, header_ bytea, count_ integer)
+-- Locks and returns the batches that follow a claimed batch, without skipping any, until they reach
+-- `room` bytes. A batch of more than 1 MiB is worth a call of its own.
+CREATE OR REPLACE FUNCTION weft_claim_further(stage_ text, claimed_epoch bigint,
+    claimed_attachment bigint, header_ bytea, count_ integer, room integer)
 RETURNS TABLE (epoch_ bigint, cut_ text, attachment_ bigint, records_ bytea) LANGUAGE plpgsql AS $$
 DECLARE
-    room integer := 1 << 20;
     committed_cut text;
 BEGIN
     FOR epoch_, cut_, attachment_, committed_cut IN
@@ -152,11 +152,12 @@ BEGIN
     LOOP
         SELECT records INTO records_ FROM weft_batches WHERE stage = stage_ AND epoch = epoch_
             AND cut = cut_ AND cut_ = committed_cut AND attachment = attachment_ AND parts = 1
-            AND next_byte = 0 AND header = header_ AND octet_length(records) <= room
+            AND next_byte = 0 AND header = header_ AND octet_length(records) <= 1 << 20
             FOR UPDATE SKIP LOCKED;
         EXIT WHEN NOT FOUND;
         room := room - octet_length(records_);
         RETURN NEXT;
+        EXIT WHEN room <= 0;
     END LOOP;
 END $$;
 

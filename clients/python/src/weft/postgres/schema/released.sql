@@ -1,4 +1,11 @@
--- The functions that keep workers of release 0.5 working.
+-- The functions that keep workers of releases 0.5 and 0.6 working.
+
+CREATE OR REPLACE FUNCTION weft_claim_following(stage_ text, claimed_epoch bigint,
+    claimed_attachment bigint, header_ bytea, count_ integer)
+RETURNS TABLE (epoch_ bigint, cut_ text, attachment_ bigint, records_ bytea) LANGUAGE sql AS $$
+    SELECT * FROM weft_claim_further(
+        stage_, claimed_epoch, claimed_attachment, header_, count_, 1 << 20)
+$$;
 
 CREATE OR REPLACE FUNCTION weft_survey(stage_ text, own_history text, worker_ bigint,
     previous bigint, OUT history_ text, OUT is_stopped_ boolean, OUT epoch_ bigint, OUT cut_ text,
@@ -8,7 +15,7 @@ CREATE OR REPLACE FUNCTION weft_survey(stage_ text, own_history text, worker_ bi
         unresolved FROM weft_survey_from(stage_, own_history, worker_, previous, 0);
 END $$;
 
--- These workers know nothing of progress, so a half-processed batch counts as locked. The caller
+-- Workers of 0.5 know nothing of progress, so a half-processed batch counts as locked. The caller
 -- has the records of the batch that `own_epoch` and `own_attachment` identify, so that batch is
 -- deleted at once. The caller deletes any other batch with weft_take_part.
 CREATE OR REPLACE FUNCTION weft_take(stage_ text, own_epoch bigint, own_attachment bigint,

@@ -1,0 +1,48 @@
+"""Functions that are slow, hang, crash or raise odd exceptions, with and without `key`."""
+
+import unittest
+
+from support.machine import needs
+from support.postgres_workers import SharedPostgresTest
+
+BOTH = ("", "key=bytes, ")
+
+
+@needs("postgresql")
+class CallSizes(unittest.TestCase):
+    def settle(self, fixed_s, record_s, available=10**6):
+        """Returns the records of each call, for a function with these costs."""
+        from weft.postgres._pace import RECORDS_MAX, Pace, Success
+        pace, counts = Pace(RECORDS_MAX), []
+        for _ in range(30):
+            counts.append(count := min(-(-pace.size // 100), available))
+            pace.succeed(0, Success(fixed_s + count * record_s, 100 * count, count == 1,
+                                    100 * count >= pace.size, 0))
+        return counts, pace.size // 100
+
+    def test_calls_grow_from_one_record_until_they_take_a_second(self):
+        counts, _ = self.settle(0, 0.05)
+        self.assertEqual(counts[:4], [1, 2, 4, 8])
+        self.assertIn(max(counts), range(18, 23))
+
+    def test_high_fixed_cost_does_not_keep_calls_small(self):
+        self.assertIn(self.settle(3, 0.001)[0][-1], range(2900, 3100))
+
+    def test_only_a_full_call_raises_the_limit(self):
+        self.assertEqual(self.settle(0, 0.001, available=5)[1], 8)
+
+
+class CarelessFunctions(SharedPostgresTest):
+    def expect_count(self, count):
+        self.wait_until("the records are stored", lambda: self.count("lines") == count)
+
+    def test_waiting_batches_are_merged_for_a_function_with_a_fixed_cost(self):
+        import weft
+        self.worker("function = lambda batch, db: (time.sleep(0.5), store(batch, db))")
+        lines = [f"{number:04}" for number in range(300)]
+        with weft.connect(self.nodes[0].socket).source(self.name) as source:
+            for line in lines:
+                source.send(line)
+                source.wait_for_commit(60)
+        self.expect_lines(lines)
+        self.assertLess(self.postgres.value("SELECT count(DISTINCT xmin::text) FROM lines"), 200)
