@@ -46,3 +46,15 @@ class CarelessFunctions(SharedPostgresTest):
                 source.wait_for_commit(60)
         self.expect_lines(lines)
         self.assertLess(self.postgres.value("SELECT count(DISTINCT xmin::text) FROM lines"), 200)
+
+    def test_worker_that_keeps_dying_at_one_record_is_reported(self):
+        dying = "function = lambda batch, db: os._exit(9) if b'c' in batch else store(batch, db)"
+        first = self.worker(dying)
+        self.send("abcd")
+        first.wait()
+        self.wait_until("the deaths are reported", lambda: self.worker(dying).wait() == 9
+                        and "in a row have died" in (self.stage().get("error") or ""))
+        self.assertEqual(self.lines(), ["a", "b"])
+        self.worker()
+        self.expect_lines("abcd")
+        self.wait_until("the stage has recovered", lambda: self.stage()["state"] in ("ok", "idle"))

@@ -225,6 +225,14 @@ class Reporter:
         if self._role is _Role.SILENT:
             self.activate()
 
+    def flush(self) -> None:
+        """Waits briefly until the node knows of all failures, because the process may crash."""
+        failures = sum(each.failures for each in self._troubles.copy().values())
+        until = time.monotonic() + TICK_S
+        while self._reported_failures < failures and time.monotonic() < until:
+            self._wakeup.notify()
+            time.sleep(SLICE_S)
+
     def stop(self, is_final: bool = False) -> None:
         """Sends a last report, and waits for it because the process may be about to exit. Call this
         before unlocking the directory. `is_final` means that the job has ended and nothing is

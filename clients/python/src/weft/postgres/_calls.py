@@ -16,7 +16,8 @@ from typing import Optional
 
 from .._encoded import decode
 from .._protocol import WeftError
-from . import _failed
+from .._reporter import Reporter
+from . import _deaths, _failed
 from ._claim import LENGTH, Claim, Claims, Found, Place
 from ._database import Session, has_state
 from ._inbox import Inbox, Part
@@ -53,7 +54,10 @@ class _Suspects:
 
 
 class Calls:
-    def __init__(self, session: Session, stage: str, inbox: Inbox, rules: Rules) -> None:
+    def __init__(self, session: Session, stage: str, inbox: Inbox, rules: Rules,
+                 reporter: Reporter) -> None:
+        self._reporter = reporter
+        self._has_called = False
         self._session = session
         self._stage = stage
         self._inbox = inbox
@@ -78,7 +82,13 @@ class Calls:
 
     def call(self) -> Result:
         """Ends the transaction."""
-        claim = self._claims.read()
+        claim, has_called, self._has_called = self._claims.read(), self._has_called, True
+        if has_called or claim.place.attachment == self._inbox.attachment:
+            return self._call(claim)
+        with _deaths.counting(self._session.database, self._reporter, self._stage, claim.place):
+            return self._call(claim)
+
+    def _call(self, claim: Claim) -> Result:
         place, rules = claim.place, self._rules
         transaction = Transaction(self._session.connection, self._claims.transaction, place.epoch,
                                   rules)

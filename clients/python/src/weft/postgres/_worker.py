@@ -77,7 +77,7 @@ class Worker:
         self._picker: Optional[Picker] = None
         self._calls: Union[Calls, Moves]
         if read_key is None:
-            self._calls = Calls(self._session, options.stage, inbox, rules)
+            self._calls = Calls(self._session, options.stage, inbox, rules, self._reporter)
         else:
             self._picker = Picker(options.stage, inbox, self._reporter, rules, read_key, threads,
                                   self._begin_stopping)
