@@ -2,6 +2,7 @@
 
 import unittest
 
+from support import ROOT
 from support.machine import needs
 from support.postgres_workers import SharedPostgresTest
 
@@ -58,3 +59,39 @@ class CarelessFunctions(SharedPostgresTest):
         self.worker()
         self.expect_lines("abcd")
         self.wait_until("the stage has recovered", lambda: self.stage()["state"] in ("ok", "idle"))
+
+    def test_any_exception_but_an_exit_follows_max_failed(self):
+        for number, options in enumerate(BOTH, 1):
+            self.new_stage()
+            self.worker("""
+                class Panic(BaseException):
+                    __str__ = None
+                def function(batch, db):
+                    if b"bad" in batch:
+                        raise Panic
+                    store(batch, db)""", options + "max_failed=1")
+            self.send(["bad", "good"])
+            self.expect_count(number)
+            self.wait_until("it fails", lambda: self.count("weft_failed WHERE error = 'Panic'")
+                            == number)
+
+    @needs("http_clients")
+    def test_temporary_sees_through_http_libraries_and_groups(self):
+        self.worker(f"""
+            sys.path.append({ROOT + "/build/http-clients"!r})
+            os.environ["no_proxy"] = "*"
+            import httpx, requests, socket, urllib.request
+            silent, closed = socket.create_server(("127.0.0.1", 0)), socket.socket()
+            closed.bind(("127.0.0.1", 0))
+            def grouped(url, timeout):
+                raise ExceptionGroup("tasks", [ExceptionGroup("more", [TimeoutError()])])
+            calls = [(get, "http://%s:%d" % server.getsockname()) for server in (silent, closed)
+                     for get in (urllib.request.urlopen, requests.get, httpx.get, grouped)]
+            weft.postgres._trouble.PAUSE_MAX_S = 0.1
+            def function(batch, db):
+                if calls:
+                    get, url = calls.pop()
+                    get(url, timeout=0.1)
+                store(batch, db)""", "temporary=(ConnectionError, TimeoutError)")
+        self.send("a")
+        self.expect_lines("a")

@@ -54,12 +54,16 @@ def directory_subject(path: str, partition: Optional[Partition]) -> Subject:
     return fields.copy
 
 
+def text_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:  # The program's exception has a faulty __str__.
+        return ""
+
+
 def describe(error: BaseException) -> str:
     """Returns the text of an error on one line. Weft's own errors need no type."""
-    try:
-        text = " ".join(str(error)[:ERROR_CHARACTERS].split())
-    except Exception:  # The program's exception has a faulty __str__.
-        text = ""
+    text = " ".join(text_of(error)[:ERROR_CHARACTERS].split())
     if isinstance(error, WeftError):
         return text
     return f"{type(error).__name__}: {text}".removesuffix(": ")

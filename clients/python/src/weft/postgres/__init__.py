@@ -69,7 +69,8 @@ def process(stage: str, database: Address, function: Function, *,
     - `on_error="retry"` logs and reports the function's exception instead of raising it, and tries
       again. The worker keeps storing new records meanwhile, so use this in a service.
     - `temporary` lists further exceptions, such as `(ConnectionError, TimeoutError)`, after which
-      the call is retried without counting any record as failed.
+      the call is retried without counting any record as failed. It also matches an exception that
+      was raised while a listed one was being handled, or a group that contains one.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
     - `batch_timeout` is the number of seconds after which the workers tell the server to terminate
       a transaction, which is then tried again with fewer records. Give all workers the same value

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import importlib.resources
+import itertools
 import logging
 import math
 import os
@@ -20,6 +21,7 @@ from psycopg.rows import tuple_row
 
 from .._link import left_to_parent
 from .._protocol import WeftError
+from .._reporter import text_of
 
 if TYPE_CHECKING:
     from typing_extensions import TypeAlias
@@ -72,6 +74,19 @@ def causes(error: Optional[BaseException]) -> Iterator[BaseException]:
             return
         yield error
         error = error.__cause__
+
+
+def involves(error: BaseException, kinds: tuple[type[Exception], ...]) -> bool:
+    """Returns True if the error is of one of these kinds, or wraps such an error. HTTP libraries
+    raise their own exceptions while they handle those of the socket."""
+    found = [error]
+    for each in itertools.islice(found, 1000):
+        if isinstance(each, kinds):
+            return True
+        members = getattr(each, "exceptions", ())  # An exception group has a tuple of them.
+        inner = [each.__cause__, each.__context__, *(members if type(members) is tuple else ())]
+        found += {id(one): one for one in inner if isinstance(one, BaseException)}.values()
+    return False
 
 
 def has_state(error: BaseException, prefixes: Union[str, tuple[str, ...]]) -> bool:
@@ -135,7 +150,7 @@ class Database:
     def describe(self, error: BaseException) -> str:
         """Returns the text of an error on one line, without the password."""
         text = error.diag.message_primary if isinstance(error, psycopg.Error) else None
-        text = text or str(error)
+        text = text or text_of(error)
         text = text.replace(self._password, "***") if self._password else text
         return " ".join(text[:ERROR_CHARACTERS].split())
 

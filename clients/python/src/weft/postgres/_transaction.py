@@ -17,7 +17,7 @@ from psycopg import adapt, errors, generators, pq, sql
 
 from .._batch import Batch, MemoryBatch
 from .._protocol import WeftError
-from ._database import Connection, causes, has_state, has_temporary_state
+from ._database import Connection, has_state, has_temporary_state, involves
 from ._inbox import Part
 
 Function = Callable[[Batch, Connection], object]
@@ -132,7 +132,9 @@ class Transaction:
     def call(self, part: Part) -> None:
         try:
             result = self._rules.function(MemoryBatch(self.epoch, *part), self.connection)
-        except Exception as error:
+        except (KeyboardInterrupt, SystemExit, Failure):
+            raise
+        except BaseException as error:
             raise self._classify(error) from error
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise TypeError("the function must do its work before it returns, so it cannot be a "
@@ -167,7 +169,7 @@ class Transaction:
         if has_state(error, _TIME_LIMIT_STATES):
             return TimeLimit(error)
         if (self.connection.broken or has_temporary_state(error)
-                or any(isinstance(cause, self._rules.temporary) for cause in causes(error))):
+                or involves(error, self._rules.temporary)):
             return Temporary(error)
         if self.connection.closed or has_state(error, _ENDED_STATES):
             return Misuse(_ENDED, error)

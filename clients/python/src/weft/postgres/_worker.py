@@ -108,7 +108,9 @@ class Worker:
                     self._work()
             except _Interrupted:
                 pass
-            except Exception as error:
+            except (KeyboardInterrupt, SystemExit):
+                raise
+            except BaseException as error:
                 has_failed = True
                 self._reporter.fail(_failed.describe_fatal(self._database, error))
                 raise
