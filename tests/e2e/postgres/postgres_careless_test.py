@@ -95,3 +95,18 @@ class CarelessFunctions(SharedPostgresTest):
                 store(batch, db)""", "temporary=(ConnectionError, TimeoutError)")
         self.send("a")
         self.expect_lines("a")
+
+    def test_connection_that_was_closed_while_idle_is_reopened_silently(self):
+        for number, options in enumerate(BOTH):
+            self.new_stage()
+            worker = self.worker("""
+                def function(batch, db):
+                    store(batch, db)
+                    db.execute("SET application_name = caller")""", options)
+            for count in (1, 2):
+                self.send("a")
+                self.expect_count(2 * number + count)
+                self.wait_until("the idle connection is closed", lambda: self.postgres.query(
+                    "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'idle' "
+                    "AND application_name = 'caller' AND state_change < now() - interval '1.5s'"))
+            self.assertNotIn("cannot process", worker.log())

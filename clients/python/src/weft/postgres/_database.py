@@ -13,7 +13,7 @@ import re
 import socket
 import time
 import weakref
-from typing import TYPE_CHECKING, Any, Callable, Iterator, Optional, Sequence, Union
+from typing import TYPE_CHECKING, Any, Callable, Iterator, Optional, Sequence, TypeVar, Union
 
 import psycopg
 from psycopg import conninfo, errors, pq
@@ -58,6 +58,7 @@ _AMBIGUOUS_URL = re.compile(r"postgres(ql)?://[^@/]*[@/][^?]*@")
 
 Connection: TypeAlias = psycopg.Connection[Any]
 Address = Union[str, Callable[[], Connection]]
+_Result = TypeVar("_Result")
 
 _log = logging.getLogger("weft")
 
@@ -311,6 +312,7 @@ class Session:
         self.database = database
         self.busy_since: Optional[float] = None  # When the running statement was sent.
         self._configure = configure
+        self._is_aborted = False
         self._connection: Optional[Connection] = None
         self._socket: Optional[socket.socket] = None  # A copy of the connection's descriptor.
         left_to_parent.add(self)
@@ -328,6 +330,18 @@ class Session:
     def fetch(self, statement: Any, values: Optional[Sequence[object]] = None,
               is_binary: bool = False) -> tuple[Any, ...]:
         return fetch(self.connection, statement, values, is_binary)
+
+    def start(self, first: Callable[[], _Result]) -> _Result:
+        """Runs the first statement of a transaction. If the server has closed the connection while
+        it was idle, the statement is repeated on a new connection."""
+        idle = self._connection
+        try:
+            return first()
+        except psycopg.Error as error:
+            if idle is None or self._is_aborted or not (idle.broken or has_state(error, "57P")):
+                raise
+        self.close()
+        return first()
 
     def require_queues(self) -> None:
         """Raises unless the tables have the queues that `key` needs. An error is temporary if the
@@ -367,7 +381,7 @@ class Session:
 
     def abort(self) -> None:
         """Makes the running statement and all later statements fail."""
-        copy = self._socket
+        copy, self._is_aborted = self._socket, True
         if copy is not None:
             with contextlib.suppress(OSError):
                 copy.shutdown(socket.SHUT_RDWR)

@@ -119,10 +119,11 @@ class Caller:
             self._on_done(self)
 
     def _claim_and_call(self, attempt: Attempt) -> None:
-        connection, is_first = self.session.connection, attempt.state == "ready"
-        rows = _transaction.begin(connection, "weft_claim_key", attempt.key, attempt.pick,
-                                  self._rules.max_records if is_first else 1,
-                                  then="SAVEPOINT weft_call")
+        is_first = attempt.state == "ready"
+        rows = self.session.start(lambda: _transaction.begin(
+            self.session.connection, "weft_claim_key", attempt.key, attempt.pick,
+            self._rules.max_records if is_first else 1, then="SAVEPOINT weft_call"))
+        connection = self.session.connection
         if not rows:
             return connection.rollback()
         number, pid, attempt.name, done, _, attempt.epoch, header, record = rows[0]

@@ -182,10 +182,9 @@ class Picker:
     # --- picking ---
 
     def _fetch(self, function: str, *values: object) -> list[tuple[Any, ...]]:
-        connection = self._session.connection
-        arguments = _transaction.literals(connection, self._stage, *values)
-        return _transaction.execute(connection,
-                                    f"{BEGIN}; SELECT * FROM {function}({arguments}); COMMIT")
+        arguments = _transaction.literals(self._session.connection, self._stage, *values)
+        return self._session.start(lambda: _transaction.execute(
+            self._session.connection, f"{BEGIN}; SELECT * FROM {function}({arguments}); COMMIT"))
 
     def _pick(self, now: float) -> None:
         if not self._free:

@@ -294,7 +294,7 @@ class Worker:
         inbox, latest = self._inbox, self._inbox.latest[1]
         if not self._database.is_current and time.monotonic() >= self._database.upgrade_at:
             self._session.close()
-        found, epoch = self._calls.lock()
+        found, epoch = self._session.start(self._calls.lock)
         if found is Found.STOPPED:
             raise stopped_error(self._stage, self._database)
         if found is Found.EMPTY:
