@@ -110,3 +110,36 @@ class CarelessFunctions(SharedPostgresTest):
                     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE state = 'idle' "
                     "AND application_name = 'caller' AND state_change < now() - interval '1.5s'"))
             self.assertNotIn("cannot process", worker.log())
+
+
+HANGING = """
+calls = []
+def function(batch, db):
+    calls.append(store(batch, db))
+    try:
+        while len(calls) == 1:
+            time.sleep({})
+    except BaseException:
+        pass
+"""
+
+
+class HungFunctions(SharedPostgresTest):
+    def expect_retry(self, worker):
+        self.send("a")
+        self.wait_until("the record is stored", lambda: self.lines() == ["a"])
+        self.expect_log(worker, "longer than the batch_timeout")
+
+    def test_blocking_call_in_the_main_thread_is_interrupted(self):
+        self.expect_retry(self.worker(HANGING.format(600), "batch_timeout=2"))
+
+    def test_loop_in_another_thread_is_interrupted(self):
+        self.expect_retry(self.worker(HANGING.format(0.01), "key=bytes, batch_timeout=2"))
+
+    def test_blocked_thread_ends_its_worker(self):
+        worker = self.worker(HANGING.format(600), "key=bytes, batch_timeout=2, on_error='retry'")
+        self.send("a")
+        self.expect_exit(worker, "cannot be interrupted")
+        self.expect_report("cannot be interrupted")
+        self.worker(options="key=bytes")
+        self.expect_lines("a")

@@ -72,9 +72,9 @@ def process(stage: str, database: Address, function: Function, *,
       the call is retried without counting any record as failed. It also matches an exception that
       was raised while a listed one was being handled, or a group that contains one.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
-    - `batch_timeout` is the number of seconds after which the workers tell the server to terminate
-      a transaction, which is then tried again with fewer records. Give all workers the same value
-      and the same database user.
+    - `batch_timeout` is the number of seconds after which a call is interrupted, rolled back and
+      tried again with fewer records. The other workers end the transaction of a frozen worker, so
+      give all workers the same value and the same database user.
     - `max_bytes` limits the size of the stage's unprocessed batches, by default to 4 GiB. Above it,
       the sources wait until half of that size is left, and `weft info` shows this reason.
     - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in

@@ -64,6 +64,7 @@ class Picker:
         self._done: collections.deque[Caller] = collections.deque()
         self._unrecorded: list[Attempt] = []
         self._last_epoch = math.inf  # While this is finite, the picker ends when nothing is due.
+        self._hung = 0
         self._active_at = -math.inf
         self._hint = self._recover_at = self._pick_at = self._logged_at = 0.0
         self._gathered: set[Caller] = set()  # The next pick waits briefly for these threads.
@@ -91,10 +92,15 @@ class Picker:
         self._last_epoch = min(self._last_epoch, last_epoch)
         self._wakeup.notify()
 
+    def give_up(self, calls: int, error: BaseException) -> None:
+        """Ends the worker without waiting for this number of calls."""
+        self._hung = calls
+        self._end(error)
+
     def join(self) -> None:
         """Waits for the running calls, but only briefly for the picker's own statements."""
         while self._thread.is_alive() and (
-                len(self._running) > len(self._done) or self._last_epoch >= 0):
+                len(self._running) > len(self._done) + self._hung or self._last_epoch >= 0):
             self._thread.join(POLL_MAX_S)
         if self._thread.is_alive():
             self._thread.join(ABORT_S)
@@ -124,7 +130,7 @@ class Picker:
                 self._pick_at = time.monotonic() + pause_s
                 if self._last_epoch < math.inf:
                     self.stop()
-            if self._last_epoch < 0 and not self._running:
+            if self._last_epoch < 0 and len(self._running) <= self._hung:
                 return self._session.close()
             self._wakeup.wait(pause_s)
 

@@ -78,6 +78,10 @@ class Misuse(Failure):
         self.error.__cause__ = cause
 
 
+def overdue(timeout_s: float) -> TimeLimit:
+    return TimeLimit(WeftError(f"a batch took longer than the batch_timeout of {timeout_s:g} s"))
+
+
 def configure(connection: Connection) -> None:
     """Prepares a connection for `begin`."""
     connection.autocommit = False
@@ -164,8 +168,7 @@ class Transaction:
 
     def _classify(self, error: BaseException) -> Failure:
         if self.connection.broken and time.monotonic() >= self._deadline:
-            return TimeLimit(WeftError("a batch took longer than the batch_timeout of "
-                                       f"{self._rules.timeout_s:g} s"))
+            return overdue(self._rules.timeout_s)
         if has_state(error, _TIME_LIMIT_STATES):
             return TimeLimit(error)
         if (self.connection.broken or has_temporary_state(error)

@@ -39,6 +39,7 @@ from ._calls import Calls, Result
 from ._claim import Found
 from ._database import Database, Session, is_temporary
 from ._inbox import Inbox, stopped_error
+from ._interrupts import HUNG, Interrupts
 from ._moves import Moves
 from ._picker import Picker
 from ._record_key import KeyReader, show_key
@@ -65,6 +66,8 @@ class Worker:
         self._database = database
         self._is_retrying = rules.is_retrying
         self._stop = stop
+        self._interrupts = Interrupts(rules.function, rules.timeout_s)
+        rules = rules._replace(function=self._interrupts.function)
         self._session = Session(database, _transaction.configure)
         # The wait for other workers does not count towards the batch_timeout.
         self._inbox = inbox = Inbox(database, options.stage, max_bytes,
@@ -73,6 +76,7 @@ class Worker:
         self._trouble = Trouble(self._reporter, "processing", options.stage)
         self._function_trouble = Trouble(self._reporter, "calling", options.stage)
         self._queue_trouble = Trouble(self._reporter, "queueing", options.stage)
+        self._hang_trouble = Trouble(self._reporter, "hanging", options.stage)
         self._changed = Wakeup()
         self._picker: Optional[Picker] = None
         self._calls: Union[Calls, Moves]
@@ -100,7 +104,7 @@ class Worker:
 
     def run(self) -> None:
         has_failed = False
-        with self._handling_signals():
+        with self._handling_signals(), self._interrupts.enabled():
             try:
                 self._sink_thread.start()
                 self._watchdog.start()
@@ -205,6 +209,10 @@ class Worker:
             self._session.abort()
         if self._stop.is_set():
             self._begin_stopping()
+        self._interrupts.check()
+        self._hang_trouble.show(HUNG if self._interrupts.hung else None)
+        if self._interrupts.hung and self._picker is not None:
+            self._picker.give_up(len(self._interrupts.hung), WeftError(HUNG))
         self._queue_trouble.show(self._describe_queues())
 
     def _describe_queues(self) -> Optional[str]:
