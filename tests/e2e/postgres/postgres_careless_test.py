@@ -143,3 +143,14 @@ class HungFunctions(SharedPostgresTest):
         self.expect_report("cannot be interrupted")
         self.worker(options="key=bytes")
         self.expect_lines("a")
+
+
+@needs("postgresql")
+class DatabaseUrls(unittest.TestCase):
+    def test_url_of_sqlalchemy_works_and_mistakes_are_named(self):
+        from weft.postgres._database import Database
+        self.assertEqual(Database("postgresql+psycopg://u:p@db/shop").name, "postgresql://db/shop")
+        for url, text in (("postgresql+asyncpg://db", "asyncpg"), ("sqlite:///file", "sqlite"),
+                          ("postgres://db?pgbouncer=true", "option pgbouncer"),
+                          ("host=db database=shop", "option database")):
+            self.assertRaisesRegex(ValueError, text, Database, url)

@@ -107,9 +107,18 @@ def is_temporary(error: psycopg.Error) -> bool:
 
 
 def _parse(address: str) -> dict[str, Any]:
-    if not _AMBIGUOUS_URL.match(address):
-        with contextlib.suppress(psycopg.Error):  # The error's text may quote the password.
+    address = re.sub(r"^postgresql\+psycopg://", "postgresql://", address)
+    if scheme := re.match(r"(?!postgres(ql)?:)([\w+]+)://", address):
+        raise ValueError(f"database begins with {scheme[0]}, but Weft needs PostgreSQL and psycopg "
+                         "3; use postgresql:// or postgresql+psycopg://")
+    try:
+        if not _AMBIGUOUS_URL.match(address):
             return dict(conninfo.conninfo_to_dict(address))
+    except psycopg.Error as error:  # The rest of the error's text may quote the password.
+        if option := re.search(r'invalid (?:URI query parameter:|connection option) "([\w.-]+)"',
+                               str(error)):
+            raise ValueError(f"database has the option {option[1]}, which libpq does not know; "
+                             "remove it") from None
     raise ValueError("database is not a valid connection string, such as "
                      "postgresql://user:password@host/name; in the parts of a URL, write @ as %40, "
                      "/ as %2F and % as %25")
