@@ -63,9 +63,10 @@ DECLARE
     k record;
 BEGIN
     PERFORM weft_begin_write(false);
-    -- Only a clock that was set back puts a retry this far ahead.
+    -- Only a clock that was set back puts a key this far ahead.
     UPDATE weft_keys SET due = now() WHERE key = ANY (ARRAY(
-        SELECT key FROM weft_keys WHERE stage = stage_ AND state IN ('picked', 'failed', 'lost')
+        SELECT key FROM weft_keys WHERE stage = stage_
+        AND state IN ('ready', 'picked', 'failed', 'lost')
         AND due > now() + interval '35s' FOR NO KEY UPDATE SKIP LOCKED));
     FOR k IN SELECT key, losses FROM weft_keys WHERE stage = stage_ AND state = 'picked'
         AND due <= now() AND key <> ALL (running) FOR NO KEY UPDATE SKIP LOCKED
