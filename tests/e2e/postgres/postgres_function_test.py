@@ -161,6 +161,7 @@ class DatabaseBatches(SharedPostgresTest):
 
     def test_parts_of_a_batch_are_processed_in_order_in_a_transaction_each(self):
         small_parts = "weft.postgres._inbox.PART_BYTES = 1\n"
+        small_parts += "weft.postgres._pace.FIRST_BYTES = 1 << 30\n"
         lines = [f"{number:01000}" for number in range(1000)]
         holder = self.worker(small_parts + HOLDING, "commit_interval=1")
         self.send(lines)
@@ -184,7 +185,6 @@ class DatabaseBatches(SharedPostgresTest):
 
     def test_memory_does_not_grow_with_the_backlog(self):
         worker = self.worker("""
-            weft.postgres._sink.InboxSink._interval_ms = lambda *_, **__: 1
             def function(batch, db):
                 while not os.path.exists(f"{stage}.released"):
                     time.sleep(0.02)

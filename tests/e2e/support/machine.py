@@ -66,6 +66,7 @@ NEEDS = {
     "prometheus": Need("Prometheus", "command -v prometheus && command -v promtool", "prometheus"),
     "browser": Need("Chromium and its driver", "command -v chromedriver", "chromium-driver"),
     "flask": Need("Flask and Gunicorn", "test -d build/flask", "flask"),
+    "http_clients": Need("requests and httpx", "test -d build/http-clients", "http-clients"),
     "readers": Need("polars, pyarrow, pandas and DuckDB", "test -d build/readers", "readers"),
     "libsqlite3": Need("the headers of SQLite", "pkg-config --exists sqlite3"),
     **{name: Need(f"the program {name}", f"command -v {name}", name)
