@@ -13,6 +13,7 @@ x-program: &program
   pull_policy: never # The service `producer-a` builds the image for all programs.
   restart: unless-stopped
   read_only: true
+  tmpfs: [/tmp]
 
 x-worker: &worker
   <<: *program

@@ -153,6 +153,7 @@ spec:
           securityContext: *restricted
           volumeMounts:
             - {name: run, mountPath: /run/weft}
+            - {name: worker-tmp, mountPath: /tmp}
         # One pod's producer sends the orders. The others wait as standbys.
         - name: producer
           image: weft-orders
@@ -164,9 +165,11 @@ spec:
           securityContext: *restricted
           volumeMounts:
             - {name: run, mountPath: /run/weft}
+            - {name: producer-tmp, mountPath: /tmp}
       volumes:
-        - name: run
-          emptyDir: {}
+        - {name: run, emptyDir: {}}
+        - {name: worker-tmp, emptyDir: {}}
+        - {name: producer-tmp, emptyDir: {}}
         - name: key
           secret:
             secretName: weft

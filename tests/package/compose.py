@@ -31,6 +31,11 @@ COMMITTED = """import weft
 with weft.connect().source("orders", name="shop") as source:
     print(source.committed)"""
 
+ORDINARY = """import os, tempfile
+with tempfile.TemporaryFile():
+    print(tempfile.gettempdir())
+os._exit(0)  # This discards buffered output."""
+
 
 class Failed(AssertionError):
     """A command has exited with an error."""
@@ -182,6 +187,7 @@ class Stack(unittest.TestCase):
 
         self.compose("restart")
         self.await_progress("restart")
+        self.assertEqual(self.execute("producer-a", "python3", "-c", ORDINARY), "/tmp\n")
 
         self.compose("down")
         self.compose("up", "--detach")

@@ -8,8 +8,19 @@ RUN apt-get update && apt-get install -y --no-install-recommends python3 libpq5 
     && apt-get update && apt-get install -y --no-install-recommends \
         python3-psycopg/trixie python3-typing-extensions/trixie \
     && rm -rf /var/lib/apt/lists/* /etc/apt/sources.list.d/trixie.list
+# The packages of requirements.txt go into a virtual environment, which also sees Debian's packages.
+COPY docs/examples/orders/requirements.txt /app/
+RUN if grep -q '^[[:space:]]*[^#[:space:]]' /app/requirements.txt; then \
+        apt-get update && apt-get install -y --no-install-recommends python3-venv \
+        && rm -rf /var/lib/apt/lists/* \
+        && python3 -m venv --system-site-packages /opt/venv \
+        && /opt/venv/bin/pip install --no-cache-dir --requirement /app/requirements.txt; \
+    fi
 COPY clients/python/src/weft /usr/lib/python3/dist-packages/weft
-COPY docs/examples/orders/*.py /app/
+COPY docs/examples/orders /app
+WORKDIR /app
 # The node runs as the same user, which gives the programs access to its socket.
 USER 999:999
 ENV WEFT_NODE_SOCKET=/run/weft/weft.sock
+# Only /tmp is writable. Without PYTHONUNBUFFERED, the output of print() would not reach the log.
+ENV PATH=/opt/venv/bin:$PATH HOME=/tmp PYTHONUNBUFFERED=1
