@@ -2,11 +2,15 @@
 
 import json
 import os
+import pathlib
 import re
 import signal
+import subprocess
 import time
 
-from support.cluster import freeze
+from support import ROOT
+from support.cluster import LIMIT_S, freeze
+from support.machine import search_path
 from support.postgres import PASSWORD, PYTHONPATH, PgBouncer
 from support.postgres_workers import GRANT, SharedPostgresTest, python
 
@@ -17,6 +21,18 @@ class DatabaseSetup(SharedPostgresTest):
                         path=PYTHONPATH[:1])
         self.assertEqual(result.stdout, "ok\n")
         self.assertIn("ImportError: weft.postgres needs psycopg 3; install it with", result.stderr)
+
+    def test_documented_command_fails_if_the_script_fails(self):
+        manual = "".join(page.read_text("utf-8") for page in pathlib.Path(ROOT).glob("docs/*/*.md"))
+        (command,) = set(re.findall(r"python3 -m weft.postgres \| (psql [^`\n]*)", manual))
+        for read_only, code in (("on", 3), ("off", 0)):
+            result = subprocess.run(
+                command, shell=True, input=python("-m", "weft.postgres").stdout, text=True,
+                capture_output=True, timeout=LIMIT_S, check=False,
+                env={"PATH": search_path(), "DATABASE_URL": self.postgres.url(),
+                     "PGOPTIONS": f"-c default_transaction_read_only={read_only}"})
+            self.assertEqual(result.returncode, code, result.stderr)
+        self.assertEqual(self.count("weft_format"), 1)
 
     def test_many_workers_create_the_tables_at_once(self):
         worker = self.worker("""

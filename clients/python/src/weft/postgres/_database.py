@@ -260,7 +260,8 @@ class Database:
             if previous is None or self.describe(previous) != text:
                 _log.warning("cannot upgrade Weft's tables in %s: %s; the worker continues with "
                              "them as they are, until it succeeds or their owner runs "
-                             '`python3 -m weft.postgres | psql "$DATABASE_URL"`', self.name, text)
+                             '`python3 -m weft.postgres | psql -v ON_ERROR_STOP=1 "$DATABASE_URL"`',
+                             self.name, text)
 
     def _create_tables(self, connection: Connection) -> None:
         if not self._may_alter:
