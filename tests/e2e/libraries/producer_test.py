@@ -2,16 +2,21 @@
 
 import asyncio
 import glob
+import http.client
+import json
 import os
 import pathlib
+import pickle
+import re
 import signal
+import socket
 import subprocess
 import sys
 import textwrap
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from support import PYTHON_LIBRARY
+from support import PYTHON_LIBRARY, ROOT
 from support.cluster import LIMIT_S, WEFT, ClusterTest, freeze, wait_until
 from support.machine import needs
 from support.programs import Stories
@@ -20,6 +25,8 @@ from support.released import FIFTH, RELEASES, released_python, released_weft
 sys.path.insert(0, PYTHON_LIBRARY)
 import weft
 import weft.aio
+
+LIBRARIES = os.pathsep.join([PYTHON_LIBRARY, f"{ROOT}/build/flask", f"{ROOT}/build/python-servers"])
 
 
 class ProducerTest(ClusterTest, Stories):
@@ -42,6 +49,12 @@ class ProducerTest(ClusterTest, Stories):
         wait_until("the records are in files", lambda: set(records()) >= set(expected))
         self.assertCountEqual(records(), expected)
 
+    def expect_error(self, kind, text, may_be_committed, *call, **options):
+        with self.assertRaisesRegex(kind, text) as caught:
+            call[0](*call[1:], **options)
+        self.assertIs(pickle.loads(pickle.dumps(caught.exception)).may_be_committed,
+                      may_be_committed)
+
     def python(self, code, library=PYTHON_LIBRARY):
         return self.start_process(
             [sys.executable, "-c", f"import os, signal, sys, weft\nstage = {self.stage()!r}\n"
@@ -49,7 +62,8 @@ class ProducerTest(ClusterTest, Stories):
             env={"PYTHONPATH": library, "WEFT_NODE_SOCKET": self.node.socket})
 
     def expect_success(self, program):
-        self.assertEqual((program.communicate(timeout=LIMIT_S)[1], program.returncode), (b"", 0))
+        errors = program.communicate(timeout=LIMIT_S)[1].decode()
+        self.assertEqual((errors, program.returncode), ("", 0), errors)
 
 
 class Calls(ProducerTest):
@@ -63,14 +77,14 @@ class Calls(ProducerTest):
         too_long = self.pool.submit(self.producer.send, bytes(17 << 20))
         bad_key = self.pool.submit(self.producer.send, "record", key=1)
         list(self.pool.map(lambda record: self.producer.send(record, key="user"), records))
-        self.assertRaisesRegex(ValueError, "too long", too_long.result)
-        self.assertRaises(TypeError, bad_key.result)
+        self.expect_error(ValueError, "too long", False, too_long.result)
+        self.expect_error(TypeError, "key", False, bad_key.result)
         self.producer.close()
-        self.assertRaisesRegex(weft.WeftError, "closed.*not sent", self.producer.send, "late")
+        self.expect_error(weft.WeftError, "closed.*not sent", False, self.producer.send, "late")
         self.expect_records(records)
 
     def test_a_timeout_tells_whether_the_record_was_sent(self):
-        self.assertRaisesRegex(TimeoutError, "not sent", self.producer.send, "early", timeout=0.1)
+        self.expect_error(TimeoutError, "not sent", False, self.producer.send, "early", timeout=0.1)
         sink = self.start_sink("--follow")
         self.producer.send("first")
         freeze(sink.process)
@@ -78,7 +92,9 @@ class Calls(ProducerTest):
         def is_sent():
             with self.assertRaises(TimeoutError) as caught:
                 self.producer.send("slow", timeout=0.1)
-            return "may still be committed" in str(caught.exception)
+            error = caught.exception
+            self.assertEqual(error.may_be_committed, "may still be committed" in str(error))
+            return error.may_be_committed
 
         wait_until("a record times out after it was sent", is_sent)
         sink.process.send_signal(signal.SIGCONT)
@@ -115,6 +131,17 @@ class Calls(ProducerTest):
         self.expect_success(program)
         self.end_well(sink)
         self.expect_records(["before", "child", "after"])
+
+    def test_errors_survive_pickling(self):
+        for error in (weft.WeftError("a"), weft.NoNodeError("b"), weft.StreamError("c", 3),
+                      weft.LeftOutError("d", 4), weft._committing.HistoryLost("e")):
+            copy = pickle.loads(pickle.dumps(error))
+            self.assertEqual((repr(copy), vars(copy)), (repr(error), vars(error)))
+
+    def test_an_asyncio_timeout_is_of_both_timeout_classes(self):
+        producer = weft.aio.Producer(self.stage(), path=self.node.socket, timeout=0.01)
+        for kind in (TimeoutError, asyncio.TimeoutError):
+            self.expect_error(kind, "not sent", False, asyncio.run, producer.send("early"))
 
     def test_tasks_share_it_and_can_be_cancelled(self):
         producer = weft.aio.Producer(self.stage(), path=self.node.socket, timeout=LIMIT_S)
@@ -161,7 +188,7 @@ class Restarts(ProducerTest):
         self.start()
         sink = self.start_sink("--follow")
         self.producer.send("before")
-        stream = self.producer._sender._stream
+        stream = self.producer._sender.get()._stream
         self.node.signal(signal.SIGTERM)
         wait_until("the input has ended", lambda: stream.is_ending)
         held = self.pool.submit(self.producer.send, "held")
@@ -178,9 +205,9 @@ class Restarts(ProducerTest):
         self.producer.send("before")
         self.node.freeze()
         unknown = self.pool.submit(self.producer.send, "unknown")
-        wait_until("the record is written", lambda: self.producer._sender._written)
+        wait_until("the record is written", lambda: self.producer._sender.get()._written)
         self.node.kill()
-        self.assertRaisesRegex(weft.StreamError, "may have been committed", unknown.result)
+        self.expect_error(weft.StreamError, "may have been committed", True, unknown.result)
         sink.end()
         self.node.start()
         self.start_sink("--follow")
@@ -217,3 +244,91 @@ class Restarts(ProducerTest):
             os.write(program.stdin.fileno(), b"after\n")
         list(self.pool.map(self.expect_success, programs))
         self.assertEqual(sink.lines().count(b"after"), len(programs))
+
+
+@needs("flask", "python_servers")
+class Servers(ProducerTest):
+    """Servers that patch the standard library, or fork without running Python's hooks."""
+
+    def setUp(self):
+        super().setUp()
+        self.start()
+        self.start_sink("--follow")
+
+    def post(self, event):
+        connection = http.client.HTTPConnection("localhost")
+        with socket.socket(socket.AF_UNIX) as connection.sock:
+            connection.sock.settimeout(LIMIT_S)
+            connection.sock.connect(self.path("http"))
+            connection.request("POST", "/", f"page={event['page']}", {
+                "Idempotency-Key": event["id"],
+                "Content-Type": "application/x-www-form-urlencoded"})
+            with connection.getresponse() as response:
+                return response.status
+
+    def serve_recipe(self, *arguments):
+        """Runs the manual's endpoint. `{}` in an argument stands for the listening descriptor."""
+        recipe = pathlib.Path(ROOT, "docs/recipes/http-endpoint.md").read_text("utf-8")
+        code = re.search(r"(?s)file: endpoint.py -->\n```python\n(.*?)```", recipe)[1]
+        pathlib.Path(self.path("endpoint.py")).write_text(
+            code.replace('"events"', repr(self.stage())), "utf-8")
+        with socket.socket(socket.AF_UNIX) as listener, open(self.path("server.log"), "wb") as log:
+            listener.bind(self.path("http"))
+            listener.listen()
+            server = self.start_process(
+                [sys.executable, *(each.format(listener.fileno()) for each in arguments),
+                 "--workers=2", f"--chdir={self.path('')}"], pass_fds=[listener.fileno()],
+                stderr=log, env={"PYTHONPATH": LIBRARIES, "WEFT_NODE_SOCKET": self.node.socket})
+        events = [{"id": str(i), "page": f"p{i % 7}"} for i in range(100)]
+        try:
+            self.assertEqual(set(self.pool.map(self.post, events)), {204})
+        finally:
+            server.terminate()
+            server.wait(LIMIT_S)
+        self.expect_records([json.dumps(event) for event in events])
+
+    def test_gunicorn_with_gevent_confirms_each_request(self):
+        self.serve_recipe("-m", "gunicorn", "--worker-class=gevent", "--no-control-socket",
+                          "--bind=fd://{}", "endpoint:app")
+
+    def test_uwsgi_confirms_each_request(self):
+        self.serve_recipe("-c", "import pyuwsgi; pyuwsgi.run()", "--master", "--die-on-term",
+                          "--threads=4", "--http-socket=fd://{}", "--module=endpoint:app")
+
+    def send_around_forks(self, setup):
+        """One child only exits, and the other makes its first calls from several threads."""
+        self.expect_success(self.python(f"""
+            import warnings
+            warnings.simplefilter("ignore")
+            {setup}
+            from concurrent.futures import ThreadPoolExecutor
+            producer = weft.Producer(stage)
+            producer.send("before")
+            stream = producer._sender.get()._stream
+            for records in ("", "abcdefgh"):
+                if os.fork() == 0:
+                    with ThreadPoolExecutor(4) as pool:
+                        list(pool.map(producer.send, records))
+                    sys.exit()
+                assert os.wait()[1] == 0
+            producer.send("after")
+            assert stream.count == 2, "a child has closed the parent's connection"
+            """, LIBRARIES))
+        self.expect_records(["before", *"abcdefgh", "after"])
+
+    def test_child_that_is_forked_without_hooks_gets_its_own_connection(self):
+        # The child repairs its interpreter as usual, but Weft's fork hook is never registered.
+        self.send_around_forks(
+            "[sys.modules.pop(name) for name in list(sys.modules) if name.startswith('weft')]; "
+            "os.register_at_fork = lambda **_: None; import weft")
+
+    def test_greenlet_that_survives_a_fork_does_not_disturb_the_child(self):
+        self.send_around_forks("import gevent.monkey; gevent.monkey.patch_all()")
+
+    def test_eventlet_is_refused(self):
+        program = self.python("""
+            import eventlet
+            eventlet.monkey_patch()
+            weft.Producer(stage).send("record")""", LIBRARIES)
+        self.assertIn(b"WeftError: Weft does not work under eventlet",
+                      program.communicate(timeout=LIMIT_S)[1])

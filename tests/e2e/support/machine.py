@@ -67,6 +67,8 @@ NEEDS = {
     "browser": Need("Chromium and its driver", "command -v chromedriver", "chromium-driver"),
     "flask": Need("Flask and Gunicorn", "test -d build/flask", "flask"),
     "http_clients": Need("requests and httpx", "test -d build/http-clients", "http-clients"),
+    "python_servers": Need("gevent, eventlet and uWSGI", "test -d build/python-servers",
+                           "python-servers"),
     "readers": Need("polars, pyarrow, pandas and DuckDB", "test -d build/readers", "readers"),
     "libsqlite3": Need("the headers of SQLite", "pkg-config --exists sqlite3"),
     **{name: Need(f"the program {name}", f"command -v {name}", name)

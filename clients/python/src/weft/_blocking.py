@@ -9,6 +9,7 @@ from typing import Callable, Optional, TypeVar
 
 from . import _steps
 from ._link import Link
+from ._protocol import WeftError
 from ._steps import Steps
 
 _Result = TypeVar("_Result")
@@ -20,6 +21,12 @@ _RECHECK_S = 1.0
 
 def deadline_of(timeout: Optional[float]) -> float:
     return math.inf if timeout is None else time.monotonic() + timeout
+
+
+def check_can_poll() -> None:
+    if not hasattr(select, "poll"):
+        raise WeftError("Weft does not work under eventlet, which removes select.poll(); use "
+                        "gevent or threads instead")
 
 
 def run(steps: Steps[_Result], deadline: float, message: Callable[[], str]) -> _Result:
@@ -66,6 +73,7 @@ def _wait(link: Optional[Link], seconds: float) -> bool:
         link.waiters.add(waiter)
         if link.is_closed:
             return True
+        check_can_poll()
         poll = select.poll()  # select() cannot handle descriptors above 1,023.
         poll.register(link, select.POLLIN | (select.POLLOUT if link.can_send else 0))
         deadline = deadline_of(seconds)

@@ -9,6 +9,7 @@ import os
 import re
 import socket
 import stat
+import threading
 import weakref
 from typing import Any, Callable, Optional
 
@@ -122,6 +123,7 @@ class Link:
     def __init__(self, connected: socket.socket, output: bytearray) -> None:
         self.output = output
         self.waiters: set[Callable[[], None]] = set()
+        self._pid = os.getpid()
         self._socket = connected
         # Each step of this iterator is `del output[:send(output)]`. No signal can separate the two
         # operations (see `_atomic`), which would cause the bytes to be sent twice.
@@ -190,7 +192,8 @@ class Link:
 
     def close(self) -> None:
         """Closes the connection. A second call completes a call that was interrupted."""
-        if self.is_inherited:
+        if self._pid != os.getpid():
+            self.leave_to_parent()
             return
         self.is_closed = True
         try:
@@ -211,17 +214,35 @@ class Link:
             self.close()
 
 
-# The objects whose descriptors a forked child must close. A copy of a socket in the child would
-# keep a stream open after its program has exited.
-left_to_parent: weakref.WeakSet[Any] = weakref.WeakSet()
+class _LeftToParent:
+    """The objects whose descriptors a forked child must close. A copy of a socket in the child
+    would keep a stream open after its program has exited."""
+
+    def __init__(self) -> None:
+        self._owners: weakref.WeakSet[Any] = weakref.WeakSet()
+        self._pid = os.getpid()
+        # Each process has its own lock, because an inherited lock may be held forever.
+        self._locks: dict[int, threading.RLock] = {}
+
+    def add(self, owner: object) -> None:
+        self.detect_fork()
+        self._owners.add(owner)
+
+    def detect_fork(self) -> None:
+        """Calls `leave_to_parent` of each object, if this is the first call in a forked child.
+        Python's fork hook is not enough, because servers such as uWSGI fork without running it."""
+        pid = os.getpid()
+        if pid == self._pid:
+            return
+        with self._locks.setdefault(pid, threading.RLock()):
+            if pid != self._pid:
+                for owner in list(self._owners):
+                    owner.leave_to_parent()
+                self._pid = pid
 
 
-def _after_fork() -> None:
-    for owner in list(left_to_parent):
-        owner.leave_to_parent()
-
-
-os.register_at_fork(after_in_child=_after_fork)
+left_to_parent = _LeftToParent()
+os.register_at_fork(after_in_child=left_to_parent.detect_fork)
 
 
 def connect(path: str, output: bytearray) -> Optional[Link]:

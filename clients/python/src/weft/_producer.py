@@ -23,7 +23,7 @@ import weakref
 from collections import OrderedDict, deque
 from typing import Callable, Iterator, Optional
 
-from ._blocking import deadline_of
+from ._blocking import check_can_poll, deadline_of
 from ._link import Link, left_to_parent, socket_path
 from ._protocol import NoNodeError, Record, SourceStream, StreamError, WeftError, to_bytes
 from ._steps import QUEUE_BYTES, SourceSteps, Steps
@@ -34,14 +34,25 @@ _EXIT_S = 5.0  # How long an exiting program waits for its producers to end thei
 _CLOSED = "the producer is closed"
 
 
+def _outcome(error: Exception, *, may_be_committed: bool) -> Exception:
+    """Adds the attribute that tells the caller of `send` what has happened to the record."""
+    vars(error)["may_be_committed"] = may_be_committed
+    return error
+
+
 class Call:
     """One call of `send`. The background thread calls `notify` once the outcome is known."""
 
     def __init__(self, record: Record, key: Optional[Record], notify: Callable[[], None]) -> None:
-        self.record = to_bytes(record)
-        # The default is the key that the node gives to the records of a source without keys.
-        self.key = (self.record.removeprefix(codecs.BOM_UTF8).removesuffix(b"\r") if key is None
-                    else to_bytes(key, "a key"))
+        try:
+            check_can_poll()
+            self.record = to_bytes(record)
+            # The default is the key that the node gives to the records of a source without keys.
+            self.key = (self.record.removeprefix(codecs.BOM_UTF8).removesuffix(b"\r")
+                        if key is None else to_bytes(key, "a key"))
+        except (TypeError, ValueError, WeftError) as error:
+            _outcome(error, may_be_committed=False)
+            raise
         self.is_done = False
         self.error: Optional[Exception] = None
         self._notify = notify
@@ -52,20 +63,21 @@ class Call:
         self._notify()
 
 
-class Sender:
-    """The queue and the thread of a producer. It is closed when `owner` is discarded."""
+def _nonblocking_pair() -> tuple[socket.socket, ...]:
+    pair = socket.socketpair()
+    for end in pair:
+        end.setblocking(False)  # The sockets of gevent ignore SOCK_NONBLOCK.
+    return pair
 
-    def __init__(self, owner: object, stage: str, path: Optional[str]) -> None:
+
+class Sender:
+    """The queue and the thread of a producer in one process."""
+
+    def __init__(self, stage: str, path: Optional[str]) -> None:
         self._stage = stage
         self._path = path
         self._key = b""  # The key of the record that is being added to the stream.
         self._is_closed = False
-        self._reset()
-        left_to_parent.add(self)
-        _senders.add(self)
-        weakref.finalize(owner, self.close).atexit = False
-
-    def _reset(self) -> None:
         self._queued: OrderedDict[Call, bool] = OrderedDict()
         self._written: deque[Call] = deque()
         self._stream = self._new_stream()
@@ -74,15 +86,21 @@ class Sender:
         self._thread: Optional[threading.Thread] = None
         # A byte that is sent to the second socket of this pair wakes the thread.
         self._wakeup: tuple[socket.socket, ...] = ()
+        _senders.add(self)
 
     def _new_stream(self) -> SourceStream:
         return SourceStream(self._stage, lambda _: self._key, 1, None, None)
 
-    def leave_to_parent(self) -> None:
-        """Called in a forked child, which must not send the records of its parent."""
+    def replace_in_child(self) -> Sender:
+        """Returns a new sender for a forked child, which must not send the records of its parent.
+        This sender cannot be reused, because under gevent its thread survives the fork."""
+        successor = Sender(self._stage, self._path)
+        successor._is_closed, self._is_closed = self._is_closed, True
+        _senders.discard(self)
+        self._queued.clear()
         for end in self._wakeup:
             end.close()
-        self._reset()
+        return successor
 
     # --- the callers ---
 
@@ -105,10 +123,12 @@ class Sender:
         if self.withdraw(call):
             reason = ("the node is shutting down" if self._stream.is_node_stopping else
                       self._stream.waits_for)
-            raise timeout_error(f"timed out: {self._failure or reason}; the record was not sent")
+            text = f"timed out: {self._failure or reason}; the record was not sent"
+            raise _outcome(timeout_error(text), may_be_committed=False)
         if not call.is_done:
-            raise timeout_error(f"timed out: {self._stream.waits_for}; the record was sent, and "
-                                "may still be committed")
+            text = (f"timed out: {self._stream.waits_for}; the record was sent, and may still be "
+                    "committed")
+            raise _outcome(timeout_error(text), may_be_committed=True)
         if call.error is not None:
             raise call.error
 
@@ -137,7 +157,8 @@ class Sender:
 
     def _refuse_queued(self, reason: str) -> None:
         for call in self._take_queued():
-            call.finish(WeftError(f"{reason}; the record was not sent"))
+            error = WeftError(f"{reason}; the record was not sent")
+            call.finish(_outcome(error, may_be_committed=False))
 
     def __del__(self) -> None:
         for end in getattr(self, "_wakeup", ()):  # __init__ may have failed.
@@ -152,7 +173,7 @@ class Sender:
         while not self._is_closed:
             try:
                 if not self._wakeup:
-                    self._wakeup = socket.socketpair(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+                    self._wakeup = _nonblocking_pair()
                 elif self._queued:
                     self._use_connection()
                 else:
@@ -163,6 +184,10 @@ class Sender:
                 if is_refused or not isinstance(error, (NoNodeError, StreamError)):
                     self._refuse_queued(self._failure)
                 time.sleep(_RECONNECT_S)
+        if self not in _senders:
+            # This is a greenlet in a forked child. `threading` has forgotten it, and would print a
+            # KeyError if it returned.
+            Wakeup().wait()
 
     def _wait(self, link: Optional[Link]) -> None:
         """Waits until a caller wakes the thread, or the link is ready."""
@@ -191,9 +216,9 @@ class Sender:
         finally:
             self._confirm()
             while self._written:
-                self._written.popleft().finish(StreamError(
-                    f"{stream.reason or 'the connection failed'}; the record may have been "
-                    "committed, and is not sent again", 0))
+                error = StreamError(f"{stream.reason or 'the connection failed'}; the record may "
+                                    "have been committed, and is not sent again", 0)
+                self._written.popleft().finish(_outcome(error, may_be_committed=True))
             source.abort()
 
     def _serve(self, source: SourceSteps) -> Steps[None]:
@@ -220,7 +245,7 @@ class Sender:
         try:
             self._stream.add(call.record)
         except ValueError as error:
-            call.finish(error)
+            call.finish(_outcome(error, may_be_committed=False))
         else:
             call.record = call.key = b""
             self._written.append(call)
@@ -231,12 +256,32 @@ class Sender:
             self._written.popleft().finish()
 
 
+class SenderPerProcess:
+    """Gives each process its own sender, which is closed when `owner` is discarded."""
+
+    def __init__(self, owner: object, stage: str, path: Optional[str]) -> None:
+        self._sender = Sender(stage, path)
+        left_to_parent.add(self)
+        weakref.finalize(owner, self.close).atexit = False
+
+    def get(self) -> Sender:
+        left_to_parent.detect_fork()
+        return self._sender
+
+    def close(self) -> None:
+        self.get().close()
+
+    def leave_to_parent(self) -> None:
+        self._sender = self._sender.replace_in_child()
+
+
 _senders: weakref.WeakSet[Sender] = weakref.WeakSet()
 
 
 @atexit.register
 def _close_all() -> None:
     """Ends the input of each producer, so that its sinks do not report a lost source."""
+    left_to_parent.detect_fork()
     deadline, senders = deadline_of(_EXIT_S), list(_senders)
     for sender in senders:
         sender.close()
@@ -258,17 +303,16 @@ class Producer:
     the node's socket, as for [`connect()`](#weftconnect), and `timeout` limits each call that has
     no timeout of its own.
 
-    Threads can share a producer, and a forked child gets a connection of its own. When the node
-    shuts down, the producer ends its input, and holds new records until the node is back. Calls
-    that are under way can still fail if it is the cluster's only node, or if it is of release 0.5,
-    which does not announce its shutdown.
+    Threads and gevent's greenlets can share a producer, and a forked child gets a connection of its
+    own. When the node shuts down, the producer ends its input, and holds new records until the node
+    is back. Calls that are under way can still fail if it is the cluster's only node.
 
     Each connection counts as one source, so the sinks must keep running when a source ends.
     PostgreSQL workers always do, and other sinks need `sources=0` or `--follow`."""
 
     def __init__(self, stage: str, *, path: Optional[str] = None, timeout: float = 30.0) -> None:
         self.timeout = timeout
-        self._sender = Sender(self, stage, path)
+        self._sender = SenderPerProcess(self, stage, path)
 
     def send(self, record: Record, key: Optional[Record] = None,
              timeout: Optional[float] = None) -> None:
@@ -276,24 +320,24 @@ class Producer:
         a str that is encoded as UTF-8. By default, the key is the whole record. If the node or the
         workers are not running, the call waits for them.
 
-        | Exception | Meaning |
-        |---|---|
-        | `TimeoutError` | The message says whether the record was sent and may be committed. |
-        | `StreamError` | The connection failed, and the record may have been committed. |
-        | Another `WeftError` | Nothing was sent, for example because the stage is at-most-once. |
-        | `ValueError`, `TypeError` | Nothing was sent, because the record is too long or invalid. |
+        | Exception | Cause | Its attribute `may_be_committed` |
+        |---|---|---|
+        | `TimeoutError` | No commit arrived in time. | True if the record was sent |
+        | `StreamError` | The connection failed. | True |
+        | Another `WeftError` | For example, the stage is at-most-once. | False |
+        | `ValueError`, `TypeError` | The record is too long or invalid. | False |
 
         The producer remains usable after any exception. After `KeyboardInterrupt`, the record may
         still be committed. The producer never sends a record twice, but **repeating a call can
         create a duplicate**, which [an idempotency key](../recipes/http-endpoint.md) removes."""
         deadline, wakeup = deadline_of(self.timeout if timeout is None else timeout), Wakeup()
-        call = Call(record, key, wakeup.notify)
+        sender, call = self._sender.get(), Call(record, key, wakeup.notify)
         try:
-            self._sender.submit(call)
+            sender.submit(call)
             wakeup.wait(deadline - time.monotonic())
-            self._sender.conclude(call, TimeoutError)
+            sender.conclude(call, TimeoutError)
         finally:
-            self._sender.withdraw(call)
+            sender.withdraw(call)
 
     def close(self, timeout: Optional[float] = None) -> None:
         """Ends the input, and waits for the records that were sent. Calls whose records were not
@@ -302,4 +346,4 @@ class Producer:
         A program that exits does this by itself, and waits for up to 5 seconds. Call it in a
         process that skips `atexit` functions, such as a child of `multiprocessing`."""
         self._sender.close()
-        self._sender.join(self.timeout if timeout is None else timeout)
+        self._sender.get().join(self.timeout if timeout is None else timeout)

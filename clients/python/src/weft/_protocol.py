@@ -70,6 +70,16 @@ class WeftError(Exception):
     """The node has refused a request, or cannot be reached. This is the base class of `NoNodeError`
     and `StreamError`."""
 
+    may_be_committed: bool  # Only the errors of `Producer.send` have this attribute.
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # By default, unpickling passes `args` to __init__, whose parameters differ in subclasses.
+        return _restore_error, (type(self), self.args), vars(self)
+
+
+def _restore_error(kind: type[WeftError], args: tuple[object, ...]) -> WeftError:
+    return kind.__new__(kind, *args)
+
 
 class NoNodeError(WeftError):
     """No node answers, because it has exited or has not started yet."""

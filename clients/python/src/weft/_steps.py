@@ -180,6 +180,7 @@ class Attached:
         return self._link is not None and self._link.is_closed
 
     def check(self) -> None:
+        left_to_parent.detect_fork()
         if self._link is not None and self._link.is_inherited:
             raise WeftError(f"this {self.role} belongs to the process that opened it; open "
                             "another one after the fork")

@@ -21,7 +21,7 @@ But if a source's `async with` block is cancelled, or its end times out, the sou
 records may or may not have been delivered. Repeating `Producer.send()` sends a second record.
 
 Sources and sinks attach to their stage when you enter `async with`, or on their first call. A call
-that times out raises `asyncio.TimeoutError`, which is the same as `TimeoutError` since Python 3.11.
+that times out raises an error that is both a `TimeoutError` and an `asyncio.TimeoutError`.
 To stop on a signal, use `loop.add_signal_handler()` to start a task that closes the sources, sinks
 and batches."""
 
@@ -57,7 +57,7 @@ from ._batch import Batch
 from ._batches import BatchReader
 from ._blocking import deadline_of
 from ._link import Link, socket_path
-from ._producer import Call, Sender
+from ._producer import Call, SenderPerProcess
 from ._protocol import (
     KeyOf,
     Mark,
@@ -73,6 +73,12 @@ from ._steps import Steps
 from ._unfinished import Unfinished
 
 _Result = TypeVar("_Result")
+
+if sys.version_info >= (3, 11):
+    _TimeoutError = TimeoutError
+else:
+    class _TimeoutError(TimeoutError, asyncio.TimeoutError):
+        """These two classes are unrelated before Python 3.11, and programs catch either one."""
 
 
 async def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
@@ -92,7 +98,7 @@ async def _run(steps: Steps[_Result], deadline: float, message: Callable[[], str
             link = next(steps)
             left = deadline - time.monotonic()
             if left <= 0:
-                raise asyncio.TimeoutError(message())
+                raise _TimeoutError(message())
             if link is None:
                 await asyncio.sleep(min(left, _steps.PAUSE_S))
             else:
@@ -328,27 +334,27 @@ class Producer:
 
     def __init__(self, stage: str, *, path: Optional[str] = None, timeout: float = 30.0) -> None:
         self.timeout = timeout
-        self._sender = Sender(self, stage, path)
+        self._sender = SenderPerProcess(self, stage, path)
 
     async def send(self, record: Record, key: Optional[Record] = None,
                    timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Producer.send`](#weftproducersend). The record of a
         cancelled call may still be committed."""
         done = asyncio.Event()
-        call = Call(record, key, _setter_for_threads(done))
+        sender, call = self._sender.get(), Call(record, key, _setter_for_threads(done))
         deadline = deadline_of(self.timeout if timeout is None else timeout)
         try:
-            self._sender.submit(call)
+            sender.submit(call)
             await _wait_for_event(done, deadline - time.monotonic())
-            self._sender.conclude(call, asyncio.TimeoutError)
+            sender.conclude(call, _TimeoutError)
         finally:
-            self._sender.withdraw(call)
+            sender.withdraw(call)
 
     async def close(self, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Producer.close`](#weftproducerclose)."""
         self._sender.close()
-        await asyncio.to_thread(self._sender.join, self.timeout if timeout is None else timeout,
-                                asyncio.TimeoutError)
+        await asyncio.to_thread(self._sender.get().join,
+                                self.timeout if timeout is None else timeout, _TimeoutError)
 
 
 class Source:
@@ -527,7 +533,7 @@ class Source:
                     return
                 left = deadline - time.monotonic()
                 if left <= 0:
-                    raise asyncio.TimeoutError(self._steps.commit_timeout_message(count))
+                    raise _TimeoutError(self._steps.commit_timeout_message(count))
                 if self._reading is None or self._reading.done():  # Its event loop has ended.
                     self._reading = asyncio.create_task(_read(self._steps))
                 changed.clear()
@@ -688,7 +694,7 @@ class Batches:
                 raise StopAsyncIteration
             left = deadline - time.monotonic()
             if left <= 0:
-                raise asyncio.TimeoutError(self._reader.timeout_message())
+                raise _TimeoutError(self._reader.timeout_message())
             await _wait_for_event(changed, left)
 
     async def close(self) -> None:
