@@ -21,11 +21,12 @@ from . import _deaths, _failed
 from ._claim import LENGTH, Claim, Claims, Found, Place
 from ._database import Session, has_state
 from ._inbox import Inbox, Part
-from ._pace import Pace, Success
+from ._pace import SLACK, Pace, Success
 from ._transaction import BadBatch, Failure, Rules, Temporary, TimeLimit, Transaction
 
 TIME_LIMIT_S = 300.0  # A record is bad once it has run into time limits for this long.
 MERGED_MAX, MERGED_BYTES_MAX = 4096, 15 << 20  # The limits on the further batches of one call.
+SMALL_BATCH_BYTES = 1 << 20  # weft_claim_further returns no larger batch.
 _DEADLOCK_STATE = "40P01"
 
 Share = tuple[Claim, int]  # A claim, and the offset up to which a call gets its records.
@@ -66,7 +67,7 @@ class Calls:
         self._pace = Pace(rules.max_records)
         self._suspects: dict[Place, _Suspects] = {}  # Workers may swap batches between two calls.
         self._is_merging = False
-        self._finished_epoch = 0  # The epoch of the batch that the latest call has finished, or 0.
+        self._finished_epoch = 0  # The epoch of a small batch that the latest call finished, or 0.
         self.has_left_progress = False
 
     def lock(self) -> tuple[Found, int]:
@@ -85,6 +86,7 @@ class Calls:
         claim, has_called, self._has_called = self._claims.read(), self._has_called, True
         if has_called or claim.place.attachment == self._inbox.attachment:
             return self._call(claim)
+        self._pace.is_cautious = True
         with _deaths.counting(self._session.database, self._reporter, self._stage, claim.place):
             return self._call(claim)
 
@@ -101,7 +103,9 @@ class Calls:
                 return Result.SEARCHING
         is_watched = suspects.slow_since < math.inf
         limit = 1 if suspects.errors or is_watched else self._pace.records
-        shares = [(claim, claim.skip(suspects.end, limit, self._pace.size))]
+        rest = len(claim.records) - suspects.end
+        size = rest if rest <= SLACK * self._pace.size else self._pace.size
+        shares = [(claim, claim.skip(suspects.end, limit, size))]
         began = time.monotonic()
         if self._is_merging and place not in self._suspects and claim.ends_at(shares[0][1]):
             shares += self._merge(claim)
@@ -132,7 +136,8 @@ class Calls:
         self._pace.succeed(time.monotonic(), Success(
             took_s, size, is_single=size == LENGTH.size + LENGTH.unpack_from(records)[0],
             is_full=size >= self._pace.size, merged_epochs=epochs))
-        self._finished_epoch = last.place.epoch if shares[1:] or last.ends_at(end) else 0
+        is_mergeable = shares[1:] or (last.ends_at(end) and end <= SMALL_BATCH_BYTES)
+        self._finished_epoch = last.place.epoch if is_mergeable else 0
         if not last.ends_at(end):
             return Result.ADVANCED
         self._claims.unfinished = None

@@ -50,10 +50,12 @@ class Claim(NamedTuple):
         `size` bytes, whichever comes first."""
         if len(self.records) - offset <= min(LENGTH.size * limit, size):
             return len(self.records)
-        end = min(len(self.records), offset + size)
-        while limit > 0 and offset < end:
-            offset += LENGTH.size + LENGTH.unpack_from(self.records, offset)[0]
-            limit -= 1
+        records, unpack = self.records, LENGTH.unpack_from  # This loop can run a million times.
+        end = int(min(len(records), offset + size))
+        for _ in range(limit):
+            if offset >= end:
+                break
+            offset += 4 + unpack(records, offset)[0]
         return offset
 
     def ends_at(self, offset: int) -> bool:

@@ -15,6 +15,9 @@ from typing import NamedTuple
 RECORDS_MAX = 1 << 30  # No part has this many records.
 FIRST_BYTES = 1  # A call always gets at least one record.
 CALL_S = 1.0
+SMALL_BYTES = 2048  # Smaller calls say too little about the cost of a record.
+GROWTH_MAX = 64
+SLACK = 1.5  # A call may exceed its limit by this factor, rather than leave a small rest.
 ALONE_S, ALONE_MAX_S = 30.0, 600.0  # How long calls exclude each other after a deadlock.
 # After a merge that did not help, merging pauses for this multiple of its duration.
 BACKOFF_MIN, BACKOFF_MAX = 2, 128
@@ -32,6 +35,7 @@ class Pace:
     def __init__(self, max_records: int) -> None:
         self.records = self._max_records = max_records
         self.size = FIRST_BYTES
+        self.is_cautious = False  # A call that was too large may have killed the previous worker.
         self.alone_until = -math.inf
         self._alone_s = 0.0
         self._fixed_s = math.inf  # The estimated part of a call that does not depend on its size.
@@ -67,9 +71,11 @@ class Pace:
         grow faster, because each step takes long."""
         self._fixed_s = call.took_s if call.is_single else min(self._fixed_s, call.took_s)
         budget_s = max(CALL_S - self._fixed_s, self._fixed_s)
-        factor = min(budget_s / max(call.took_s - self._fixed_s, 1e-6),
-                     8 if self._fixed_s > CALL_S / 5 and not call.is_single else 2)
-        if factor < 1:
+        growth = 8 if self._fixed_s > CALL_S / 5 and not call.is_single else 2
+        if call.size >= SMALL_BYTES and not self.is_cautious:
+            growth = max(growth, min(int(CALL_S / call.took_s), GROWTH_MAX))
+        factor = min(budget_s / max(call.took_s - self._fixed_s, 1e-6), growth)
+        if factor < 1 / SLACK:
             self.size = max(int(call.size * factor), 1)
         elif call.is_full:
             self.size = max(self.size, int(call.size * factor))
