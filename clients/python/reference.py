@@ -110,7 +110,7 @@ def describe(member: griffe.Object, path: str, level: int) -> Iterator[str]:
 def main() -> None:
     weft = griffe.load("weft", search_paths=[pathlib.Path(__file__).parent / "src"],
                        allow_inspection=False)
-    modules = [weft["postgres"], weft]
+    modules = [weft["postgres"], weft["sqlalchemy"], weft["django"], weft]
     contents = "\n".join(
         f"- {link(module.path)}: "
         + ", ".join(link(f"{module.path}.{member.name}") for member in public_members(module))

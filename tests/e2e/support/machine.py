@@ -69,6 +69,7 @@ NEEDS = {
     "http_clients": Need("requests and httpx", "test -d build/http-clients", "http-clients"),
     "python_servers": Need("gevent, eventlet and uWSGI", "test -d build/python-servers",
                            "python-servers"),
+    "orms": Need("SQLAlchemy, Alembic and Django", "test -d build/orms", "orms"),
     "readers": Need("polars, pyarrow, pandas and DuckDB", "test -d build/readers", "readers"),
     "libsqlite3": Need("the headers of SQLite", "pkg-config --exists sqlite3"),
     **{name: Need(f"the program {name}", f"command -v {name}", name)

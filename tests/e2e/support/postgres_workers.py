@@ -84,6 +84,7 @@ class PostgresTest(ClusterTest):
 
     nodes_count = 1
     postgres_settings = {}
+    process_call = "weft.postgres.process(stage, database, function, {})"
 
     def setUp(self):
         super().setUp()
@@ -101,8 +102,7 @@ class PostgresTest(ClusterTest):
 
     def worker(self, code="", options="", node=None, database=None, stage=STAGE, library=None):
         """Starts a worker. `code` may define `function`, and `options` are further arguments."""
-        program = (f"{PROLOGUE}{textwrap.dedent(code)}\n"
-                   f"weft.postgres.process(stage, database, function, {options})\n")
+        program = f"{PROLOGUE}{textwrap.dedent(code)}\n{self.process_call.format(options)}\n"
         worker = Worker(self.cluster.dir, node or self.nodes[0], program, stage,
                         database or self.postgres.url(), library=library)
         self.addCleanup(worker.kill)

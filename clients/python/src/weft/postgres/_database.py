@@ -33,9 +33,9 @@ ERROR_CHARACTERS = 2000  # A longer error is truncated in reports and in the tab
 UPGRADE_AGAIN_S = 30.0  # The pause between two attempts to upgrade the tables.
 PASSWORD_S = 20.0  # A password that is rejected for this long ends the worker.
 # These parameters make a connection fail within about ten seconds if the server's machine vanishes.
-_DEFAULTS = {"connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "1",
-             "keepalives_count": "4", "tcp_user_timeout": "9000",
-             "fallback_application_name": "weft"}
+DEFAULTS = {"connect_timeout": "5", "keepalives_idle": "5", "keepalives_interval": "1",
+            "keepalives_count": "4", "tcp_user_timeout": "9000",
+            "fallback_application_name": "weft"}
 # A lost connection, a deadlock or serialization failure, a lack of resources, a shutdown, and the
 # timeouts for a transaction, a lock and a statement.
 _TEMPORARY_STATES = ("08", "40", "53", "57P", "25P03", "25P04", "55P03", "57014")
@@ -130,7 +130,7 @@ class Database:
     def __init__(self, address: Address, may_alter: bool = True) -> None:
         self._parameters: dict[str, Any] = {}
         if isinstance(address, str):
-            self._parameters = {**_DEFAULTS, **_parse(address)}
+            self._parameters = {**DEFAULTS, **_parse(address)}
             if "," in self._parameters.get("host", ""):
                 self._parameters.setdefault("target_session_attrs", "read-write")
         elif not callable(address):

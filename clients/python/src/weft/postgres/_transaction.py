@@ -7,6 +7,7 @@ is read-only, and weft_finish verifies the transaction's id."""
 from __future__ import annotations
 
 import inspect
+import logging
 import math
 import re
 import time
@@ -28,10 +29,19 @@ _PLAIN = re.compile(r"[A-Za-z0-9_.-]*")
 _TIME_LIMIT_STATES = ("57014", "25P03", "25P04")
 # The guard's error, and a write in a read-only transaction.
 _ENDED_STATES = ("WF001", "25006")
-_ENDED = ("the function has ended the transaction of its batch, so nothing was stored; it must not "
-          "commit, roll back, close the connection, or run SET CONSTRAINTS ALL IMMEDIATE")
+ENDED = ("the function has ended the transaction of its batch, so nothing was stored; it must not "
+         "commit, roll back, close the connection, or run SET CONSTRAINTS ALL IMMEDIATE")
 _SWALLOWED = ("the function has ignored an SQL error, so nothing was stored; to recover from an "
               "error, put the statement into a `with db.transaction():` block")
+
+_log = logging.getLogger("weft")
+
+
+class AfterCommit(NamedTuple):
+    """An ORM's adaptor returns this to have hooks run if the call's transaction commits."""
+
+    result: object  # What the user's function has returned.
+    hooks: list[Callable[[], object]]
 
 
 class Rules(NamedTuple):
@@ -132,6 +142,7 @@ class Transaction:
         self._number = int(number)
         self._rules = rules
         self._deadline = time.monotonic() + rules.timeout_s
+        self._hooks: list[Callable[[], object]] = []
 
     def call(self, part: Part) -> None:
         try:
@@ -140,6 +151,8 @@ class Transaction:
             raise
         except BaseException as error:
             raise self._classify(error) from error
+        if isinstance(result, AfterCommit):
+            result, self._hooks = result
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise TypeError("the function must do its work before it returns, so it cannot be a "
                             "coroutine or a generator")
@@ -147,7 +160,7 @@ class Transaction:
         if self.connection.broken:
             raise self._classify(psycopg.OperationalError("the connection was lost"))
         if status != pq.TransactionStatus.INTRANS:
-            raise Misuse(_SWALLOWED if status == pq.TransactionStatus.INERROR else _ENDED)
+            raise Misuse(_SWALLOWED if status == pq.TransactionStatus.INERROR else ENDED)
 
     def check_and_roll_back(self) -> None:
         """Raises what `commit` would raise, but changes nothing."""
@@ -158,6 +171,13 @@ class Transaction:
         finish = (f"SELECT weft_finish('{self._number}'), "
                   "set_config('role', current_setting('weft.role'), true)")
         self._run("; ".join([finish, *statements, "COMMIT"]))
+        for hook in self._hooks:
+            try:
+                hook()
+            except (KeyboardInterrupt, SystemExit):
+                raise
+            except BaseException:
+                _log.exception("an on_commit hook has failed; its records remain committed")
 
     def _run(self, statements: str) -> None:
         """Runs statements that may fail because of something that the function has done."""
@@ -175,7 +195,7 @@ class Transaction:
                 or involves(error, self._rules.temporary)):
             return Temporary(error)
         if self.connection.closed or has_state(error, _ENDED_STATES):
-            return Misuse(_ENDED, error)
+            return Misuse(ENDED, error)
         if has_state(error, "25P02"):
             return Misuse(_SWALLOWED, error)
         return BadBatch(error)

@@ -1,0 +1,113 @@
+"""PostgreSQL workers whose function uses Django's models.
+
+This module needs Django 4.2 or later with psycopg 3. It opens its own connections with the settings
+in `DATABASES[using]`, and takes none from Django's pool. [Use Django](../recipes/django.md) has an
+example."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from typing import Any, Callable, Iterator, Optional
+
+try:
+    from django.db import Error, connections, transaction
+    from django.db.backends.base.base import BaseDatabaseWrapper
+    from psycopg.pq import TransactionStatus
+except ImportError as error:
+    raise ImportError("weft.django needs Django and psycopg 3; install them with "
+                      "`pip install 'django>=4.2' 'psycopg[binary]'`") from error
+
+from . import postgres
+from ._batch import Batch
+from .postgres._database import DEFAULTS, Connection, has_state
+from .postgres._orm import Adaptor
+from .postgres._transaction import ENDED, AfterCommit, Misuse
+
+__all__ = ["process", "retry_failed", "wait"]
+
+_SWALLOWED = ("the function has ignored an SQL error or called set_rollback(), so nothing was "
+              "stored; to recover from an error, put the statement into a "
+              "`with transaction.atomic():` block")
+
+
+def process(stage: str, function: Callable[[Batch], object], using: str = "default",
+            **options: Any) -> None:
+    """Like [`weft.postgres.process`](#weftpostgresprocess), and with the same options, but calls
+    `function(batch)` inside `transaction.atomic(using)`.
+
+    The call's `on_commit` hooks run after its commit, on Django's usual connection and without the
+    `batch_timeout`. A hook's exception is only logged."""
+    adaptor = _adaptor_of(using)
+    postgres.process(stage, adaptor.connect, adaptor.adapt(function, _call), **options)
+
+
+def wait(stage: str, timeout: Optional[float] = None, using: str = "default") -> None:
+    """Like [`weft.postgres.wait`](#weftpostgreswait)."""
+    postgres.wait(stage, _adaptor_of(using).connect, timeout)
+
+
+def retry_failed(stage: str, function: Callable[[Batch], object], using: str = "default") -> int:
+    """Like [`weft.postgres.retry_failed`](#weftpostgresretry_failed)."""
+    adaptor = _adaptor_of(using)
+    return postgres.retry_failed(stage, adaptor.connect, adaptor.adapt(function, _call))
+
+
+def _adaptor_of(using: str) -> Adaptor[BaseDatabaseWrapper]:
+    usual = connections[using]
+    if usual.vendor != "postgresql" or usual.Database.__name__ != "psycopg":
+        raise ValueError(f"DATABASES[{using!r}] does not use PostgreSQL with psycopg 3; use the "
+                         "ENGINE django.db.backends.postgresql of Django 4.2 or later")
+    return Adaptor(lambda: _connect(using))
+
+
+def _connect(using: str) -> tuple[Connection, BaseDatabaseWrapper]:
+    """With these settings, Django neither commits nor closes the connection by itself."""
+    usual = connections[using]
+    options = {**DEFAULTS, **usual.settings_dict["OPTIONS"]}
+    options.pop("pool", None)
+    wrapper = type(usual)({**usual.settings_dict, "OPTIONS": options, "AUTOCOMMIT": False,
+                           "CONN_MAX_AGE": None, "CONN_HEALTH_CHECKS": False}, using)
+    with _installed(wrapper):  # Receivers of the signal connection_created may run queries.
+        wrapper.ensure_connection()
+    return wrapper.connection, wrapper
+
+
+@contextlib.contextmanager
+def _installed(wrapper: BaseDatabaseWrapper) -> Iterator[None]:
+    """Makes the models use this connection in the current thread."""
+    usual = connections[wrapper.alias]
+    try:
+        connections[wrapper.alias] = wrapper
+        yield
+    finally:
+        connections[wrapper.alias] = usual
+
+
+def _call(function: Callable[[Batch], object], batch: Batch, db: Connection,
+          wrapper: BaseDatabaseWrapper) -> AfterCommit:
+    wrapper.run_on_commit = []
+    with _installed(wrapper), transaction.atomic(wrapper.alias, savepoint=False):
+        try:
+            result = function(batch)
+        except transaction.TransactionManagementError as error:
+            is_swallowed = wrapper.needs_rollback and not db.closed
+            raise Misuse(_SWALLOWED if is_swallowed else ENDED, error) from error
+        except Error as error:
+            if has_state(error, "25P02"):
+                raise Misuse(_SWALLOWED, error) from error
+            raise
+        if db.closed:
+            raise Misuse(ENDED)
+        if wrapper.needs_rollback or db.pgconn.transaction_status == TransactionStatus.INERROR:
+            raise Misuse(_SWALLOWED)
+    hooks = [hook for _, hook, _ in wrapper.run_on_commit]
+    if hooks:
+        hooks.append(functools.partial(_release_usual_connection, wrapper.alias))
+    return AfterCommit(result, hooks)
+
+
+def _release_usual_connection(using: str) -> None:
+    """Treats the connection that the hooks have used as Django does at the end of a request."""
+    if not connections[using].in_atomic_block:
+        connections[using].close_if_unusable_or_obsolete()

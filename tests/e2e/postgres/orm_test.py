@@ -1,0 +1,217 @@
+"""Workers that use SQLAlchemy or Django, including careless ones, with and without `key`."""
+
+import textwrap
+
+from support.machine import needs
+from support.pages import saved_file
+from support.postgres_workers import SharedPostgresTest
+
+ENDED, IGNORED = "has ended the transaction", "has ignored an SQL error"
+KEY = "key=lambda record: 'all', threads=2, "
+COMMON = """
+from contextlib import suppress
+
+def is_first(seen=[]):
+    seen.append(None)
+    return len(seen) == 1
+"""
+# Both applications use autocommit, and have a pool of one connection.
+SQLALCHEMY = """
+import sqlalchemy as sa, sqlalchemy.orm, weft.sqlalchemy as orm
+
+class Line(sa.orm.declarative_base()):
+    __tablename__ = "lines"
+    id, line = sa.Column(sa.Integer, primary_key=True), sa.Column(sa.Text)
+
+engine = sa.create_engine(database.replace("://", "+psycopg://"), pool_size=1, max_overflow=0)
+target = {"engine": engine.execution_options(isolation_level="AUTOCOMMIT")}
+
+def function(batch, current):
+    global session
+    session = current
+    session.add_all(Line(line=line) for line in batch.text())
+    return then(list(batch.text()))
+
+def sql(statement):
+    session.flush()
+    session.execute(sa.text(statement))
+
+def save(line):
+    session.add(Line(line=line))
+    session.flush()
+
+nested = lambda: session.begin_nested()
+raw = lambda: session.connection().connection.dbapi_connection
+"""
+DJANGO = """
+import django, weft.django as orm
+from django.conf import settings
+from django.db import close_old_connections, connection, models, transaction
+
+options = dict(psycopg.conninfo.conninfo_to_dict(database), pool={"min_size": 1, "max_size": 1})
+settings.configure(INSTALLED_APPS=["django.contrib.postgres"], DATABASES={
+    "default": {"ENGINE": "django.db.backends.postgresql", "NAME": "shop", "OPTIONS": options},
+    "small": {"ENGINE": "django.db.backends.sqlite3"}})
+django.setup()
+target = {}
+
+class Line(models.Model):
+    line = models.TextField()
+
+    class Meta:
+        app_label, db_table = "shop", "lines"
+
+def function(batch):
+    for line in batch.text():
+        save(line)
+    return then(list(batch.text()))
+
+sql = lambda statement: connection.cursor().execute(statement)
+save = lambda line: Line.objects.create(line=line)
+nested = transaction.atomic
+raw = lambda: connection.connection
+"""
+MISTAKES = {
+    "sql('COMMIT')": ENDED,
+    "sql('ROLLBACK')": ENDED,
+    "sql('ROLLBACK'); save('late')": ENDED,
+    "with suppress(Exception): sql('SELECT 1 / 0')": IGNORED,
+    "with suppress(Exception): save('bad')": IGNORED,
+    "with suppress(Exception): save('bad')\nsave('late')": IGNORED,
+    "async def later(): pass\nreturn later()": "cannot be a coroutine",
+}
+
+
+class EitherOrm:
+    process_call = "orm.process(stage, function=function, **target, {})"
+    key = ""
+
+    def setUp(self):
+        super().setUp()
+        self.postgres.query("ALTER TABLE lines ADD CONSTRAINT good CHECK (line <> 'bad')")
+
+    def start(self, then="pass", options="", first="", **arguments):
+        """Starts a worker whose function stores its `lines`, and continues with the code `then`."""
+        body = textwrap.indent(textwrap.dedent(then), "    ")
+        return self.worker(f"{COMMON}{self.application}\ndef then(lines):\n{body}\n{first}",
+                           self.key + options, **arguments)
+
+    def test_mistakes_consume_nothing_and_blame_no_record(self):
+        for code, message in {**MISTAKES, **self.mistakes}.items():
+            with self.subTest(code):
+                self.new_stage()
+                worker = self.start(code, "max_failed=5")
+                self.start_sending(["a"])
+                self.assertEqual(worker.wait(), 1, worker.log())
+                self.assertRegex(worker.log(), f"(Weft|Type)Error: the function .*{message}")
+                self.assertEqual((self.lines(), self.count("weft_failed")), ([], 0))
+        self.start()
+        self.wait_until("the record of the last stage is stored", lambda: self.lines() == ["a"])
+
+    def test_nested_block_recovers_from_an_error(self):
+        self.start("with suppress(Exception), nested(): save('undone'); save('bad')")
+        self.send("ab")
+        self.expect_lines("ab")
+
+    def test_bad_record_is_set_aside_and_retried(self):
+        self.start(options="max_failed=1")
+        self.send(["a", "bad", "c"])
+        self.expect_lines("ac")
+        retry = "failed = orm.retry_failed(stage, function=function, **target)\n"
+        self.assertEqual(self.start(first=retry + "sys.exit(10 + failed)").wait(), 11, self.logs())
+        self.postgres.query("ALTER TABLE lines DROP CONSTRAINT good")
+        last = self.start(first=retry + "orm.wait(stage, **target); sys.exit(failed)")
+        self.assertEqual(last.wait(), 0, last.log())
+        self.expect_lines(["a", "c", "bad"])
+
+    def test_lost_connection_is_temporary_even_if_it_is_ignored(self):
+        self.start("""
+            if is_first():
+                with suppress(Exception): sql("SELECT pg_terminate_backend(pg_backend_pid())")""")
+        self.send("ab")
+        self.expect_lines("ab")
+
+    def test_batch_timeout_interrupts_a_query(self):
+        worker = self.start("if is_first(): sql('SELECT pg_sleep(600)')", "batch_timeout=1")
+        self.send("ab")
+        self.expect_lines("ab")
+        self.assertIsNone(worker.process.poll(), worker.log())
+
+    def test_connection_has_keepalives_and_is_not_from_the_pool(self):
+        worker = self.start("""
+            import socket
+            with socket.socket(fileno=os.dup(raw().fileno())) as copy:
+                print("idle:", copy.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE))""",
+                            first=self.exhaust_pool)
+        self.send("ab")
+        self.expect_lines("ab")
+        self.assertIn("idle: 5\n", worker.log())
+
+    def test_wrong_password_and_other_database_are_explained(self):
+        self.expect_exit(self.start(database=self.postgres.url(password="wrong")),
+                         "WeftError: cannot use .*authentication failed")
+        self.expect_exit(self.start(first=self.use_sqlite), "ValueError: .*psycopg 3.*; use ")
+
+
+@needs("orms")
+class SqlAlchemy(EitherOrm, SharedPostgresTest):
+    application = SQLALCHEMY
+    exhaust_pool = "held = engine.connect()"
+    use_sqlite = "target['engine'] = sa.create_engine('sqlite://')"
+    mistakes = {"session.connection().commit()": ENDED, "session.connection().rollback()": ENDED,
+                "session.close()": "has closed its session"}
+
+    def test_filter_of_the_recipe_hides_our_tables_from_alembic(self):
+        self.start()
+        self.send("a")
+        check = self.start(first=saved_file("docs/recipes/sqlalchemy.md", "env.py") + """
+from alembic import autogenerate, migration
+context = migration.MigrationContext.configure(engine.connect(),
+                                               opts={"include_name": include_name})
+sys.exit(str([table.name for _, table in autogenerate.compare_metadata(context, sa.MetaData())]))
+""")
+        self.expect_exit(check, r"^\['lines'\]$")
+
+    def test_commit_and_rollback_affect_only_a_savepoint(self):
+        self.start("""
+            session.commit()
+            save("undone")
+            session.rollback()
+            session.close()
+            if is_first():
+                raise ValueError""", "on_error='retry'")
+        self.send("ab")
+        self.expect_lines("ab")
+
+
+@needs("orms")
+class Django(EitherOrm, SharedPostgresTest):
+    application = DJANGO
+    exhaust_pool = "connection.pool.open(); held = connection.pool.getconn()"
+    use_sqlite = "target['using'] = 'small'"
+    mistakes = {"transaction.commit()": ENDED, "connection.close()": ENDED,
+                "transaction.set_rollback(True)": IGNORED}
+
+    def test_hooks_run_only_for_committed_calls(self):
+        worker = self.start("""
+            close_old_connections()
+            transaction.on_commit(lambda: 1 / 0)
+            with suppress(ValueError), nested():
+                transaction.on_commit(lambda: save("hook of a savepoint"))
+                raise ValueError
+            for line in lines:
+                transaction.on_commit(lambda line=line: save(Line.objects.get(line=line).line * 2))
+            assert "b" not in lines""", "max_failed=1")
+        self.send("abcd")
+        self.wait_until("the hooks have run", lambda: {"aa", "cc", "dd"} <= set(self.lines()))
+        self.assertCountEqual(self.lines(), ["a", "aa", "c", "cc", "d", "dd"])
+        self.assertIn("ZeroDivisionError", worker.log())
+        self.assertNotIn("DoesNotExist", worker.log())
+
+
+class SqlAlchemyWithKey(SqlAlchemy):
+    key = KEY
+
+
+class DjangoWithKey(Django):
+    key = KEY
