@@ -47,15 +47,52 @@ STORE = """
         excluded.total, excluded.checksum, excluded.started, excluded.ended, excluded.clicks)"""
 
 
-def use_psycopg(url):
-    """Returns the database for `process`, and a function that runs a statement in a call."""
-    def query(db, statement, values=None):
-        cursor = db.execute(statement, values)
-        return cursor.fetchall() if cursor.description else None
-    return url, query
+def run_on(cursor, statement, values=None):
+    cursor.execute(statement, values)
+    return cursor.fetchall() if cursor.description else None
 
 
-DRIVERS = {"psycopg": use_psycopg}
+def use_psycopg(stage, url, function, **options):
+    """Runs a worker that calls `function(batch, query)`."""
+    import weft.postgres
+    weft.postgres.process(
+        stage, url, lambda batch, db: function(batch, functools.partial(run_on, db.cursor())),
+        **options)
+
+
+def use_sqlalchemy(stage, url, function, **options):
+    """Commits the session after each statement, which must not make anything permanent."""
+    import sqlalchemy
+    import weft.sqlalchemy
+
+    def query(session, statement, values=None):
+        result = session.connection().exec_driver_sql(statement, values and [values])
+        rows = result.all() if result.returns_rows else None
+        session.commit()
+        return rows
+
+    weft.sqlalchemy.process(
+        stage, sqlalchemy.create_engine(url.replace("://", "+psycopg://")),
+        lambda batch, session: function(batch, functools.partial(query, session)), **options)
+
+
+def use_django(stage, url, function, **options):
+    import psycopg
+    import weft.django
+    from django.conf import settings
+    from django.db import connection, transaction
+
+    @transaction.atomic
+    def query(statement, values=None):
+        return run_on(connection.cursor(), statement, values)
+
+    parameters = psycopg.conninfo.conninfo_to_dict(url)
+    settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql",
+                                              "NAME": parameters["dbname"], "OPTIONS": parameters}})
+    weft.django.process(stage, lambda batch: function(batch, query), **options)
+
+
+DRIVERS = {"psycopg": use_psycopg, "sqlalchemy": use_sqlalchemy, "django": use_django}
 
 
 def take_request(word):
@@ -120,12 +157,10 @@ def main(stage, url, driver, route, part_bytes, **options):
     import weft.postgres
     assert weft.postgres._inbox.PART_BYTES
     weft.postgres._inbox.PART_BYTES = part_bytes
-    database, query = DRIVERS[driver](url)
     if "threads" in options:
         options["key"] = read_key
-    weft.postgres.process(
-        stage, database, lambda batch, db: add(batch, functools.partial(query, db), route),
-        commit_interval=0.2, max_failed=100_000, temporary=(ConnectionError,), **options)
+    DRIVERS[driver](stage, url, functools.partial(add, route=route), commit_interval=0.2,
+                    max_failed=100_000, temporary=(ConnectionError,), **options)
 
 
 if __name__ == "__main__":
