@@ -178,9 +178,10 @@ class Scoring(PostgresTest):
                 time.sleep(pause_s)
 
     def test_backfill_delays_live_payments_unless_it_is_paced(self):
+        pause_s = float(re.search(r"sleep (\S+); done < old.jsonl", self.page)[1])
         with self.live_traffic():
             with self.during("paced backfill", 30):
-                self.backfill("paced", 600, float(re.search(r"sleep (\S+); done", self.page)[1]))
+                self.backfill("paced", 600, pause_s)
             with self.during("backfill at once", 10):
                 self.backfill("sudden", CUSTOMERS, 0)
         shares = self.report_waits()
