@@ -105,6 +105,16 @@ static void on_link_down(struct node *n, const struct shuffle_pool_action *actio
     }
 }
 
+static void log_first_contact(struct node *n, const struct shuffle_pool_action *action)
+{
+    char address[ADDR_TEXT_BYTES];
+    char name[NODE_PEER_BYTES];
+
+    node_log(n, NODE_NOTICE, "first contact with %s at %s, found in %s",
+            node_peer_text(n, action->peer, name), addr_format(&action->address, address),
+            action->is_registered ? "the setting shuffle.peer" : "its KV entry shuffle:addr");
+}
+
 /* Gossip considers the member live, so no other message would reveal the problem. */
 static void log_unreachable(struct node *n, const struct shuffle_pool_action *action)
 {
@@ -148,6 +158,8 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
     case SHUFFLE_POOL_UP:
         if (!action->outgoing) {
             node_note_connected(n);
+        } else if (action->is_first_contact) {
+            log_first_contact(n, action);
         }
         if (action->dialect == SHUFFLE_WEFT_DIALECT) {
             shuffle_streams_on_link_up(

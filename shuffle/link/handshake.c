@@ -9,12 +9,20 @@
 
 void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
 {
+    struct shuffle_pool_action *up;
+
     shuffle_link_set_state(link, SHUFFLE_LINK_UP);
     link->deadline_ms = DEADLINE_NEVER;
     link->is_up_reported = true;
-    shuffle_link_emit(pool, link, SHUFFLE_POOL_UP, NULL);
+    up = shuffle_link_emit(pool, link, SHUFFLE_POOL_UP, NULL);
     if (link->outgoing) {
-        shuffle_connect_up(pool, shuffle_link_peer(pool, link), link);
+        struct shuffle_peer *peer = shuffle_link_peer(pool, link);
+
+        up->address = peer->tried;
+        up->is_first_contact = !addr_equal(&peer->tried, &peer->reached);
+        up->is_registered = peer->is_registered && !peer->registered_failed;
+        peer->reached = peer->tried;
+        shuffle_connect_up(pool, peer, link);
     }
     shuffle_link_update_reading(pool, link);
 }

@@ -71,8 +71,8 @@ static inline struct shuffle_link *shuffle_link_find(
 struct shuffle_peer *shuffle_link_peer(
         const struct shuffle_pool *pool, const struct shuffle_link *link);
 
-/* Queues an UP or DOWN action for the link. `ending` supplies the reason for DOWN. */
-void shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
+/* Queues and returns an UP or DOWN action for the link. `ending` supplies the reason for DOWN. */
+struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_pool_action_type type, const struct shuffle_ending *ending);
 
 /* Removes the link from the queue of links that wait for memory. */

@@ -128,7 +128,7 @@ static void add_loss(const struct shuffle_link *link, struct shuffle_pool_action
     }
 }
 
-void shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
+struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_pool_action_type type, const struct shuffle_ending *ending)
 {
     struct shuffle_pool_event *event = shuffle_pool_emit(pool, type);
@@ -142,6 +142,7 @@ void shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         event->action.reason = ending->reason;
         (void)snprintf(event->text, sizeof(event->text), "%s", ending->text);
     }
+    return &event->action;
 }
 
 /* Reports the link as DOWN and detaches it from its peer. A newer link that was waiting for this

@@ -61,6 +61,7 @@ struct shuffle_peer {
     enum shuffle_peer_state state;
     uint32_t link; /* the outgoing link; valid in CONNECTING and LINKED */
     struct addr tried; /* the address of the latest attempt */
+    struct addr reached; /* the address of the latest successful attempt */
     struct addr failed; /* the address that made RESOLVE necessary */
     bool registered_failed; /* the registered address has failed in this round of attempts */
     bool is_port_closed; /* the system at `tried` has refused the connection */

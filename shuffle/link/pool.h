@@ -97,8 +97,10 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_READ, /* Start (`on`) or stop reading from `link`. */
     /* Read the gossip entry shuffle:addr of `peer`, and report it with shuffle_pool_peer. */
     SHUFFLE_POOL_RESOLVE,
-    SHUFFLE_POOL_UP, /* `link` to `peer` is established. `outgoing` and `dialect` describe it. */
-    /* `link` has ended. This sets the same fields as UP, plus `reason` and `text`. For an outgoing
+    /* `link` to `peer` is established. `outgoing` and `dialect` describe it. An outgoing link also
+     * sets `address`, `is_first_contact` and `is_registered`. */
+    SHUFFLE_POOL_UP,
+    /* `link` to `peer` has ended. This sets `outgoing`, `dialect`, `reason` and `text`. For an outgoing
      * link to a LaminarDB peer, it also sets `unsent_frames` and `unacked_frames`. */
     SHUFFLE_POOL_DOWN,
     /* An attempt to connect to `peer` has failed. `code`, `text` and `is_port_closed` say why. */
@@ -127,6 +129,8 @@ struct shuffle_pool_action {
     uint8_t tag;
     bool on;
     bool outgoing;
+    bool is_first_contact; /* the peer is new, or was last reached at another address */
+    bool is_registered; /* `address` was registered, and not read from shuffle:addr */
     bool is_port_closed; /* the peer's host refused the connection */
     bool has_tried_address; /* `text` has the form "node 2 at ADDRESS: …" */
     enum shuffle_dialect dialect;

@@ -107,6 +107,7 @@ class PeerOfPaper(ClusterTest):
         wait_until("all of it is there", lambda: len(listener.data) >= len(expected))
         time.sleep(3)
         self.assertEqual(listener.data, expected)
+        self.assertIn(f"at {listener.addr}, found in the setting shuffle.peer", node.log())
         self.assertEqual(node.stop(), 0)
         wait_until("it is closed", lambda: listener.ended)
         after = frames(listener.data[len(expected):])
