@@ -1,11 +1,14 @@
 # shellcheck shell=bash
-# A guided tour that counts the words of a text on three nodes and checks the result, first
-# with a checkpoint halfway through, and then while a node shuts down.
+# A guided tour that checks each of its claims. It shows how three nodes find each other. It then
+# counts the words of a text, first with a checkpoint halfway through, and then while a node stops.
 #
 # tests/demo/loopback and docker/demo source this and say where the nodes live:
 #   start_nodes, stop_nodes, show_logs
-#   on NODE ARGS...   runs `weft ARGS` beside that node
-#   terminate NODE    sends it SIGTERM
+#   on NODE ARGS...       runs `weft ARGS` beside that node
+#   terminate NODE        sends it SIGTERM
+#   move_node NODE PORT   restarts it with another TCP port
+#   show_settings NODE    prints its configuration
+#   log_of NODE           prints its log
 # and then call `demo [FILE...]`. $work is theirs too, and goes away at the end.
 
 export LC_ALL=C # sort, uniq and tr must agree on what a byte is
@@ -14,7 +17,8 @@ nodes=(a b c)
 declare -A name=([a]=alpha [b]=beta [c]=gamma) # as conf/ and compose.yaml say
 licences=(/usr/share/common-licenses/*)
 rounds=51 # the licences alone are over before anybody has seen them pass
-busiest=5
+declare -A id=([a]=1 [b]=2 [c]=3)
+other_port=7772
 
 # Short, because the path of a socket has room for about 100 bytes.
 work=$(mktemp -d /tmp/weft-demo.XXXXXX)
@@ -97,6 +101,78 @@ await_nodes() {
             sleep 0.1
         done
     done
+}
+
+# --- discovery: gossip, the KV store and the first contact ---
+
+# eventually COMPLAINT COMMAND...: repeats the command until it succeeds.
+eventually() {
+    local deadline=$((SECONDS + 20))
+    until "${@:2}" >/dev/null 2>&1; do
+        ((SECONDS < deadline)) || fail "$1"
+        sleep 0.05
+    done
+}
+
+# Prints the address of a node from alpha's copy of the KV store.
+address_of() {
+    on a kv get shuffle:addr --node "${id[$1]}"
+}
+
+gamma_has_moved() {
+    [[ $(address_of c) == *:$other_port ]]
+}
+
+# Prints the message in which alpha has logged its first contact with an address.
+contact_with() {
+    log_of a | grep -o "first contact with .* at $1, .*shuffle:addr"
+}
+
+# greet_gamma STAGE: sends a record from alpha to gamma, and checks how alpha found gamma.
+greet_gamma() {
+    local sink address
+    address=$(address_of c)
+    on c recv "$1" --quiet --timeout 30s >"$work/greeting" &
+    sink=$!
+    echo hello | on a send "$1" --quiet --timeout 30s || fail "the source failed"
+    wait "$sink" || fail "the sink at gamma failed"
+    [[ $(<"$work/greeting") == hello ]] || fail "gamma did not receive the record"
+    eventually "alpha has logged no contact with $address" contact_with "$address"
+    echo "  alpha logs     $(contact_with "$address")"
+    echo "  gamma prints   $(<"$work/greeting")"
+}
+
+show_gossip() {
+    local node
+    step "Start three nodes, and watch them find each other"
+    explain "The nodes alpha, beta and gamma find each other by gossip, starting from the" \
+        "seeds. Each publishes its TCP address in the KV store, which gossip replicates."
+    start_nodes
+    show_settings a | sed 's/^/  /'
+    await_nodes
+    on a members --wait 3 --timeout 30s >/dev/null || fail "the nodes did not find each other"
+    echo
+    for node in "${nodes[@]}"; do
+        [[ $(address_of "$node") == "$(on "$node" kv get shuffle:addr || echo none)" ]] ||
+            fail "alpha does not know the address that ${name[$node]} has published"
+        echo "  on alpha       weft kv get shuffle:addr --node ${id[$node]}  " \
+            "$(address_of "$node") (${name[$node]})"
+    done
+}
+
+show_first_contact() {
+    echo
+    explain "The first record or health probe for a peer looks it up and connects."
+    echo "  on gamma       weft recv greeting"
+    echo "  on alpha       echo hello | weft send greeting"
+    greet_gamma greeting
+    echo
+    explain "Now gamma restarts on port $other_port, and alpha sends another record."
+    move_node c "$other_port"
+    await_nodes
+    eventually "alpha has not learned gamma's new address" gamma_has_moved
+    on c members --wait 3 --timeout 30s >/dev/null || fail "gamma did not rejoin"
+    greet_gamma moved
 }
 
 # --- one run: a sink at each node, a source at a ---
@@ -192,17 +268,6 @@ print_shares() {
         "$(commas "$all_before")"
 }
 
-print_busiest() {
-    local count word node
-    printf '  %-12s %14s %14s\n' 'top words' count node
-    for node in "${nodes[@]}"; do
-        sed "s/\$/ ${name[$node]}/" "$work/$node.counts"
-    done | sort -k1,1nr -k2,2 | sed -n "1,${busiest}p" |
-        while read -r count word node; do
-            printf '  %-12s %14s %14s\n' "$word" "$(commas "$count")" "$node"
-        done
-}
-
 # What stands before the cut is what had been read, as all of them say.
 check_cut() {
     local committed
@@ -211,8 +276,7 @@ check_cut() {
         fail "$(commas "$half") records had been read; the source says" \
             "$(commas "${committed:-0}"), the sinks $(commas "$all_before")"
     echo
-    explain "The checkpoint covers $(commas "$half") records: exactly the half of the text" \
-        "that alpha had read at that moment."
+    echo "  The checkpoint covers exactly the $(commas "$half") records that alpha had read."
 }
 
 words_at_two() {
@@ -239,13 +303,8 @@ demo() {
     mkfifo "$work/pipe"
     exec </dev/null
 
-    step "Start three nodes"
-    explain "The nodes alpha, beta and gamma discover each other by gossip, without a" \
-        "coordinator. \`weft members\` should list all three as active and live."
-    start_nodes
-    await_nodes
-    on a members --wait 3 --timeout 30s | sed 's/^/  /' ||
-        fail "the nodes did not find each other"
+    show_gossip
+    show_first_contact
 
     step "Count words on all three nodes"
     explain "A source on alpha sends the text, one word per record, to the stage \"words\"." \
@@ -260,7 +319,6 @@ demo() {
     echo
     print_shares
     check_cut
-    print_busiest
     [[ -z $(words_at_two) ]] || fail "these words were counted on two nodes:" \
         "$(words_at_two | head -n 5 | tr '\n' ' ')"
     compare
