@@ -185,6 +185,7 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
                                          : SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX + 1;
     if (stream_result(&s->stream) == WEFT_OK) {
         queue_grant(s);
+        client_flush(&s->stream.client);
     }
     return s;
 }
