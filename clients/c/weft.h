@@ -157,7 +157,7 @@ int weft_source_send_keyed(struct weft_source *source, const void *record, size_
 int weft_source_send_with_key(struct weft_source *source, const void *record, size_t size,
         const void *key, size_t key_size);
 
-/* Waits until all records are sent to the node. */
+/* Waits until all records are sent to the node. Call this before weft_node_checkpoint. */
 int weft_source_flush(struct weft_source *source);
 
 /* Waits until all records that were sent before this call are committed. The source stays open.
@@ -203,7 +203,8 @@ int weft_source_advance(struct weft_source *source);
 struct weft_sink;
 
 /* Attaches a sink to a stage. Its input ends after `sources` sources have ended, or never if that
- * is 0. Several sinks of one node share its keys. Does not wait. */
+ * is 0. Several sinks of one node share its keys. Does not wait. From now on, the sink
+ * receives records and checkpoints wait for it, so keep reading it. */
 struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources);
 
 /* Opens one of a fixed number of sinks. The node accepts records only while all of them are
@@ -419,7 +420,15 @@ const char *weft_node_call(struct weft_node *node, const char *request);
 /* Returns the members, as soon as at least `wait` of them are live and active. */
 const char *weft_node_members(struct weft_node *node, uint32_t wait);
 
-/* Requests a checkpoint, and waits for its outcome. */
+/* Requests a checkpoint, and waits for its outcome.
+ *
+ * A checkpoint covers only the records that the nodes have read from their sources. It does not
+ * cover records that are still in a source's buffer, so call weft_source_flush first. A busy node
+ * may not have read all flushed records either: the source's event WEFT_COMMITTED reports how many
+ * are covered.
+ *
+ * The checkpoint waits for every sink. A program that has a sink must keep reading it, either in
+ * another thread or in an event loop with weft_node_begin. */
 const char *weft_node_checkpoint(struct weft_node *node);
 
 struct weft_owner {

@@ -29,6 +29,24 @@ def build_sink_example(directory):
                  f"#include <stdio.h>\n#include <weft.h>\nint main(void)\n{{\n{loop}}}\n")
 
 
+class PeersExample(ClusterTest):
+    def test_every_node_publishes_shuffles_and_checkpoints_twice(self):
+        nodes = self.cluster.start(3)
+        with open(os.path.join(ROOT, "docs/examples/peers.c"), encoding="utf-8") as f:
+            program = build(self.path("peers"), f.read())
+        for _ in range(2):
+            peers = [self.start_process([program, "3", n.socket], stdout=subprocess.PIPE, text=True)
+                     for n in nodes]
+            output = "".join(peer.communicate(timeout=60)[0] for peer in peers)
+            self.assertEqual([peer.returncode for peer in peers], [0, 0, 0])
+            self.assertEqual(output.count("a checkpoint covers 1000 records"), 3)
+            self.assertEqual(sum(map(int, re.findall(r"received ([1-9]\d*)", output))), 3000)
+        wait_until("the entry spreads", lambda: nodes[0].get("peers/stage", 3) == "numbers")
+        for node in nodes:
+            contacts = re.findall(r"first contact with .* at (\S+), .* shuffle:addr", node.log())
+            self.assertCountEqual(contacts, [n.get("shuffle:addr") for n in nodes if n is not node])
+
+
 class CLibrary(SharedClusterTest):
     def test_each_record_reaches_the_owner_of_its_key(self):
         sinks = [Program(self, n, "sink", "owners", 1) for n in self.nodes]
@@ -59,6 +77,24 @@ class CLibrary(SharedClusterTest):
         lines = [line for line in sink.lines() if "waiting" not in line]
         self.assertEqual(lines[100:102], [f"mark {epoch} 100", f"committed {epoch} 100"])
         self.assertEqual(lines[102], "record behind")
+
+    def test_open_attaches_without_a_further_call(self):
+        program = build(self.path("idle"), """
+            #include <stdio.h>
+            #include <weft.h>
+            int main(int argc, char **argv)
+            {
+                struct weft_sink *sink = weft_sink_open(argv[argc - 1], "idle-in", 1);
+                struct weft_source *source = weft_source_open(argv[argc - 1], "idle-out", 1);
+
+                getchar();
+                weft_source_close(source);
+                weft_sink_close(sink);
+            }""")
+        idle = self.start_process([program, self.nodes[0].socket], stdin=subprocess.PIPE)
+        for stage in ("idle-in", "idle-out"):
+            wait_until(f"{stage} is attached", lambda s=stage: s in str(self.nodes[0].info()))
+        idle.communicate(timeout=30)
 
     def test_one_thread_reads_several_sinks(self):
         sinks = Program(self, self.nodes[1], "sinks", "first", "second", "third")
