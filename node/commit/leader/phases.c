@@ -117,16 +117,22 @@ static void end_election(struct commit *c, uint64_t now_ms)
             return;
         }
         next.term = c->lead.term;
-        (void)commit_value_set(c, value, &next);
+        if (!commit_value_set(c, value, &next)) {
+            /* No other value may be proposed for this epoch, so the term is of no use. */
+            commit_leadership_step_down(c);
+            c->lead.next_proposal_ms = now_ms + COMMIT_RETRANSMIT_MS;
+            return;
+        }
         commit_phases_begin_accepting(c, now_ms);
     }
 }
 
 /* Considers the accepted value that a promise reports. The leader keeps the value with the latest
  * epoch; if several values have that epoch, it keeps the value with the highest term. Values that
- * were proposed in another history are ignored. */
-static void note_accepted(struct commit *c, const struct epoch_value *reported)
+ * were proposed in another history are ignored. A value that is kept is moved out of `accepted`. */
+static void note_accepted(struct commit *c, struct commit_value *accepted)
 {
+    const struct epoch_value *reported = &accepted->decoded;
     const struct epoch_value *best = &c->lead.value.decoded;
 
     if (commit_history_of_proposer(reported) != c->decided.roster.history) {
@@ -135,13 +141,15 @@ static void note_accepted(struct commit *c, const struct epoch_value *reported)
     if (c->lead.value.text == NULL || reported->epoch > best->epoch ||
             (reported->epoch == best->epoch &&
                     commit_compare_terms(reported->term, best->term) > 0)) {
-        (void)commit_value_set(c, &c->lead.value, reported);
+        commit_value_clear(&c->lead.value);
+        c->lead.value = *accepted;
+        *accepted = (struct commit_value){.text = NULL};
     }
 }
 
 /* `accepted` is the value that the promise reports, if there is one. */
 static void count_promise(struct commit *c, uint64_t now_ms, uint64_t from,
-        const struct epoch_state *promise, const struct commit_value *accepted)
+        const struct epoch_state *promise, struct commit_value *accepted)
 {
     /* The sender may have changed to another history while it was storing its promise. */
     if (c->lead.phase != COMMIT_PHASE_ELECTING ||
@@ -155,7 +163,7 @@ static void count_promise(struct commit *c, uint64_t now_ms, uint64_t from,
         return;
     }
     if (accepted->text != NULL) {
-        note_accepted(c, &accepted->decoded);
+        note_accepted(c, accepted);
     }
     if (commit_quorum_is_reached(c)) {
         end_election(c, now_ms);
