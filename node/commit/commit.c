@@ -22,6 +22,7 @@
 #include "node/commit/policy/blocked.h"
 #include "node/commit/policy/keeper.h"
 #include "node/commit/policy/name_plan.h"
+#include "node/commit/policy/schedule.h"
 #include "node/commit/policy/voters.h"
 #include "node/commit/policy/quorum.h"
 #include "node/commit/state/action_queue.h"
@@ -63,7 +64,6 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                                  .can_isolate = true,
                                                  .supports_intervals = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
-    c->agenda.rest_ends_ms = DEADLINE_NEVER;
     c->disk.deferred_ms = DEADLINE_NEVER;
     c->startup.request_ms = DEADLINE_NEVER;
     c->acceptor.keepalive_ms = DEADLINE_NEVER;
@@ -86,6 +86,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
     if (commit_self(c)->epochs.disk == 0) {
         commit_history_renew_disk_id(c); /* It is stored with the first promise. */
     }
+    commit_schedule_init(c);
     return 0;
 }
 

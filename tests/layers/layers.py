@@ -51,7 +51,7 @@ ARROWS = {
     "node/commit/policy": ["node/commit/state"],
     "node/commit/diagnosis": ["node/commit/policy"],
     "node/commit/acceptor": ["node/commit/state"],
-    "node/commit/learner": ["node/commit/acceptor"],
+    "node/commit/learner": ["node/commit/acceptor", "node/commit/policy"],
     "node/commit/leader": ["node/commit/diagnosis", "node/commit/learner"],
     "node/commit": ["node/commit/leader"],
     "node/placement": ["node/control"],

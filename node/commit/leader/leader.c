@@ -14,6 +14,7 @@
 #include "node/commit/policy/name_plan.h"
 #include "node/commit/policy/proposal.h"
 #include "node/commit/policy/quorum.h"
+#include "node/commit/policy/schedule.h"
 #include "node/commit/policy/voters.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
@@ -143,7 +144,7 @@ void commit_leader_on_want_names(
         } else if (known == NULL ? !commit_name_plan_has_room(c)
                                  : commit_participants_hold_name(c, known)) {
             /* A source may have ended since the latest cut, which only another cut can reveal. */
-            commit_mark_stage_due(c, wanted->stage);
+            commit_schedule_mark_due(c, wanted->stage);
             commit_agenda_add(c, COMMIT_DUE_NAME_COUNTS);
             commit_agenda_add(c, COMMIT_DUE_CUT);
         } else if (c->requested_names.count < CONTROL_NAMES_MAX / 2) {
@@ -166,31 +167,7 @@ static bool is_cutting_for(const struct commit *c, uint64_t from)
 void commit_leader_on_want_cut(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_cut *want)
 {
-    struct commit_placement *placement =
-            want->stage.size > 0 ? commit_find_mutable_placement(c, want->stage) : NULL;
-
-    if (placement == NULL) {
-        if (!want->is_deferred && (c->lead.is_cut_selective || !is_cutting_for(c, from))) {
-            commit_agenda_add(c, COMMIT_DUE_CUT);
-        }
-        return;
-    }
-    placement->demand.has_long_interval = want->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS;
-    if (!want->is_deferred || !placement->demand.has_long_interval) {
-        placement->pace.requested_ms = now_ms;
-    }
-    if (!placement->demand.is_resting && is_cutting_for(c, from)) {
-        return;
-    }
-    if (want->is_deferred) {
-        placement->demand.is_announced = want->interval_ms == 0;
-        return;
-    }
-    for (size_t i = 0; want->interval_ms == 0 && i < c->decided.placements_count; i++) {
-        c->decided.placements[i].demand.is_due |= c->decided.placements[i].demand.is_announced;
-    }
-    placement->demand.is_due = true;
-    commit_agenda_add(c, COMMIT_DUE_STAGES);
+    commit_schedule_on_request(c, now_ms, want, is_cutting_for(c, from));
 }
 
 void commit_leader_on_want_outcome(
@@ -220,9 +197,9 @@ void commit_leader_on_want_new_sinks(
     }
 }
 
-/* --- stalls --- */
+/* --- waiting stages --- */
 
-/* What the leader does once a second while something stalls: it probes silent members, tells
+/* What the leader does once a second while a stage waits: it probes silent members, tells
  * nodes about their lost sinks, and reports the waiting stages to all members. */
 
 /* Tells the node of each lost sink that is still attached. A new placement would tell that node
@@ -296,7 +273,7 @@ static void report_waiting(struct commit *c)
 }
 
 /* Reports the waiting stages to the members and probes the silent members, once a second. */
-static void watch_stalls(struct commit *c, uint64_t now_ms)
+static void watch_waiting(struct commit *c, uint64_t now_ms)
 {
     bool was_waiting = c->waiting.count > 0;
 
@@ -416,11 +393,8 @@ void commit_leader_tick(struct commit *c, uint64_t now_ms)
         follow(c, now_ms, leader);
         return;
     }
-    watch_stalls(c, now_ms);
-    if (now_ms >= c->agenda.rest_ends_ms) {
-        c->agenda.rest_ends_ms = DEADLINE_NEVER;
-        commit_agenda_add(c, COMMIT_DUE_STAGES);
-    }
+    watch_waiting(c, now_ms);
+    commit_schedule_tick(c, now_ms);
     if (now_ms >= c->forgetting.until_ms) {
         commit_leadership_drop_forget_order(c);
     }
@@ -460,7 +434,7 @@ static uint64_t next_step_ms(const struct commit *c)
     case COMMIT_PHASE_ACCEPTING:
         return c->lead.retransmit_ms;
     case COMMIT_PHASE_IDLE:
-        return commit_proposal_is_due(c) ? c->lead.next_proposal_ms : c->agenda.rest_ends_ms;
+        return commit_proposal_is_due(c) ? c->lead.next_proposal_ms : c->schedule.rest_ends_ms;
     case COMMIT_PHASE_CUTTING:
         return deadline_earlier(c->lead.retransmit_ms, c->lead.deadline_ms);
     }

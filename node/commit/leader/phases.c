@@ -8,8 +8,8 @@
 #include "node/commit/learner/catch_up.h"
 #include "node/commit/learner/learner.h"
 #include "node/commit/policy/blocked.h"
-#include "node/commit/policy/proposal.h"
 #include "node/commit/policy/quorum.h"
+#include "node/commit/policy/schedule.h"
 #include "node/commit/policy/voters.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
@@ -194,10 +194,7 @@ void commit_phases_cancel_cut(struct commit *c, uint64_t now_ms, uint64_t pause_
     }
     c->lead.phase = COMMIT_PHASE_IDLE;
     c->lead.next_proposal_ms = now_ms + pause_ms;
-    for (size_t i = 0; i < c->decided.placements_count; i++) {
-        c->decided.placements[i].demand.is_due |= !c->decided.placements[i].demand.is_resting;
-    }
-    commit_agenda_add(c, c->lead.is_cut_selective ? COMMIT_DUE_STAGES : COMMIT_DUE_CUT);
+    commit_schedule_on_cut_cancelled(c);
 }
 
 static void send_prepare(struct commit *c, uint64_t now_ms)
@@ -227,16 +224,7 @@ void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
     shuffle_names_clear(&c->lead.named_sources);
     shuffle_partitions_clear(&c->lead.written_partitions);
     c->lead.deadline_ms = now_ms + c->options.align_timeout_ms;
-    for (size_t i = 0; i < c->decided.placements_count; i++) {
-        struct commit_stage_demand *demand = &c->decided.placements[i].demand;
-
-        c->decided.placements[i].pace.running_ms = 0;
-        demand->is_due &= demand->is_resting;
-        demand->is_announced &= demand->is_resting;
-    }
-    commit_agenda_remove(c, COMMIT_DUE_CUT);
-    commit_agenda_remove(c, COMMIT_DUE_STAGES);
-    commit_agenda_remove(c, COMMIT_DUE_NAME_COUNTS);
+    commit_schedule_on_cut_begun(c);
     send_prepare(c, now_ms);
 }
 
@@ -331,7 +319,7 @@ void commit_phases_on_written(
     }
     commit_participants_find(lead, from)->is_idle = shows_idle_member(c, from, written);
     lead->stream_checksum += written->stream_checksum;
-    commit_proposal_on_written(c, written);
+    commit_schedule_on_written(c, written);
     collect_names(c, written);
     collect_partitions(c, written);
     if (lead->answers < lead->participants_count) {
@@ -383,7 +371,7 @@ void commit_phases_decide(struct commit *c, uint64_t now_ms)
     c->lead.next_proposal_ms = now_ms;
     if (value.decoded.has_cut) {
         commit_blocked_update(c, now_ms);
-        commit_proposal_on_decided(c, now_ms, &value.decoded);
+        commit_schedule_on_decided(c, now_ms, &value.decoded);
         commit_lost_sinks_expire(c, now_ms);
     }
     announce(c, now_ms, &value.decoded);

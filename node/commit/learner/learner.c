@@ -2,6 +2,7 @@
 
 #include "node/commit/acceptor/disk.h"
 #include "node/commit/acceptor/local_cut.h"
+#include "node/commit/policy/schedule.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
@@ -123,6 +124,9 @@ void commit_learner_apply(struct commit *c, uint64_t now_ms, const struct epoch_
     commit_disk_add_decision(c, now_ms, value);
     commit_learner_confirm_placements(c);
     commit_decided_apply(&c->decided, value, &changes);
+    for (size_t i = 0; i < value->placements_count; i++) {
+        commit_schedule_on_placed(c, value->placements[i].stage);
+    }
     if (action.outcome == SHUFFLE_OUTCOME_COMMITTED) {
         /* A cut with this node's part was decided, which proves that it is not isolated. */
         c->blocked.is_isolated = false;
@@ -224,6 +228,10 @@ void commit_learner_load(struct commit *c, uint64_t now_ms, const struct epoch_s
         commit_changes_close(&changes);
         return;
     }
+    if (changes.has_new_holders) {
+        /* The placements were loaded together with the holders. */
+        commit_schedule_rebuild(c);
+    }
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     handle_missed_releases(c, &changes);
     if (may_have_missed_cuts) {
@@ -247,6 +255,7 @@ void commit_learner_discard(struct commit *c)
 
     commit_history_renew_disk_id(c);
     commit_decided_discard(&c->decided, &changes);
+    commit_schedule_rebuild(c);
     report_names(c, &changes);
     handle_missed_releases(c, &changes);
     install_partitions(c);

@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/deadline.h"
+#include "node/commit/policy/schedule.h"
 #include "node/commit/state/links.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/node_wait.h"
@@ -22,8 +23,6 @@ enum {
     /* The delay before a member that was silent is considered as a voter again. If it is merely
      * slow, each attempt costs an election of one second. */
     REVIEW_MS = 10000,
-    /* How long the other stages normally wait for the sinks of one stage. */
-    SINK_TIMEOUT_MS = 500,
     /* The maximum time that keepalives add to a cut. It covers a slow sink and a slow disk, for
      * each of which the member has a limit of its own. */
     PROLONG_MAX_MS = 120000,
@@ -212,7 +211,7 @@ static void note_late(struct commit *c, struct bytes stage)
     }
     if (slow == NULL && c->blocked.slow_count < COMMIT_SLOW_MAX) {
         slow = &c->blocked.slow[c->blocked.slow_count++];
-        *slow = (struct commit_slow){.sink_timeout_ms = SINK_TIMEOUT_MS};
+        *slow = (struct commit_slow){.sink_timeout_ms = COMMIT_SINK_TIMEOUT_MS};
         memcpy(slow->stage, stage.data, stage.size);
     }
     if (slow != NULL) {
@@ -223,16 +222,14 @@ static void note_late(struct commit *c, struct bytes stage)
 /* Returns whether the stage is blocked, or rests during the latest cut. */
 static bool is_skipped(const struct commit *c, const char *stage)
 {
-    const struct commit_placement *placement = commit_find_placement(c, bytes_text(stage));
-
     return stage_reasons_find(&c->blocked.skipped_stages, bytes_text(stage)) != NULL ||
-           (placement != NULL && placement->demand.is_resting);
+           commit_schedule_is_resting(c, bytes_text(stage));
 }
 
 void commit_blocked_on_cut_written(struct commit *c, uint64_t now_ms)
 {
-    for (size_t i = 0;
-            now_ms < c->lead.phase_started_ms + SINK_TIMEOUT_MS && i < c->blocked.slow_count;) {
+    for (size_t i = 0; now_ms < c->lead.phase_started_ms + COMMIT_SINK_TIMEOUT_MS &&
+                       i < c->blocked.slow_count;) {
         /* A stage that has become ready since the cut began has not shown that it is quick. */
         if (commit_skips_stage(&c->lead.value.decoded, bytes_text(c->blocked.slow[i].stage))) {
             i++;
@@ -245,7 +242,7 @@ void commit_blocked_on_cut_written(struct commit *c, uint64_t now_ms)
 uint64_t commit_blocked_sink_timeout_ms(const struct commit *c)
 {
     uint64_t max_ms = sink_timeout_max_ms(c);
-    uint64_t sink_timeout_ms = SINK_TIMEOUT_MS;
+    uint64_t sink_timeout_ms = COMMIT_SINK_TIMEOUT_MS;
 
     for (size_t i = 0; i < c->blocked.slow_count; i++) {
         if (!is_skipped(c, c->blocked.slow[i].stage) &&
@@ -380,7 +377,7 @@ void commit_blocked_update(struct commit *c, uint64_t now_ms)
     for (size_t i = 0; i < c->blocked.skipped_stages.count; i++) {
         if (stage_reasons_find(&found, c->blocked.skipped_stages.items[i].stage) == NULL) {
             /* The stage is no longer skipped, and may have records to commit. */
-            commit_mark_stage_due(c, c->blocked.skipped_stages.items[i].stage);
+            commit_schedule_mark_due(c, c->blocked.skipped_stages.items[i].stage);
             commit_agenda_add(c, COMMIT_DUE_CUT);
             commit_agenda_add(c, COMMIT_DUE_PLAN);
         }

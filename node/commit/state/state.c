@@ -14,28 +14,12 @@ const struct commit_placement *commit_find_placement(const struct commit *c, str
     return i < c->decided.placements_count ? &c->decided.placements[i] : NULL;
 }
 
-struct commit_placement *commit_find_mutable_placement(struct commit *c, struct bytes stage)
-{
-    size_t i = commit_decided_placement_index(&c->decided, stage);
-
-    return i < c->decided.placements_count ? &c->decided.placements[i] : NULL;
-}
-
 bool commit_is_placed(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink)
 {
     const struct commit_placement *placement = commit_find_placement(c, stage);
 
     return placement != NULL && shuffle_wire_has_sink(&placement->sinks, sink);
-}
-
-void commit_mark_stage_due(struct commit *c, struct bytes stage)
-{
-    struct commit_placement *placement = commit_find_mutable_placement(c, stage);
-
-    if (placement != NULL) {
-        placement->demand.is_due = true;
-    }
 }
 
 const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage)

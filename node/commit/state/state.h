@@ -248,6 +248,48 @@ struct commit_agenda {
     unsigned due;
     /* The highest epoch whose outcome a member has asked for. It needs no cut. */
     uint64_t wanted_epoch;
+};
+
+/* What the leader knows about a stage's need for cuts. */
+struct commit_stage_demand {
+    /* The next cut must include the stage. */
+    bool is_due;
+    /* The stage has the default interval and uncommitted records. It becomes due together with any
+     * other such stage. */
+    bool is_announced;
+    /* The stage has a longer interval than the default, so it is cut only when it is due. */
+    bool has_long_interval;
+    /* The latest proposed cut leaves the stage out, because it was not due or had to rest. */
+    bool is_resting;
+};
+
+/* What the leader knows about the speed of a stage. */
+struct commit_stage_pace {
+    /* The time that its slowest sink has needed in the running cut, and in the last three of its
+     * `cuts` committed ones. */
+    uint64_t running_ms;
+    uint64_t recent_ms[3];
+    uint64_t cuts;
+    /* When its latest committed cut began and was decided, and when a member last asked for one. */
+    uint64_t cut_ms;
+    uint64_t decided_ms;
+    uint64_t requested_ms;
+    uint64_t rest_until_ms;
+    /* The next cut leaves the stage out even if it is due. */
+    bool must_rest;
+};
+
+struct commit_schedule_entry {
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    struct commit_stage_demand demand;
+    struct commit_stage_pace pace;
+};
+
+/* When each placed stage is cut (schedule.c). The schedule is neither stored nor replicated. */
+struct commit_schedule {
+    /* The entries are in the order of the placements. */
+    struct commit_schedule_entry items[COMMIT_STAGES_MAX];
+    size_t count;
     /* When the rest of a due stage ends, or DEADLINE_NEVER. */
     uint64_t rest_ends_ms;
 };
@@ -505,6 +547,7 @@ struct commit {
 
     struct commit_lead lead;
     struct commit_agenda agenda;
+    struct commit_schedule schedule;
     struct commit_blocked blocked;
     struct commit_forget_order forgetting;
     struct commit_postponed postponed;
@@ -592,14 +635,10 @@ static inline bool commit_agenda_has(const struct commit *c, enum commit_due rea
 
 /* Returns the current placement of the stage, or NULL. */
 const struct commit_placement *commit_find_placement(const struct commit *c, struct bytes stage);
-struct commit_placement *commit_find_mutable_placement(struct commit *c, struct bytes stage);
 
 /* Returns whether the stage's current placement contains the sink. */
 bool commit_is_placed(
         const struct commit *c, struct bytes stage, const struct shuffle_sink_id *sink);
-
-/* Makes the next cut include the stage, even if its commit interval has not passed. */
-void commit_mark_stage_due(struct commit *c, struct bytes stage);
 
 /* Returns the entries of all partitions of the stage, in order, or NULL if it is not partitioned.
  * They are valid until the next call of the core. */

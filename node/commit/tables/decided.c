@@ -58,7 +58,6 @@ void commit_decided_set_placements(
         placement = at < d->placements_count ? &d->placements[at]
                                              : add_placement(d, placements[i].stage);
         free_placement(placement);
-        placement->pace.rest_until_ms = 0;
         placement->sinks = (struct shuffle_wire_sinks){.epoch = placements[i].sinks.epoch,
                 .packed = bytes_of(copy, packed.size),
                 .owners = bytes_of(copy + packed.size, owners.size)};

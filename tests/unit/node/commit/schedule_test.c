@@ -1,0 +1,91 @@
+/* The schedule of a slow stage and a quick one, without a cluster. */
+#include "node/commit/policy/schedule.h"
+
+#include <stdlib.h>
+
+#include "base/xmalloc.h"
+#include "node/commit/commit.h"
+#include "tests/cmocka.h"
+
+#define FIXTURE_TEST(name) TEST_WITH(name, set_up, tear_down)
+
+static int set_up(void **state)
+{
+    static const struct shuffle_members none;
+    struct commit *c = xmalloc(sizeof(*c));
+    const struct commit_options options = {.id = 1, .align_timeout_ms = 10000, .voters_max = 1};
+
+    *state = c;
+    assert_int_equal(commit_init(c, &options, &none, NULL), 0);
+    c->supports_intervals = true;
+    commit_schedule_on_placed(c, bytes_text("slow"));
+    commit_schedule_on_placed(c, bytes_text("quick"));
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    commit_close(*state);
+    free(*state);
+    return 0;
+}
+
+/* Requests the stage, begins a cut, and returns whether that cut includes the stage. */
+static bool try_cut(struct commit *c, uint64_t now_ms, const char *stage)
+{
+    const struct epoch_want_cut want = {.stage = bytes_text(stage), .interval_ms = 10};
+
+    commit_schedule_on_request(c, now_ms, &want, false);
+    commit_schedule_update_rests(c, now_ms);
+    commit_schedule_choose_resting_stages(c, &(struct commit_plan){.count = 0});
+    commit_schedule_on_cut_begun(c);
+    return !commit_schedule_is_resting(c, want.stage);
+}
+
+/* Commits the slow stage in cuts of 100 ms, of which the last one ends at 1000 ms. */
+static void commit_slowly(struct commit *c, uint64_t cuts)
+{
+    const struct shuffle_sink_time time = {bytes_text("slow"), 100};
+    const struct epoch_written written = {.sink_times = &time, .sink_times_count = 1};
+
+    for (uint64_t now_ms = 1000 - cuts * time.ms; now_ms < 1000; now_ms += time.ms) {
+        assert_true(try_cut(c, now_ms, "slow"));
+        commit_schedule_on_written(c, &written);
+        commit_schedule_on_decided(c, now_ms + time.ms, &(struct epoch_value){.has_cut = true});
+    }
+}
+
+FIXTURE_TEST(requested_stage_is_cut_alone_and_is_due_again_after_a_cancelled_cut)
+{
+    assert_true(try_cut(*state, 1000, "quick"));
+    assert_true(commit_schedule_is_resting(*state, bytes_text("slow")));
+    assert_false(commit_schedule_has_due_stage(*state));
+    commit_schedule_on_cut_cancelled(*state);
+    assert_true(commit_schedule_has_due_stage(*state));
+}
+
+FIXTURE_TEST(slow_stage_rests_four_times_its_duration_beside_a_quick_one)
+{
+    commit_slowly(*state, 5);
+    assert_true(try_cut(*state, 1000, "quick"));
+    assert_false(try_cut(*state, 1399, "slow"));
+    assert_false(commit_agenda_has(*state, COMMIT_DUE_STAGES));
+    commit_schedule_tick(*state, 1400);
+    assert_true(commit_agenda_has(*state, COMMIT_DUE_STAGES));
+    assert_true(try_cut(*state, 1400, "slow"));
+}
+
+FIXTURE_TEST(one_delayed_cut_earns_no_rest)
+{
+    commit_slowly(*state, 1);
+    assert_true(try_cut(*state, 1000, "quick"));
+    assert_true(try_cut(*state, 1001, "slow"));
+}
+
+FIXTURE_TEST(new_placement_ends_a_rest)
+{
+    commit_slowly(*state, 5);
+    assert_true(try_cut(*state, 1000, "quick"));
+    commit_schedule_on_placed(*state, bytes_text("slow"));
+    assert_true(try_cut(*state, 1001, "slow"));
+}
