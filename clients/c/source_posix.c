@@ -1045,7 +1045,6 @@ static struct weft_source *open_source(const char *path, int fd, const char *sta
                         .format = (uint8_t)format,
                         .want = sinks,
                         .name = bytes_text(name == NULL ? "" : name)});
-        client_flush(&s->stream.client);
     } else if (fd >= 0) {
         client_close(&(struct client){.fd = fd});
     }

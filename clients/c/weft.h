@@ -79,7 +79,8 @@ struct weft_poll {
 
 struct weft_source;
 
-/* Attaches a source to a stage. Its records wait until the stage has `sinks` sinks.
+/* Opens a source, which attaches to its stage when it is first used. Its records wait until the
+ * stage has `sinks` sinks.
  * Does not wait. */
 struct weft_source *weft_source_open(const char *path, const char *stage, uint32_t sinks);
 

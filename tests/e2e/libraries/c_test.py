@@ -85,15 +85,12 @@ class CLibrary(SharedClusterTest):
             int main(int argc, char **argv)
             {
                 struct weft_sink *sink = weft_sink_open(argv[argc - 1], "idle-in", 1);
-                struct weft_source *source = weft_source_open(argv[argc - 1], "idle-out", 1);
 
                 getchar();
-                weft_source_close(source);
                 weft_sink_close(sink);
             }""")
         idle = self.start_process([program, self.nodes[0].socket], stdin=subprocess.PIPE)
-        for stage in ("idle-in", "idle-out"):
-            wait_until(f"{stage} is attached", lambda s=stage: s in str(self.nodes[0].info()))
+        wait_until("the sink is attached", lambda: "idle-in" in str(self.nodes[0].info()))
         idle.communicate(timeout=30)
 
     def test_one_thread_reads_several_sinks(self):
