@@ -515,6 +515,8 @@ int shuffle_tcp_listen(
         return error_set(err, ERR_IO, "cannot accept connections: %s", uv_strerror(code));
     }
     self->is_listening = true;
+    self->source = *bound;
+    self->source.port = 0;
     return 0;
 }
 
@@ -542,6 +544,32 @@ static void on_connected(uv_connect_t *request, int status)
     self->on_turn(self->owner);
 }
 
+/* Makes a connection leave from the listening address, which is the address that firewalls know. If
+ * that address cannot reach the peer, or the machine has lost it, the system selects another. */
+static void bind_source(struct shuffle_tcp_conn *conn, const struct addr *to)
+{
+    const struct addr *from = &conn->self->source;
+    struct sockaddr_storage address;
+    const int on = 1;
+    socklen_t size;
+    int fd;
+
+    if (from->family != to->family || addr_is_wildcard(from) ||
+            (addr_is_loopback(from) && !addr_is_loopback(to))) {
+        return;
+    }
+    size = addr_posix_to_sockaddr(from, &address);
+    fd = socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return;
+    }
+    /* Without this option, connections to different peers could not share a local port. */
+    (void)setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
+    if (bind(fd, (struct sockaddr *)&address, size) != 0 || uv_tcp_open(&conn->tcp, fd) != 0) {
+        (void)close(fd);
+    }
+}
+
 static void connect_to(struct shuffle_tcp *self, uint32_t link, const struct addr *to)
 {
     struct shuffle_tcp_conn *conn = new_conn(self);
@@ -549,6 +577,7 @@ static void connect_to(struct shuffle_tcp *self, uint32_t link, const struct add
     int status;
 
     bind_to_link(conn, link);
+    bind_source(conn, to);
     (void)addr_posix_to_sockaddr(to, &address);
     conn->connecting.data = conn;
     status = uv_tcp_connect(

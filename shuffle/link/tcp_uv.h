@@ -45,6 +45,7 @@ struct shuffle_tcp {
     struct shuffle_pool *pool;
     struct shuffle_accept accept;
     bool is_listening;
+    struct addr source; /* The listening address with port 0, from which connections leave. */
     uv_prepare_t before_poll;
     uv_check_t after_poll;
     uv_idle_t more; /* active while there is work for another turn */
