@@ -241,7 +241,7 @@ static const char *any_host(const struct addr *other)
 }
 
 /* A node on a loopback address cannot reach seeds on other hosts. A seed that is given by host name
- * is not checked, because the name could resolve to any host. */
+ * is checked by the running node, once the name has been resolved. */
 static void check_seeds(const struct conf *conf, struct conf_report *report)
 {
     const struct addr *bind = &conf->gossip.bind;

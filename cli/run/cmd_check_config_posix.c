@@ -18,6 +18,7 @@
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
 #include "node/api/socket_path_posix.h"
+#include "node/daemon/process_uv.h"
 
 /* Where systemd finds the credentials of the installed service. */
 #define CHECK_CREDENTIALS "/etc/credstore"
@@ -174,6 +175,34 @@ static void check_machine(struct settings *s)
     check_secrets(s, false);
 }
 
+/* Host names are not resolved here, so a name may be any node. */
+static bool has_other_seeds(const struct conf *conf)
+{
+    for (size_t i = 0; i < conf->cluster.seed.count; i++) {
+        struct addr seed;
+
+        if (!addr_parse_host(bytes_text(conf->cluster.seed.items[i].host), &seed)) {
+            return true;
+        }
+        seed.port = conf->cluster.seed.items[i].port;
+        if (advertise_has_other_seeds(&conf->gossip.bind, &conf->gossip.advertise, &seed, 1)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void warn_of_missing_expect(const struct conf *conf)
+{
+    char commits[CONF_DIR_BYTES + sizeof(STORE_COMMITS)];
+
+    (void)snprintf(commits, sizeof(commits), "%s/" STORE_COMMITS, conf->node.data_dir);
+    if (conf->checkpoint.expect == 0 && conf->node.data_dir[0] != '\0' && has_other_seeds(conf) &&
+            access(commits, F_OK) != 0 && errno == ENOENT) {
+        cmd_notice("warning: " PROCESS_EXPECT_WARNING);
+    }
+}
+
 /* --- the command --- */
 
 static void print_string(struct bytes text)
@@ -219,6 +248,7 @@ int cmd_check_config(const struct cli *cli)
     conf_env_warn(environ, stderr);
     conf_check(&s->conf, &s->report);
     check_machine(s);
+    warn_of_missing_expect(&s->conf);
     is_valid = s->report.mistakes == 0;
     if (cli_is_json(cli)) {
         print_check_json(s);

@@ -2,6 +2,10 @@
  * advertise_posix.h selects the candidates. */
 #include "node/daemon/process_uv.h"
 
+#include "conf/table.h"
+#include "conf/value.h"
+#include "node/monitor/health/health.h"
+
 enum {
     ADDRESS_CHECK_MS = 1000,
     /* A lost address is kept this long before a worse address replaces it. */
@@ -43,6 +47,27 @@ struct addr process_shuffle_address(const struct process *p, const struct addr *
     return addr;
 }
 
+/* Returns true if other machines can reach this machine only over IPv6. */
+static bool has_only_ipv6(void)
+{
+    return advertise_auto(&(struct addr){.family = ADDR_IPV4}, NULL, 0).rank >=
+                   ADVERTISE_LINK_LOCAL &&
+           advertise_auto(&(struct addr){.family = ADDR_IPV6}, NULL, 0).rank < ADVERTISE_LINK_LOCAL;
+}
+
+/* Returns true, after a warning, if a socket on 0.0.0.0 is useless on this machine. */
+static bool warn_of_ipv4_bind(struct process *p, const char *setting, const struct addr *bound)
+{
+    if (bound->family != ADDR_IPV4 || !addr_is_wildcard(bound) || !has_only_ipv6()) {
+        return false;
+    }
+    log_line(&p->log, LOG_WARN,
+            "%s is 0.0.0.0:%u, which accepts only IPv4, but other machines can reach this machine "
+            "only over IPv6; bind to [::]:%u",
+            setting, bound->port, bound->port);
+    return true;
+}
+
 void process_log_address(struct process *p)
 {
     const struct advertise_choice *choice = &p->advertised;
@@ -51,6 +76,10 @@ void process_log_address(struct process *p)
     char shuffle[ADDR_TEXT_BYTES];
     char pending[ADDR_TEXT_BYTES];
 
+    (void)warn_of_ipv4_bind(p, "shuffle.bind", &p->shuffle_bound);
+    if (warn_of_ipv4_bind(p, "gossip.bind", gossip_udp_uv_bound(&p->gossip_udp_uv))) {
+        return;
+    }
     (void)addr_format(&p->node.options.gossip_addr, gossip);
     (void)addr_format(&p->node.shuffle_addr, shuffle);
     if (choice->rank < ADVERTISE_LINK_LOCAL) {
@@ -162,5 +191,61 @@ void process_watch_address(struct process *p)
     if (p->conf->gossip.advertise.family == ADDR_NONE &&
             addr_is_wildcard(gossip_udp_uv_bound(&p->gossip_udp_uv))) {
         uv_timer_start(&p->retry, on_check_address, ADDRESS_CHECK_MS, ADDRESS_CHECK_MS);
+    }
+}
+
+/* --- seeds --- */
+
+/* A socket on [::] serves both address families, and one on loopback only this machine. */
+static bool can_reach(const struct addr *bound, const struct addr *seed)
+{
+    if (bound->family != seed->family) {
+        return bound->family == ADDR_IPV6 && addr_is_wildcard(bound);
+    }
+    return !addr_is_loopback(bound) || advertise_is_local_address(seed);
+}
+
+void process_check_seeds(struct process *p)
+{
+    const struct addr *bound = gossip_udp_uv_bound(&p->gossip_udp_uv);
+    char own[ADDR_TEXT_BYTES];
+    char seed[ADDR_TEXT_BYTES];
+
+    for (size_t i = 0; i < p->seeds.name_count; i++) {
+        const struct seeds_uv_name *name = &p->seeds.names[i];
+        bool is_unreachable = name->addr_count > 0;
+
+        for (size_t k = 0; k < name->addr_count; k++) {
+            is_unreachable = is_unreachable && !can_reach(bound, &name->addrs[k]);
+        }
+        if (is_unreachable && !p->is_seed_unreachable[i]) {
+            log_line(&p->log, LOG_WARN,
+                    "gossip.bind: \"%s\" is %s address, from which the seed \"%s\" at %s cannot be "
+                    "reached; bind to %s:%u",
+                    addr_format(bound, own),
+                    addr_is_loopback(bound)      ? "a loopback"
+                    : bound->family == ADDR_IPV4 ? "an IPv4"
+                                                 : "an IPv6",
+                    name->seed->host, addr_format(name->addrs, seed),
+                    name->addrs[0].family == ADDR_IPV4 ? "0.0.0.0" : "[::]", bound->port);
+        }
+        p->is_seed_unreachable[i] = is_unreachable;
+    }
+}
+
+void process_log_silent_seeds(struct process *p)
+{
+    for (size_t i = 0; node_seeds_never_answered(&p->node) && i < p->seeds.name_count; i++) {
+        const struct seeds_uv_name *name = &p->seeds.names[i];
+        char seed[CONF_VALUE_BYTES];
+        char addr[ADDR_TEXT_BYTES];
+
+        if (advertise_has_other_seeds(gossip_udp_uv_bound(&p->gossip_udp_uv), &p->advertised.host,
+                    name->addrs, name->addr_count)) {
+            (void)conf_value_format(p->conf, conf_find("cluster", "seed"), i, seed);
+            log_line(&p->log, LOG_WARN, "seed \"%s\" has not answered; %s %s", seed,
+                    name->addr_count == 0 ? "its name" : "tried UDP to",
+                    name->addr_count == 0 ? "does not resolve" : addr_format(name->addrs, addr));
+        }
     }
 }

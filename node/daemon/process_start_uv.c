@@ -146,6 +146,7 @@ static void pass_seeds_to_node(struct process *p)
 
     count = advertise_remove_own_seeds(gossip_udp_uv_bound(&p->gossip_udp_uv), seeds, count);
     node_seeds(&p->node, seeds, count);
+    process_check_seeds(p);
 }
 
 /* --- node and sockets --- */
@@ -314,6 +315,10 @@ static void log_start(struct process *p)
             addr_format(&p->shuffle_bound, shuffle), p->socket);
     log_memory(p);
     log_keys(p);
+    if (conf->checkpoint.expect == 0 && p->store.dir_fd >= 0 && has_other_seeds(p) &&
+            commit_log_head(&p->node.commit.decided.log) == 0) {
+        log_line(&p->log, LOG_WARN, PROCESS_EXPECT_WARNING);
+    }
 }
 
 /* A node without a configuration works but joins no cluster, so the log explains how to join

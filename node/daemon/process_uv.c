@@ -108,6 +108,7 @@ static void perform_action(struct process *p, const struct node_action *action)
         store_cluster_keys(p);
         break;
     case NODE_READY:
+        process_log_silent_seeds(p);
         log_line(&p->log, LOG_INFO, "active in cluster %s", p->conf->cluster.name);
         break;
     case NODE_DRAINING_BEGAN:

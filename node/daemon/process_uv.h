@@ -75,6 +75,7 @@ struct process {
     uint64_t suspended_us; /* The total time for which the machine has been suspended. */
 
     struct seeds_uv seeds;
+    bool is_seed_unreachable[CONF_SEEDS_MAX]; /* The latest results of process_check_seeds. */
     struct gossip_udp_uv gossip_udp_uv;
     struct shuffle_tcp shuffle_tcp;
     struct addr shuffle_bound;
@@ -83,6 +84,12 @@ struct process {
     struct store_writer store_writer;
     struct node node;
 };
+
+/* The warning for a node that has other seeds, but neither commits nor checkpoint.expect. */
+#define PROCESS_EXPECT_WARNING                                                                     \
+    "checkpoint.expect is not set and this node has never committed, so nodes that start "         \
+    "without reaching each other could commit the same records twice; set it to the number of "    \
+    "nodes in the cluster"
 
 /* Runs the node in the foreground until it has left. Returns the exit code. If that is not 0, `err`
  * may hold a message that has not been logged yet. */
@@ -131,3 +138,9 @@ void process_log_address(struct process *p);
 
 /* Begins the periodic checks, if the node selects its advertised address itself. */
 void process_watch_address(struct process *p);
+
+/* Warns once about each resolved seed that cannot be reached from gossip.bind. */
+void process_check_seeds(struct process *p);
+
+/* Logs the seeds that the node has tried, if none of them has answered. */
+void process_log_silent_seeds(struct process *p);
