@@ -56,6 +56,15 @@ static bool is_client(enum cli_verb_id verb)
            verb != CLI_CHECK_CONFIG && verb != CLI_VERSION;
 }
 
+/* Runs the command, once the names of nodes in its flags have been resolved. */
+static int run_command(struct cli *cli)
+{
+    struct cli_value *node = &cli->flag[cli->flag[CLI_TO].given ? CLI_TO : CLI_NODE];
+    int code = cmd_find_node(cli, node->text, &node->number);
+
+    return code == CLI_EXIT_DONE ? commands[cli->verb](cli) : code;
+}
+
 int main(int argc, char **argv)
 {
     struct error err;
@@ -85,5 +94,5 @@ int main(int argc, char **argv)
         settings_warn_of_overridden_socket(&cli);
         settings_await_node(&cli);
     }
-    return cmd_end(commands[cli.verb](&cli));
+    return cmd_end(run_command(&cli));
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "cli/common/cmd.h"
+#include "cli/common/show.h"
 
 struct progress;
 struct request;
@@ -25,3 +26,11 @@ int cmd_ask(const struct cli *cli, const struct request *request, const char *fi
  * request. Returns false once the deadline has passed. */
 bool cmd_wait(
         struct progress *progress, uint64_t began_ms, uint64_t deadline_ms, const char *sentence);
+
+/* Sets `id` from `text`, which is an id or the name of exactly one member. Does nothing if `text` is
+ * NULL. Returns 0, or the exit code after a message. */
+int cmd_find_node(const struct cli *cli, const char *text, uint64_t *id);
+
+/* Prints an answer with the names of nodes in its tables. The names are requested through `client`,
+ * which invalidates that client's previous answer. */
+void cmd_show_with_names(show_view *view, struct bytes json, struct client *client);

@@ -2,6 +2,7 @@
 #include "cli/admin/admin.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -88,12 +89,7 @@ static struct request request_of(const struct cli *cli)
     } else if (cli->verb == CLI_OWNER) {
         r.stage = bytes_text(cli->arguments[0]);
         r.hash = hash_xxh3(bytes_text(cli->arguments[1]));
-    } else if (cli->verb == CLI_FORGET_NODE) {
-        for (size_t i = 0; i < cli->arguments_count; i++) {
-            /* cli_parse has checked the ids. */
-            (void)request_add_node(&r, bytes_text(cli->arguments[i]), NULL);
-        }
-    } else if (cli->arguments_count > 0) {
+    } else if (cli->verb != CLI_FORGET_NODE && cli->arguments_count > 0) {
         *(is_prefix ? &r.prefix : &r.key) = bytes_text(cli->arguments[0]);
     }
     return r;
@@ -191,6 +187,13 @@ static int wait_for_end(struct client *client, uint64_t deadline_ms)
     return rc == CLIENT_TIMED_OUT ? rc : 0;
 }
 
+/* Scripts split the lines of `kv ls` at spaces, so that table has names only on a terminal. */
+static bool shows_names(const struct cli *cli)
+{
+    return !cli_is_json(cli) && (kind_of(cli)->command == REQUEST_INFO ||
+                                        (cli->verb == CLI_KV_LS && isatty(STDOUT_FILENO) != 0));
+}
+
 static int request(const struct cli *cli, const struct request *request)
 {
     uint64_t deadline_ms = deadline_of(cli);
@@ -199,7 +202,11 @@ static int request(const struct cli *cli, const struct request *request)
     int code = cmd_ask(cli, request, kind_of(cli)->field, deadline_ms, &client, &answer);
 
     if (code == CLI_EXIT_DONE) {
-        code = print_answer(cli, &answer);
+        if (shows_names(cli)) {
+            cmd_show_with_names(kind_of(cli)->view, answer.json, &client);
+        } else {
+            code = print_answer(cli, &answer);
+        }
         if (cli->verb == CLI_LEAVE && code == CLI_EXIT_DONE &&
                 wait_for_end(&client, deadline_ms) != 0) {
             code = cmd_timed_out(cli);
@@ -213,6 +220,20 @@ int cmd_request(const struct cli *cli)
 {
     struct request r = request_of(cli);
 
+    for (size_t i = 0; cli->verb == CLI_FORGET_NODE && i < cli->arguments_count; i++) {
+        char digits[sizeof("18446744073709551615")];
+        struct error err;
+        uint64_t id = 0;
+        int code = cmd_find_node(cli, cli->arguments[i], &id);
+
+        if (code != CLI_EXIT_DONE) {
+            return code;
+        }
+        (void)snprintf(digits, sizeof(digits), "%" PRIu64, id);
+        if (request_add_node(&r, bytes_text(digits), &err) != 0) {
+            return cmd_fail(CLI_EXIT_USAGE, "%s", err.text);
+        }
+    }
     return request(cli, &r);
 }
 

@@ -13,17 +13,17 @@ enum {
     SAMPLE_MS = 1200,
 };
 
-static void print(const struct cli *cli, struct bytes earlier, struct bytes later)
+static void print(
+        const struct cli *cli, struct bytes earlier, struct bytes later, struct client *client)
 {
-    struct columns_style style = cmd_style(stdout);
     char *json = stages_add_rates(earlier, later);
 
     if (cli_is_json(cli)) {
         columns_put_json(bytes_text(json), stdout);
         (void)putchar('\n');
     } else {
-        show_answer(cli->arguments_count > 0 ? stages_show_one : stages_show_all, bytes_text(json),
-                &style, stdout);
+        cmd_show_with_names(cli->arguments_count > 0 ? stages_show_one : stages_show_all,
+                bytes_text(json), client);
     }
     free(json);
 }
@@ -44,7 +44,7 @@ int cmd_stages(const struct cli *cli)
     (void)poll(NULL, 0, now_ms < next_ms ? (int)(next_ms - now_ms) : 0);
     code = cmd_ask(cli, &request, "node", cmd_deadline_ms(cli), &clients[1], &answers[1]);
     if (code == CLI_EXIT_DONE) {
-        print(cli, answers[0].json, answers[1].json);
+        print(cli, answers[0].json, answers[1].json, &clients[1]);
         client_close(&clients[1]);
     }
     client_close(&clients[0]);

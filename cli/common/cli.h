@@ -134,7 +134,7 @@ enum cli_kind {
     CLI_NOTHING, /* the flag has no value */
     CLI_TEXT,
     CLI_NUMBER, /* decimal, between the bounds */
-    CLI_FIELD, /* a field number; for a name or a list, the parsed number is 0 */
+    CLI_FIELD, /* the number of a field or a node; for a name or a list, the number is 0 */
     CLI_DURATION, /* `250ms`, `5s`; the number is in ms */
     CLI_SIZE, /* `64MiB`, `2G`; the number is in bytes */
     CLI_BYTE, /* a single-byte character, or `\t` */

@@ -40,7 +40,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_WAIT] = {0, "wait", "N", CLI_NUMBER, 1, MEMBERS_MAX, "wait until N members are live and active"},
     [CLI_WAIT_VOTERS] = {0, "wait-voters", "N", CLI_NUMBER, 1, VOTERS_MAX,
         "wait until N voters are live and have their data"},
-    [CLI_NODE] = {0, "node", "ID", CLI_NUMBER, 1, UINT64_MAX, "show the data of the node with this id"},
+    [CLI_NODE] = {0, "node", "ID", CLI_FIELD, 1, UINT64_MAX, "show the data of the node with this id or name"},
     [CLI_TTL] = {0, "ttl", NULL, CLI_NOTHING, 0, 0,
         "let the entry expire after the time in the setting gossip.tombstone_grace"},
     [CLI_KEEP] = {0, "keep", NULL, CLI_NOTHING, 0, 0,
@@ -73,7 +73,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "split the input into lines even if it is not text"},
     [CLI_RAW] = {0, "raw", NULL, CLI_NOTHING, 0, 0,
         "exchange binary records with LaminarDB; only for the stage laminar"},
-    [CLI_TO] = {0, "to", "ID", CLI_NUMBER, 1, UINT64_MAX, "with --raw, the id of the LaminarDB node to send to"},
+    [CLI_TO] = {0, "to", "ID", CLI_FIELD, 1, UINT64_MAX, "with --raw, the id or name of the LaminarDB node"},
     [CLI_MARKS] = {0, "marks", NULL, CLI_NOTHING, 0, 0,
         "report each checkpoint on standard error, with the number of records printed before it"},
     [CLI_COMMIT_TO] = {0, "commit-to", "DIR", CLI_TEXT, 0, 0,
@@ -320,7 +320,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_FORGET_NODE] = {"forget node", "ID...", 1, MANY, 30000, BIT(CLI_FORCE),
         "give up nodes that are lost for good",
         "Exactly-once commits need a majority of the voters, which weft info lists. This "
-        "command removes absent nodes from that list. You rarely need it, because the cluster "
+        "command removes absent nodes, given by id or name, from that list. "
+        "You rarely need it, because the cluster "
         "replaces a lost voter by itself if it has a majority and three running nodes. If fewer "
         "than three remain, the leader becomes the only voter.\n\n"
         "If the majority is lost, list every absent voter and add --force. The running nodes "

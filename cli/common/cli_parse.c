@@ -541,7 +541,10 @@ static int check_node_ids(const struct cli *cli, struct error *err)
     size_t count = cli->verb == CLI_FORGET_NODE ? cli->arguments_count : 0;
 
     for (size_t i = 0; i < count; i++) {
-        if (request_add_node(&r, bytes_text(cli->arguments[i]), err) != 0) {
+        const char *text = cli->arguments[i];
+        bool is_name = text[strspn(text, "0123456789")] != '\0';
+
+        if (!is_name && request_add_node(&r, bytes_text(text), err) != 0) {
             return ERR_INVALID;
         }
     }

@@ -228,7 +228,7 @@ class MixedUpOperator(ClusterTest):
             (["members", "--quiet=yes"], '--quiet does not accept a value, but was given "yes"'),
             (["members", "--", "--wait"], 'unexpected argument "--wait"'),
             (["kv", "ls", "--dead"], "used together with --all"),
-            (["kv", "get", "a", "--node", "b"], '--node must be a number from 1 to'),
+            (["kv", "get", "a", "--node", "0"], '--node must be a number from 1 to'),
         ):
             with self.subTest(args):
                 self.refused(USAGE, [sentence], *args)

@@ -1,0 +1,89 @@
+/* Translates between the ids and the names of nodes. It needs only the list of members, so it works
+ * with nodes of every release. */
+#include "cli/admin/admin.h"
+
+#include "base/text/build_json.h"
+#include "base/text/read_json.h"
+#include "node/api/client_posix.h"
+
+enum {
+    NAMES_MS = 1000, /* A table is printed without names if the node takes longer to list them. */
+};
+
+static const struct request list_members = {.command = REQUEST_MEMBERS};
+
+int cmd_find_node(const struct cli *cli, const char *text, uint64_t *id)
+{
+    struct client client;
+    struct client_answer answer;
+    struct json_object *members;
+    size_t count = 0;
+    int code;
+
+    if (text == NULL || bytes_to_u64(bytes_text(text), id)) {
+        return CLI_EXIT_DONE;
+    }
+    code = cmd_ask(cli, &list_members, "gossip_id", cmd_deadline_ms(cli), &client, &answer);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    members = json_parse(answer.json);
+    for (size_t i = 0; i < json_count(members); i++) {
+        if (bytes_equal_text(json_text(json_item(members, i), "name"), text) &&
+                bytes_to_u64(json_text(json_item(members, i), "id"), id)) {
+            count++;
+        }
+    }
+    json_close(members);
+    client_close(&client);
+    if (count == 1) {
+        return CLI_EXIT_DONE;
+    }
+    return cmd_fail(CLI_EXIT_USAGE, "\"%s\" is %s weft members", text,
+            count == 0 ? "not a node id or the name of a known member; see"
+                       : "the name of several nodes; use an id from");
+}
+
+/* Replaces the id in this field of each row with a text such as "2 (beta)". */
+static void name_column(struct json_object *rows, const char *field, struct json_object *members)
+{
+    for (size_t i = 0; i < json_count(rows); i++) {
+        struct bytes id = json_text(json_item(rows, i), field);
+        struct bytes name = bytes_text("");
+        char text[ANSWER_TEXT_BYTES];
+
+        for (size_t k = 0; id.size > 0 && name.size == 0 && k < json_count(members); k++) {
+            if (bytes_equal(json_text(json_item(members, k), "id"), id)) {
+                name = json_text(json_item(members, k), "name");
+            }
+        }
+        if (name.size > 0) {
+            (void)snprintf(text, sizeof(text), "%.*s (%.*s)", (int)id.size, (const char *)id.data,
+                    (int)name.size, (const char *)name.data);
+            json_add_text(json_item(rows, i), field, text);
+        }
+    }
+}
+
+void cmd_show_with_names(show_view *view, struct bytes json, struct client *client)
+{
+    struct columns_style style = cmd_style(stdout);
+    struct json_object *shown = json_parse(json);
+    struct json_object *stages = json_field(shown, "stages");
+    struct json_object *members = NULL;
+    struct client_answer answer;
+
+    client_call(client, &list_members);
+    if (client_wait_full_answer(client, client_now_ms() + NAMES_MS, &answer, NULL) == 0) {
+        members = json_parse(answer.json);
+    }
+    name_column(shown, "node", members);
+    name_column(json_field(shown, "shuffle.peers"), "id", members);
+    name_column(json_field(shown, "commits.names"), "node", members);
+    for (size_t i = 0; i < json_count(stages); i++) {
+        name_column(json_field(json_item(stages, i), "source_rows"), "node", members);
+    }
+    view(shown, &style, stdout);
+    json_close(members);
+    json_close(shown);
+}
