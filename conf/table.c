@@ -23,7 +23,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"node", "id", CONF_ID, AT(node.id), 1, UINT64_MAX, "", "7",
      "The id of this node, which must be unique in the cluster. If it is empty, the node uses the id stored in data_dir, or generates a random one at its first start. Without data_dir, the id is derived from the node's name."},
     {"node", "name", CONF_TEXT, AT(node.name), 0, CONF_NAME_BYTES - 1, "", "alpha",
-     "A human-readable name for this node. If it is empty, the host name is used."},
+     "A name for this node, which commands accept in place of its id if it is unique. If it is empty, the host name is used."},
     {"node", "data_dir", CONF_PATH, AT(node.data_dir), 0, CONF_DIR_BYTES - 1, "", "/var/lib/weft",
      "The directory in which the node stores its identity, the results of commits and checkpoints, KV entries set with --keep, and changed cluster keys. Exactly-once delivery requires it on every node. If it is empty, nothing survives a restart."},
     {"node", "socket", CONF_PATH, AT(node.socket), 0, CONF_SOCKET_BYTES - 1, "", "/run/weft/weft.sock",
@@ -72,7 +72,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "Whether to allow unencrypted traffic on the network. Without a cluster key, yes lets the node listen on addresses other than loopback, where anyone who can reach it can join the cluster and read its data. With a cluster key, yes lets the node also communicate with peers that have none, such as chitchat, LaminarDB, or nodes that have not been switched to encryption yet."},
 
     {"shuffle", "bind", CONF_BIND, AT(shuffle.bind), 0, 0, "127.0.0.1:7742", "",
-     "The TCP address on which the node exchanges records with other nodes. If this machine does not have the address yet, the node waits up to 10 seconds for it."},
+     "The TCP address on which the node exchanges records with other nodes. Outgoing connections also leave from this address if possible. If this machine does not have the address yet, the node waits up to 10 seconds for it."},
     {"shuffle", "advertise", CONF_ADVERTISE, AT(shuffle.advertise), 0, 0, "auto", "",
      "The TCP address at which other nodes should connect to this node. If it has no port, the port of bind is used. The value auto selects the bind address, or the advertised gossip host if bind is 0.0.0.0 or [::]."},
     {"shuffle", "peer", CONF_PEERS, AT(shuffle.peer), 0, CONF_PEERS_MAX, "", "42@10.0.0.2:7742",
