@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "node/core/cluster/member_view.h"
+#include "node/core/cluster/named_text.h"
 #include "node/core/cluster/published_sinks.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/requests/answer.h"
@@ -276,6 +277,22 @@ static void request_source_name(struct node *n, const struct shuffle_streams_act
     shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->number, is_standby, &why);
 }
 
+/* Sends a frame to a local program, and adds the names of nodes to the reason for a wait. */
+static void send_to_program(struct node *n, const struct shuffle_streams_action *action)
+{
+    struct bytes head = action->payload;
+    struct bytes text = bytes_of(NULL, 0);
+    struct shuffle_wire_state state;
+    char named[SHUFFLE_REASON_BYTES - 1];
+
+    if (action->tag == SHUFFLE_TAG_STATE && shuffle_wire_decode(action->tag, head, &state) &&
+            state.code == SHUFFLE_STATE_WAITING) {
+        head.size -= state.text.size; /* The text is the rest of the frame. */
+        text = node_named_text(n, state.text, writer_of(named, sizeof(named)));
+    }
+    local_push(&n->local, node_client_of(action->client), action->tag, head, text);
+}
+
 void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action)
 {
     struct bytes none = bytes_of(NULL, 0);
@@ -295,7 +312,7 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         shuffle_pool_stream_open(&n->pool, n->now_ms, action->link, action->is_used);
         break;
     case SHUFFLE_STREAMS_CLIENT_FRAME:
-        local_push(&n->local, node_client_of(action->client), action->tag, action->payload, none);
+        send_to_program(n, action);
         break;
     case SHUFFLE_STREAMS_CLIENT_BLOCK:
         local_push_block(&n->local, node_client_of(action->client), action->block);

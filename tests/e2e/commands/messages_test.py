@@ -31,7 +31,7 @@ class Causes(ClusterTest):
         self.spawn(a, "recv", "words", "--commit-to", self.path("a"))
         wrong = self.spawn(b, "recv", "words")
         source = self.spawn_logged(a, "send", "words", self.path("input", "x\n"), "--sinks", "2")
-        advice = "at-most-once sinks on node 2 do not count; restart them with --commit-to"
+        advice = "at-most-once sinks on node 2 (n2) do not count; restart them with --commit-to"
         wait_until("the mode is reported", lambda: advice in source.said())
         wrong.kill()
         wait_until("the sink is gone", lambda: not any(s["sinks"] for s in b.info()["stages"]))
@@ -66,7 +66,8 @@ class Causes(ClusterTest):
         a.kill()
         source = self.spawn_logged(b, "send", "second", self.path("input", "x\n"), "--name", "a")
         wait_until("node 1 is reported", lambda: (
-            "waiting for node 1, the only voter, which may just be out of reach; start it with its "
+            "waiting for node 1 (n1), the only voter, which may just be out of reach; "
+            "start it with its "
             "data, or if that is lost, run: weft forget node 1 --force") in source.said())
         a.seeds = [b.gossip_addr()]
         a.start()

@@ -36,7 +36,7 @@ class VotersTest(ClusterTest, Stories, Voters):
         wait_until("the fault is logged", lambda: message in node.log())
         health = node.run("health", text=True)
         self.assertEqual(health.returncode, DONE)
-        self.assertRegex(health.stdout, f"^healthy: .*{message}")
+        self.assertRegex(health.stdout, "^healthy: .*" + message.replace(" (n2)", ""))
         self.assertIn(f'weft_commit_trouble{{cause="{cause}"}} 1\n',
                       ask(node, "GET", "/metrics").text)
 
@@ -265,7 +265,7 @@ class Faults(VotersTest):
         other.stop()
         other.seeds = [kept.gossip_addr()]
         other.start()
-        fault = "node 2 has another commit history"
+        fault = "node 2 (n2) has another commit history"
         self.assert_reports(kept, "history", fault)
         other.stop()
         os.unlink(os.path.join(self.data_dir(2), "commits"))
@@ -307,5 +307,5 @@ class DefaultCluster(Files):
         self.ends(flow, sinks)
         self.check(flow, self.dirs[1:])
         for node in self.nodes[1:]:
-            self.assertIn("the voters are now nodes 1, 2, 3", node.log())
+            self.assertIn("the voters are now nodes 1 (n1), 2 (n2), 3 (n3)", node.log())
             self.assertNotIn("cannot commit", node.log())

@@ -24,10 +24,11 @@ class LongWaits(ClusterTest):
         freeze(sink)
         lines = b"madder\n" * 1000  # less than anybody has credit for
         source = self.spawn(a, "send", "orders", self.path("lines", lines))
-        cause = "waiting for the sink of stage orders on node 2, which is not reading its records"
+        cause = ("waiting for the sink of stage orders on node 2 (n2), "
+                 "which is not reading its records")
         for node in (a, b):
             wait_until("the log says so", lambda n=node: cause in n.log())
-            self.assertIn(f"orders {cause}", node.run("info").stdout.decode())
+            self.assertIn(f"orders {cause}".replace(" (n2)", ""), node.run("info").stdout.decode())
         sink.send_signal(signal.SIGCONT)
         self.assertEqual(source.wait(30), DONE)
         self.assertEqual(source.stderr.read().decode().splitlines(),

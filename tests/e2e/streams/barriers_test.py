@@ -328,7 +328,7 @@ class Sick(ClusterTest, Barriers):
         self.assertEqual(member["failed_epochs"], failed)
         self.assertEqual(a.info()["checkpoint"]["suspended"], ["3"])
         self.assertIn("suspended", a.run("members").stdout.decode())
-        self.assertIn("node 3 is suspended", a.log())
+        self.assertIn("node 3 (n3) is suspended", a.log())
         c.signal(signal.SIGCONT)
         self.barrier(a)  # it probes
         wait_until("it is back", lambda: not a.members()["3"]["suspended"])

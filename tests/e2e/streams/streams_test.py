@@ -278,7 +278,8 @@ class Waiting(Shared):
         result = self.send(self.nodes[0], b"a\n", "--sinks", "3", "--timeout", "700ms")
         self.assertEqual(result.returncode, TIMED_OUT)
         self.assertRegex(result.stderr.decode(),
-                         r"3 sinks of stage \S+: only 2 are running, on nodes 1 and 2")
+                         r"3 sinks of stage \S+: only 2 are running, "
+                         r"on nodes 1 \(n1\) and 2 \(n2\)")
         source = self.source(self.nodes[0], "--sinks", "3")
         source.write([b"a", b"b"])
         source.stdin.close()
