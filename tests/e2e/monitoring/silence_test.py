@@ -41,13 +41,14 @@ class LongWaits(ClusterTest):
     def test_a_rotation_that_waits_for_a_disk(self):
         nodes = self.start_keyed(2)
         a, b = nodes
+        b.json("info", "--node", "1")  # A later first contact would interrupt the repeated error.
         os.mkdir(f"{self.cluster.dir}/data2/keys.new")  # where the next keys are written
         rotation = self.spawn(a, "keys", "rotate", "--timeout", "60s")
         cause = "cannot save the cluster keys in node.data_dir: Is a directory"
         self.assertEqual(rotation.stderr.readline().decode(), f"weft: node 2 (n2) {cause}\n")
         wait_until("the log says so", lambda: "been blocked for 10 s: node 2 (n2) "
                                               f"{cause}" in a.log())
-        self.assertEqual(b.log().count(cause), 1)
+        self.assertEqual(b.log().count(cause), 1, b.log())
         os.rmdir(f"{self.cluster.dir}/data2/keys.new")
         self.assertEqual(rotation.wait(30), DONE)
         wait_until("its end, too", lambda: "the cluster key change is no longer blocked" in a.log())
