@@ -52,6 +52,7 @@ struct bytes node_named_text(const struct node *n, struct bytes text, struct wri
         ONE_ID,
         ID_LIST
     } expected = NO_ID;
+    const struct bytes gossip_prefix = bytes_text("node-");
     struct bytes previous = bytes_text("");
     bool is_quoted = false;
 
@@ -65,7 +66,9 @@ struct bytes node_named_text(const struct node *n, struct bytes text, struct wri
         while (bare.size > 0 && ispunct(bare.data[bare.size - 1]) != 0) {
             bare.size--;
         }
-        is_id = expected != NO_ID && bytes_to_u64(bare, &id);
+        is_id = bytes_starts_with(bare, gossip_prefix)
+                        ? bytes_to_u64(bytes_skip(bare, gossip_prefix.size), &id)
+                        : expected != NO_ID && bytes_to_u64(bare, &id);
         writer_put(&out, bare);
         if (is_id && !is_quoted && !bytes_starts_with(rest, bytes_text("("))) {
             put_name(&out, n, id);

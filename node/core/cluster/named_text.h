@@ -3,7 +3,7 @@
 
 #include "node/core/state/state.h"
 
-/* Turns "node 2" into "node 2 (beta)", and does the same for each id in "nodes 1, 2 and 3". Quoted
+/* Turns "node 2" into "node 2 (beta)", and does the same for "node-2" and "nodes 1, 2 and 3". Quoted
  * text, suggested commands and ids that are already followed by a parenthesis are left alone, as are
  * nodes that share a name.
  *

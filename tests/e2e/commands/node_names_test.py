@@ -37,3 +37,6 @@ class Names(ClusterTest):
             "import  1 (n1)" in a.run("stages", "s", text=True).stdout))
         second = self.spawn_logged(b, *send)
         wait_until("the holder is named", lambda: "on node 1 (n1)" in second.said())
+        b.kill()
+        wait_until("the log names the dead node", lambda: any(
+            "node-2 (n2) at" in line and "is dead" in line for line in a.log().splitlines()))
