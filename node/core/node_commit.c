@@ -17,17 +17,9 @@
 #include "node/monitor/programs/source_reports_json.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/named_source.h"
-#include "shuffle/endpoint/sink.h"
-#include "shuffle/flow/instream.h"
-#include "shuffle/flow/outstream.h"
-#include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
-
-enum {
-    /* A stream is stalled when it has made no progress for this long. */
-    STALLED_MS = 2000,
-};
+#include "shuffle/stream/stalled.h"
 
 static_assert((int)SHUFFLE_CLAIMS_MAX <= (int)CONTROL_PARTITIONS_MAX, "all claims can be listed");
 
@@ -130,7 +122,6 @@ static void publish_epochs_if_changed(struct node *n)
     const struct shuffle_member_epochs *own = &commit_self(&n->commit)->epochs;
     const struct shuffle_member_epochs *last = &n->published_epochs;
 
-    n->streams.has_slow_disk = own->has_slow_disk;
     if (last->is_known &&
             (own->keeper != last->keeper || own->epoch != last->epoch || own->disk != last->disk ||
                     own->history != last->history ||
@@ -157,67 +148,9 @@ uint64_t node_commit_deadline_ms(const struct node *n)
 
 /* --- what the local streams need --- */
 
-static void add_stalled(
-        struct stage_reasons *stalled, const struct shuffle_stage *stage, uint64_t peer)
+static bool is_reported_by(const void *commit, uint64_t node)
 {
-    stage_reasons_add(stalled, bytes_text(stage->name),
-            &(struct shuffle_reason){.code = SHUFFLE_WAIT_DISCONNECTED, .node = peer});
-}
-
-/* A source does not know the mode of its stage before it has learned the placement. */
-static bool needs_epochs(const struct node *n, const struct shuffle_source *source)
-{
-    return !shuffle_source_is_lingering(source) &&
-           (source->mode->is_exactly_once || (!shuffle_source_is_established(source) &&
-                                                     commit_stages_lack_placement(&n->commit)));
-}
-
-static bool is_stalled(const struct node *n, const struct shuffle_outstream *out)
-{
-    if (out->state != SHUFFLE_OUT_OPEN) {
-        return out->state != SHUFFLE_OUT_DONE;
-    }
-    return out->acked_records < out->routed_records && n->now_ms >= out->progress_ms + STALLED_MS;
-}
-
-/* Adds the stages with a stalled outgoing stream, and returns whether any source needs epochs. */
-static bool check_sources(const struct node *n, struct stage_reasons *stalled)
-{
-    bool is_in_use = false;
-
-    for (const struct shuffle_source *s = n->streams.sources; s != NULL; s = s->next) {
-        if (!needs_epochs(n, s)) {
-            continue;
-        }
-        is_in_use = true;
-        for (size_t i = 0; i < s->streams_count; i++) {
-            if (s->streams[i]->sink.node != n->options.id && is_stalled(n, s->streams[i])) {
-                add_stalled(stalled, s->stage, s->streams[i]->sink.node);
-            }
-        }
-    }
-    return is_in_use;
-}
-
-/* A sink cannot tell a quiet source from a stalled one, unless the source's node reports this node
- * as unreachable. Returns whether any sink needs epochs. */
-static bool check_sinks(const struct node *n, struct stage_reasons *stalled)
-{
-    bool is_in_use = false;
-
-    for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
-        if (!sink->mode->is_exactly_once) {
-            continue;
-        }
-        is_in_use |= shuffle_sink_has_open_stream(sink) || !shuffle_sink_is_fully_committed(sink);
-        for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-            if (n->now_ms >= sink->stage->last_commit_ms + STALLED_MS &&
-                    commit_links_is_reported_by(&n->commit, in->source.node)) {
-                add_stalled(stalled, sink->stage, in->source.node);
-            }
-        }
-    }
-    return is_in_use;
+    return commit_links_is_reported_by(commit, node);
 }
 
 /* Tells the commit core what the local sources and sinks need from other nodes, so that it probes
@@ -225,8 +158,10 @@ static bool check_sinks(const struct node *n, struct stage_reasons *stalled)
 static void report_stream_use(struct node *n)
 {
     struct stage_reasons stalled = {.items = NULL};
-    bool has_source = check_sources(n, &stalled);
-    bool has_sink = check_sinks(n, &stalled);
+    bool has_source = shuffle_stalled_check_sources(
+            &n->streams, n->now_ms, commit_stages_lack_placement(&n->commit), &stalled);
+    bool has_sink = shuffle_stalled_check_sinks(
+            &n->streams, n->now_ms, is_reported_by, &n->commit, &stalled);
 
     commit_set_stream_use(&n->commit, has_source || has_sink, &stalled);
     stage_reasons_clear(&stalled);
@@ -260,6 +195,7 @@ void node_commit_tick(struct node *n)
     commit_tick(&n->commit, n->now_ms);
     shuffle_streams_allow_intervals(&n->streams, n->commit.supports_intervals);
     shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);
+    shuffle_streams_set_slow_disk(&n->streams, commit_self(&n->commit)->epochs.has_slow_disk);
     publish_epochs_if_changed(n);
     node_log_commit_changes(n);
 }

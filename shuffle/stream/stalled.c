@@ -19,7 +19,8 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    WAIT_MIN_MS = 1000,
+    WAIT_MIN_MS = 1000, /* how long records must stand still before their stage is stalled */
+    SUSPECT_LINK_MS = 2000, /* how long they must stand still before their link is suspected */
     OVERDUE_MS = 2000, /* how long a commit may take beyond its interval */
     END_MS = 3000, /* how long records must move before a reported stall is over */
 };
@@ -267,4 +268,75 @@ void shuffle_streams_set_sink_faults(struct shuffle_streams *st, const struct st
         st->must_recheck = true;
         shuffle_streams_request_turn(st);
     }
+}
+
+void shuffle_streams_set_slow_disk(struct shuffle_streams *st, bool has_slow_disk)
+{
+    st->has_slow_disk = has_slow_disk;
+}
+
+/* ---- streams whose link may be broken ---- */
+
+static void add_suspect(
+        struct stage_reasons *stalled, const struct shuffle_stage *stage, uint64_t peer)
+{
+    stage_reasons_add(stalled, bytes_text(stage->name),
+            &(struct shuffle_reason){.code = SHUFFLE_WAIT_DISCONNECTED, .node = peer});
+}
+
+/* A source does not know the mode of its stage before it has learned the placement. */
+static bool needs_epochs(const struct shuffle_source *source, bool lacks_placement)
+{
+    return !shuffle_source_is_lingering(source) &&
+           (source->mode->is_exactly_once ||
+                   (!shuffle_source_is_established(source) && lacks_placement));
+}
+
+static bool may_have_broken_link(const struct shuffle_outstream *out, uint64_t now_ms)
+{
+    if (out->state != SHUFFLE_OUT_OPEN) {
+        return out->state != SHUFFLE_OUT_DONE;
+    }
+    return out->acked_records < out->routed_records && now_ms >= out->progress_ms + SUSPECT_LINK_MS;
+}
+
+bool shuffle_stalled_check_sources(const struct shuffle_streams *st, uint64_t now_ms,
+        bool lacks_placement, struct stage_reasons *stalled)
+{
+    bool is_in_use = false;
+
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (!needs_epochs(s, lacks_placement)) {
+            continue;
+        }
+        is_in_use = true;
+        for (size_t i = 0; i < s->streams_count; i++) {
+            if (s->streams[i]->sink.node != st->options.id &&
+                    may_have_broken_link(s->streams[i], now_ms)) {
+                add_suspect(stalled, s->stage, s->streams[i]->sink.node);
+            }
+        }
+    }
+    return is_in_use;
+}
+
+bool shuffle_stalled_check_sinks(const struct shuffle_streams *st, uint64_t now_ms,
+        bool (*is_reported_by)(const void *context, uint64_t node), const void *context,
+        struct stage_reasons *stalled)
+{
+    bool is_in_use = false;
+
+    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        if (!sink->mode->is_exactly_once) {
+            continue;
+        }
+        is_in_use |= shuffle_sink_has_open_stream(sink) || !shuffle_sink_is_fully_committed(sink);
+        for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+            if (now_ms >= sink->stage->last_commit_ms + SUSPECT_LINK_MS &&
+                    is_reported_by(context, in->source.node)) {
+                add_suspect(stalled, sink->stage, in->source.node);
+            }
+        }
+    }
+    return is_in_use;
 }

@@ -20,3 +20,19 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms);
  * such a stage is told that cause together with its own reason for waiting. */
 void shuffle_streams_set_sink_faults(
         struct shuffle_streams *st, const struct stage_reasons *faults);
+
+/* Reports whether the node's own disk is slow, in which case sinks get more time (cut/pace.h). */
+void shuffle_streams_set_slow_disk(struct shuffle_streams *st, bool has_slow_disk);
+
+/* Adds to `stalled` each exactly-once stage whose stream to another node is not open, or has made
+ * no progress for two seconds. Returns whether any source needs epochs. `lacks_placement` says that
+ * some exactly-once stage has no placement yet. */
+bool shuffle_stalled_check_sources(const struct shuffle_streams *st, uint64_t now_ms,
+        bool lacks_placement, struct stage_reasons *stalled);
+
+/* Adds to `stalled` each exactly-once stage with a stalled incoming stream, and returns whether any
+ * sink needs epochs. A sink cannot tell a quiet source from a stalled one, so `is_reported_by` must
+ * return whether the source's node reports this node as unreachable. */
+bool shuffle_stalled_check_sinks(const struct shuffle_streams *st, uint64_t now_ms,
+        bool (*is_reported_by)(const void *context, uint64_t node), const void *context,
+        struct stage_reasons *stalled);
