@@ -155,12 +155,13 @@ void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *s
 
 void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
+    uint64_t wrote_ms = st->now_ms - sink->pace.emptying_ms;
+
     if (sink->pace.state != SHUFFLE_SINK_SYNCING) {
         return;
     }
-    sink->pace.wrote_ms = st->now_ms - sink->pace.emptying_ms;
-    sink->stage->slow_marks += sink->pace.wrote_ms >= SLOW_MS ? 1 : 0;
-    if (sink->pace.wrote_ms < QUICK_MS || shuffle_sink_is_fully_committed(sink)) {
+    sink->stage->slow_marks += wrote_ms >= SLOW_MS ? 1 : 0;
+    if (wrote_ms < QUICK_MS || shuffle_sink_is_fully_committed(sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
     } else {
         enter(st, sink, SHUFFLE_SINK_READY);
@@ -177,14 +178,14 @@ void shuffle_pace_on_any_echo(const struct shuffle_streams *st, struct shuffle_s
 
 /* --- time --- */
 
-/* Leaves FILLING once the sink has received records for as long as its previous backlog took to
- * write, and for at least SHUFFLE_DEFAULT_INTERVAL_MS. */
+/* Leaves FILLING after the default commit interval. The stage cannot commit in the meantime, so
+ * this time must not grow with the previous delay, whose cause may be gone. */
 static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t for_ms = MAX(sink->pace.wrote_ms, SHUFFLE_DEFAULT_INTERVAL_MS);
+    uint64_t end_ms = sink->pace.since_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
 
-    if (st->now_ms < sink->pace.since_ms + for_ms) {
-        shuffle_streams_arm(st, sink->pace.since_ms + for_ms);
+    if (st->now_ms < end_ms) {
+        shuffle_streams_arm(st, end_ms);
     } else if (!shuffle_pace_is_blocking(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
     } else if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {

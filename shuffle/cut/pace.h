@@ -8,8 +8,7 @@
  *   EMPTYING  writes the records that have come    SYNCING when all are written
  *   SYNCING   syncs them to disk (own_mark.h)      READY, or PROMPT if that was quick
  *   READY     has nothing left to write            FILLING when it is sent the next cut's MARK
- *   FILLING   receives records for as long as it   EMPTYING, or PROMPT if it received none
- *             took to write the previous backlog
+ *   FILLING   receives records for one second      EMPTYING, or PROMPT if it received none
  *
  * Some programs take a long time for every mark, even without new records. The leader cuts
  * their stages less often (node/commit/policy/proposal.h).

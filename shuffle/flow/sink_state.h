@@ -128,7 +128,6 @@ struct shuffle_sink_pace {
     uint64_t since_ms; /* when the state was entered */
     uint64_t paused_ms; /* when the sources were last paused or resumed */
     uint64_t emptying_ms; /* when the sink began to write its backlog */
-    uint64_t wrote_ms; /* how long it took to write the previous backlog */
     uint64_t pause_cut; /* the cut that ended the latest pause */
 };
 

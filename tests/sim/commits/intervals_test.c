@@ -137,6 +137,23 @@ TEST_WITH(long_commits_follow_without_a_pause, set_up_with_slow_disks, cluster_t
     assert_in_range(measure_committing(*state), 95, 100);
 }
 
+FIXTURE_TEST(stall_of_a_sink_is_not_followed_by_another)
+{
+    struct cluster *c = *state;
+    struct world_recv *r = start_sink(c, SINKS, "fast", 7);
+
+    (void)start_sink(c, SINKS, "idle", 0);
+    (void)start_source(c, "fast");
+    for (int stall = 0; stall < 2; stall++) {
+        world_run(c->w, SETTLE_MS);
+        world_recv_hang(c->w, r, true);
+        world_run(c->w, 3000);
+        world_recv_hang(c->w, r, false);
+        world_run(c->w, 1600);
+        assert_true(count_new_files(c, r, 500) > 10);
+    }
+}
+
 FIXTURE_TEST(idle_stage_causes_no_epochs)
 {
     struct cluster *c = *state;

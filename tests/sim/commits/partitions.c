@@ -339,22 +339,6 @@ static void run_calmly(struct partitions *p, uint64_t ms)
     }
 }
 
-/* A sink whose last sync was slow collects records for just as long (shuffle/cut/pace.h). */
-static bool has_no_filling_sink(const struct partitions *p)
-{
-    for (uint64_t node = 1; node <= p->trouble.nodes; node++) {
-        const struct node *n = world_node(p->w, node);
-
-        for (const struct shuffle_sink *s = n != NULL ? n->streams.sinks : NULL; s != NULL;
-                s = s->next) {
-            if (s->pace.state == SHUFFLE_SINK_FILLING) {
-                return false;
-            }
-        }
-    }
-    return true;
-}
-
 static void expect_burst(struct partitions *p)
 {
     struct world_program *burst = start_source(
@@ -396,7 +380,6 @@ uint64_t partitions_interrupt(struct partitions *p)
         run_calmly(p, 2 * LASTING_SYNC_MAX_MS);
     }
     run_calmly(p, CALM_MS);
-    await(p, has_no_filling_sink, start_programs, "a sink stays throttled after the faults");
     await(p, are_all_held, start_programs, "a partition is not granted after the faults");
     world_recv_kill(p->w, p->workers[index]);
     world_run(p->w, absence_ms);
