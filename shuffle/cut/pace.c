@@ -145,6 +145,10 @@ void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *s
             .interval_ms = (uint32_t)(st->now_ms - sink->cut.awaited_ms)};
 
     shuffle_actions_push(&st->actions, &action, action.stage);
+    if (sink->pace.state == SHUFFLE_SINK_FILLING &&
+            sink->pace.pause_cut == st->commit->cut.cut_id) {
+        sink->pace.since_ms = st->now_ms; /* The time spent on the mark is not filling time. */
+    }
     if (took_ms >= SLOW_MS) {
         sink->stage->slow_marks++;
     } else if (took_ms < FAST_MS && sink->commit.cut_records > sink->commit.committed_records &&
@@ -184,11 +188,14 @@ static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     uint64_t end_ms = sink->pace.since_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
 
+    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE) {
+        return;
+    }
     if (st->now_ms < end_ms) {
         shuffle_streams_arm(st, end_ms);
     } else if (!shuffle_pace_is_blocking(st, sink)) {
         enter(st, sink, SHUFFLE_SINK_PROMPT);
-    } else if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
+    } else {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
         sink->pace.emptying_ms = st->now_ms;
     }
