@@ -22,7 +22,7 @@ from ._partition import Partition
 from ._protocol import Mark, Outcome, WeftError
 from ._shared import PAUSE_S, Shared
 from ._storage import Ask, AtLimit, Backlog, Run
-from ._threads import overlap
+from ._threads import OverlapIfSlow
 
 LOCK_S = 5.0  # How long to wait for an exiting program to unlock the directory.
 WAITING_MAX = 64  # How many committed files may wait for an earlier file's outcome.
@@ -51,6 +51,7 @@ class DirectoryStorage:
         # Programs that store no number start at 0 every time, and pass no function.
         self._stores_number = reads_after or (partition is None and shared.taken > 0)
         self._shared = shared
+        self._mark_syncs = OverlapIfSlow()
         self._meter = _Meter(path, stage)
         self._directory: Optional[Directory] = None
         self._has_begun_run = False  # The run was begun by this sink, not by an earlier program.
@@ -287,7 +288,7 @@ class DirectoryStorage:
             return
         self._check_free(self._marked)
         os.rename(self.directory.path_of(self._current), self.directory.path_of(self._marked))
-        overlap(lambda: os.fsync(self._current_fd), self.directory.sync)
+        self._mark_syncs.run(lambda: os.fsync(self._current_fd), self.directory.sync)
         self._marked_fd, self._current_fd = self._current_fd, -1
         self._marked_head = self._current_head
 

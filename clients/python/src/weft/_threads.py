@@ -6,6 +6,7 @@ A handler runs between any two bytecodes of the main thread. It would deadlock o
 from __future__ import annotations
 
 import _thread
+import collections
 import contextlib
 import math
 import queue
@@ -38,6 +39,32 @@ def overlap(first: Callable[[], None], second: Callable[[], None]) -> None:
         error = errors.get()
     if error is not None:
         raise error
+
+
+class OverlapIfSlow:
+    """Runs a recurring pair of blocking calls, which overlap only while the first call is slow.
+    Starting a thread and passing the interpreter's lock to it costs more than a quick call."""
+
+    QUICK_S = 0.001
+    SLOW_S = 0.005  # A single call of this length makes the next pair overlap.
+
+    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+        self._clock = clock
+        # The shortest of these times is the most accurate, because each may include waits for the
+        # interpreter's lock or for a processor.
+        self._recent_s = collections.deque([math.inf], maxlen=16)
+
+    def run(self, first: Callable[[], None], second: Callable[[], None]) -> None:
+        def time_first() -> None:
+            began = self._clock()
+            first()
+            self._recent_s.append(self._clock() - began)
+
+        if min(self._recent_s) < self.QUICK_S and self._recent_s[-1] < self.SLOW_S:
+            time_first()
+            second()
+        else:
+            overlap(time_first, second)
 
 
 class Wakeup:
