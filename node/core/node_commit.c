@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
+#include "node/commit/state/participants.h"
 #include "node/commit/state/stages.h"
 #include "node/control/compat.h"
 #include "node/core/cluster/joining.h"
@@ -196,6 +197,10 @@ void node_commit_tick(struct node *n)
     shuffle_streams_allow_intervals(&n->streams, n->commit.supports_intervals);
     shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);
     shuffle_streams_set_slow_disk(&n->streams, commit_self(&n->commit)->epochs.has_slow_disk);
+    if (n->state == NODE_DRAINING && commit_participants_count(&n->commit, true) == 0) {
+        /* Only an active node can lead, and none is left. */
+        shuffle_streams_end_confirmed_sources(&n->streams, n->now_ms);
+    }
     publish_epochs_if_changed(n);
     node_log_commit_changes(n);
 }

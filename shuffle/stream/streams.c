@@ -329,6 +329,21 @@ void shuffle_streams_drain(struct shuffle_streams *st, uint64_t now_ms, uint64_t
     shuffle_laminar_end(st, SHUFFLE_FAIL_DRAINING, "the node is shutting down");
 }
 
+void shuffle_streams_end_confirmed_sources(struct shuffle_streams *st, uint64_t now_ms)
+{
+    struct shuffle_source *next;
+
+    shuffle_streams_enter(st, now_ms);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        next = s->next;
+        /* A source that has had its final cut may still succeed. */
+        if (s->mode->is_exactly_once && !s->cut.is_final &&
+                shuffle_source_confirmed_records(s) == s->input.records) {
+            shuffle_source_drain(st, s, true);
+        }
+    }
+}
+
 /* ---- after a pause of the process ---- */
 
 void shuffle_streams_set_fenced(struct shuffle_streams *st, uint64_t now_ms, bool is_fenced)

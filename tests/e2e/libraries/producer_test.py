@@ -20,7 +20,7 @@ from support import PYTHON_LIBRARY, ROOT
 from support.cluster import LIMIT_S, WEFT, ClusterTest, freeze, wait_until
 from support.machine import needs
 from support.programs import Stories
-from support.released import FIFTH, RELEASES, released_python, released_weft
+from support.released import FIFTH, RELEASES, SIXTH, released_python, released_weft
 
 sys.path.insert(0, PYTHON_LIBRARY)
 import weft
@@ -184,8 +184,23 @@ class Calls(ProducerTest):
 
 
 class Restarts(ProducerTest):
-    def test_a_quiet_producer_ends_its_input_at_a_shutdown(self):
+    def test_a_quiet_producer_survives_a_restart_of_the_only_node(self):
         self.start()
+        sink = self.start_sink("--follow")
+        self.producer.send("before")
+        self.node.signal(signal.SIGTERM)
+        sink.end()
+        wait_until("the source has ended", lambda: "0 of 1 record" in self.node.log())
+        self.node.stop()
+        held = self.pool.submit(self.producer.send, "held")
+        self.node.start()
+        self.start_sink("--follow")
+        held.result()
+        self.expect_records(["before", "held"])
+
+    @needs("releases")
+    def test_a_quiet_producer_ends_its_input_at_a_shutdown(self):
+        self.start(released_weft(SIXTH))  # A newer node that is alone may end the source first.
         sink = self.start_sink("--follow")
         self.producer.send("before")
         stream = self.producer._sender.get()._stream

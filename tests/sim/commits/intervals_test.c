@@ -261,3 +261,22 @@ TEST_WITH(large_records_of_a_long_interval_are_all_resent, set_up_with_room, clu
     assert_int_equal(source->streams[0]->routed_records + source->streams[1]->routed_records,
             source->input.records);
 }
+
+FIXTURE_TEST(confirmed_source_ends_early_only_if_no_active_node_is_left)
+{
+    struct cluster *c = *state;
+    size_t source;
+
+    (void)start_sink(c, SINKS, "orders", 7);
+    source = start_source(c, "orders");
+    world_run(c->w, SETTLE_MS);
+    world_hang_program(c->w, source, true);
+    world_run(c->w, 500);
+    world_apply(c->w, SOURCES, WORLD_STOP);
+    world_run(c->w, 1000);
+    assert_non_null(world_node(c->w, SOURCES)->streams.sources);
+    world_apply(c->w, 1, WORLD_STOP);
+    world_apply(c->w, SINKS, WORLD_STOP);
+    world_run(c->w, 4000);
+    assert_null(world_node(c->w, SOURCES));
+}
