@@ -62,6 +62,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                                  .can_partition = true,
                                                  .can_probe = true,
                                                  .can_isolate = true,
+                                                 .detours.is_supported = true,
                                                  .supports_intervals = true}});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->disk.deferred_ms = DEADLINE_NEVER;

@@ -130,6 +130,8 @@ static const struct list_type {
                 CONTROL_STAGES_MAX, DISTINCT},
         [EPOCHS] = {sizeof(struct control_stage_epoch), STAGE, DIGITS,
                 offsetof(struct control_stage_epoch, epoch), CONTROL_STAGES_MAX, DISTINCT},
+        [COUNTS] = {sizeof(struct shuffle_stage_count), STAGE, DIGITS,
+                offsetof(struct shuffle_stage_count, count), CONTROL_STAGES_MAX, DISTINCT},
         [TIMES] = {sizeof(struct shuffle_sink_time), STAGE, DIGITS,
                 offsetof(struct shuffle_sink_time, ms), CONTROL_STAGES_MAX, DISTINCT},
         [VOTERS] = {sizeof(struct control_node), ID, ID, offsetof(struct control_node, disk),
@@ -457,6 +459,7 @@ bool codec_read_value(
     case PLACES:
     case REASONS:
     case EPOCHS:
+    case COUNTS:
     case TIMES:
     case VOTERS:
     case LEAVING:
@@ -537,6 +540,7 @@ static void put_value(struct writer *w, enum kind kind, const void *at, size_t c
     case PLACES:
     case REASONS:
     case EPOCHS:
+    case COUNTS:
     case TIMES:
     case VOTERS:
     case LEAVING:

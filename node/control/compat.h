@@ -8,6 +8,7 @@
  *   0.3       the removal of source names, voters, and partitions
  *   0.4       probes, and a choice of the leader that considers broken links and slow disks
  *   0.5       sources that survive a missed cut, and cuts that list only their own stages
+ *   0.6       detours of services around broken links
  *
  * Release 0.1 takes no part in commits at all. node/commit/policy/keeper.h has the quorum rule of
  * 0.2 and 0.3. */

@@ -90,6 +90,12 @@ static const struct field EPOCHS_FIELDS[] = {
         {"can_isolate", BOOLEAN, M(can_isolate), 0, OPTIONAL},
         {"unreachable", ASCENDING_IDS, M(unreachable), M(unreachable_count), OPTIONAL},
         {"is_in_use", BOOLEAN, M(is_in_use), 0, OPTIONAL},
+        {"can_detour", BOOLEAN, M(detours.is_supported), 0, OPTIONAL},
+        {"unanswering", ASCENDING_IDS, M(detours.unanswering), M(detours.unanswering_count),
+                OPTIONAL},
+        {"avoided", ASCENDING_IDS, M(detours.avoided), M(detours.avoided_count), OPTIONAL},
+        {"sources", COUNTS, M(detours.sources), M(detours.sources_count), OPTIONAL},
+        {"jobs", COUNTS, M(detours.jobs), M(detours.jobs_count), OPTIONAL},
 };
 
 static_assert(COUNT_OF(ANNOUNCEMENT) <= FIELDS_MAX, "room for all values");

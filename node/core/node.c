@@ -80,6 +80,7 @@ void node_publish_shuffle(struct node *n)
         node_publish(n, NODE_PLACING_KEY, "1");
         node_publish(n, NODE_PORT_KEY, "open");
         node_publish_epoch_floor(n);
+        node_publish_detours(n);
         node_publish_committing_sinks(n);
         node_publish_epochs(n);
         node_publish_session(n);
@@ -465,6 +466,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     checkpoint_tick(&n->checkpoint, node_now_us(n));
     placement_tick(&n->placement, now_ms);
     node_commit_tick(n);
+    node_review_detours(n);
     node_check_waits(n);
     if (node_check_destinations(n)) {
         node_attach_waiting(n);

@@ -186,3 +186,12 @@ void node_on_cloned_identity(struct node *n);
 /* Rejoins the cluster if this node's session has outlived an address change, and a live member runs
  * a release that does not support sessions. */
 void node_check_session(struct node *n);
+
+/* --- node_detours.c --- */
+
+/* Publishes this node's broken links, and the stages that have sources or the sink of a job here.
+ * Call this before new sinks are published, so that no job is mistaken for a service. */
+void node_publish_detours(struct node *n);
+
+/* Acts on the results of the latest round of probes, once. */
+void node_review_detours(struct node *n);

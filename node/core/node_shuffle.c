@@ -394,6 +394,7 @@ bool node_publish_changed_sinks(struct node *n)
     }
     n->sinks_changed = false;
     node_publish_sinks(n);
+    node_publish_detours(n);
     node_publish_committing_sinks(n);
     return true;
 }

@@ -4,6 +4,7 @@
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/pace.h"
+#include "shuffle/cut/severed.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/outstream.h"
@@ -120,7 +121,8 @@ bool shuffle_blocked_rebuild(struct shuffle_streams *st)
     st->commit->blocked = (struct stage_reasons){.items = NULL};
     st->commit->checked_ms = st->now_ms;
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
-        if (s->mode->is_exactly_once && shuffle_source_is_established(s)) {
+        if (s->mode->is_exactly_once && shuffle_source_is_established(s) &&
+                !shuffle_severed_is_cut_off(st, s->stage)) {
             check_source(st, s);
         }
     }

@@ -11,6 +11,7 @@
 #include "shuffle/cut/demand.h"
 #include "shuffle/cut/pace.h"
 #include "shuffle/cut/recovery.h"
+#include "shuffle/cut/severed.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/job.h"
 #include "shuffle/endpoint/named_source.h"
@@ -33,7 +34,7 @@ void shuffle_commit_close(struct shuffle_commit *commit)
     shuffle_cut_close(&commit->cut);
     stage_reasons_clear(&commit->skipped_by_leader);
     stage_reasons_clear(&commit->blocked);
-
+    stage_set_clear(&commit->cut_off_stages);
     shuffle_names_clear(&commit->named_sources);
     shuffle_partitions_clear(&commit->written_partitions);
     free(commit->members);
@@ -207,6 +208,7 @@ void shuffle_streams_begin_commit_cut(
     }
     copy_order(st, order);
     skip_unplaced_stages(st);
+    shuffle_severed_skip_stages(st);
     has_changed = shuffle_blocked_rebuild(st);
     if (shuffle_blocked_has_stage_in_cut(st)) {
         fail_cut(st);

@@ -75,6 +75,11 @@ struct shuffle_commit {
      * the MARK, because the cut can still commit if its sink echoes and then leaves. */
     struct shuffle_partitions written_partitions;
     bool must_check_rollback; /* a sink may have to be rolled back for a lost or absent source */
+    /* Says whether the stage is a service that must not use the link to that node (severed.h). The
+     * node sets it, together with its first argument. */
+    bool (*is_severed)(const void *links, struct bytes stage, uint64_t node);
+    const void *links;
+    struct stage_set cut_off_stages; /* the stages that were cut off when the latest cut began */
 };
 
 /* The parameters of an epoch's cut, as chosen by the leader. The streams copy everything that they

@@ -4,6 +4,7 @@
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/own_mark.h"
 #include "shuffle/cut/pace.h"
+#include "shuffle/cut/severed.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
@@ -182,6 +183,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .mark_sink = shuffle_cut_mark_sink,
         .before_sink_mark = shuffle_commit_subtract_sink_marks,
         .sink_echoed = sink_echoed,
+        .withholds_open = shuffle_severed_withholds_open,
         .stream_opened = stream_opened,
         .source_established = shuffle_cut_hold_new_source,
         .done_received = done_received,

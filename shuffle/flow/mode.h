@@ -94,6 +94,8 @@ struct shuffle_mode {
 
     /* A sink has accepted the stream for the first time. */
     void (*stream_opened)(struct shuffle_streams *st, struct shuffle_outstream *out);
+    /* Returns true if the stream must not send its OPEN yet. May be NULL. */
+    bool (*withholds_open)(struct shuffle_streams *st, struct shuffle_outstream *out);
 
     /* All sinks have accepted the source. */
     void (*source_established)(struct shuffle_streams *st, struct shuffle_source *source);

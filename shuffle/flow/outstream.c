@@ -363,6 +363,9 @@ void shuffle_outstream_open(struct shuffle_streams *st, struct shuffle_outstream
         shuffle_streams_emit(st, &want);
         return;
     }
+    if (out->source->mode->withholds_open != NULL && out->source->mode->withholds_open(st, out)) {
+        return;
+    }
     set_link(st, out, link, SHUFFLE_OUT_OPENING);
     choose_format(st, out);
     send_open(st, out);

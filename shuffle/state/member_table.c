@@ -70,35 +70,71 @@ static size_t texts_bytes(const struct shuffle_member *member)
     return bytes;
 }
 
+static size_t counts_texts_bytes(const struct shuffle_stage_count *counts, size_t count)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        bytes += counts[i].stage.size;
+    }
+    return bytes;
+}
+
+static void *copy_array(struct writer *arrays, const void *items, size_t bytes)
+{
+    void *copy = arrays->data + arrays->size;
+
+    writer_put(arrays, bytes_of(items, bytes));
+    return copy;
+}
+
+static const struct shuffle_stage_count *copy_counts(struct writer *arrays, struct writer *texts,
+        const struct shuffle_stage_count *counts, size_t count)
+{
+    struct shuffle_stage_count *copy = copy_array(arrays, counts, count * sizeof(*counts));
+
+    for (size_t i = 0; i < count; i++) {
+        copy[i].stage = writer_copy(texts, counts[i].stage);
+    }
+    return copy;
+}
+
 /* Makes a deep copy of the facts, with all arrays and strings in a single allocation. */
 static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_member *member)
 {
+    struct shuffle_member_epochs epochs = member->epochs;
+    struct shuffle_member_detours *d = &epochs.detours;
     size_t sinks_bytes = member->sinks_count * sizeof(*member->sinks);
     size_t placements_bytes = member->placements_count * sizeof(*member->placements);
-    size_t ids_bytes = member->epochs.unreachable_count * sizeof(*member->epochs.unreachable);
-    size_t bytes = ids_bytes + sinks_bytes + placements_bytes + texts_bytes(member);
-    uint8_t *memory = xmalloc(bytes + 1);
-    uint64_t *unreachable = (void *)memory;
-    struct shuffle_member_sink *sinks = (void *)(memory + ids_bytes);
-    struct shuffle_member_placement *placements = (void *)(memory + ids_bytes + sinks_bytes);
-    struct writer w = writer_of(memory, bytes);
+    size_t arrays_bytes = sinks_bytes + placements_bytes +
+                          (epochs.unreachable_count + d->unanswering_count + d->avoided_count) *
+                                  sizeof(uint64_t) +
+                          (d->sources_count + d->jobs_count) * sizeof(*d->jobs);
+    size_t bytes = texts_bytes(member) + counts_texts_bytes(d->sources, d->sources_count) +
+                   counts_texts_bytes(d->jobs, d->jobs_count);
+    uint8_t *memory = xmalloc(arrays_bytes + bytes + 1);
+    struct writer arrays = writer_of(memory, arrays_bytes);
+    struct writer w = writer_of(memory + arrays_bytes, bytes);
+    struct shuffle_member_sink *sinks = copy_array(&arrays, member->sinks, sinks_bytes);
+    struct shuffle_member_placement *placements =
+            copy_array(&arrays, member->placements, placements_bytes);
 
-    w.size = ids_bytes + sinks_bytes + placements_bytes;
-    for (size_t i = 0; i < member->epochs.unreachable_count; i++) {
-        unreachable[i] = member->epochs.unreachable[i];
-    }
+    epochs.unreachable =
+            copy_array(&arrays, epochs.unreachable, epochs.unreachable_count * sizeof(uint64_t));
+    d->unanswering = copy_array(&arrays, d->unanswering, d->unanswering_count * sizeof(uint64_t));
+    d->avoided = copy_array(&arrays, d->avoided, d->avoided_count * sizeof(uint64_t));
+    d->sources = copy_counts(&arrays, &w, d->sources, d->sources_count);
+    d->jobs = copy_counts(&arrays, &w, d->jobs, d->jobs_count);
     for (size_t i = 0; i < member->sinks_count; i++) {
-        sinks[i] = member->sinks[i];
         sinks[i].stage = writer_copy(&w, member->sinks[i].stage);
     }
     for (size_t i = 0; i < member->placements_count; i++) {
-        placements[i] = member->placements[i];
         placements[i].stage = writer_copy(&w, member->placements[i].stage);
         placements[i].sinks.packed = writer_copy(&w, member->placements[i].sinks.packed);
     }
     entry->memory = memory;
     entry->facts = *member;
-    entry->facts.epochs.unreachable = unreachable;
+    entry->facts.epochs = epochs;
     entry->facts.sinks = sinks;
     entry->facts.placements = placements;
 }

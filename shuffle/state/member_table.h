@@ -20,6 +20,29 @@ struct shuffle_member_placement {
     struct shuffle_wire_sinks sinks;
 };
 
+/* A number of sources of a stage. */
+struct shuffle_stage_count {
+    struct bytes stage;
+    uint64_t count;
+};
+
+/* What a member publishes to lead services around broken links (node/commit/state/detours.h). */
+struct shuffle_member_detours {
+    bool is_supported; /* False for Weft 0.6 and earlier. */
+    /* The nodes that do not reply to the member's probes, in ascending order. */
+    const uint64_t *unanswering;
+    size_t unanswering_count;
+    /* The nodes whose sinks the member's sources should not need, in ascending order. */
+    const uint64_t *avoided;
+    size_t avoided_count;
+    /* The stages that have had a source there since it began to avoid a node. */
+    const struct shuffle_stage_count *sources;
+    size_t sources_count;
+    /* The stages whose exactly-once sink there ends after that many sources. */
+    const struct shuffle_stage_count *jobs;
+    size_t jobs_count;
+};
+
 /* The commit state that a member publishes in its gossip entry `weft:epochs`
  * (node/commit/commit.h). Weft 0.2 does not publish this entry. */
 struct shuffle_member_epochs {
@@ -54,6 +77,7 @@ struct shuffle_member_epochs {
     const uint64_t *unreachable;
     size_t unreachable_count;
     bool is_in_use;
+    struct shuffle_member_detours detours;
 };
 
 struct shuffle_member {

@@ -6,6 +6,7 @@
 #include "base/deadline.h"
 #include "base/sort.h"
 #include "node/commit/acceptor/messenger.h"
+#include "node/commit/state/detours.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/links.h"
 #include "node/commit/state/participants.h"
@@ -86,6 +87,13 @@ static bool is_leader_waiting(const struct commit *c, uint64_t now_ms)
                    now_ms >= c->lead.phase_started_ms + ROUND_MS);
 }
 
+/* A mark that cannot cross its link shows as a cut that lasts, or as a blocked stage. */
+static bool is_cut_delayed(const struct commit *c)
+{
+    return c->local_cut.blocked.count > 0 ||
+           (c->local_cut.cut_id != 0 && c->local_cut.cut_id == c->links.round_cut_id);
+}
+
 static void choose_nodes(struct commit *c, uint64_t now_ms, bool is_in_use)
 {
     bool is_suspicious = c->links.has_reports || c->links.has_isolated_member ||
@@ -94,7 +102,7 @@ static void choose_nodes(struct commit *c, uint64_t now_ms, bool is_in_use)
     if (is_in_use) {
         watch(c, commit_leadership_find_leader(c));
     }
-    if (is_in_use && is_suspicious) {
+    if (is_in_use && (is_suspicious || is_cut_delayed(c))) {
         watch_candidates(c);
     }
     if (commit_self(c)->epochs.unreachable_count > 0) {
@@ -109,10 +117,15 @@ static void choose_nodes(struct commit *c, uint64_t now_ms, bool is_in_use)
     for (size_t i = 0; i < c->links.stalled.count; i++) {
         watch(c, c->links.stalled.items[i].node);
     }
+    for (size_t i = 0; i < c->members->count; i++) {
+        if (commit_detours_is_missed_by(c, c->members->items[i].facts.id)) {
+            watch(c, c->members->items[i].facts.id);
+        }
+    }
 }
 
 /* A broken link is remembered while its node seems dead, because the failure detector can flap when
- * links are broken. */
+ * links are broken. A link that has recently been severed stays under observation. */
 static bool must_keep(const struct commit *c, const struct commit_link *link)
 {
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, link->id);
@@ -120,7 +133,7 @@ static bool must_keep(const struct commit *c, const struct commit_link *link)
     if (!c->links.is_supported || entry == NULL || !entry->is_member) {
         return false;
     }
-    return link->is_watched || commit_link_is_broken(link) ||
+    return link->is_watched || link->hold_ms > 0 || commit_link_is_broken(link) ||
            (link->unanswered > 0 && commit_participants_include(c, entry));
 }
 
@@ -161,6 +174,7 @@ void commit_probes_tick(struct commit *c, uint64_t now_ms)
     if (c->links.is_supported && commit_participants_include(c, c->own.items)) {
         choose_nodes(c, now_ms, is_in_use);
     }
+    c->links.round_cut_id = c->local_cut.cut_id;
     drop_unneeded_links(c);
     for (size_t i = 0; i < c->links.count; i++) {
         struct commit_link *link = &c->links.items[i];

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
+#include "node/commit/state/detours.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/stages.h"
@@ -55,6 +56,43 @@ static struct bytes intersect(struct writer *w, struct bytes a, struct bytes b)
     return bytes_of(w->data + before, w->size - before);
 }
 
+/* --- detours --- */
+
+/* Returns the sinks that a detour leaves to the stage. */
+static struct bytes apply_detour(
+        const struct commit *c, struct writer *w, struct bytes stage, struct bytes packed)
+{
+    const struct shuffle_wire_sinks sinks = {.packed = packed};
+    uint64_t best = commit_detours_choose(c, stage, packed);
+    size_t before = w->size;
+
+    for (size_t i = 0; best != 0 && i < shuffle_wire_sinks_count(&sinks); i++) {
+        struct shuffle_sink_id sink = shuffle_wire_sink_at(&sinks, i);
+
+        if (commit_detours_are_alike(c, stage, sink.node, best)) {
+            shuffle_wire_put_sink(w, &sink);
+        }
+    }
+    return best == 0 ? packed : bytes_of(w->data + before, w->size - before);
+}
+
+void commit_placement_plan_drop_avoided(struct commit *c, uint64_t now_ms)
+{
+    for (size_t i = 0; i < c->decided.placements_count; i++) {
+        const struct commit_placement *p = &c->decided.placements[i];
+        struct bytes stage = bytes_text(p->stage);
+        uint64_t best = commit_detours_choose(c, stage, p->sinks.packed);
+
+        for (size_t k = 0; best != 0 && k < shuffle_wire_sinks_count(&p->sinks); k++) {
+            struct shuffle_sink_id sink = shuffle_wire_sink_at(&p->sinks, k);
+
+            if (!commit_detours_are_alike(c, stage, sink.node, best)) {
+                commit_lost_sinks_add(c, now_ms, stage, &sink);
+            }
+        }
+    }
+}
+
 /* --- the next placements --- */
 
 /* Returns the sinks that the next epoch gives the stage, in the memory of `w`. The list is empty if
@@ -68,7 +106,7 @@ static struct bytes choose_sinks(
     const struct commit_placement *placement = commit_find_placement(c, stage);
     struct bytes current = placement == NULL ? none : placement->sinks.packed;
     struct bytes live = list_sinks(c, w, stage, true);
-    struct bytes staying = list_sinks(c, w, stage, false);
+    struct bytes staying = apply_detour(c, w, stage, list_sinks(c, w, stage, false));
     struct bytes left = intersect(w, current, live);
 
     if (w->failed) {

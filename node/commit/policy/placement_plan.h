@@ -17,5 +17,9 @@ struct commit_plan {
     struct shuffle_partitions partitions;
 };
 
+/* Declares the placed sinks of services lost that some sources avoid (state/detours.h), unless the
+ * placement has no better ones. Such sinks cannot leave with a cut, which would need the link. */
+void commit_placement_plan_drop_avoided(struct commit *c, uint64_t now_ms);
+
 /* Computes the changes of placement that the next epoch should make. */
 void commit_placement_plan_make(struct commit *c, struct commit_plan *plan);

@@ -172,6 +172,9 @@ enum commit_proposal commit_proposal_choose(struct commit *c, uint64_t now_ms)
     enum commit_proposal proposal = COMMIT_PROPOSE_NOTHING;
     struct commit_plan plan;
 
+    if (commit_agenda_has(c, COMMIT_DUE_PLAN)) {
+        commit_placement_plan_drop_avoided(c, now_ms);
+    }
     commit_blocked_update(c, now_ms);
     commit_schedule_update_rests(c, now_ms);
     if (review_roster(c)) {

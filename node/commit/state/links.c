@@ -141,7 +141,7 @@ void commit_links_on_members_changed(struct commit *c)
 
 /* A node that reaches no other node and is not the only voter cannot commit under any leader. Its
  * reports would only pass leadership to each node that it has not probed yet. */
-static bool can_be_served(const struct commit *c)
+bool commit_links_can_be_served(const struct commit *c)
 {
     for (size_t i = 0; i < c->links.count; i++) {
         if (commit_link_is_replying(&c->links.items[i])) {
@@ -163,7 +163,7 @@ void commit_links_publish(struct commit *c)
             ids[count++] = c->links.items[i].id;
         }
     }
-    count = count > 0 && can_be_served(c) ? count : 0;
+    count = count > 0 && commit_links_can_be_served(c) ? count : 0;
     is_in_use = count > 0 && commit_links_is_in_use(c);
     if (count == facts.epochs.unreachable_count && is_in_use == facts.epochs.is_in_use &&
             (count == 0 || memcmp(ids, facts.epochs.unreachable, count * sizeof(ids[0])) == 0)) {

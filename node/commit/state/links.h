@@ -65,5 +65,8 @@ struct commit_reports commit_links_count_reports(const struct commit *c, uint64_
 /* Updates the summary of what the other nodes have published. */
 void commit_links_on_members_changed(struct commit *c);
 
+/* Returns whether another node replies to this node, or this node is the only voter. */
+bool commit_links_can_be_served(const struct commit *c);
+
 /* Updates the reports in this node's facts. */
 void commit_links_publish(struct commit *c);

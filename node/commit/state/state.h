@@ -332,6 +332,10 @@ struct commit_link {
     bool is_reported;
     /* The round of probes that is being prepared needs the link. */
     bool is_watched;
+    /* Until when services avoid the link, and how long it has to work for that to end. Both are 0
+     * unless the link has been broken (detours.c). */
+    uint64_t avoided_until_ms;
+    uint64_t hold_ms;
     /* When the node is next probed, unless it misses a probe. */
     uint64_t next_probe_ms;
 };
@@ -343,6 +347,8 @@ struct commit_links {
     size_t count;
     /* When the next round of probes is due. */
     uint64_t round_ms;
+    /* The cut that was running here in the previous round, or 0. */
+    uint64_t round_cut_id;
     /* A local source or sink is exchanging records of an exactly-once stage. */
     bool has_streams;
     /* The stages with a stalled stream on this node, each with the node at its other end. */

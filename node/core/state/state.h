@@ -189,6 +189,9 @@ struct node {
     struct shuffle_member_epochs published_epochs;
     uint64_t published_links_version;
 
+    /* node_detours.c */
+    uint64_t reviewed_round_ms; /* Identifies the latest round of probes that was reviewed. */
+
     /* node_gossip.c */
     struct node_member_checks members;
 

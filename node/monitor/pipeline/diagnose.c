@@ -7,6 +7,9 @@
 
 #include "base/macros.h"
 #include "base/text/format.h"
+#include "node/commit/state/detours.h"
+#include "node/commit/state/participants.h"
+#include "node/commit/state/stages.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/complete.h"
@@ -444,6 +447,44 @@ static bool is_active(const struct pipeline_stage *stage)
                                          : stage->total.sources > 0 && stage->total.records_in > 0;
 }
 
+/* Names a link because of which a sink of the stage has no keys. */
+static void describe_detour(struct pipeline_diagnosis *d, const struct node *n, struct bytes stage)
+{
+    const struct commit *c = &n->commit;
+
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member *m = &commit_participants_node_at(c, i)->facts;
+        const struct shuffle_sink_id sink = {
+                m->id, m->generation, commit_stages_sink_number(m, stage)};
+        uint64_t other = sink.number == 0 ? 0 : commit_detours_find_avoider(c, stage, m->id);
+
+        if (other != 0 && !commit_is_placed(c, stage, &sink)) {
+            say(d, "%skeys have moved to other sinks", d->cause[0] == '\0' ? "" : "; ");
+            say_node(d, n, " until the link between ", m->id);
+            say_node(d, n, " and ", other);
+            say(d, " works reliably");
+            return;
+        }
+    }
+}
+
+/* This node cannot query the sources that wait for its sink across a severed link. */
+static void describe_cut_off_sources(
+        struct pipeline_diagnosis *d, const struct node *n, struct bytes stage)
+{
+    const struct commit *c = &n->commit;
+    const struct shuffle_sink_id sink = {
+            c->options.id, c->options.generation, commit_stages_sink_number(commit_self(c), stage)};
+    uint64_t other = commit_detours_find_avoider(c, stage, sink.node);
+
+    if (commit_is_placed(c, stage, &sink) && commit_detours_is_severed(c, stage, other)) {
+        d->state = PIPELINE_STALLED;
+        say_node(d, n, d->cause[0] == '\0' ? "sources on " : "; sources on ", other);
+        say(d, " must wait, because nodes %" PRIu64 " and %" PRIu64 " cannot reach each other",
+                sink.node, other);
+    }
+}
+
 void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         const struct pipeline_stage *stage, struct pipeline_diagnosis *result)
 {
@@ -473,6 +514,8 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
             stage->total.sources + stage->total.sinks > 0) {
         describe_slow_disks(result, n, stage);
     }
+    describe_cut_off_sources(result, n, bytes_text(stage->name));
+    describe_detour(result, n, bytes_text(stage->name));
     if (stage->kept_out_node != 0) {
         say_node(result, n, result->cause[0] == '\0' ? "a sink on " : "; a sink on ",
                 stage->kept_out_node);

@@ -43,7 +43,8 @@ static size_t start_source(struct service *s, uint64_t node, const char *stage, 
     return source;
 }
 
-static void begin(struct service *s, uint64_t seed)
+/* Every node gets a sink, except for `bare` unless that is 0. */
+static void begin_without_sink(struct service *s, uint64_t seed, uint64_t bare)
 {
     s->settings = commits_settings(NODES, 8000);
     s->settings.streams.window_bytes = shuffle_streams_defaults().window_bytes;
@@ -56,13 +57,20 @@ static void begin(struct service *s, uint64_t seed)
             .node_template = &s->settings});
     recvs_open(&s->all, s->w);
     for (uint64_t node = 1; node <= NODES; node++) {
-        (void)start_sink(s, node, "events");
+        if (node != bare) {
+            (void)start_sink(s, node, "events");
+        }
         s->busy[node] = start_source(s, node, "events", BUSY_US);
         for (int i = 0; i < QUIET_SOURCES; i++) {
             s->quiet = start_source(s, node, "events", QUIET_US);
         }
     }
     world_run(s->w, 4000 + world_random(s->w, 1000));
+}
+
+static void begin(struct service *s, uint64_t seed)
+{
+    begin_without_sink(s, seed, 0);
 }
 
 /* Every source whose node is up must have survived. */
@@ -214,6 +222,134 @@ static void freeze_sink(struct service *s, uint64_t node)
 TEST(stage_with_a_frozen_sink_is_shown_as_stalled)
 {
     strike_both_roles(freeze_sink);
+}
+
+/* --- broken links --- */
+
+enum {
+    DETOUR_MS = 5000,
+    STEADY_MS = 1000,
+    /* A connection is retried within 10 s, and then has to work for 10 s. */
+    RETURN_MS = 24000,
+};
+
+static uint64_t next_node(uint64_t node)
+{
+    return 1 + node % NODES;
+}
+
+/* Breaks the link between the two nodes other than `hub`. The seed chooses the directions, and
+ * whether datagrams still pass. */
+static void break_link(struct service *s, uint64_t hub, uint64_t seed)
+{
+    uint64_t a = next_node(hub);
+    uint64_t directions = 1 + seed / NODES % 3;
+    void (*set_cut)(struct world *, uint64_t, uint64_t, bool) =
+            seed % 2 == 0 ? world_set_cut : world_set_tcp_cut;
+
+    set_cut(s->w, a, next_node(a), (directions & 1) != 0);
+    set_cut(s->w, next_node(a), a, (directions & 2) != 0);
+}
+
+/* Returns the longest time in which any node but `excused` has committed nothing. */
+static uint64_t worst_gap_ms(struct service *s, uint64_t ms, uint64_t excused)
+{
+    struct progress p[NODES + 1];
+    uint64_t worst_ms = 0;
+
+    for (uint64_t node = 1; node <= NODES; node++) {
+        p[node] = progress_of_node(s->w, "events", node);
+    }
+    for (uint64_t passed_ms = 0; passed_ms < ms; passed_ms += PROGRESS_STEP_MS) {
+        world_run(s->w, PROGRESS_STEP_MS);
+        for (uint64_t node = 1; node <= NODES; node++) {
+            worst_ms = MAX(worst_ms, node == excused ? 0 : progress_update(&p[node]));
+        }
+    }
+    return worst_ms;
+}
+
+static const struct shuffle_wire_sinks *placement_at(struct service *s, uint64_t node)
+{
+    return &commit_find_placement(&world_node(s->w, node)->commit, bytes_text("events"))->sinks;
+}
+
+TEST(keys_avoid_a_broken_link_and_return_when_it_works)
+{
+    for (struct seeds seeds = seeds_from(5, 2); seeds_next(&seeds);) {
+        uint64_t hub = next_node(seeds.seed);
+        struct service s;
+        size_t call;
+
+        begin(&s, seeds.seed);
+        break_link(&s, hub, seeds.seed);
+        assert_in_range(worst_gap_ms(&s, 8000, 0), 0, DETOUR_MS);
+        assert_in_range(worst_gap_ms(&s, LIMIT_MS, 0), 0, STEADY_MS);
+        call = world_call(s.w, hub, "{\"cmd\":\"pipeline\"}");
+        assert_true(world_within(s.w, world_program_has_ended, call, 500));
+        assert_non_null(strstr(world_program(s.w, call)->text, "until the link between "));
+        world_heal(s.w);
+        assert_in_range(worst_gap_ms(&s, RETURN_MS, 0), 0, 2500);
+        assert_int_equal(shuffle_wire_sinks_count(placement_at(&s, hub)), NODES);
+        expect_no_lost_source(&s);
+        end(&s);
+    }
+}
+
+TEST(fewest_sources_wait_if_a_broken_link_separates_the_only_sinks)
+{
+    for (struct seeds seeds = seeds_from(7, 1); seeds_next(&seeds);) {
+        uint64_t hub = next_node(seeds.seed);
+        uint64_t waiting = next_node(hub);
+        struct service s;
+
+        begin_without_sink(&s, seeds.seed, hub);
+        (void)start_source(&s, next_node(waiting), "events", BUSY_US);
+        world_run(s.w, 500);
+        break_link(&s, hub, seeds.seed);
+        assert_in_range(worst_gap_ms(&s, 8000, waiting), 0, DETOUR_MS);
+        assert_in_range(worst_gap_ms(&s, LIMIT_MS, waiting), 0, STEADY_MS);
+        world_heal(s.w);
+        assert_in_range(worst_gap_ms(&s, RETURN_MS, waiting), 0, 2500);
+        assert_in_range(worst_gap_ms(&s, 2000, 0), 0, STEADY_MS);
+        end(&s);
+    }
+}
+
+TEST(job_keeps_its_sinks_during_a_broken_link)
+{
+    struct service s;
+    struct world_recv *job;
+    uint64_t epoch;
+
+    begin_without_sink(&s, 1, LEADER);
+    job = world_recv_add(s.w, "events", 0, 0);
+    job->sources = 100;
+    world_recv_start(s.w, job, LEADER);
+    world_run(s.w, 2000);
+    epoch = placement_at(&s, LEADER)->epoch;
+    break_link(&s, LEADER, 6);
+    world_run(s.w, 6000);
+    assert_int_equal(placement_at(&s, LEADER)->epoch, epoch);
+    world_heal(s.w);
+    end(&s);
+}
+
+TEST(flapping_link_soon_stops_moving_keys)
+{
+    struct service s;
+    uint64_t epoch = 0;
+
+    begin(&s, 1);
+    for (int i = 0; i < 4; i++) {
+        break_link(&s, LEADER, 6);
+        assert_in_range(worst_gap_ms(&s, 6000, 0), 0, i < 2 ? DETOUR_MS : STEADY_MS);
+        epoch = i < 2 ? placement_at(&s, LEADER)->epoch : epoch;
+        world_heal(s.w);
+        world_run(s.w, 15000);
+    }
+    assert_int_equal(placement_at(&s, LEADER)->epoch, epoch);
+    end(&s);
 }
 
 /* --- idle neighbours --- */

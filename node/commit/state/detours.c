@@ -1,0 +1,230 @@
+#include "node/commit/state/detours.h"
+
+#include <string.h>
+
+#include "base/macros.h"
+#include "node/commit/state/links.h"
+#include "node/commit/state/participants.h"
+
+enum {
+    HOLD_MIN_MS = 10000,
+    HOLD_MAX_MS = 320000,
+    /* A stage whose sources have ended on a node may get new ones there, so that node still counts,
+     * but a running source counts this many times as much. */
+    SOURCE_WEIGHT = 1024,
+};
+
+static bool has_id(const uint64_t *ids, size_t count, uint64_t id)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (ids[i] == id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static const struct shuffle_stage_count *find_count(
+        const struct shuffle_stage_count *counts, size_t count, struct bytes stage)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal(counts[i].stage, stage)) {
+            return &counts[i];
+        }
+    }
+    return NULL;
+}
+
+static bool is_service(const struct commit *c, struct bytes stage)
+{
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
+        const struct shuffle_member_detours *d = &entry->facts.epochs.detours;
+
+        if (commit_participants_include(c, entry) &&
+                (!d->is_supported || find_count(d->jobs, d->jobs_count, stage) != NULL)) {
+            return false;
+        }
+    }
+    return commit_find_unpartitioned_sinks(c, stage) != NULL;
+}
+
+/* --- this node's links --- */
+
+bool commit_detours_is_missed_by(const struct commit *c, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
+
+    return entry != NULL && has_id(entry->facts.epochs.detours.unanswering,
+                                    entry->facts.epochs.detours.unanswering_count, c->options.id);
+}
+
+static bool is_severed(const struct commit *c, uint64_t id)
+{
+    return commit_links_is_unreachable(c, id) && commit_detours_is_missed_by(c, id) &&
+           commit_links_can_be_served(c);
+}
+
+bool commit_detours_is_severed(const struct commit *c, struct bytes stage, uint64_t id)
+{
+    return is_severed(c, id) && is_service(c, stage);
+}
+
+static void update_hold(const struct commit *c, uint64_t now_ms, struct commit_link *link)
+{
+    if (is_severed(c, link->id)) {
+        if (now_ms >= link->avoided_until_ms) {
+            link->hold_ms = MIN(MAX(2 * link->hold_ms, HOLD_MIN_MS), HOLD_MAX_MS);
+        }
+        link->avoided_until_ms = now_ms + link->hold_ms;
+    } else if (now_ms >= link->avoided_until_ms + HOLD_MAX_MS) {
+        link->hold_ms = 0;
+    }
+}
+
+/* Stages stay listed without sources, so that short-lived sources do not keep moving keys. */
+static size_t merge_sources(const struct shuffle_member_detours *local,
+        const struct shuffle_member_detours *last,
+        struct shuffle_stage_count merged[static COMMIT_STAGES_MAX])
+{
+    size_t count = 0;
+
+    for (; count < local->sources_count; count++) {
+        merged[count] = local->sources[count];
+    }
+    for (size_t i = 0; i < last->sources_count && count < COMMIT_STAGES_MAX; i++) {
+        if (find_count(merged, count, last->sources[i].stage) == NULL) {
+            merged[count++] = (struct shuffle_stage_count){last->sources[i].stage, 0};
+        }
+    }
+    return count;
+}
+
+static bool are_counts_equal(
+        const struct shuffle_stage_count *a, const struct shuffle_stage_count *b, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (a[i].count != b[i].count || !bytes_equal(a[i].stage, b[i].stage)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool are_equal(
+        const struct shuffle_member_detours *a, const struct shuffle_member_detours *b)
+{
+    return a->unanswering_count == b->unanswering_count && a->avoided_count == b->avoided_count &&
+           a->sources_count == b->sources_count && a->jobs_count == b->jobs_count &&
+           memcmp(a->unanswering, b->unanswering, a->unanswering_count * sizeof(uint64_t)) == 0 &&
+           memcmp(a->avoided, b->avoided, a->avoided_count * sizeof(uint64_t)) == 0 &&
+           are_counts_equal(a->sources, b->sources, a->sources_count) &&
+           are_counts_equal(a->jobs, b->jobs, a->jobs_count);
+}
+
+void commit_detours_publish(
+        struct commit *c, uint64_t now_ms, const struct shuffle_member_detours *local)
+{
+    struct shuffle_member facts = *commit_self(c);
+    uint64_t unanswering[COMMIT_REPORTS_MAX];
+    uint64_t avoided[COMMIT_REPORTS_MAX];
+    struct shuffle_stage_count sources[COMMIT_STAGES_MAX];
+    struct shuffle_member_detours next = {.is_supported = true,
+            .unanswering = unanswering,
+            .avoided = avoided,
+            .sources = sources,
+            .jobs = local->jobs,
+            .jobs_count = local->jobs_count};
+
+    for (size_t i = 0; i < c->links.count; i++) {
+        struct commit_link *link = &c->links.items[i];
+
+        update_hold(c, now_ms, link);
+        if (commit_links_is_unreachable(c, link->id) && commit_links_can_be_served(c) &&
+                next.unanswering_count < COMMIT_REPORTS_MAX) {
+            unanswering[next.unanswering_count++] = link->id;
+        }
+        if (now_ms < link->avoided_until_ms && next.avoided_count < COMMIT_REPORTS_MAX) {
+            avoided[next.avoided_count++] = link->id;
+        }
+    }
+    if (next.avoided_count > 0) {
+        next.sources_count = merge_sources(local, &facts.epochs.detours, sources);
+    }
+    if (!are_equal(&next, &facts.epochs.detours)) {
+        facts.epochs.detours = next;
+        shuffle_members_set(&c->own, &facts);
+        c->links.version++;
+        commit_agenda_add(c, COMMIT_DUE_PLAN);
+    }
+}
+
+/* --- choosing sinks --- */
+
+/* Returns the weight of the sources on the i-th node if they avoid the node `id`, or else 0. */
+static uint64_t weight_at(const struct commit *c, size_t i, struct bytes stage, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
+    const struct shuffle_member_detours *d = &entry->facts.epochs.detours;
+    const struct shuffle_stage_count *sources = find_count(d->sources, d->sources_count, stage);
+
+    if (sources == NULL || !has_id(d->avoided, d->avoided_count, id) ||
+            !commit_participants_include(c, entry)) {
+        return 0;
+    }
+    return 1 + SOURCE_WEIGHT * sources->count;
+}
+
+uint64_t commit_detours_find_avoider(const struct commit *c, struct bytes stage, uint64_t id)
+{
+    for (size_t i = 0; i <= c->members->count; i++) {
+        if (weight_at(c, i, stage, id) > 0 && is_service(c, stage)) {
+            return commit_participants_node_at(c, i)->facts.id;
+        }
+    }
+    return 0;
+}
+
+static bool is_any_node_avoided(const struct commit *c)
+{
+    for (size_t i = 0; i <= c->members->count; i++) {
+        if (commit_participants_node_at(c, i)->facts.epochs.detours.avoided_count > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t commit_detours_choose(const struct commit *c, struct bytes stage, struct bytes packed)
+{
+    const struct shuffle_wire_sinks sinks = {.packed = packed};
+    uint64_t least = UINT64_MAX;
+    uint64_t best = 0;
+
+    if (!is_any_node_avoided(c) || !is_service(c, stage)) {
+        return 0;
+    }
+    for (size_t k = 0; k < shuffle_wire_sinks_count(&sinks) && least > 0; k++) {
+        const struct shuffle_sink_id sink = shuffle_wire_sink_at(&sinks, k);
+        uint64_t weight = 0;
+
+        for (size_t i = 0; i <= c->members->count; i++) {
+            weight += weight_at(c, i, stage, sink.node);
+        }
+        if (weight < least || (weight == least && commit_is_placed(c, stage, &sink))) {
+            least = weight;
+            best = sink.node;
+        }
+    }
+    return best;
+}
+
+bool commit_detours_are_alike(const struct commit *c, struct bytes stage, uint64_t a, uint64_t b)
+{
+    for (size_t i = 0; i <= c->members->count; i++) {
+        if (weight_at(c, i, stage, a) != weight_at(c, i, stage, b)) {
+            return false;
+        }
+    }
+    return true;
+}

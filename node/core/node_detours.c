@@ -1,0 +1,53 @@
+/* Connects the detours of the commit core (node/commit/state/detours.h) to gossip and streams. */
+#include "node/core/node_internal.h"
+
+#include "node/commit/state/detours.h"
+#include "shuffle/cut/severed.h"
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/stage.h"
+
+static bool is_severed(const void *commit, struct bytes stage, uint64_t node)
+{
+    return commit_detours_is_severed(commit, stage, node);
+}
+
+void node_publish_detours(struct node *n)
+{
+    struct shuffle_stage_count sources[COMMIT_STAGES_MAX];
+    struct shuffle_stage_count jobs[COMMIT_STAGES_MAX];
+    struct shuffle_member_detours local = {.sources = sources, .jobs = jobs};
+
+    for (size_t i = 0; i < n->commit.decided.placements_count; i++) {
+        struct bytes name = bytes_text(n->commit.decided.placements[i].stage);
+        const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
+
+        if (stage != NULL && stage->sources_count > 0) {
+            sources[local.sources_count++] =
+                    (struct shuffle_stage_count){name, stage->sources_count};
+        }
+    }
+    for (const struct shuffle_sink *s = n->streams.sinks; s != NULL; s = s->next) {
+        if (s->mode->is_exactly_once && s->want > 0 && local.jobs_count < COMMIT_STAGES_MAX) {
+            jobs[local.jobs_count++] =
+                    (struct shuffle_stage_count){bytes_text(s->stage->name), s->want};
+        }
+    }
+    commit_detours_publish(&n->commit, n->now_ms, &local);
+    if (n->published_epochs.is_known && n->commit.links.version != n->published_links_version) {
+        node_publish_epochs(n);
+    }
+}
+
+void node_review_detours(struct node *n)
+{
+    if (n->reviewed_round_ms == n->commit.links.round_ms) {
+        return;
+    }
+    n->reviewed_round_ms = n->commit.links.round_ms;
+    node_publish_detours(n);
+    if (commit_self(&n->commit)->epochs.detours.avoided_count > 0) {
+        n->streams.commit->is_severed = is_severed;
+        n->streams.commit->links = &n->commit;
+        shuffle_severed_review(&n->streams, n->now_ms);
+    }
+}
