@@ -171,6 +171,20 @@ static void skip_unplaced_stages(struct shuffle_streams *st)
     }
 }
 
+/* The leader may cancel a cut for another node's late sink just before this node finds its own sink
+ * late. That sink would make a later cut wait for two marks, so it counts as late now. */
+static void note_overdue_sinks(struct shuffle_streams *st)
+{
+    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
+        if (sink->pace.state == SHUFFLE_SINK_PROMPT && sink->cut.echoes.count > 0 &&
+                st->now_ms >= sink->cut.awaited_ms + st->commit->sink_timeout_ms) {
+            shuffle_programs_wake_sink(st, sink);
+            shuffle_pace_on_sink_late(st, sink);
+        }
+    }
+}
+
 /* Sets up the node's cut from the leader's order. */
 static void copy_order(struct shuffle_streams *st, const struct shuffle_commit_order *order)
 {
@@ -209,6 +223,7 @@ void shuffle_streams_begin_commit_cut(
     copy_order(st, order);
     skip_unplaced_stages(st);
     shuffle_severed_skip_stages(st);
+    note_overdue_sinks(st);
     has_changed = shuffle_blocked_rebuild(st);
     if (shuffle_blocked_has_stage_in_cut(st)) {
         fail_cut(st);
