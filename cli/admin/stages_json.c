@@ -150,6 +150,15 @@ static const char *format_rate(uint64_t rate, char text[static FORMAT_TEXT_BYTES
     return text;
 }
 
+static const char *format_per_minute(uint64_t rate, char text[static FORMAT_TEXT_BYTES])
+{
+    if (rate == 0 || rate >= 600) {
+        return format_rate(rate / 60 + (rate % 60 >= 30 ? 1 : 0), text);
+    }
+    (void)snprintf(text, FORMAT_TEXT_BYTES, "%.1f/s", (double)rate / 60);
+    return text;
+}
+
 static const char *format_ago(uint64_t ms, char text[static FORMAT_TEXT_BYTES])
 {
     size_t size = strlen(format_ms(ms, text));
@@ -195,6 +204,30 @@ static void put_backlog(struct columns *c, struct json_object *backlog, const ch
     put_cell(c, text);
 }
 
+/* Shows, for example, "1,200 records", or "1,200 records (est.)" for an estimate. */
+static void put_waiting(struct columns *c, struct json_object *stage)
+{
+    uint64_t records = json_number(stage, "waiting_records");
+    char count[FORMAT_TEXT_BYTES];
+    char text[CELL_BYTES];
+
+    (void)snprintf(text, sizeof(text), "%s%s record%s%s", format_count(records, count),
+            json_flag(json_field(stage, "backlog"), "is_partial") ? "+" : "",
+            records == 1 ? "" : "s", json_number(stage, "estimated_records") > 0 ? " (est.)" : "");
+    put_cell(c, text);
+}
+
+static void put_threads(struct columns *c, struct json_object *row)
+{
+    char text[CELL_BYTES] = "-";
+
+    if (json_field(row, "threads") != NULL) {
+        (void)snprintf(text, sizeof(text), "%" PRIu64 " of %" PRIu64,
+                json_number(row, "busy_threads"), json_number(row, "threads"));
+    }
+    put_cell(c, text);
+}
+
 /* Returns the cell for an absent value that only exactly-once stages have. */
 static const char *absent_text(struct json_object *stage)
 {
@@ -216,7 +249,46 @@ static void put_stage(struct columns *c, struct json_object *stage)
     put_number(c, stage, "sinks", format_count, "?");
     put_number(c, stage, "rate_out", format_rate, "?");
     put_number(c, stage, "last_commit_ms", format_ago, absent_text(stage));
-    put_backlog(c, json_field(stage, "backlog"), absent_text(stage));
+    if (json_number(stage, "waiting_records") > 0) {
+        put_waiting(c, stage);
+    } else {
+        put_backlog(c, json_field(stage, "backlog"), absent_text(stage));
+    }
+}
+
+/* Prints a sentence about the work of a stage's PostgreSQL workers. It does not begin with the stage's name, so that scripts cannot take it for a row or a fault. */
+static void put_progress(FILE *out, struct json_object *stage)
+{
+    char text[FORMAT_TEXT_BYTES];
+
+    (void)fputs("In ", out);
+    columns_put_text(json_text(stage, "name"), out);
+    (void)fprintf(
+            out, ", %s arrive", format_per_minute(json_number(stage, "stored_per_minute"), text));
+    (void)fprintf(out, " and %s are processed",
+            format_per_minute(json_number(stage, "processed_per_minute"), text));
+    if (json_field(stage, "threads") != NULL) {
+        (void)fprintf(out, ", with %" PRIu64 " of %" PRIu64 " threads busy",
+                json_number(stage, "busy_threads"), json_number(stage, "threads"));
+    }
+    if (json_field(stage, "remaining_ms") != NULL) {
+        (void)fprintf(out, "; the backlog ends in about %s",
+                format_ms(json_number(stage, "remaining_ms"), text));
+    }
+    (void)fputs(".\n", out);
+}
+
+static void put_all_progress(FILE *out, struct json_object *stages)
+{
+    const char *before = "\n";
+
+    for (size_t i = 0; i < json_count(stages); i++) {
+        if (json_field(json_item(stages, i), "processed_per_minute") != NULL) {
+            (void)fputs(before, out);
+            put_progress(out, json_item(stages, i));
+            before = "";
+        }
+    }
 }
 
 /* Prints the text in front of a line below a table. The first such line follows an empty line. */
@@ -307,6 +379,7 @@ void stages_show_all(struct json_object *answer, const struct columns_style *sty
     }
     columns_print(&c, out);
     columns_close(&c);
+    put_all_progress(out, stages);
     put_notes(out, answer);
 }
 
@@ -406,6 +479,32 @@ static void put_sinks(FILE *out, struct json_object *stage, const struct columns
     columns_close(&c);
 }
 
+/* Prints a row for each running PostgreSQL worker that reports its work. */
+static void put_workers(FILE *out, struct json_object *sinks, const struct columns_style *style)
+{
+    static const struct column columns[] = {{"NODE", true, 0}, {"PID", true, 0},
+            {"STORED", true, 0}, {"PROCESSED", true, 0}, {"BUSY THREADS", true, 0}};
+    struct columns c;
+
+    columns_init(&c, columns, COUNT_OF(columns), style);
+    for (size_t i = 0; i < json_count(sinks); i++) {
+        struct json_object *sink = json_item(sinks, i);
+        char pid[FORMAT_TEXT_BYTES];
+
+        if (json_field(sink, "processed_per_minute") != NULL) {
+            (void)snprintf(pid, sizeof(pid), "%" PRIu64, json_number(sink, "pid"));
+            put_node(&c, sink);
+            put_cell(&c, pid);
+            put_number(&c, sink, "stored_per_minute", format_per_minute, "?");
+            put_number(&c, sink, "processed_per_minute", format_per_minute, "?");
+            put_threads(&c, sink);
+        }
+    }
+    (void)fputc('\n', out);
+    columns_print(&c, out);
+    columns_close(&c);
+}
+
 /* A node of an earlier release reports no state. */
 static void put_source_state(struct columns *c, struct json_object *source)
 {
@@ -449,6 +548,9 @@ void stages_show_one(struct json_object *answer, const struct columns_style *sty
     stages_show_all(answer, style, out);
     if (json_count(json_field(stage, "sink_rows")) > 0) {
         put_sinks(out, stage, style);
+    }
+    if (json_field(stage, "processed_per_minute") != NULL) {
+        put_workers(out, json_field(stage, "sink_rows"), style);
     }
     if (json_field(answer, "faults") == NULL) {
         put_sink_errors(out, json_field(stage, "sink_rows"));

@@ -11,11 +11,12 @@
 
 enum {
     KEPT = ROW_STATUS | ROW_INFO | ROW_SUMMARY,
+    OPTIONAL = KEPT | ROW_OPTIONAL,
     GOSSIPED = KEPT | ROW_GOSSIP,
 };
 
 /* In `pipeline`, a sink's row begins with its identity and its records, in an order of their own.
- * The fields with ROW_PIPELINE follow. A field with a metric needs ROW_BACKLOG or ROW_TOTAL. */
+ * The fields with ROW_PIPELINE follow. A field with a metric needs ROW_BACKLOG, ROW_TOTAL or ROW_WORK. */
 const struct row_field request_report_fields[] = {
         {FIELD(directory, ROW_TEXT), .uses = GOSSIPED},
         {FIELD(kind, ROW_TEXT), .uses = GOSSIPED},
@@ -49,6 +50,35 @@ const struct row_field request_report_fields[] = {
                         NULL},
                 .database_metric = {"database_failed_records",
                         "Records of the stage in the table weft_failed.", NULL}},
+        {PROGRESS(waiting_records, ROW_NUMBER), .uses = OPTIONAL | ROW_TOTAL,
+                .database_metric = {"database_backlog_records",
+                        "Unprocessed records in the database. The records of whole batches are "
+                        "estimated.",
+                        NULL}},
+        {PROGRESS(estimated_records, ROW_NUMBER), .uses = OPTIONAL | ROW_TOTAL},
+        {PROGRESS(failing_keys, ROW_NUMBER), .uses = OPTIONAL | ROW_TOTAL,
+                .database_metric = {"database_failing_keys",
+                        "Keys of the stage whose next record keeps failing.", NULL}},
+        {PROGRESS(delay_ms, ROW_NUMBER), .uses = OPTIONAL | ROW_TOTAL,
+                .database_metric = {"database_delay_seconds",
+                        "Age of the oldest record in the database whose key is not failing.",
+                        NULL}},
+        {PROGRESS(stored_per_minute, ROW_NUMBER), .uses = OPTIONAL | ROW_PIPELINE | ROW_WORK,
+                .metric = {"worker_records_per_minute",
+                        "Recent rate at which local PostgreSQL workers store (in) and process "
+                        "(out) records.",
+                        "in"}},
+        {PROGRESS(processed_per_minute, ROW_NUMBER), .uses = OPTIONAL | ROW_PIPELINE | ROW_WORK,
+                .metric = {"worker_records_per_minute", NULL, "out"}},
+        {PROGRESS(threads, ROW_NUMBER), .uses = OPTIONAL | ROW_PIPELINE | ROW_WORK,
+                .metric = {"worker_threads", "Threads of local PostgreSQL workers with a key.",
+                        NULL}},
+        {PROGRESS(busy_threads, ROW_NUMBER), .uses = OPTIONAL | ROW_PIPELINE | ROW_WORK,
+                .metric = {"worker_busy_threads", "How many of those threads are in a call.",
+                        NULL}},
+        {PROGRESS(pid, ROW_NUMBER), .uses = OPTIONAL | ROW_PIPELINE},
+        {FIELD(fault, ROW_TEXT), .uses = OPTIONAL | ROW_PIPELINE},
+        {FIELD(failing_key, ROW_TEXT), .uses = OPTIONAL},
         {FIELD(worker, ROW_NUMBER), .uses = KEPT},
         {FIELD(destination, ROW_NUMBER), .uses = KEPT},
         {FIELD(status_ms, ROW_NUMBER), .uses = ROW_STATUS},

@@ -19,6 +19,16 @@ struct request_progress {
     uint64_t error_ms; /* The time since the first failure of the current series. */
     uint64_t failures; /* Failures since the process started. */
     uint64_t failed_records; /* Records that were set aside, and have not been dealt with. */
+    /* Only PostgreSQL workers report the remaining numbers. The first four describe the stage. */
+    uint64_t waiting_records;
+    uint64_t estimated_records; /* How many of `waiting_records` are estimated from their size. */
+    uint64_t failing_keys;
+    uint64_t delay_ms; /* Like `oldest_ms`, but without the records of failing keys. */
+    uint64_t stored_per_minute;
+    uint64_t processed_per_minute;
+    uint64_t threads;
+    uint64_t busy_threads;
+    uint64_t pid;
 };
 
 /* All texts are borrowed. */
@@ -28,6 +38,8 @@ struct request_report {
     struct bytes to; /* The stage to which a pipe sends. */
     struct bytes error; /* Empty unless the program is failing. */
     struct bytes error_kind; /* "disk" or "program", or empty if there is no error. */
+    struct bytes fault; /* The kind of the error in more detail, which selects its remedy. */
+    struct bytes failing_key; /* The key that has been failing longest, and its error. */
     struct request_progress progress;
     uint64_t worker; /* Distinguishes sinks that share a directory. It may be ROW_UNKNOWN. */
     uint64_t destination; /* The id of a PostgreSQL worker's tables, or ROW_UNKNOWN. */

@@ -30,6 +30,8 @@ enum row_use {
     ROW_BACKLOG = 1 << 4, /* Its total is in the stage's `backlog`. It is known if `batches` is. */
     ROW_TOTAL = 1 << 5, /* Its total is a field of the stage. */
     ROW_STATUS = 1 << 6, /* It is in the request `status`. */
+    ROW_WORK = 1 << 7, /* Its sum over the running PostgreSQL workers is a field of the stage. */
+    ROW_OPTIONAL = 1 << 8, /* Few rows have it, so JSON leaves it out instead of writing null. */
 };
 
 /* A metric with one series for each stage. A name that ends in _total is a counter, and a name that

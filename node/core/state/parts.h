@@ -37,6 +37,7 @@ enum {
     /* The texts of a report are truncated to these sizes, which include the final NUL. */
     NODE_DIRECTORY_BYTES = 512,
     NODE_REPORT_TEXT_BYTES = 256,
+    NODE_REPORT_ERROR_BYTES = 1024, /* An error may end with its remedy. */
     NODE_KIND_BYTES = 16,
     /* The node remembers this many of the latest orders to forget reports. */
     NODE_FORGOTTEN_MAX = 16,
@@ -221,7 +222,9 @@ struct node_report {
     char kind[NODE_KIND_BYTES];
     char to[SHUFFLE_STAGE_MAX + 1];
     char status[NODE_REPORT_TEXT_BYTES];
-    char error[NODE_REPORT_TEXT_BYTES]; /* Empty unless the program is failing. */
+    char error[NODE_REPORT_ERROR_BYTES]; /* Empty unless the program is failing. */
+    char fault[NODE_KIND_BYTES];
+    char failing_key[NODE_REPORT_TEXT_BYTES];
     bool is_disk_error;
     bool is_final; /* A PostgreSQL worker has sent this report as it stopped. */
     struct request_progress progress; /* The ages are those at `received_ms`. */

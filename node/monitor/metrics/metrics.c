@@ -415,7 +415,7 @@ static void put_sums(struct writer *w, const struct node *n, const struct node_s
         }
         for (size_t i = 0; i < n->programs.stages_count; i++) {
             put_field(w, metric, bytes_text(n->programs.stages[i].name),
-                    of_database ? &sums[i].database : &sums[i].directories, field);
+                    of_database ? &sums[i].database : &sums[i].local, field);
         }
     }
 }
@@ -440,7 +440,7 @@ static void put_backlogs(struct writer *w, const struct node *n)
     for (size_t i = 0; i < count; i++) {
         put(w, "weft_stage_failing{stage=\"%s\"} %d\n", stages[i].name, sums[i].is_failing);
     }
-    put_sums(w, n, sums, ROW_TOTAL, false);
+    put_sums(w, n, sums, ROW_TOTAL | ROW_WORK, false);
     put_sums(w, n, sums, ROW_BACKLOG | ROW_TOTAL, true);
     free(sums);
 }

@@ -187,6 +187,7 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
         const struct pipeline_view *view, const struct pipeline_stage *stage, size_t limit)
 {
     struct pipeline_diagnosis diagnosis;
+    uint64_t remaining_ms = pipeline_remaining_ms(stage);
     uint64_t left_out = stage->rows_left_out;
 
     pipeline_diagnose(n, view, stage, &diagnosis);
@@ -204,7 +205,10 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
     json_add_number_or_null(
             object, "last_commit_ms", stage->last_commit_epoch != 0, stage->last_commit_ms);
     add_backlog(object, stage);
-    rows_write(request_report_fields, ROW_TOTAL, &stage->reported, object);
+    rows_write(request_report_fields, ROW_TOTAL | ROW_WORK, &stage->reported, object);
+    if (remaining_ms != ROW_UNKNOWN) {
+        json_add_number(object, "remaining_ms", remaining_ms);
+    }
     left_out += add_nodes(json_add_array(object, "nodes"), n, stage, limit);
     left_out += add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);
     left_out += add_sources(json_add_array(object, "source_rows"), n, view, stage, limit);

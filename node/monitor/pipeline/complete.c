@@ -151,6 +151,23 @@ static void add_broken_links(struct pipeline_view *view, const struct node *n)
     }
 }
 
+/* Reports do not survive a restart of their node, but a stage's destination does. The delay lets
+ * running workers reconnect. */
+static void add_stages_without_workers(struct pipeline_view *view, const struct node *n)
+{
+    for (size_t i = 0; i < n->destinations.count; i++) {
+        const struct node_destination *d = &n->destinations.items[i];
+        struct pipeline_stage *stage;
+
+        if (d->claim.is_held && !d->has_workers &&
+                n->now_ms >= d->seen_ms + PIPELINE_COMMIT_WAIT_MS &&
+                (stage = pipeline_view_stage(view, bytes_text(d->stage))) != NULL) {
+            stage->is_exactly_once = true;
+            stage->lacks_workers = true;
+        }
+    }
+}
+
 /* --- order --- */
 
 /* Sorts by partition, node, directory and worker, so that rows keep their places. */
@@ -180,6 +197,7 @@ void pipeline_complete(struct pipeline_view *view, const struct node *n)
     add_absent_members(view, n);
     add_decided_stages(view, n);
     add_broken_links(view, n);
+    add_stages_without_workers(view, n);
     for (size_t i = 0; i < view->stages_count; i++) {
         struct pipeline_stage *stage = view->stages[i];
         const struct node_destination *d = node_find_destination(n, bytes_text(stage->name));

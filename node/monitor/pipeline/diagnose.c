@@ -24,7 +24,7 @@ enum {
 
 struct finding {
     enum pipeline_fault fault;
-    const struct pipeline_sink *sink; /* NULL for FAULT_NONE, FAULT_SOURCE and FAULT_WAIT. */
+    const struct pipeline_sink *sink; /* NULL if no particular sink is at fault. */
 };
 
 const char *pipeline_state_name(enum pipeline_state state)
@@ -74,6 +74,9 @@ enum pipeline_fault pipeline_fault_of(
 {
     bool has_error = sink->report.error.size > 0;
     bool has_partition = sink->report.progress.partition != ROW_UNKNOWN;
+    uint64_t delay_ms = row_known_or_zero(stage->reported.progress.failing_keys) > 0
+                                ? stage->reported.progress.delay_ms
+                                : ROW_UNKNOWN;
     bool is_waiting = has_waited(stage, EXPLAINED_WAIT_MS);
 
     if (has_error && request_report_has_disk_error(&sink->report) && !sink->is_stale) {
@@ -108,7 +111,8 @@ enum pipeline_fault pipeline_fault_of(
     if (sink->presence == PIPELINE_DEAD && has_partition && !sink->has_backlog) {
         return FAULT_UNKNOWN_BACKLOG;
     }
-    return sink->report.progress.oldest_ms > PIPELINE_BEHIND_MS ? FAULT_BEHIND : FAULT_NONE;
+    return MIN(sink->report.progress.oldest_ms, delay_ms) > PIPELINE_BEHIND_MS ? FAULT_BEHIND
+                                                                               : FAULT_NONE;
 }
 
 /* Of several sinks with the same fault, the one with the oldest batch is chosen. */
@@ -132,6 +136,10 @@ static struct finding find_fault(const struct pipeline_stage *stage)
             found = (struct finding){fault, sink};
         }
     }
+    if (found.fault < FAULT_NO_WORKER && stage->lacks_workers && stage->has_unknown_backlog &&
+            !has_sink && found.fault != FAULT_ERROR) {
+        found = (struct finding){FAULT_NO_WORKER, NULL};
+    }
     if (found.fault < FAULT_SOURCE && pipeline_find_faulty_source(stage) != NULL) {
         found = (struct finding){FAULT_SOURCE, NULL};
     }
@@ -140,7 +148,7 @@ static struct finding find_fault(const struct pipeline_stage *stage)
 
 bool pipeline_is_stalled(const struct pipeline_stage *stage)
 {
-    return find_fault(stage).fault >= FAULT_WAIT;
+    return find_fault(stage).fault >= FAULT_NO_WORKER;
 }
 
 /* --- describing it --- */
@@ -349,6 +357,7 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
     case FAULT_BEHIND:
         describe_behind(d, n, view, sink);
         break;
+    case FAULT_NO_WORKER:
     case FAULT_WAIT:
     case FAULT_SOURCE:
     case FAULT_NONE:
@@ -437,6 +446,25 @@ static void describe_failed_records(
     }
 }
 
+bool pipeline_describe_failing_keys(
+        const struct pipeline_stage *stage, char text[static PIPELINE_CAUSE_BYTES])
+{
+    uint64_t keys = row_known_or_zero(stage->reported.progress.failing_keys);
+    char count[FORMAT_TEXT_BYTES];
+
+    for (size_t i = 0; keys > 0 && i < stage->sinks_count; i++) {
+        struct bytes example = stage->sinks[i].report.failing_key;
+
+        if (example.size > 0 && !stage->sinks[i].is_stale) {
+            (void)snprintf(text, PIPELINE_CAUSE_BYTES, "%s %s %.*s", format_count(keys, count),
+                    keys == 1 ? "key is failing:" : "keys are failing, for example",
+                    (int)example.size, (const char *)example.data);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Where the time of the last commit is unknown, an attached source counts as activity. */
 static bool is_active(const struct pipeline_stage *stage)
 {
@@ -491,16 +519,17 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
     struct finding found = find_fault(stage);
     bool has_failed_records = row_known_or_zero(stage->reported.progress.failed_records) > 0;
     bool is_failing = found.fault >= FAULT_SOURCE || has_failed_records;
+    char keys[PIPELINE_CAUSE_BYTES];
 
     result->fault = found.fault;
     result->has_sink = has_running_sink(stage);
     result->node = 0;
     result->cause[0] = '\0';
-    result->state = found.fault >= FAULT_WAIT     ? PIPELINE_STALLED
-                    : is_failing                  ? PIPELINE_FAILING
-                    : found.fault == FAULT_BEHIND ? PIPELINE_BEHIND
-                    : is_active(stage)            ? PIPELINE_OK
-                                                  : PIPELINE_IDLE;
+    result->state = found.fault >= FAULT_NO_WORKER ? PIPELINE_STALLED
+                    : is_failing                   ? PIPELINE_FAILING
+                    : found.fault == FAULT_BEHIND  ? PIPELINE_BEHIND
+                    : is_active(stage)             ? PIPELINE_OK
+                                                   : PIPELINE_IDLE;
     if (found.sink != NULL) {
         describe_sink(result, n, view, stage, found);
     } else if (found.fault == FAULT_SOURCE) {
@@ -520,6 +549,9 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         say_node(result, n, result->cause[0] == '\0' ? "a sink on " : "; a sink on ",
                 stage->kept_out_node);
         say(result, " " PIPELINE_KEPT_OUT);
+    }
+    if (pipeline_describe_failing_keys(stage, keys)) {
+        say(result, "%s%s", result->cause[0] == '\0' ? "" : "; ", keys);
     }
     if (has_failed_records) {
         describe_failed_records(result, n, stage);

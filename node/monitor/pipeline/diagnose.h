@@ -11,9 +11,12 @@
  *   stalled   the stage is waiting, and a partition is missing
  *   stalled   the last sink of the stage was on a node that has died
  *   stalled   the stage has been waiting for some seconds, for any other reason
+ *   stalled   no PostgreSQL worker is running, and the backlog in the database is unknown
  *   failing   a program reports an error, a named source has crashed, or records have been set
  *             aside
  *   behind    a batch has been waiting for more than PIPELINE_BEHIND_MS
+ *
+ * A few failing keys change no state, so that they cannot hide a worse fault. They are a cause.
  *
  * A stage waits only while a program needs it, so a finished job is idle and not stalled. If
  * the last holder of a partition is dead, the job may or may not have finished, so the stage keeps
@@ -50,6 +53,7 @@ enum pipeline_fault {
     FAULT_SOURCE,
     FAULT_LEFT_BEHIND,
     FAULT_ERROR,
+    FAULT_NO_WORKER, /* This fault and all later ones stall the stage. */
     FAULT_WAIT,
     FAULT_LAST_SINK,
     FAULT_MISSING,
@@ -62,6 +66,10 @@ enum pipeline_fault {
 /* Returns the fault of one sink. `has_sink` is true if any sink of the stage is running. */
 enum pipeline_fault pipeline_fault_of(
         const struct pipeline_stage *stage, const struct pipeline_sink *sink, bool has_sink);
+
+/* Writes, for example, "1 key is failing: ada, with KeyError". Returns false if no key is failing. */
+bool pipeline_describe_failing_keys(
+        const struct pipeline_stage *stage, char text[static PIPELINE_CAUSE_BYTES]);
 
 bool pipeline_is_stalled(const struct pipeline_stage *stage);
 

@@ -1,11 +1,13 @@
 #include "node/monitor/pipeline/faults_json.h"
 
+#include <ctype.h>
 #include <inttypes.h>
 #include <json-c/json.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/text/build_json.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
@@ -60,6 +62,38 @@ static void add_node(struct json_object *nodes, const struct node *n, uint64_t i
     }
 }
 
+/* Returns the size of a number such as 1,204 or 0x7f3a that begins a word at `at`, or 0. */
+static size_t number_size(struct bytes text, size_t at)
+{
+    size_t end = at;
+
+    if (!isdigit(text.data[at]) || (at > 0 && strchr(" ([=:'\"", text.data[at - 1]) == NULL)) {
+        return 0;
+    }
+    while (end < text.size && (isxdigit(text.data[end]) || strchr("x.,", text.data[end]) != NULL)) {
+        end++;
+    }
+    return end - at;
+}
+
+static bool differ_only_in_numbers(struct bytes a, struct bytes b)
+{
+    size_t i = 0;
+    size_t k = 0;
+
+    while (i < a.size && k < b.size) {
+        size_t left = number_size(a, i);
+        size_t right = number_size(b, k);
+
+        if ((left == 0 || right == 0) && a.data[i] != b.data[k]) {
+            return false;
+        }
+        i += MAX(left, 1);
+        k += MAX(right, 1);
+    }
+    return i == a.size && k == b.size;
+}
+
 /* Returns NULL if the fault is new and the list has no room for it. */
 static struct json_object *find_or_add(
         const struct listing *l, const char *cause, const char *remedy)
@@ -68,7 +102,7 @@ static struct json_object *find_or_add(
 
     for (size_t i = 0; i < json_count(l->faults) && i < FAULTS_MAX; i++) {
         fault = json_item(l->faults, i);
-        if (bytes_equal_text(json_text(fault, "cause"), cause) &&
+        if (differ_only_in_numbers(json_text(fault, "cause"), bytes_text(cause)) &&
                 bytes_equal_text(json_text(fault, "remedy"), remedy)) {
             return fault;
         }
@@ -122,20 +156,65 @@ static struct bytes error_without_url(const struct request_report *report)
     return report->error;
 }
 
+/* Returns the remedy for the error of a running program, by the kind of fault that it reports. */
+static const char *remedy_for(struct bytes fault)
+{
+    static const char *const remedies[][2] = {
+            {"database",
+                    "Check the database. The workers resume by themselves when it works again."},
+            {"function", "Correct the function or what it calls. The workers keep trying, and "
+                         "their logs have the traceback."},
+            {"temporary", "Check what the function calls. The workers resume by themselves when it "
+                          "works again."},
+            {"timeout",
+                    "Make the function faster, or raise the time limit. The workers keep trying."},
+            {"lock", "Let the other transaction finish, or end it with pg_terminate_backend."},
+            {"crash", "Correct the function, or give the workers more memory."},
+            {"stated", ""}, /* The error ends with its own remedy. */
+    };
+
+    for (size_t i = 0; i < COUNT_OF(remedies); i++) {
+        if (bytes_equal_text(fault, remedies[i][0])) {
+            return remedies[i][1];
+        }
+    }
+    return "Remove the cause. The program keeps trying, and its log has the details.";
+}
+
 static void add_error(struct listing *l, const struct pipeline_sink *sink)
 {
     const struct request_report *report = &sink->report;
     struct bytes error = sink->is_database ? error_without_url(report) : report->error;
-    const char *remedy = "Remove the cause. The program keeps trying, and its log has the details.";
+    const char *remedy = remedy_for(report->fault);
 
     if (sink->is_stale) {
         remedy = "The program has stopped. Remove the cause, and start it again.";
     } else if (request_report_has_disk_error(report)) {
         remedy = "Make room on the disk, or repair it. The program then resumes by itself.";
-    } else if (error.size < report->error.size) {
-        remedy = "Check the database. The workers resume by themselves when it works again.";
     }
     add(l, sink->node, remedy, "%.*s", TEXT(error));
+}
+
+/* More workers shorten a backlog only if its keys have queues, and the threads are busy. */
+static void add_slow_workers(struct listing *l)
+{
+    const struct request_progress *p = &l->stage->reported.progress;
+    const char *cause = pipeline_remaining_ms(l->stage) != ROW_UNKNOWN
+                                ? "the workers are catching up with a backlog"
+                                : "the workers are not keeping up";
+    const char *remedy =
+            "Make the function faster, or give the workers the arguments key and threads.";
+
+    if (row_known_or_zero(p->processed_per_minute) == 0) {
+        cause = "the workers are not keeping up, or one is stuck in its transaction";
+        remedy = "Look for an old transaction in pg_stat_activity, and restart its worker.";
+    } else if (p->threads != ROW_UNKNOWN && p->busy_threads > p->threads / 2) {
+        remedy = "To process the backlog sooner, add workers or raise their threads.";
+    } else if (p->threads != ROW_UNKNOWN) {
+        remedy = "Threads are free, so a few busy or slow keys have the backlog. List them with "
+                 "python3 -m weft.postgres keys, and make their calls faster.";
+    }
+    add(l, 0, remedy, "%s", cause);
 }
 
 static void add_behind(struct listing *l, const struct pipeline_sink *sink)
@@ -143,8 +222,7 @@ static void add_behind(struct listing *l, const struct pipeline_sink *sink)
     const struct pipeline_stage *next = pipeline_view_find(l->view, sink->report.to);
 
     if (sink->is_database) {
-        add(l, 0, "Look for an old transaction in pg_stat_activity. If there is none, add workers.",
-                "the workers are not keeping up, or one is stuck in its transaction");
+        add_slow_workers(l);
     } else if (next != NULL && pipeline_is_stalled(next)) {
         add(l, sink->node, "Repair that stage. The pipe then catches up by itself.",
                 "the pipe is held up by the stalled stage %s", next->name);
@@ -152,6 +230,17 @@ static void add_behind(struct listing *l, const struct pipeline_sink *sink)
         add(l, sink->node, "Make it faster, or run more copies of it.",
                 "the program is not keeping up with its batches");
     }
+}
+
+static void add_missing_partition(struct listing *l, const struct pipeline_sink *sink)
+{
+    uint64_t partition = sink->report.progress.partition;
+    char remedy[PIPELINE_TEXT_BYTES];
+
+    (void)snprintf(remedy, sizeof(remedy),
+            "Start the worker of partition %" PRIu64 ", with its directory.", partition);
+    add(l, sink->node, remedy, "partition %" PRIu64 "/%" PRIu32 " has no worker", partition,
+            l->stage->partitions);
 }
 
 /* A stopped program's error says more than the batches that it has left. */
@@ -168,9 +257,7 @@ static void add_sink(struct listing *l, const struct pipeline_sink *sink, enum p
     } else if (fault == FAULT_BEHIND) {
         add_behind(l, sink);
     } else if (fault == FAULT_MISSING) {
-        add(l, sink->node, "Start the worker of that partition, with its directory.",
-                "partition %" PRIu64 "/%" PRIu32 " has no worker", sink->report.progress.partition,
-                l->stage->partitions);
+        add_missing_partition(l, sink);
     } else if (sink->is_database || (fault == FAULT_LAST_SINK && l->stage->has_database)) {
         add(l, sink->node, "Start a worker for that database, on any node.",
                 "a worker has stopped, and batches %s waiting in its database",
@@ -233,6 +320,20 @@ static void add_kept_out(struct listing *l)
     add(l, l->stage->kept_out_node, remedy, "a sink " PIPELINE_KEPT_OUT);
 }
 
+static void add_failing_keys(struct listing *l)
+{
+    char cause[PIPELINE_CAUSE_BYTES];
+    char remedy[PIPELINE_TEXT_BYTES];
+
+    if (pipeline_describe_failing_keys(l->stage, cause)) {
+        (void)snprintf(remedy, sizeof(remedy),
+                "Remove the cause. To list such keys, run: python3 -m weft.postgres keys %s "
+                "DATABASE. Add a key and --retry or --set-aside to release it.",
+                l->stage->name);
+        add(l, 0, remedy, "%s", cause);
+    }
+}
+
 static void add_failed_records(struct listing *l)
 {
     uint64_t total = row_known_or_zero(l->stage->reported.progress.failed_records);
@@ -285,6 +386,9 @@ void pipeline_faults_add(struct json_object *faults, const struct node *n,
     }
     if (diagnosis->fault == FAULT_WAIT) {
         add_wait(&l, diagnosis->node);
+    } else if (diagnosis->fault == FAULT_NO_WORKER) {
+        add(&l, 0, "Start a worker, or use weft forget stage if the stage is no longer needed.",
+                "no worker is running, so the backlog in the database is unknown");
     }
     for (size_t i = 0; diagnosis->fault != FAULT_NONE && i < stage->sinks_count; i++) {
         if (pipeline_fault_of(stage, &stage->sinks[i], diagnosis->has_sink) == diagnosis->fault) {
@@ -299,6 +403,7 @@ void pipeline_faults_add(struct json_object *faults, const struct node *n,
     for (size_t i = 0; i < stage->sources_count; i++) {
         add_source(&l, &stage->sources[i]);
     }
+    add_failing_keys(&l);
     add_failed_records(&l);
     if (diagnosis->fault == FAULT_NONE || diagnosis->fault == FAULT_WAIT) {
         add_slow_disks(&l);

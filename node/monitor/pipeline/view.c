@@ -110,7 +110,7 @@ struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct by
     }
     stage = xcalloc(1, sizeof(*stage));
     memcpy(stage->name, name.data, name.size);
-    row_fill(request_report_fields, ROW_TOTAL, &stage->reported, ROW_UNKNOWN);
+    row_fill(request_report_fields, ROW_TOTAL | ROW_WORK, &stage->reported, ROW_UNKNOWN);
     view->stages[at] = stage;
     view->stages_count++;
     return stage;
@@ -191,7 +191,10 @@ void pipeline_view_add_sink(
                                                        : PIPELINE_SINK_ROWS_MAX / 4 * 3;
     struct pipeline_sink *copy;
 
+    stage->has_unknown_work |=
+            !sink->is_stale && sink->report.progress.processed_per_minute == ROW_UNKNOWN;
     if (sink->is_database) {
+        row_merge(request_report_fields, ROW_WORK, &stage->reported, &sink->report);
         stage->has_database = true;
         stage->has_database_worker |= !sink->is_stale;
     } else if (!sink->is_standby) {
@@ -241,6 +244,9 @@ void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables)
             newest_row->is_database ? *newest_row : pipeline_sink_of(0, PIPELINE_ANSWERED);
     size_t kept = 0;
 
+    if (stage->has_unknown_work) {
+        row_fill(request_report_fields, ROW_WORK, &stage->reported, ROW_UNKNOWN);
+    }
     add_backlog(stage, &newest);
     stage->has_unknown_backlog |= newest.is_stale && newest.report.progress.batches > 0;
     for (size_t i = 0; i < stage->sinks_count; i++) {
@@ -267,6 +273,18 @@ void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables)
         }
     }
     stage->sinks_count = kept;
+}
+
+uint64_t pipeline_remaining_ms(const struct pipeline_stage *stage)
+{
+    const struct request_progress *p = &stage->reported.progress;
+    uint64_t processed = row_known_or_zero(p->processed_per_minute);
+
+    if (row_known_or_zero(p->delay_ms) < PIPELINE_LONG_WAIT_MS ||
+            processed <= p->stored_per_minute || p->waiting_records >= ROW_UNKNOWN / 60000) {
+        return ROW_UNKNOWN;
+    }
+    return p->waiting_records * 60000 / (processed - p->stored_per_minute);
 }
 
 struct pipeline_source *pipeline_find_source(const struct pipeline_stage *stage, struct bytes name)

@@ -25,8 +25,8 @@ enum {
     PIPELINE_NODE_ROWS_MAX = 65536,
     PIPELINE_SINK_ROWS_MAX = 32768,
     PIPELINE_SOURCE_ROWS_MAX = 8192,
-    PIPELINE_TEXT_BYTES = 320, /* Longer directories, errors and obstacles are cut. */
-    PIPELINE_CAUSE_BYTES = 1024,
+    PIPELINE_TEXT_BYTES = 1024, /* Longer directories, errors and obstacles are cut. */
+    PIPELINE_CAUSE_BYTES = 2048,
     PIPELINE_COMMIT_WAIT_MS = 2000, /* Such a wait is a fault if sources need a commit. */
     PIPELINE_LONG_WAIT_MS = 5000, /* A wait of this length is a fault, whatever its reason. */
 };
@@ -85,6 +85,8 @@ struct pipeline_stage {
     bool has_unknown_backlog;
     bool has_database; /* A worker of the stage keeps its batches in a database. */
     bool has_database_worker; /* Such a worker is running. */
+    bool has_unknown_work; /* A running sink does not report how much it processes. */
+    bool lacks_workers; /* The stage belongs to PostgreSQL workers, and none has run lately. */
     uint64_t kept_out_node; /* A node whose sink waits because of the stage's destination, or 0. */
     uint64_t slow_sink_node; /* A node whose sink is slow to write to disk, or 0. */
     struct pipeline_wait wait; /* The longest wait. */
@@ -151,6 +153,10 @@ const struct pipeline_source *pipeline_find_faulty_source(const struct pipeline_
  * newest report of it replaces the backlog in the rows of the other running workers, and the rows of
  * stopped workers remain only if they add something. `tables` is the stage's destination, or 0. */
 void pipeline_view_add_database(struct pipeline_stage *stage, uint64_t tables);
+
+/* Returns the time until the backlog is gone at the present rates, or ROW_UNKNOWN unless a backlog
+ * has built up and is shrinking. */
+uint64_t pipeline_remaining_ms(const struct pipeline_stage *stage);
 
 /* Returns true if the sink has a backlog, an error or failed records, or is missing. */
 bool pipeline_sink_needs_attention(const struct pipeline_sink *sink);

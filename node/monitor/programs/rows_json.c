@@ -87,7 +87,9 @@ void rows_write(
     const struct row_field *field;
 
     while ((field = row_next(&table, uses)) != NULL) {
-        write_field(field, row, object);
+        if ((field->uses & ROW_OPTIONAL) == 0 || row_has(row, field)) {
+            write_field(field, row, object);
+        }
     }
 }
 

@@ -95,7 +95,13 @@ struct request_report node_report_now(const struct node *n, const struct node_re
     now.kind = bytes_text(report->kind);
     now.to = bytes_text(report->to);
     request_report_set_error(&now, bytes_text(report->error), report->is_disk_error);
+    now.fault = bytes_text(report->fault);
+    now.failing_key = bytes_text(report->failing_key);
     now.progress = report->progress;
+    if (node_report_is_stale(n, report)) {
+        row_fill(request_report_fields, ROW_WORK, &now, ROW_UNKNOWN);
+        now.progress.delay_ms = ROW_UNKNOWN;
+    }
     node_age_report(&now, age_ms(n, report->received_ms));
     now.worker = report->worker;
     now.destination = report->tables != 0 ? report->tables : ROW_UNKNOWN;
@@ -103,6 +109,7 @@ struct request_report node_report_now(const struct node *n, const struct node_re
     if (node_report_is_of_database(report) && node_report_is_stale(n, report) &&
             !report->is_final && now.progress.batches == 0) {
         row_fill(request_report_fields, ROW_BACKLOG, &now, ROW_UNKNOWN);
+        now.progress.waiting_records = ROW_UNKNOWN;
     }
     return now;
 }
@@ -116,6 +123,7 @@ struct node_stage_backlog node_sum_reports(
     uint64_t newest_ms = 0;
     size_t next = 0;
 
+    row_fill(request_report_fields, ROW_WORK, &sum.local, ROW_UNKNOWN);
     while ((report = node_next_report(n, &next)) != NULL) {
         struct request_report now;
 
@@ -123,6 +131,7 @@ struct node_stage_backlog node_sum_reports(
             continue;
         }
         now = node_report_now(n, report);
+        row_merge(request_report_fields, ROW_WORK, &sum.local, &now);
         sum.is_failing |= report->error[0] != '\0';
         if (node_report_is_of_database(report)) {
             if (report->progress.batches != ROW_UNKNOWN && report->received_ms >= newest_ms) {
@@ -130,7 +139,7 @@ struct node_stage_backlog node_sum_reports(
                 newest_ms = report->received_ms;
             }
         } else {
-            row_merge(request_report_fields, ROW_BACKLOG | ROW_TOTAL, &sum.directories, &now);
+            row_merge(request_report_fields, ROW_BACKLOG | ROW_TOTAL, &sum.local, &now);
         }
     }
     return sum;
@@ -345,6 +354,8 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
     copy_text(report->to, sizeof(report->to), latest->to);
     copy_text(report->status, sizeof(report->status), r->value);
     copy_text(report->error, sizeof(report->error), latest->error);
+    copy_text(report->fault, sizeof(report->fault), latest->fault);
+    copy_text(report->failing_key, sizeof(report->failing_key), latest->failing_key);
     report->is_disk_error = request_report_has_disk_error(latest);
     report->progress = latest->progress;
     if (latest->error.size == 0) {

@@ -79,7 +79,8 @@ struct request_report node_report_now(const struct node *n, const struct node_re
 
 /* The sum of a stage's reports. Numbers that a report leaves out add nothing. */
 struct node_stage_backlog {
-    struct request_report directories; /* The totals of the sinks without a database. */
+    /* The totals of the sinks without a database, and the work of those with a database. */
+    struct request_report local;
     bool is_failing; /* A sink or source has an error. */
     /* The newest known backlog of the stage's database, which the sums above do not include. Its
      * numbers are ROW_UNKNOWN if there is none. */

@@ -122,6 +122,7 @@ TEST(destination_survives_a_restart_of_the_only_node)
     world_run(w, LONG_MS);
     assert_int_equal(count_sinks(w, 1), 0);
     expect_answer(w, 1, "{\"cmd\":\"pipeline\"}", 0, "run: weft forget stage s");
+    expect_answer(w, 1, "{\"cmd\":\"pipeline\"}", 0, "\"state\":\"stalled\"");
     story_end(w);
 }
 
