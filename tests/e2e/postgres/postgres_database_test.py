@@ -221,7 +221,7 @@ class DatabaseOutages(SharedPostgresTest):
             self.send(["a"])
             self.expect_log(worker, "holding")
             other.execute("SELECT pg_advisory_xact_lock(1)")
-            self.expect_report("deadlock detected, so the workers take turns")
+            self.expect_log(self.workers[0], "deadlock detected, so the workers take turns")
             self.release()
         self.expect_lines(["a"])
         self.assertEqual(self.count("weft_failed"), 0)

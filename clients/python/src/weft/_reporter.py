@@ -44,6 +44,7 @@ class _Trouble(NamedTuple):
     began: float
     ends: float
     failures: int  # This includes the failures of earlier series.
+    fault: str = ""  # The kind of fault, from which the node derives a remedy.
 
 
 def directory_subject(path: str, partition: Optional[Partition]) -> Subject:
@@ -120,8 +121,11 @@ class Reporter:
     it learns from the node, until it has finished a batch."""
 
     def __init__(self, path: str, stage: str, subject: Subject,
-                 backlog: Callable[[bool], Optional[Backlog]]) -> None:
-        """`backlog` is the method of `Storage`."""
+                 backlog: Callable[[bool], Optional[Backlog]],
+                 progress: Callable[[int], dict[str, Any]] = lambda records: {}) -> None:
+        """`backlog` is the method of `Storage`. `progress` receives the number of committed
+        records, and returns further fields."""
+        self._progress = progress
         self._path = path
         self._stage = stage
         self._subject = subject
@@ -202,13 +206,13 @@ class Reporter:
             self._has_failed = True
             self.add_failure(FATAL, text)
 
-    def add_failure(self, origin: str, text: str) -> None:
+    def add_failure(self, origin: str, text: str, fault: str = "") -> None:
         """Counts a failure, and reports its text until `end_failures` is called for the origin."""
         now = time.monotonic()
         last = self._troubles.get(origin, _Trouble("", now, now, 0))
         self._troubles[origin] = _Trouble(text[:ERROR_CHARACTERS].encode(errors="replace").decode(),
                                           last.began if now < last.ends else now, math.inf,
-                                          last.failures + 1)
+                                          last.failures + 1, fault)
         self.activate()
 
     def count_failure(self, origin: str) -> None:
@@ -305,10 +309,11 @@ class Reporter:
         backlog = self._backlog(is_last)
         now = time.monotonic()
         troubles = self._current_troubles(backlog)
-        values = (backlog, self._records, [(t, now < t.ends) for t in troubles.values()])
+        progress = self._progress(self._records)
+        values = (backlog, self._records, progress, [(t, now < t.ends) for t in troubles.values()])
         if self._is_due(values, is_last):
             fields = self._fields(backlog, troubles, is_last)
-            self._send(link, self._reported, **fields)
+            self._send(link, self._reported, **fields, **progress)
             self._reported_failures = fields["failures"]
 
     def _is_due(self, values: object, is_last: bool) -> bool:
@@ -342,7 +347,7 @@ class Reporter:
         for row in self._find_reports(link, subject):
             if row.get("is_stale") and row.get("error_kind") == "program":
                 began = time.monotonic() - row.get("error_ms", 0) / 1000
-                self._inherited = _Trouble(row["error"], began, math.inf, 0)
+                self._inherited = _Trouble(row["error"], began, math.inf, 0, row.get("fault") or "")
 
     def _current_troubles(self, backlog: Optional[Backlog]) -> dict[str, _Trouble]:
         """A worker that fails like its predecessor continues the predecessor's series."""
@@ -372,7 +377,8 @@ class Reporter:
                 item[0] == FATAL and self._has_failed, item[1].began)):
             if now < trouble.ends:
                 fields.update(error=trouble.text, error_ms=_milliseconds(now - trouble.began),
-                              error_kind="disk" if origin == DISK else "program")
+                              error_kind="disk" if origin == DISK else "program",
+                              fault=trouble.fault)
         if is_last and self._is_final:
             fields["is_final"] = True
         return fields

@@ -22,6 +22,7 @@ from ._claim import LENGTH, Claim, Claims, Found, Place
 from ._database import Session, has_state
 from ._inbox import Inbox, Part
 from ._pace import SLACK, Pace, Success
+from ._progress import estimate_records
 from ._transaction import BadBatch, Failure, Rules, Temporary, TimeLimit, Transaction
 
 TIME_LIMIT_S = 300.0  # A record is bad once it has run into time limits for this long.
@@ -69,6 +70,7 @@ class Calls:
         self._is_merging = False
         self._finished_epoch = 0  # The epoch of a small batch that the latest call finished, or 0.
         self.has_left_progress = False
+        self.processed = 0  # The number of records, which is estimated for large calls.
 
     def lock(self) -> tuple[Found, int]:
         """Begins a transaction. If it has taken a batch, `call` must follow."""
@@ -132,6 +134,7 @@ class Calls:
 
     def _succeed(self, shares: list[Share], records: bytes, took_s: float) -> Result:
         (last, end), size = shares[-1], len(records)
+        self.processed += estimate_records(size, [records])
         epochs = len({claim.place.epoch for claim, _ in shares}) if self._is_merging else 0
         self._pace.succeed(time.monotonic(), Success(
             took_s, size, is_single=size == LENGTH.size + LENGTH.unpack_from(records)[0],
@@ -181,7 +184,7 @@ class Calls:
         if isinstance(failure, Temporary):
             is_slow = isinstance(failure, TimeLimit) and count == 1
             if not self._is_too_slow(is_slow, place, suspects):
-                raise Temporary(error)
+                raise type(failure)(error)
         elif self._rules.max_failed == 0:
             raise failure
         self._session.roll_back()

@@ -17,7 +17,7 @@ import psycopg
 from .._reporter import Reporter
 from ._claim import Place
 from ._database import Database, Session
-from ._trouble import Trouble
+from ._trouble import Fault, Trouble
 
 DEATHS_MIN = 2  # One death may have had any cause.
 NOTE_S = 2.0  # A full pool must not hold up the call for longer.
@@ -30,8 +30,9 @@ def counting(database: Database, reporter: Reporter, stage: str, place: Place) -
     counter = -1 - zlib.crc32(repr((stage, *place)).encode())
     trouble = Trouble(reporter, "dying", stage)
     if (deaths := _run(database, _NOTE.format(counter))) >= DEATHS_MIN:
-        trouble.add(f"{deaths} workers in a row have died during the call for the same record, "
-                    "which is among the first that `python3 -m weft.postgres waiting` prints")
+        trouble.show(Fault.CRASH,
+                     f"{deaths} workers in a row have died during the call for the same record, "
+                     "which is among the first that `python3 -m weft.postgres waiting` prints")
         reporter.flush()
     try:
         yield

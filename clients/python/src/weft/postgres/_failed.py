@@ -10,9 +10,19 @@ import psycopg
 from .._protocol import WeftError
 from . import _transaction
 from ._claim import LENGTH
-from ._database import Database, Session, fetch, has_state
+from ._database import Database, Session, causes, fetch, has_state
 from ._inbox import Part
-from ._transaction import BadBatch, Function, Misuse, Rules, Temporary, Transaction
+from ._transaction import (
+    BadBatch,
+    Failure,
+    Function,
+    Misuse,
+    Rules,
+    Temporary,
+    TimeLimit,
+    Transaction,
+)
+from ._trouble import Fault
 
 
 def describe(database: Database, error: BaseException) -> str:
@@ -22,6 +32,20 @@ def describe(database: Database, error: BaseException) -> str:
 def describe_fatal(database: Database, error: BaseException) -> str:
     """Returns the text of an error that ends the worker. Weft's own errors need no type."""
     return str(error) if isinstance(error, WeftError) else describe(database, error)
+
+
+def fault_of(failure: Failure) -> Fault:
+    error = failure.error
+    if isinstance(failure, BadBatch):
+        return Fault.FUNCTION
+    if isinstance(failure, TimeLimit):
+        return Fault.TIMEOUT
+    if isinstance(error, WeftError):
+        return Fault.STATED
+    if has_state(error, "55P03"):
+        return Fault.LOCK
+    is_database = any(isinstance(cause, psycopg.Error) for cause in causes(error))
+    return Fault.DATABASE if is_database else Fault.TEMPORARY
 
 
 def storable(session: Session, error: BaseException) -> str:

@@ -25,6 +25,7 @@ from .._shared import lease_clock
 from .._storage import Ask, AtLimit, Backlog
 from ._database import Connection, Database, Session, fetch
 from ._lock_waits import LockWaits
+from ._progress import SAMPLE, estimate_records
 
 PART_BYTES = 16 << 20  # A row is full when its records have reached this size.
 SURVEY_S = 0.4  # The shortest pause between two surveys. The sink adds a little to it.
@@ -85,6 +86,7 @@ class Queues(NamedTuple):
     failing: int = 0
     name: Optional[bytes] = None  # The key that has been failing longest, and its error.
     error: Optional[str] = None
+    delay_s: Optional[float] = None
 
 
 class _Ranges:
@@ -153,6 +155,7 @@ class Inbox:
         self.sightings = 0  # Counts the surveys that have found committed batches.
         self.survey = _Survey()
         self.queues = Queues()
+        self.batched_records: Optional[int] = None  # An estimate of the records in the batches.
         self.history = ""  # The history of the cluster, once it has been checked.
         self._stage = stage
         self._max_bytes = max_bytes
@@ -214,6 +217,7 @@ class Inbox:
         self.survey = survey = self._take_survey()
         self.name = self.session.database.name  # Only a connection reveals the complete name.
         self.queues = queues = self._survey_queues()
+        self.batched_records = self._estimate_records(survey)
         oldest = self._oldest.update(survey._replace(first_epoch=queues.epoch, age_s=queues.age_s)
                                      if queues.records else survey)
         # A queued record is processed on its own, so it counts as a batch.
@@ -251,6 +255,14 @@ class Inbox:
             else self._run("SELECT * FROM weft_survey(%s, %s, %s, %s)", *values)))
         self._survey_at = time.monotonic() + SURVEY_S + SURVEY_BATCH_S * survey.batches
         return self._ranges.complete(survey) if is_upgraded else survey
+
+    def _estimate_records(self, survey: _Survey) -> Optional[int]:
+        if survey.batches == 0:
+            return 0
+        if not self.session.database.is_upgraded:
+            return None
+        processed, samples = self._run(SAMPLE, survey.first_epoch)
+        return estimate_records(survey.size - int(processed), samples)
 
     def _survey_queues(self) -> Queues:
         """Records reach the queues through commits and batches, so an idle stage needs no query."""

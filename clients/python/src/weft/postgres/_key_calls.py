@@ -53,6 +53,7 @@ class Attempt:
     state: str  # The key's state before the pick.
     name: Optional[bytes] = None
     epoch: int = 0
+    records: int = 0  # The number of records that the call has consumed.
     setback: Optional[Setback] = Setback.UNTRIED  # None after a success.
     # A `Failure` of the call, a temporary error of the database, or an error that ends the worker.
     error: Optional[BaseException] = None
@@ -144,7 +145,7 @@ class Caller:
                 elif len(rows) == 1 and not watch.was_blocked:
                     attempt.setback = Setback.SLOW
                 raise
-        attempt.setback = None
+        attempt.setback, attempt.records = None, len(rows)
 
     def _explain_unreadable(self, header: bytes, record: bytes) -> WeftError:
         try:

@@ -23,7 +23,7 @@ from ._inbox import Inbox
 from ._key_calls import Attempt, Caller, Setback, Verdict
 from ._record_key import KeyReader, show_key
 from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules
-from ._trouble import Trouble
+from ._trouble import Fault, Trouble
 
 # Polls find the keys for which another worker had no free thread, so they are most frequent just
 # after this worker's own activity, and stop after QUIET_S unless the stage has keys.
@@ -34,6 +34,8 @@ RECOVER_S = 1.0  # The interval of the searches without a hint, and of those for
 STORING_S = 0.25  # A sink that waits this long for the database may lack a connection of a pool.
 # After this many failed first attempts in a row, calls begin only every THROTTLED_S.
 FAILURES_MAX, THROTTLED_S = 20, 0.25
+# The stage is failing above this number of failing keys, or of failed first attempts in a row.
+FEW_KEYS, FEW_FAILURES = 10, 2
 LOG_S = 1.0  # The shortest time between two logged failures.
 ABORT_S = 2.0  # How long an aborted worker waits for its threads.
 
@@ -44,6 +46,7 @@ class Picker:
     def __init__(self, stage: str, inbox: Inbox, reporter: Reporter, rules: Rules,
                  read_key: KeyReader, threads: int, on_end: Callable[[], None]) -> None:
         self.error: Optional[BaseException] = None  # It ends the worker after the running calls.
+        self.processed = 0  # The number of records.
         self._stage = stage
         self._inbox = inbox
         self._reporter = reporter
@@ -53,6 +56,8 @@ class Picker:
         self._session = Session(self._database, _transaction.configure)
         self._trouble = Trouble(reporter, "picking", stage)
         self._thread_trouble = Trouble(reporter, "connecting", stage)
+        self._function_trouble = Trouble(reporter, "failing", stage)
+        self._latest_failure: Optional[tuple[Fault, str]] = None
         self._thread = threading.Thread(target=self._run, name="weft-picker", daemon=True)
         self._wakeup = Wakeup()
         self._callers = [Caller(self._database, rules, read_key, inbox.lock_waits, self._on_done)
@@ -65,6 +70,7 @@ class Picker:
         self._unrecorded: list[Attempt] = []
         self._last_epoch = math.inf  # While this is finite, the picker ends when nothing is due.
         self._hung = 0
+        self._is_failing = False
         self._active_at = -math.inf
         self._hint = self._recover_at = self._pick_at = self._logged_at = 0.0
         self._gathered: set[Caller] = set()  # The next pick waits briefly for these threads.
@@ -78,6 +84,11 @@ class Picker:
         for caller in self._callers:
             caller.thread.start()
         self._thread.start()
+
+    def count_threads(self) -> dict[str, int]:
+        """A thread that waits only for the next shared pick counts as busy."""
+        return {"threads": len(self._callers), "busy_threads": len(self._running) + (
+            len(self._free) if self._gathered and time.monotonic() < self._gather_until else 0)}
 
     def on_move(self) -> None:
         self._active_at = time.monotonic()
@@ -137,7 +148,7 @@ class Picker:
     def _survive(self, error: BaseException, trouble: Trouble) -> float:
         """Returns the pause after an error of the database, or ends the worker."""
         if isinstance(error, psycopg.Error) and is_temporary(error):
-            return trouble.add(f"cannot process batches in {self._database.name}: "
+            return trouble.add(Fault.DATABASE, f"cannot process batches in {self._database.name}: "
                                f"{self._database.describe(error)}")
         self._end(self._database.failure(error) if isinstance(error, psycopg.Error) else error)
         return POLL_MAX_S
@@ -161,6 +172,7 @@ class Picker:
         if self._resting and now >= self._rest_until:
             self._free[:0], self._resting = self._resting, []
             self._thread_trouble.end(is_certain=False)
+        self._report_function()
         is_active = now < self._active_at + QUIET_S
         if self._last_epoch < 0:
             if is_active and not self._running:
@@ -237,6 +249,7 @@ class Picker:
             self.stop()
         if attempt.setback is None:
             self._failures, self._pick_at = 0, 0.0
+            self.processed += attempt.records
             return self._reporter.finish_batch()
         if isinstance(attempt.error, Failure):
             self._note_failure(attempt, attempt.error)
@@ -252,7 +265,19 @@ class Picker:
             return self._end(failure.error)
         self._failures += attempt.state == "ready" and attempt.setback is not Setback.UNREADABLE
         self._reporter.count_failure("keys")
+        self._latest_failure = (
+            _failed.fault_of(failure), _failed.describe_fatal(self._database, failure.error))
         self._log(attempt, failure.error, isinstance(failure, BadBatch))
+
+    def _report_function(self) -> None:
+        """The node lists a few failing keys by itself. Only a wider failure is an error."""
+        failing = self._inbox.queues.failing
+        if not (failing > FEW_KEYS or (failing > FEW_FAILURES and self._failures > FEW_FAILURES)):
+            self._function_trouble.end(is_certain=True)
+            self._is_failing = False
+        elif self._latest_failure is not None and not self._is_failing:
+            self._function_trouble.show(*self._latest_failure)
+            self._is_failing = True
 
     def _log(self, attempt: Attempt, error: BaseException, has_traceback: bool = False) -> None:
         if time.monotonic() >= self._logged_at + LOG_S:

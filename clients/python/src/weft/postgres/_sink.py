@@ -18,7 +18,7 @@ from .._shared import PAUSE_S, Closed, Shared
 from . import _failed
 from ._database import is_temporary
 from ._inbox import Detach, Inbox
-from ._trouble import Trouble
+from ._trouble import Fault, Trouble
 
 UNDECIDED_S = 1.0  # How long another worker's cut may be undecided before a decision is requested.
 NO_HISTORY = "0"  # A cluster that still has nodes of release 0.2 or earlier has no history id.
@@ -72,7 +72,7 @@ class InboxSink(CommittingSink):
             if self._has_hard_error:
                 raise database.failure(error) from error
             self._has_hard_error = True
-        return self._trouble.add(f"cannot store batches in {database.name}: "
+        return self._trouble.add(Fault.DATABASE, f"cannot store batches in {database.name}: "
                                  f"{database.describe(error)}")
 
     def _reconnect(self, pause_s: float) -> None:

@@ -13,7 +13,7 @@ from typing import Callable, Optional
 from .._reporter import Reporter
 from .._threads import Wakeup
 from ._inbox import Inbox
-from ._trouble import Trouble
+from ._trouble import Fault, Trouble
 
 TICK_S = 0.2
 SLOW_S = 5.0
@@ -47,22 +47,23 @@ class Watchdog:
             self._wakeup.wait(TICK_S)
             now, busy_since = time.monotonic(), self._session.busy_since
             if now - ticked_at >= SLOW_S:
-                self._stalls.add(f"the worker's threads could not run for {now - ticked_at:.0f} s, "
-                                 "because its function held Python's global interpreter lock or "
-                                 f"its process was paused; {_CONSEQUENCE}")
+                self._stalls.show(
+                    Fault.STATED, f"the worker's threads could not run for {now - ticked_at:.0f} s"
+                    ", because its function held Python's global interpreter lock or its process "
+                    f"was paused; {_CONSEQUENCE}; run long computations in another process")
                 self._stalls.end(is_certain=False)
                 explained = busy_since
             if busy_since is None or now - busy_since < SLOW_S:
                 self._waits.end(is_certain=False)
             elif busy_since != explained:
-                self._waits.add(f"{self._session.database.name} needs more than {SLOW_S:.0f} s to "
-                                f"answer; {_CONSEQUENCE}")
+                self._waits.show(Fault.DATABASE, f"{self._session.database.name} needs more than "
+                                 f"{SLOW_S:.0f} s to answer; {_CONSEQUENCE}")
                 explained = busy_since
             self._report_lock_wait()
             ticked_at = now
 
     def _report_lock_wait(self) -> None:
         holder = self._inbox.lock_waits.long_holder()
-        self._locks.show(None if holder is None else
+        self._locks.show(Fault.LOCK, None if holder is None else
                          f"the function is waiting for a lock behind PostgreSQL process {holder}"
                          ", which you can look up in pg_stat_activity")

@@ -20,6 +20,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import os
 import signal
 import threading
 import time
@@ -42,14 +43,17 @@ from ._inbox import Inbox, stopped_error
 from ._interrupts import HUNG, Interrupts
 from ._moves import Moves
 from ._picker import Picker
+from ._progress import Rate
 from ._record_key import KeyReader, show_key
 from ._sink import InboxSink
 from ._transaction import Failure, Rules, Temporary
-from ._trouble import Trouble
+from ._trouble import Fault, Trouble
 from ._watchdog import Watchdog
 
 SINK_STOP_S = 1.0  # How long the sink may take to stop before its connection is aborted.
 LEAVE_S = 3.0  # How long a worker that stops waits for its last statements.
+_NO_KEY = ("this worker has no key, so it processes nothing while the stage has queued records; "
+           "run a worker with the argument key until the queues are empty")
 _BUSY = (Result.FINISHED, Result.ADVANCED, Result.SEARCHING)
 _DEFAULT_HANDLERS: dict[int, Any] = {signal.SIGTERM: signal.SIG_DFL,
                                      signal.SIGINT: signal.default_int_handler}
@@ -72,9 +76,10 @@ class Worker:
         # The wait for other workers does not count towards the batch_timeout.
         self._inbox = inbox = Inbox(database, options.stage, max_bytes,
                                     rules.timeout_s + 2 * rules.patience_s)
-        self._reporter = Reporter(options.path, options.stage, self._subject, inbox.backlog)
+        self._reporter = Reporter(options.path, options.stage, self._subject, inbox.backlog,
+                                  self._progress)
+        self._stored, self._processed = Rate(), Rate()
         self._trouble = Trouble(self._reporter, "processing", options.stage)
-        self._function_trouble = Trouble(self._reporter, "calling", options.stage)
         self._queue_trouble = Trouble(self._reporter, "queueing", options.stage)
         self._hang_trouble = Trouble(self._reporter, "hanging", options.stage)
         self._changed = Wakeup()
@@ -99,6 +104,24 @@ class Worker:
     def _subject(self) -> dict[str, Any]:
         return {"kind": "postgres", "directory": self._database.name, "worker": self._inbox.worker,
                 "destination": self._inbox.destination}
+
+    def _progress(self, stored: int) -> dict[str, Any]:
+        """Called by the reporter's thread."""
+        inbox, picker = self._inbox, self._picker
+        counter = self._calls if isinstance(self._calls, Calls) else picker
+        assert counter is not None
+        fields: dict[str, Any] = {
+            "pid": os.getpid(), "stored_per_minute": self._stored.per_minute(stored),
+            "processed_per_minute": self._processed.per_minute(counter.processed),
+            **(picker.count_threads() if picker else {})}
+        queues, batched = inbox.queues, inbox.batched_records
+        if inbox.backlog(is_last=False) is not None and batched is not None:
+            fields.update(waiting_records=batched + queues.records, estimated_records=batched,
+                          delay_ms=int(1000 * max(inbox.survey.age_s, queues.delay_s or 0, 0)),
+                          failing_keys=queues.failing)
+        if queues.failing:
+            fields["failing_key"] = f"{show_key(queues.name)[:60]}, with {queues.error}"[:300]
+        return fields
 
     # --- starting and stopping ---
 
@@ -210,21 +233,12 @@ class Worker:
         if self._stop.is_set():
             self._begin_stopping()
         self._interrupts.check()
-        self._hang_trouble.show(HUNG if self._interrupts.hung else None)
+        self._hang_trouble.show(Fault.STATED, HUNG if self._interrupts.hung else None)
         if self._interrupts.hung and self._picker is not None:
             self._picker.give_up(len(self._interrupts.hung), WeftError(HUNG))
-        self._queue_trouble.show(self._describe_queues())
-
-    def _describe_queues(self) -> Optional[str]:
-        queues = self._inbox.queues
-        if self._picker is None and queues.has_keys and self._inbox.survey.batches:
-            return ("this worker has no key, so it processes nothing until workers with the "
-                    "argument key have emptied the stage's queues")
-        if queues.failing == 0:
-            return None
-        subject = "1 key is failing:" if queues.failing == 1 else (
-            f"{queues.failing:,} keys are failing, for example")
-        return f"{subject} {show_key(queues.name)[:60]}, with {queues.error}"
+        is_held_up = self._picker is None and self._inbox.queues.has_keys
+        self._queue_trouble.show(Fault.STATED,
+                                 _NO_KEY if is_held_up and self._inbox.survey.batches else None)
 
     # --- the loop ---
 
@@ -265,34 +279,26 @@ class Worker:
         """Like `_process_next`, but after an error that it survives, it returns FAILED."""
         try:
             state = self._process_next(last_epoch)
-            has_succeeded = state in (Result.FINISHED, Result.ADVANCED)
-            self._trouble.end(is_certain=has_succeeded or state is Found.EMPTY)
-            self._function_trouble.end(is_certain=has_succeeded)
+            self._trouble.end(is_certain=state in (Result.FINISHED, Result.ADVANCED, Found.EMPTY))
             return state
-        except Temporary as failure:
-            return self._recover(failure.error)
-        except Failure as failure:
-            error = failure.error
-        except psycopg.Error as failure:
-            if is_temporary(failure):
-                return self._recover(failure)
-            raise self._database.failure(failure) from failure
-        if not self._is_retrying:
-            raise error  # Outside the handler, the exception keeps its own context.
-        self._trouble.end(is_certain=True)
-        return self._pause(self._function_trouble, _failed.describe_fatal(self._database, error),
-                           error)
+        except Failure as caught:
+            failure = caught
+        except psycopg.Error as error:
+            if not is_temporary(error):
+                raise self._database.failure(error) from error
+            failure = Temporary(error)
+        if not isinstance(failure, Temporary) and not self._is_retrying:
+            raise failure.error  # Outside the handler, the exception keeps its own context.
+        return self._pause(failure)
 
-    def _recover(self, error: BaseException) -> Result:
-        text = (self._database.describe(error) if isinstance(error, psycopg.Error)
-                else _failed.describe_fatal(self._database, error))
-        return self._pause(self._trouble,
-                           f"cannot process batches in {self._database.name}: {text}")
-
-    def _pause(self, trouble: Trouble, text: str, error: Optional[BaseException] = None) -> Result:
+    def _pause(self, failure: Failure) -> Result:
+        database, fault, error = self._database, _failed.fault_of(failure), failure.error
+        text = (f"cannot process batches in {database.name}: {database.describe(error)}"
+                if fault is Fault.DATABASE else _failed.describe_fatal(database, error))
         self._is_calling = False
         self._session.close()
-        until = 0 if self._is_stopping else time.monotonic() + trouble.add(text, error)
+        until = 0 if self._is_stopping else time.monotonic() + self._trouble.add(
+            fault, text, None if isinstance(failure, Temporary) else error)
         while not self._is_stopping and time.monotonic() < until:
             self._changed.wait(until - time.monotonic())
         return Result.FAILED

@@ -122,14 +122,17 @@ END $$;
 -- results as `size_id` and `epoch_`, so that the searches skip deleted rows. A slow commit can land
 -- below `size_id`, so the caller sometimes passes zeros.
 --
--- A key is counted as failing once its retries have failed for five seconds.
+-- A key is counted as failing once its retries have failed for five seconds. `delay` is the age of
+-- the oldest record of any other key, or `age` if the failing keys hold very many records.
 CREATE OR REPLACE FUNCTION weft_survey_queues(stage_ text, INOUT size_id bigint,
     INOUT epoch_ bigint, OUT has_keys boolean, OUT records_ bigint, OUT bytes_ bigint,
-    OUT age double precision, OUT failing bigint, OUT name_ bytea, OUT error_ text)
+    OUT age double precision, OUT failing bigint, OUT name_ bytea, OUT error_ text,
+    OUT delay double precision)
 LANGUAGE plpgsql AS $$
 DECLARE
     first_epoch bigint := weft_first_queued(stage_, epoch_);
     rows_ bigint;
+    stuck uuid[];
 BEGIN
     SELECT first_epoch IS NOT NULL, 0, 0, 0, 0, coalesce(first_epoch, epoch_)
         INTO has_keys, records_, bytes_, age, failing, epoch_;
@@ -153,8 +156,13 @@ BEGIN
     END IF;
     age := coalesce((SELECT extract(epoch FROM now() - committed) FROM weft_queue
                      WHERE stage = stage_ AND epoch >= epoch_ ORDER BY epoch LIMIT 1), 0);
-    SELECT count(*) INTO failing FROM (SELECT FROM weft_keys WHERE stage = stage_ AND attempts > 2
-        AND failing_since < now() - interval '5s' ORDER BY failing_since LIMIT 100000) f;
-    SELECT name, error INTO name_, error_ FROM weft_keys WHERE stage = stage_ AND attempts > 2
-        AND failing_since IS NOT NULL AND failing > 0 ORDER BY failing_since LIMIT 1;
+    stuck := ARRAY(SELECT key FROM weft_keys WHERE stage = stage_ AND attempts > 2
+        AND failing_since < now() - interval '5s' ORDER BY failing_since LIMIT 100000);
+    failing := cardinality(stuck);
+    SELECT name, error INTO name_, error_ FROM weft_keys WHERE key = stuck[1];
+    delay := CASE WHEN failing > 100 THEN age ELSE (
+        SELECT extract(epoch FROM now() - committed)
+        FROM (SELECT key, committed, row_number() OVER (ORDER BY epoch ROWS UNBOUNDED PRECEDING) n
+              FROM weft_queue WHERE stage = stage_ AND epoch >= epoch_) q
+        WHERE key <> ALL (stuck) OR n > 20000 LIMIT 1) END;
 END $$;

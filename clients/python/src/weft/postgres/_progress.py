@@ -1,0 +1,47 @@
+"""Measures how many records wait, and how fast they are stored and processed.
+
+Counting the records of large batches would cost more than many functions do, so their number is
+estimated from the size of the first ones."""
+
+from __future__ import annotations
+
+import collections
+import time
+from typing import Optional, Sequence
+
+from .._encoded import decode
+
+SAMPLE_BYTES = 8192
+WINDOW_S = 10.0  # A rate is the mean over this time.
+# Returns the processed bytes of the oldest batches from an epoch on, and samples of their records.
+SAMPLE = f"""
+    SELECT coalesce(sum(next_byte + coalesce((
+            SELECT sum(octet_length(records)) FROM weft_batches p WHERE p.part < b.next_part
+            AND (stage, epoch, cut, attachment) = (b.stage, b.epoch, b.cut, b.attachment)), 0)), 0),
+        array_agg(substr(records, 1, {SAMPLE_BYTES}))
+    FROM (SELECT * FROM weft_batches WHERE stage = %s AND epoch >= %s AND part = 0
+          ORDER BY epoch LIMIT 16) b"""
+
+
+def estimate_records(size: int, samples: Optional[Sequence[bytes]]) -> int:
+    """Returns the number of records in `size` bytes. Each sample begins with an encoded record."""
+    records = sampled = 0
+    for sample in samples or ():
+        whole, used = decode(sample[:SAMPLE_BYTES])
+        records += len(whole) or 1
+        sampled += used or 4 + int.from_bytes(sample[:4], "little")
+    return max(round(size * records / sampled), 1) if sampled else 0
+
+
+class Rate:
+    """The recent rate of a counter that begins at 0."""
+
+    def __init__(self) -> None:
+        self._samples = collections.deque([(time.monotonic(), 0)])
+
+    def per_minute(self, total: int) -> int:
+        now, samples = time.monotonic(), self._samples
+        samples.append((now, total))
+        while samples[1][0] <= now - WINDOW_S:
+            samples.popleft()
+        return round(60 * (total - samples[0][1]) / max(now - samples[0][0], 1))

@@ -1,0 +1,61 @@
+"""What `weft stages` says about the progress and the faults of PostgreSQL workers."""
+
+from support.postgres_workers import SharedPostgresTest
+
+LINES = [f"{number:04}" for number in range(1000)]
+
+
+class Progress(SharedPostgresTest):
+    def expect_shown(self, *texts):
+        def is_shown():
+            self.shown = self.nodes[0].run("stages", self.name).stdout.decode()
+            return all(text in self.shown for text in texts)
+        self.wait_until(f"weft stages shows {texts}", is_shown)
+
+    def test_backlog_counts_only_the_rest_of_a_batch(self):
+        self.worker("function = lambda batch, db: time.sleep(600 * (b'0070' in batch))",
+                    "max_records=1")
+        self.send(LINES[:100])
+        self.expect_shown(" 30 records (est.)")
+        self.expect_metric("database_backlog_records", 30)
+
+    def test_draining_queues_have_an_end_and_more_workers_are_advised(self):
+        worker = self.worker("function = lambda batch, db: time.sleep(0.5)", "key=bytes, threads=2")
+        self.send(LINES)
+        self.expect_shown("0/s arrive", "2 of 2 threads busy; the backlog ends in about",
+                          "add workers", str(worker.process.pid))
+        self.assertNotIn("(est.)", self.shown)
+        self.expect_metric("worker_threads", 2)
+
+    def test_one_failing_key_changes_no_state_but_a_broken_function_does(self):
+        self.worker("function = lambda batch, db: 1 / 0", "key=bytes, on_error='retry'")
+        self.send(["<b>"])
+        self.wait_until("the record is old",
+                        lambda: (self.stage()["backlog"] or {}).get("oldest_ms", 0) > 11000)
+        self.expect_shown("1 key is failing: <b>, with ZeroDivisionError", " ok ")
+        self.expect_metric("database_failing_keys", 1)
+        self.send("abc")
+        self.expect_shown("4 keys are failing", "Correct the function")
+        self.assertEqual(self.stage()["state"], "failing")
+
+    def test_error_whose_retry_succeeds_is_only_counted(self):
+        self.worker("""
+            errors = [ConnectionError()]
+            def function(batch, db):
+                if errors:
+                    raise errors.pop()""", "temporary=(ConnectionError,)")
+        self.send("a")
+        self.expect_metric("stage_failures_total", 1)
+        self.assertNotIn(f"the program of stage {self.name} in", self.nodes[0].log())
+
+    def test_errors_of_a_service_appear_once_and_whole_with_their_remedy(self):
+        for _ in range(2):
+            self.worker("""
+                def function(batch, db):
+                    raise ConnectionError(f"request {os.getpid()} {'is so long ' * 70}its end")
+                """, "temporary=(ConnectionError,)")
+        self.send("a")
+        self.wait_until("both fail", lambda: sum(
+            row.get("fault") == "temporary" for row in self.stage()["sink_rows"]) == 2)
+        self.expect_shown("Check what the function calls")
+        self.assertEqual(self.shown.count("its end"), 1)
