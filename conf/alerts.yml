@@ -110,10 +110,12 @@ groups:
           summary: >-
             Stage {{ $labels.stage }} is falling behind at {{ $labels.instance }}, where the oldest
             batch has waited for {{ $value | humanizeDuration }}; run `weft stages` to see why
-      # All nodes report the same backlog of a database.
+      # All nodes report the same backlog of a database. The delay leaves out the records of failing
+      # keys. Stopped workers, and those of release 0.6 or earlier, report only the age.
       - alert: WeftDatabaseBacklogGrowing
         expr: >-
-          max by (job, cluster, stage) (weft_database_backlog_age_seconds) > 60 unless
+          (max by (job, cluster, stage) (weft_database_delay_seconds) or
+          max by (job, cluster, stage) (weft_database_backlog_age_seconds)) > 60 unless
           max by (job, cluster, stage) (weft_database_backlog_bytes) <
           max by (job, cluster, stage) (weft_database_backlog_bytes offset 5m)
         for: 5m
@@ -121,6 +123,13 @@ groups:
           summary: >-
             The workers of stage {{ $labels.stage }} are falling behind, and the oldest batch has
             waited for {{ $value | humanizeDuration }}; run `weft stages` to see why
+      - alert: WeftKeysFailing
+        expr: max by (job, cluster, stage) (weft_database_failing_keys) > 0
+        for: 5m
+        annotations:
+          summary: >-
+            Stage {{ $labels.stage }} cannot process {{ $value }} of its keys; run
+            `python3 -m weft.postgres keys` to list them
       - alert: WeftProgramFailing
         expr: weft_stage_failing == 1
         for: 2m

@@ -191,6 +191,14 @@ class AlertRules(unittest.TestCase):
     def test_stage_that_alternates_between_failing_and_stalled_is_reported(self):
         self.check_states(3 * ["failing", "stalled"] + ["ok"], WeftStageFailing=(3, 4, 5))
 
+    def test_failing_key_has_its_own_alert_and_hides_no_other_backlog(self):
+        for delay, minutes in ((0, ()), (90, (5, 6, 7))):
+            values = {"failing_keys": "1 1 1 1 1 1 1 0", "delay_seconds": 8 * f" {delay}",
+                      "backlog_age_seconds": 8 * " 900", "backlog_bytes": "1 2 3 4 5 6 7 8"}
+            self.check({f'weft_database_{name}{{stage="s",instance="{node}"}}': values[name]
+                        for name in values for node in "ab"},
+                       WeftKeysFailing=(5, 6), WeftDatabaseBacklogGrowing=minutes)
+
     def test_failed_scrape_does_not_repeat_an_old_loss(self):
         self.check({'weft_stage_lost_records_total{stage="s"}': "0 7 7 7 7 7 7 stale" + 8 * " 7"},
                    WeftRecordsLost=range(1, 6))

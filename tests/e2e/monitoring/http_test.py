@@ -299,7 +299,9 @@ class HttpMetrics(ClusterTest):
         worker = self.enterContext(socket.socket(socket.AF_UNIX))  # Its report ends when it closes.
         worker.connect(nodes[1].socket)
         call = json.dumps({"cmd": "status", "key": "clicks", "kind": "postgres", "batches": 1,
-                           "directory": "postgresql://db/shop", "bytes": 9, "oldest_ms": 0})
+                           "directory": "postgresql://db/shop", "bytes": 9, "oldest_ms": 0,
+                           "waiting_records": 1, "failing_keys": 0, "delay_ms": 0,
+                           "processed_per_minute": 60})
         worker.sendall(struct.pack(">IBI", 5 + len(call), CALL, 1) + call.encode())
         self.prometheus = Prometheus(
             self.cluster.dir, [f"127.0.0.1:{port_of(n)}" for n in (*nodes, other)],
