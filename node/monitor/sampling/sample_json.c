@@ -9,7 +9,7 @@
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
-#include "node/monitor/pipeline/diagnose.h"
+#include "node/monitor/pipeline/faults_json.h"
 
 enum {
     ENVELOPE_BYTES = 128, /* This is enough for everything in a sample except its stages. */
@@ -19,6 +19,7 @@ void sample_free(struct sample *sample)
 {
     for (size_t i = 0; sample != NULL && i < sample->stages_count; i++) {
         free(sample->stages[i].cause);
+        free(sample->stages[i].summary);
     }
     free(sample);
 }
@@ -48,7 +49,7 @@ static struct bytes cut_cause(struct bytes cause)
 
 /* --- writing --- */
 
-static struct json_object *write_stage(
+static struct json_object *write_stage(const struct node *n, const struct pipeline_view *view,
         const struct pipeline_stage *stage, const struct pipeline_diagnosis *diagnosis)
 {
     struct json_object *row = json_object_new_object();
@@ -56,6 +57,11 @@ static struct json_object *write_stage(
     json_add_text(row, "name", stage->name);
     json_add_text(row, "state", pipeline_state_name(diagnosis->state));
     if (pipeline_state_is_fault(diagnosis->state)) {
+        struct json_object *faults = json_object_new_array();
+
+        pipeline_faults_add(faults, n, view, stage, diagnosis);
+        json_add_bytes(row, "summary", cut_cause(json_text(json_item(faults, 0), "cause")));
+        json_close(faults);
         json_add_bytes(row, "cause", cut_cause(bytes_text(diagnosis->cause)));
     }
     json_add_digits(row, "counters_id", stage->counters_id);
@@ -66,6 +72,7 @@ static struct json_object *write_stage(
         json_add_number(row, "batches", stage->reported.progress.batches);
         json_add_number(row, "bytes", stage->reported.progress.bytes);
     }
+    rows_write_known(request_report_fields, ROW_TOTAL | ROW_WORK, &stage->reported, row);
     return row;
 }
 
@@ -78,7 +85,7 @@ static void append_stages(struct json_object *rows, const struct node *n,
     for (size_t i = 0; i < view->stages_count; i++) {
         pipeline_diagnose(n, view, view->stages[i], &diagnosis);
         if (pipeline_state_is_fault(diagnosis.state) == faults) {
-            (void)rows_append(rows, write_stage(view->stages[i], &diagnosis), room);
+            (void)rows_append(rows, write_stage(n, view, view->stages[i], &diagnosis), room);
         }
     }
 }
@@ -116,22 +123,31 @@ static uint64_t read_optional(struct json_object *row, const char *name)
     return json_field(row, name) == NULL ? ROW_UNKNOWN : json_number(row, name);
 }
 
+static char *read_cause(struct json_object *row, const char *name)
+{
+    struct bytes cause = cut_cause(json_text(row, name));
+
+    return cause.size == 0 ? NULL : memcpy(xcalloc(1, cause.size + 1), cause.data, cause.size);
+}
+
 static bool read_stage(struct json_object *row, struct sample_stage *stage)
 {
     struct bytes name = json_text(row, "name");
-    struct bytes cause = cut_cause(json_text(row, "cause"));
 
     *stage = (struct sample_stage){.records_in = json_number(row, "records_in"),
             .records_out = json_number(row, "records_out"),
             .backlog_batches = read_optional(row, "batches"),
-            .backlog_bytes = read_optional(row, "bytes")};
+            .backlog_bytes = read_optional(row, "bytes"),
+            .waiting_records = read_optional(row, "waiting_records"),
+            .processed_per_minute = read_optional(row, "processed_per_minute")};
     if (!shuffle_wire_is_stage(name) || !read_state(json_text(row, "state"), &stage->state) ||
             !bytes_to_u64(json_text(row, "counters_id"), &stage->counters_id)) {
         return false;
     }
     memcpy(stage->name, name.data, name.size);
-    if (cause.size > 0 && pipeline_state_is_fault(stage->state)) {
-        stage->cause = memcpy(xcalloc(1, cause.size + 1), cause.data, cause.size);
+    if (pipeline_state_is_fault(stage->state)) {
+        stage->cause = read_cause(row, "cause");
+        stage->summary = read_cause(row, "summary");
     }
     return true;
 }

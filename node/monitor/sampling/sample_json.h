@@ -20,11 +20,14 @@ struct sample_stage {
     char name[SHUFFLE_STAGE_MAX + 1];
     enum pipeline_state state;
     char *cause; /* NULL unless the state is a fault. */
+    char *summary; /* The cause as the list of faults words it, or NULL. */
     uint64_t counters_id; /* Counters can be compared only between samples with the same id. */
     uint64_t records_in;
     uint64_t records_out;
-    uint64_t backlog_batches; /* This number and the next may be ROW_UNKNOWN. */
+    uint64_t backlog_batches; /* This number and the following ones may be ROW_UNKNOWN. */
     uint64_t backlog_bytes;
+    uint64_t waiting_records;
+    uint64_t processed_per_minute;
 };
 
 struct sample {

@@ -26,11 +26,17 @@ void timeline_free(struct timeline *t)
     }
     for (size_t i = 0; i < TIMELINE_EVENTS_MAX; i++) {
         free(t->events[i].cause);
+        free(t->events[i].summary);
     }
     free(t);
 }
 
 /* --- events --- */
+
+static char *copy_cause(const char *text)
+{
+    return text == NULL ? NULL : memcpy(xmalloc(strlen(text) + 1), text, strlen(text) + 1);
+}
 
 static void note_change(struct timeline *t, uint64_t at_ms, const struct sample_stage *stage,
         enum pipeline_state previous)
@@ -42,13 +48,11 @@ static void note_change(struct timeline *t, uint64_t at_ms, const struct sample_
         return;
     }
     free(event->cause);
+    free(event->summary);
     *event = (struct timeline_event){.at_ms = at_ms, .state = stage->state, .previous = previous};
     memcpy(event->stage, stage->name, sizeof(event->stage));
-    if (stage->cause != NULL) {
-        size_t size = strlen(stage->cause) + 1;
-
-        event->cause = memcpy(xmalloc(size), stage->cause, size);
-    }
+    event->cause = copy_cause(stage->cause);
+    event->summary = copy_cause(stage->summary);
     t->events_count++;
 }
 
@@ -131,7 +135,8 @@ static struct timeline_point point_of(
 {
     const struct sample_stage *was = sample_find(before, stage->name);
     struct timeline_point point = {sample->taken_ms, ROW_UNKNOWN, ROW_UNKNOWN,
-            stage->backlog_batches, stage->backlog_bytes};
+            stage->backlog_batches, stage->backlog_bytes, stage->waiting_records,
+            stage->processed_per_minute};
 
     if (before != NULL && was != NULL && was->counters_id == stage->counters_id) {
         uint64_t elapsed_ms = sample->taken_ms - before->taken_ms;
@@ -187,6 +192,11 @@ static struct json_object *list_points(const struct timeline_series *series, uin
             add_value(row, "rate_out", point->rate_out);
             add_value(row, "backlog_batches", point->backlog_batches);
             add_value(row, "backlog_bytes", point->backlog_bytes);
+            if (point->processed_per_minute != ROW_UNKNOWN ||
+                    point->waiting_records != ROW_UNKNOWN) {
+                add_value(row, "waiting_records", point->waiting_records);
+                add_value(row, "processed_per_minute", point->processed_per_minute);
+            }
         }
     }
     return rows;
@@ -220,6 +230,9 @@ static void add_event(struct json_object *row, const struct timeline_event *even
     json_add_text(row, "state", pipeline_state_name(event->state));
     json_add_text(row, "previous", pipeline_state_name(event->previous));
     json_add_text_or_null(row, "cause", event->cause == NULL ? "" : event->cause);
+    if (event->summary != NULL) {
+        json_add_text(row, "summary", event->summary);
+    }
 }
 
 char *timeline_answer(const struct timeline *t, uint64_t now_ms)

@@ -1,7 +1,7 @@
 /* The timeline: the last 15 minutes of each stage's rates and backlog, and the recent faults and
  * recoveries. Each node builds it from the samples that it receives, and keeps it only in memory.
  *
- * It holds the points of TIMELINE_STAGES_MAX stages, with 7 KiB for each. When it is full, a stage
+ * It holds the points of TIMELINE_STAGES_MAX stages, with 10 KiB for each. When it is full, a stage
  * that is not idle replaces the stage that has been idle for longest, if there is one. The events
  * cover all stages, and a new event replaces the oldest one. */
 #pragma once
@@ -15,13 +15,15 @@ enum {
     TIMELINE_EVENTS_MAX = 64,
 };
 
-/* Each number except the time may be ROW_UNKNOWN. Rates are in records per second. */
+/* Each number except the time may be ROW_UNKNOWN. The first two rates are in records per second. */
 struct timeline_point {
     uint64_t at_ms;
     uint64_t rate_in;
     uint64_t rate_out;
     uint64_t backlog_batches;
     uint64_t backlog_bytes;
+    uint64_t waiting_records;
+    uint64_t processed_per_minute;
 };
 
 struct timeline_series {
@@ -39,6 +41,7 @@ struct timeline_event {
     enum pipeline_state state;
     enum pipeline_state previous;
     char *cause; /* NULL if there is none. */
+    char *summary; /* NULL if there is none. */
 };
 
 struct timeline {
