@@ -119,8 +119,9 @@ function showFlows() {
     rows, ({from, peer, rate}) => {
       const part = make("i", "flow");
       part.style.width = `${100 * rate / most}%`;
-      return [nameOf(from),
-        nameOf(peer.id) + (peer.last_error && !rate ? `: ${peer.last_error}` : ""),
+      // A node keeps the last error of a connection that has recovered or is no longer needed.
+      const isBlocked = peer.last_error && peer.state !== "up" && peer.unconfirmed_records > 0;
+      return [nameOf(from), nameOf(peer.id) + (isBlocked ? `: ${peer.last_error}` : ""),
         count(rate), make("div", "bar", part), count(peer.unconfirmed_records)];
     });
 }

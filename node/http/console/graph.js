@@ -9,21 +9,30 @@ const SOURCE_TONES = {running: "good", crashed: "bad"};
 
 const hasFault = (stage) => !["ok", "idle"].includes(stage.state);
 const stageTone = (stage) => STAGE_TONES[stage.state] ?? "warn";
-const stageBadge = (stage) =>
-  badge(stageTone(stage), stage.state === "ok" ? "running" : stage.state);
+const stageBadge = (stage) => badge(stageTone(stage), stage.state);
+const hasWorkers = (stage) => stage.sink_rows.some((row) => row.kind === "postgres");
+// The workers of earlier releases report only their batches.
+const countsRecords = (stage) => "waiting_records" in stage || "processed_per_minute" in stage;
+const arrivalRate = (stage) =>
+  fromMinutes(stage.stored_per_minute) ?? stageRate(stage, "records_out");
+const threadsText = (row) => row.threads ? `${count(row.busy_threads)} of ${row.threads}` : "";
 const stageLink = (name) => `#stage=${encodeURIComponent(name)}`;
 const pipeTargets = (stage) =>
   [...new Set(stage.sink_rows.map((row) => row.to).filter((to) => to !== null))];
 
-function batchesText(batches, isLowerBound) {
-  if (batches === 0) return isLowerBound ? UNKNOWN : "none";
-  return (isLowerBound ? "≥ " : "") + plural(batches, "batch", "batches");
+/* Returns the total backlog of the stages, in records if all of them count their records. */
+function totalBacklogText(stages, isIncomplete = false) {
+  const isLowerBound = isIncomplete || stages.some((stage) => stage.backlog?.is_partial ?? true);
+  const waiting = stages.filter((stage) => stage.backlog?.batches > 0);
+  if (waiting.length === 0) return isLowerBound ? UNKNOWN : "none";
+  return (isLowerBound ? "≥ " : "") + (waiting.every((stage) => stage.waiting_records > 0)
+    ? plural(sum(waiting.map((stage) => stage.waiting_records)), "record") +
+      (waiting.some((stage) => stage.estimated_records > 0) ? " (est.)" : "")
+    : plural(sum(waiting.map((stage) => stage.backlog.batches)), "batch", "batches"));
 }
 
-function backlogText(stage) {
-  if (stage.backlog === null) return stage.mode === "at-most-once" ? "not stored" : UNKNOWN;
-  return batchesText(stage.backlog.batches, stage.backlog.is_partial);
-}
+const backlogText = (stage) =>
+  stage.mode === "at-most-once" ? "not stored" : totalBacklogText([stage]);
 
 function commitText(stage) {
   if (stage.last_commit_ms !== null) return `${age(stage.last_commit_ms)} ago`;
@@ -39,7 +48,8 @@ function sinkState(stage, row) {
   if (row.is_missing) return [absent, "missing"];
   if (row.is_stale) return [absent, "gone"];
   if (row.kind === "standby") return ["none", "standby"];
-  if (row.oldest_ms > BEHIND_MS) return ["warn", "behind"];
+  // The backlog in a database belongs to the stage, and not to one of its workers.
+  if (row.kind !== "postgres" && row.oldest_ms > BEHIND_MS) return ["warn", "behind"];
   return ["good", "running"];
 }
 
@@ -72,9 +82,10 @@ function programBox(title, programs, none) {
 function sinkBox(title, stage, rows) {
   return programBox(title, rows.map((row) => {
     const [tone, word] = sinkState(stage, row);
-    const rate = sinkRate(stage, row);
+    const rate = processedRate(row) ?? sinkRate(stage, row);
     const name = [row.partition !== null && `${row.partition}/${stage.partitions ?? "?"}`,
-      row.node !== null && shortNameOf(row.node)].filter(Boolean).join(" · ");
+      row.node !== null && shortNameOf(row.node), row.pid && `pid ${row.pid}`]
+      .filter(Boolean).join(" · ");
     return {tone, name, value: tone !== "good" ? word : rate === null ? "" : perSecond(rate)};
   }), stage.sinks > 0 ? `${count(stage.sinks)} attached` : "none attached");
 }
@@ -98,16 +109,25 @@ function sourceBox(stage, pipeCount) {
 
 function stageBox(stage, isOpen) {
   const tone = stageTone(stage);
+  const figures = (...children) => make("div", "split figures", ...children);
+  const arriving =
+    figure(hasWorkers(stage) ? "Arriving" : "Records", perSecond(arrivalRate(stage)));
+  const backlog = figure("Backlog", backlogText(stage),
+    hasFault(stage) && stage.backlog?.batches > 0 ? tone : "");
   return withAttributes(make("a", `box stage ${tone}`,
     make("div", "split", make("strong", "clip", stage.name), stageBadge(stage)),
     make("div", "label", stage.mode ?? "",
       stage.partitions !== null && ` · ${plural(stage.partitions, "partition")}`),
-    make("div", "split figures", figure("Records", perSecond(stageRate(stage, "records_out"))),
-      figure("Backlog", backlogText(stage),
-        hasFault(stage) && stage.backlog?.batches > 0 ? tone : "")),
+    ...hasWorkers(stage)
+      ? [figures(arriving, figure("Processed", perSecond(processedRate(stage)))),
+        figures(backlog, stage.threads > 0 && figure("Busy threads", threadsText(stage)))]
+      : [figures(arriving, backlog)],
+    "remaining_ms" in stage &&
+      make("div", "", `The backlog ends in about ${age(stage.remaining_ms)}`),
+    stage.failing_keys > 0 && make("div", "warn", plural(stage.failing_keys, "failing key")),
     stage.failed_records > 0 &&
       make("div", "bad", `${plural(stage.failed_records, "record")} set aside`),
-    chart(stage, "rate", "Records per second", perSecond)),
+    rateChart(stage)),
   {href: isOpen ? "#stage=" : stageLink(stage.name), title: stage.name, "aria-expanded": isOpen,
     "data-state": stage.state});
 }
@@ -139,7 +159,7 @@ function graphOf(stages, pipeCounts, openName) {
     }
     const rows = stage.sink_rows.filter((row) => row.to === null);
     if (rows.length > 0 || targets.length === 0) {
-      vertices.push(sinkBox("Sinks", stage, rows));
+      vertices.push(sinkBox(hasWorkers(stage) ? "Workers" : "Sinks", stage, rows));
       edges.push({from: box, to: vertices.at(-1), isActive});
     }
   }

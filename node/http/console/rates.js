@@ -29,7 +29,11 @@ function measuredRate(stage, field) {
   return totalRate(stage.nodes.map((node) => rateOf(nodeCounter(stage, node, field))));
 }
 
-const sinkRate = (stage, row) => rateOf(sinkCounter(stage, row));
+/* PostgreSQL workers measure their own rates. `row` is a stage, a sink or a sample. */
+const fromMinutes = (rate) => typeof rate === "number" ? rate / 60 : null;
+const processedRate = (row) => fromMinutes(row.processed_per_minute);
+const sinkRate = (stage, row) =>
+  fromMinutes(row.stored_per_minute) ?? rateOf(sinkCounter(stage, row));
 
 /* Adds the counters of an answer, and forgets the counters that it does not contain. */
 function recordRates(stages, time) {

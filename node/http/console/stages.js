@@ -3,9 +3,11 @@
 
 const PIPELINES_DRAWN_MAX = 6;
 const STAGES_PER_DRAWING_MAX = 12;
-const URGENCY = {stalled: 3, failing: 2, behind: 1};
+const URGENCY = {stalled: 6, failing: 5, behind: 4};
 
-const urgency = (stage) => URGENCY[stage.state] ?? 0;
+/* Faults come first, then the stages whose records move, and then those that have a program. */
+const urgency = (stage) => URGENCY[stage.state] ?? (stage.failing_keys > 0 ? 3
+  : stage.state === "ok" ? 2 : Math.min(1, stage.sources + stage.sinks));
 const collator = new Intl.Collator("en", {numeric: true});
 const byName = (a, b) => collator.compare(a.name, b.name);
 const byUrgency = (a, b) => urgency(b) - urgency(a) || byName(a, b);
@@ -49,10 +51,20 @@ function pipelinesOf(wanted, neighbours) {
 const stateCell = (row, state) => make("span", "", badge(...state),
   typeof row.error_ms === "number" && make("span", "label", ` for ${age(row.error_ms)}`));
 
-function sinkTable(stage) {
-  const place = stage.sink_rows.some((row) => row.kind === "postgres") ? "Database" : "Directory";
+function workerTable(stage) {
   return fill(make("table"),
-    [["Sink", ""], ["Node", ""], ["State", ""], [place, "text"], ["Rate", "number"],
+    [["Worker", ""], ["Node", ""], ["State", ""], ["Database", "text"], ["Stored", "number"],
+      ["Processed", "number"], [stage.threads ? "Busy threads" : "", "number"]],
+    stage.sink_rows, (row) => [row.pid ? `pid ${row.pid}` : row.kind ?? "sink",
+      row.node === null ? "" : nameOf(row.node), stateCell(row, sinkState(stage, row)),
+      row.directory ?? "", perSecond(sinkRate(stage, row)), perSecond(processedRate(row)),
+      threadsText(row)]);
+}
+
+function sinkTable(stage) {
+  if (hasWorkers(stage)) return workerTable(stage);
+  return fill(make("table"),
+    [["Sink", ""], ["Node", ""], ["State", ""], ["Directory", "text"], ["Rate", "number"],
       ["Batches", "number"], ["Size", "number"], ["Oldest", "number"]],
     stage.sink_rows, (row) => [
       (row.to !== null ? `pipe to ${row.to}` : row.kind ?? "sink") +
@@ -84,11 +96,14 @@ function stageDetails(stage) {
       stage.last_commit_epoch !== null &&
         `, last commit ${commitText(stage)} in epoch ${stage.last_commit_epoch}`),
     make("div", "charts",
-      charted("Records delivered", perSecond(stageRate(stage, "records_out")),
-        "rate", "Records per second", perSecond),
+      charted(hasWorkers(stage) ? "Records arriving" : "Records delivered",
+        perSecond(arrivalRate(stage)), "rate", "Records per second", perSecond),
+      countsRecords(stage) && charted("Records processed", perSecond(processedRate(stage)),
+        "processed", "Processed records per second", perSecond),
       stage.mode !== "at-most-once" && charted("Backlog", backlogText(stage) +
-          (stage.backlog?.batches > 0 ? `, ${size(stage.backlog.bytes)}` : ""),
-        "batches", "Batches in the backlog", count)),
+          (stage.backlog?.batches > 0
+            ? `, ${size(stage.backlog.bytes)}, oldest ${age(stage.backlog.oldest_ms)}` : ""),
+        countsRecords(stage) ? "waiting" : "batches", "Size of the backlog", count)),
     make("div", "scroll", sinkTable(stage)),
     stage.source_rows.length > 0 && make("div", "scroll", sourceTable(stage)),
     stage.rows_left_out > 0 &&
@@ -107,7 +122,7 @@ function showOtherStages(stages) {
       ["Rate", "number"], ["Backlog", "number"], ["Last commit", "number"]],
     stages, (stage) => [withAttributes(make("a", "", stage.name), {href: stageLink(stage.name)}),
       stageBadge(stage), count(stage.sources), count(stage.sinks),
-      perSecond(stageRate(stage, "records_out")), backlogText(stage), commitText(stage)]);
+      perSecond(processedRate(stage) ?? arrivalRate(stage)), backlogText(stage), commitText(stage)]);
 }
 
 function showStages() {

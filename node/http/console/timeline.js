@@ -8,14 +8,16 @@ const CHART_MAX_MS = 900000;
 const CHART_GAP_MS = 20000;
 const CHANGES_SHOWN_MAX = 20;
 
-let storedPoints = new Map(); // By stage, the node's samples as {time, rate, rateIn, batches}.
+let storedPoints = new Map(); // By stage, the node's samples as points.
 let polledPoints = new Map(); // By stage, the points of this page's own polls.
 let changes = []; // The node's events, newest first, each with its time.
+
+const progressOf = (row) => ({processed: processedRate(row), waiting: row.waiting_records ?? null});
 
 function recordTimeline(timeline, time) {
   storedPoints = new Map(timeline.stages.map((stage) => [stage.name, stage.samples.map((sample) =>
     ({time: time - sample.age_ms, rate: sample.rate_out, rateIn: sample.rate_in,
-      batches: sample.backlog_batches}))]));
+      batches: sample.backlog_batches, ...progressOf(sample)}))]));
   changes = timeline.events.map((event) => ({...event, time: time - event.age_ms}));
 }
 
@@ -31,7 +33,8 @@ function stageRate(stage, field) {
 function recordPoints(stages, time) {
   polledPoints = new Map(stages.map((stage) => [stage.name, [
     ...(polledPoints.get(stage.name) ?? []).filter((point) => time - point.time <= CHART_MAX_MS),
-    {time, rate: stageRate(stage, "records_out"), batches: stage.backlog?.batches ?? null}]]));
+    {time, rate: stageRate(stage, "records_out"), batches: stage.backlog?.batches ?? null,
+      ...progressOf(stage)}]]));
 }
 
 /* The page's own points continue the node's samples up to the present. They also provide a chart
@@ -87,12 +90,16 @@ function chart(stage, field, title, format) {
       make("span", "", known.length > 0 && `peak ${format(peak)}`)));
 }
 
+const rateChart = (stage) =>
+  chart(stage, countsRecords(stage) ? "processed" : "rate", "Records per second", perSecond);
+
 /* The banner has the cause of a fault from which the stage has not recovered yet. */
 function changeText(change) {
   if (!hasFault(change)) return `The stage is no longer ${change.previous}.`;
   const isOver = changes.some((c) => c.stage === change.stage && c.time > change.time &&
     !hasFault(c)) || !latest.pipeline.stages.some((s) => s.name === change.stage && hasFault(s));
-  return isOver ? change.cause : make("span", "label", "The stage has not recovered yet.");
+  return isOver ? change.summary ?? change.cause
+    : make("span", "label", "The stage has not recovered yet.");
 }
 
 function showChanges() {

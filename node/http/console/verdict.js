@@ -1,6 +1,6 @@
 /* The banner and the summary. The banner is green only if the data is current, every live node
- * has answered, and no stage or node has a fault. The node alone decides the state of a stage, so
- * that the banner agrees with `weft stages`. */
+ * has answered, and no stage, key or node has a fault. The node alone decides the state of a stage,
+ * so that the banner agrees with `weft stages`. */
 
 const STALE_MS = 8000;
 const PROBLEMS_SHOWN_MAX = 5;
@@ -33,7 +33,9 @@ function stageProblems() {
     stages: latest.pipeline.stages.filter((s) => fault.stages.includes(s.name)).sort(byUrgency)}));
   faults.sort((a, b) => byUrgency(a.stages[0], b.stages[0]));
   return faults.map(({cause, remedy, nodes, stages, isOpen}) => ({
-    tone: hasFault(stages[0]) ? stageTone(stages[0]) : "none", text: cause, remedy, isOpen,
+    tone: hasFault(stages[0]) ? stageTone(stages[0])
+      : stages[0].failing_keys > 0 ? "warn" : "none",
+    text: cause, remedy, isOpen,
     place: make("div", "label",
       nodes.length > 0 && `${nodes.length === 1 ? "Node" : "Nodes"}: ${nodes.join(", ")}. `,
       ...stages.slice(0, STAGES_PER_FAULT_MAX).map(stagePhrase),
@@ -95,9 +97,7 @@ function showSummary() {
   const members = latest.members.filter((member) => member.state !== "left");
   const share = (label, part, all) => figure(label, `${part} of ${all}`, part < all ? "bad" : "");
   const stored = stages.filter((stage) => stage.mode !== "at-most-once");
-  const batches = sum(stored.map((stage) => stage.backlog?.batches ?? 0));
-  const backlog = batchesText(batches, latest.pipeline.unanswered.length > 0 ||
-    stored.some((stage) => stage.backlog === null || stage.backlog.is_partial));
+  const backlog = totalBacklogText(stored, latest.pipeline.unanswered.length > 0);
   update(at("summary"), ...[
     stages.length > 0 &&
       share("Healthy stages", stages.filter((stage) => !hasFault(stage)).length, stages.length),

@@ -301,11 +301,30 @@ class DatabaseFaults(PostgresTest, ConsoleTest):
             migration.execute("ALTER TABLE lines RENAME line TO text")
             self.send([str(i) for i in range(100)], "--sinks", "3")
             self.expect_once(page, "the function is waiting for a lock behind PostgreSQL process "
-                                   f"{migration.info.backend_pid}", "Remove the cause", "lock")
-        self.expect_once(page, "UndefinedColumn", "Remove the cause", "function")
+                                   f"{migration.info.backend_pid}", "Let the other", "lock")
+        self.expect_once(page, "UndefinedColumn", "Correct the function", "function")
         self.postgres.query("ALTER TABLE lines RENAME text TO line")
         page.wait_for("The only stage is healthy", "#verdict")
         self.postgres.stop()
         self.wait_until("all workers report the fault", lambda: re.search(
             r"connection failed.*\n.*\nNodes: n\d, n\d, n\d", page.text("#verdict")))
         self.expect_once(page, "connection failed", "Check the database", "database")
+
+    def test_progress_and_a_failing_key_are_shown_above_an_idle_stage(self):
+        self.worker(stage="archive")
+        workers = [self.worker("""
+            def function(batch, db):
+                time.sleep(0.5)
+                list(map(int, batch))""", "key=bytes, threads=2, on_error='retry'") for _ in "ab"]
+        page = self.browse(port_of(self.nodes[1]))
+        page.wait_for("Both stages are healthy", "#verdict")
+        self.send([MARKUP])
+        page.wait_for(f"1 key is failing: {MARKUP}", "#verdict")
+        self.assertEqual((self.tone(page), page.run("return document.images.length")), ("warn", 0))
+        self.assertRegex(page.text(".stage"), r"(?s)^lines\nok\n.*\n1 record\n.*1 failing key")
+        self.send(range(2000))
+        page.wait_for("The backlog ends in about", ".stage")
+        page.wait_for("Busy threads\n4 of 4", ".stage")
+        self.assertRegex(page.text(".stage"), r"Processed\n[1-9]")
+        for worker in workers:
+            page.wait_for(f"pid {worker.process.pid}\tnode 1")
