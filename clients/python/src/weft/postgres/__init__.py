@@ -117,9 +117,7 @@ def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None
     Raises `TimeoutError` after `timeout` seconds. Raises `WeftError` if the stage has failed
     records or is stopped, if no worker has ever stored a batch of it in this database, and if the
     database is a replica or cannot be reached."""
-    if timeout is not None and not timeout >= 0:
-        raise ValueError(f"timeout is {timeout}, and must be None or at least 0 seconds")
-    _inspection.wait(stage, database, math.inf if timeout is None else timeout)
+    _inspection.wait(stage, database, timeout)
 
 
 def retry_failed(stage: str, database: Address, function: Function) -> int:

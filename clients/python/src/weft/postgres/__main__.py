@@ -7,10 +7,10 @@ import argparse
 import pkgutil
 import signal
 import sys
-from typing import Iterable
+from typing import Iterable, Optional
 
 from .._protocol import WeftError
-from . import _inspection, _key_commands, retry_failed, wait
+from . import _inspection, _key_commands, retry_failed
 from ._database import read_schema
 
 _COMMANDS = {
@@ -58,6 +58,18 @@ def _print(records: Iterable[_inspection.Record]) -> None:
             print(f"    {record.error}", file=sys.stderr)
 
 
+def _wait(stage: str, database: str, timeout: Optional[float]) -> None:
+    def show(line: str) -> None:
+        print(f"\r{line}\033[K", end="", file=sys.stderr, flush=True)
+
+    if not sys.stderr.isatty():
+        return _inspection.wait(stage, database, timeout)
+    try:
+        _inspection.wait(stage, database, timeout, show)
+    finally:
+        show("")
+
+
 def _retry(stage: str, database: str, name: str) -> None:
     def refuse(*arguments: object, **options: object) -> None:
         raise WeftError(f"importing {name} would start a worker; call weft.postgres.process under "
@@ -76,7 +88,7 @@ def _run(arguments: argparse.Namespace) -> None:
     if arguments.command is None:
         print(read_schema(), end="")
     elif arguments.command == "wait":
-        wait(arguments.stage, arguments.database, timeout=arguments.timeout)
+        _wait(arguments.stage, arguments.database, arguments.timeout)
     elif arguments.command == "waiting":
         _print(_inspection.waiting(arguments.stage, arguments.database))
     elif arguments.command == "failed":

@@ -6,7 +6,7 @@ import contextlib
 import math
 import threading
 import time
-from typing import Any, Iterator, NamedTuple
+from typing import Any, Callable, Iterator, NamedTuple, Optional
 
 import psycopg
 from psycopg.rows import tuple_row
@@ -16,6 +16,7 @@ from .._encoded import decode
 from .._protocol import WeftError
 from ._database import Address, Database, Session, fetch
 from ._inbox import stopped_error
+from ._progress import Countdown
 
 GRACE_S = 2.0  # The database may take this long to answer the last question before a timeout.
 
@@ -69,14 +70,19 @@ def state_of(session: Session, stage: str) -> tuple[Any, ...]:
     return row
 
 
-def wait(stage: str, address: Address, timeout_s: float) -> None:
+def wait(stage: str, address: Address, timeout: Optional[float],
+         show: Optional[Callable[[str], None]] = None) -> None:
+    """`show` receives a line about the progress from time to time."""
+    if timeout is not None and not timeout >= 0:
+        raise ValueError(f"timeout is {timeout}, and must be None or at least 0 seconds")
+    timeout_s = math.inf if timeout is None else timeout
     deadline = time.monotonic() + timeout_s
     with reading(address) as session:
         timer = threading.Timer(min(timeout_s + GRACE_S, threading.TIMEOUT_MAX), session.abort)
         timer.daemon = True
         timer.start()
         try:
-            if _wait(session, stage, deadline):
+            if _wait(session, stage, deadline, Countdown(session, stage, show) if show else None):
                 return
         except psycopg.OperationalError:
             if time.monotonic() < deadline + GRACE_S:
@@ -87,7 +93,7 @@ def wait(stage: str, address: Address, timeout_s: float) -> None:
                        f"`weft stages {stage}` shows the cause")
 
 
-def _wait(session: Session, stage: str, deadline: float) -> bool:
+def _wait(session: Session, stage: str, deadline: float, countdown: Optional[Countdown]) -> bool:
     """A batch is stored before it is committed, so the first snapshot shows the last epoch."""
     if session.fetch("SELECT pg_is_in_recovery()")[0]:
         raise WeftError(f"{session.database.name} is a replica, which may lack the latest batches; "
@@ -105,6 +111,8 @@ def _wait(session: Session, stage: str, deadline: float) -> bool:
             return True
         if time.monotonic() >= deadline:
             return False
+        if countdown is not None:
+            countdown.update(first, int(target))
         time.sleep(poll_pause(time.monotonic() - began))
 
 

@@ -6,10 +6,12 @@ estimated from the size of the first ones."""
 from __future__ import annotations
 
 import collections
+import datetime
 import time
-from typing import Optional, Sequence
+from typing import Callable, Optional, Sequence
 
 from .._encoded import decode
+from ._database import Session
 
 SAMPLE_BYTES = 8192
 WINDOW_S = 10.0  # A rate is the mean over this time.
@@ -45,3 +47,31 @@ class Rate:
         while samples[1][0] <= now - WINDOW_S:
             samples.popleft()
         return round(60 * (total - samples[0][1]) / max(now - samples[0][0], 1))
+
+
+class Countdown:
+    """Shows how many records remain up to an epoch. Counting takes at most 10% of the time."""
+
+    def __init__(self, session: Session, stage: str, show: Callable[[str], None]) -> None:
+        self._session, self._stage, self._show = session, stage, show
+        self._rate = Rate()
+        self._initial = 0
+        self._due = 0.0
+
+    def update(self, first_epoch: int, last_epoch: int) -> None:
+        began, session = time.monotonic(), self._session
+        if began < self._due or not session.database.is_upgraded:
+            return
+        where = "WHERE stage = %s AND epoch BETWEEN %s AND %s"
+        values = self._stage, first_epoch, last_epoch
+        (size,) = session.fetch(
+            f"SELECT sum(octet_length(records)) FROM weft_batches {where}", values)
+        processed, samples = session.fetch(SAMPLE, values[:2]) if size else (0, None)
+        left = estimate_records((size or 0) - int(processed), samples)
+        if session.database.has_queues:
+            left += session.fetch(f"SELECT count(*) FROM weft_queue {where}", values)[0]
+        self._initial = self._initial or left
+        rate = max(self._rate.per_minute(self._initial - left) / 60, 0)
+        end = f", ends in about {datetime.timedelta(seconds=round(left / rate))}" if rate else ""
+        self._show(f"records left: {left:,}{' (est.)' if size else ''}, {rate:,.1f}/s{end}")
+        self._due = began + max(1, 10 * (time.monotonic() - began))
