@@ -40,7 +40,7 @@ enum {
 
 /* ---- STATE 1 ---- */
 
-/* Appends the fault of a sink that cannot write to its disk, if the stage has such a sink. */
+/* Appends the reason why the stage may lack sinks, if one is known. */
 static void add_sink_fault(const struct shuffle_streams *st, const struct shuffle_stage *stage,
         const struct shuffle_reason *why, struct shuffle_reason *result)
 {
@@ -61,6 +61,7 @@ void shuffle_open_send_notify(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_reason *why)
 {
     struct shuffle_source_opening *opening = &source->opening;
+    const struct stage_reason *cause = shuffle_stage_storage_fault(st, source->stage);
     struct shuffle_reason latest;
 
     add_sink_fault(st, source->stage, why, &latest);
@@ -69,6 +70,11 @@ void shuffle_open_send_notify(
         opening->next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
     }
     opening->waits_for = latest;
+    if (cause != NULL) {
+        /* The program may use this text as an error, which must begin with the cause. */
+        (void)shuffle_reason_set(&latest, latest.code, latest.node, "%.*s; %s",
+                (int)cause->text.size, (const char *)cause->text.data, why->text);
+    }
     if (st->now_ms >= opening->next_status_ms) {
         shuffle_notify_waiting(st, source->program.client, &latest);
         opening->next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;

@@ -77,6 +77,7 @@ struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes 
     struct shuffle_stage **at = &st->stages;
 
     if (stage != NULL) {
+        stage->is_forgotten = false;
         return stage;
     }
     evict_stage(st);
@@ -89,6 +90,15 @@ struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes 
     stage->next = *at;
     *at = stage;
     return stage;
+}
+
+void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name)
+{
+    struct shuffle_stage *stage = shuffle_stage_find(st, name);
+
+    if (stage != NULL) {
+        stage->is_forgotten = stage->sink == NULL;
+    }
 }
 
 void shuffle_stage_close_all(struct shuffle_streams *st)
@@ -140,6 +150,15 @@ bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct sh
                 "waiting for partition %u/%u of stage %s%s", i, all->count, stage->name, holder);
     }
     return shuffle_stage_why_no_epochs(st, stage, why);
+}
+
+const struct stage_reason *shuffle_stage_storage_fault(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    const struct stage_reason *fault =
+            stage_reasons_find(&st->sink_faults, bytes_text(stage->name));
+
+    return fault != NULL && fault->node != 0 ? fault : NULL;
 }
 
 bool shuffle_stage_is_long_stalled(

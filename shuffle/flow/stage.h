@@ -50,6 +50,7 @@ struct shuffle_stage {
     char name[SHUFFLE_STAGE_MAX + 1];
     struct shuffle_sink *sink; /* the local sink, or NULL */
     struct shuffle_source *sources; /* the local sources, the latest first */
+    bool is_forgotten; /* No client has attached since an operator forgot the stage. */
     uint32_t sources_count;
     uint32_t established_count; /* how many of the sources are established */
     size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
@@ -86,8 +87,11 @@ struct shuffle_stage *shuffle_stage_find(const struct shuffle_streams *st, struc
 /* Adds a new stage to the hash table. */
 void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage);
 
-/* Finds or creates the stage. */
+/* Finds or creates the stage for a client that attaches to it. */
 struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes name);
+
+/* Marks the stage as forgotten, unless it has a sink. Its counters remain for the metrics. */
+void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name);
 
 void shuffle_stage_close_all(struct shuffle_streams *st);
 
@@ -98,6 +102,10 @@ bool shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
 /* Like shuffle_stage_why_no_epochs, but also reports a fixed partition that has no worker. */
 bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct shuffle_stage *stage,
         struct shuffle_reason *why);
+
+/* Returns the error of a disk or database in which a sink of the stage cannot store, or NULL. */
+const struct stage_reason *shuffle_stage_storage_fault(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
 /* True if the stage has been stalled for so long that its running programs are told why. */
 bool shuffle_stage_is_long_stalled(

@@ -339,6 +339,7 @@ struct node_backlog {
     uint64_t check_ms; /* When to check the reports again. */
     struct node_report_entry backlogs;
     struct node_report_entry faults;
+    struct node_report_entry databases;
     struct node_forgotten forgotten[NODE_FORGOTTEN_MAX]; /* A ring buffer. */
     size_t forgotten_count; /* Orders since the node started. */
 };

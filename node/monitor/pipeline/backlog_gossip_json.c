@@ -19,6 +19,7 @@
 #include "node/core/state/output.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
+#include "shuffle/flow/stage.h"
 #include "shuffle/stream/stalled.h"
 #include "shuffle/wire/released_texts.h"
 
@@ -54,9 +55,10 @@ static void write_report(struct writer *w, const struct node *n, const struct no
 {
     struct request_report now = node_report_now(n, report);
 
+    now.error =
+            shorten(node_report_is_of_database(report) ? node_error_without_url(&now) : now.error);
     now.directory = shorten(now.directory);
     now.kind = shorten(now.kind);
-    now.error = shorten(now.error);
     if (!report->is_disk_error) {
         now.error_kind = bytes_text(""); /* This saves room, and readers assume "program". */
     }
@@ -73,18 +75,27 @@ static uint64_t backlog_rank(const struct node *n, const struct node_report *rep
 {
     struct request_progress now = node_report_now(n, report).progress;
 
-    return node_report_has_backlog(&now) && now.oldest_ms != ROW_UNKNOWN &&
-                           now.oldest_ms > NODE_BACKLOG_OLD_MS
+    return !node_report_is_of_database(report) && node_report_has_backlog(&now) &&
+                           now.oldest_ms != ROW_UNKNOWN && now.oldest_ms > NODE_BACKLOG_OLD_MS
                    ? now.oldest_ms
                    : 0;
 }
 
 static uint64_t fault_rank(const struct node *n, const struct node_report *report)
 {
+    if (node_report_is_of_database(report)) {
+        return 0;
+    }
     if (report->is_disk_error) {
         return 2;
     }
     return report->error[0] != '\0' && node_report_is_stale(n, report) ? 1 : 0;
+}
+
+static uint64_t database_rank(const struct node *n, const struct node_report *report)
+{
+    return report->error[0] != '\0' && strcmp(report->fault, "database") == 0 &&
+           !node_report_is_stale(n, report);
 }
 
 /* Returns the index of the report with the highest rank, or `count` if all ranks are 0. */
@@ -113,9 +124,7 @@ static uint64_t write_entry(
     size_t at;
 
     for (size_t i = 0; i < count; i++) {
-        const struct node_report *report = &n->programs.reports[i];
-
-        ranks[i] = node_report_is_of_database(report) ? 0 : rank(n, report);
+        ranks[i] = rank(n, &n->programs.reports[i]);
     }
     while ((at = find_highest(ranks, count)) < count) {
         const struct node_report *report = &n->programs.reports[at];
@@ -183,7 +192,7 @@ static bool is_forgotten(
 bool node_has_forgotten_stage(
         const struct node *n, const struct gossip_member *m, struct bytes stage)
 {
-    return is_forgotten(n, stage, ROW_UNKNOWN, silence_of(n, m));
+    return is_forgotten(n, stage, ROW_UNKNOWN, m == NULL ? n->now_ms : silence_of(n, m));
 }
 
 static bool is_listed(struct json_object *rows, struct bytes stage, struct bytes directory)
@@ -253,37 +262,44 @@ static void add_absent_workers(const struct node *n, struct stage_reasons *fault
     }
 }
 
-/* Tells the streams why a stage may lack sinks: a sink on a live node cannot write to its disk, or
- * the stage's PostgreSQL workers are away. */
-static void pass_on_sink_faults(struct node *n)
+/* Adds the errors of disks and databases that live nodes have published under `key`. */
+static void add_storage_faults(const struct node *n, const char *key, struct stage_reasons *faults)
 {
-    struct stage_reasons faults = {.items = NULL};
     struct gossip_kv_cursor cursor = {.index = 0};
     struct gossip_kv_found found;
 
     while (n->streams.sources != NULL &&
-            gossip_kv_scan(&n->gossip, bytes_text(NODE_FAULTS_KEY), &cursor, &found)) {
+            gossip_kv_scan(&n->gossip, bytes_text(key), &cursor, &found)) {
         struct json_object *rows = json_object_new_array();
 
-        read_entry(n, node_member(n, found.node_id), NODE_FAULTS_KEY, rows);
+        read_entry(n, node_member(n, found.node_id), key, rows);
         for (size_t i = 0; i < json_count(rows); i++) {
             struct json_object *row = json_item(rows, i);
-            char error[STAGE_REASON_BYTES -
-                       sizeof("the sink on node 18446744073709551615 cannot store records: ")];
+            bool is_disk = bytes_equal_text(json_text(row, "error_kind"), "disk");
+            char error[QUOTED_BYTES];
+            struct shuffle_reason why;
 
-            if (bytes_equal_text(json_text(row, "error_kind"), "disk")) {
-                struct bytes text = bytes_trim_partial_utf8(bytes_text(
-                        format_printable(json_text(row, "error"), error, sizeof(error))));
-                struct shuffle_reason why;
-
+            if (is_disk || request_report_kind_is_database(json_text(row, "kind"))) {
                 (void)shuffle_reason_set(&why, SHUFFLE_WAIT_SINK_CANNOT_STORE, found.node_id,
-                        "the sink on node %" PRIu64 " " SHUFFLE_RELEASED_CANNOT_STORE ": %.*s",
-                        found.node_id, (int)text.size, (const char *)text.data);
-                stage_reasons_add(&faults, json_text(row, "stage"), &why);
+                        is_disk ? "the sink on node %" PRIu64 " " SHUFFLE_RELEASED_CANNOT_STORE
+                                  ": %s"
+                                : "the database is unavailable to node %" PRIu64 ": %s",
+                        found.node_id,
+                        format_printable(json_text(row, "error"), error, sizeof(error)));
+                stage_reasons_add(faults, json_text(row, "stage"), &why);
             }
         }
         json_close(rows);
     }
+}
+
+/* Tells the streams why a stage may lack sinks. The first reason for each stage is kept. */
+static void pass_on_sink_faults(struct node *n)
+{
+    struct stage_reasons faults = {.items = NULL};
+
+    add_storage_faults(n, NODE_FAULTS_KEY, &faults);
+    add_storage_faults(n, NODE_DATABASES_KEY, &faults);
     add_absent_workers(n, &faults);
     shuffle_streams_set_sink_faults(&n->streams, &faults);
     stage_reasons_clear(&faults);
@@ -298,6 +314,7 @@ void node_check_backlog(struct node *n)
     node_drop_outdated_reports(n);
     update_entry(n, NODE_BACKLOG_KEY, backlog_rank, &n->backlog.backlogs);
     update_entry(n, NODE_FAULTS_KEY, fault_rank, &n->backlog.faults);
+    update_entry(n, NODE_DATABASES_KEY, database_rank, &n->backlog.databases);
     pass_on_sink_faults(n);
 }
 
@@ -347,6 +364,7 @@ static void forget_locally(struct node *n, struct bytes stage, uint64_t partitio
     *order = (struct node_forgotten){.partition = partition, .at_ms = n->now_ms};
     memcpy(order->stage, stage.data, stage.size);
     if (partition == ROW_UNKNOWN) {
+        shuffle_stage_forget(&n->streams, stage);
         node_log(n, NODE_NOTICE, "stage %s was forgotten on request", order->stage);
     } else {
         node_log(n, NODE_NOTICE, "partition %" PRIu64 " of stage %s was forgotten on request",

@@ -8,13 +8,15 @@
  * NODE_FAULTS_KEY lists the sinks that cannot write to their disks, so that waiting sources on all
  * nodes can report the cause, and the programs that exited with an error.
  *
- * Workers with a database appear in neither entry, because they leave nothing on their node. */
+ * Workers with a database appear in neither entry, because they leave nothing on their node.
+ * NODE_DATABASES_KEY lists those that cannot use their database, and is read only for sources. */
 #pragma once
 
 #include "node/core/state/state.h"
 
 #define NODE_BACKLOG_KEY "load:backlog"
 #define NODE_FAULTS_KEY "load:faults"
+#define NODE_DATABASES_KEY "load:databases"
 
 enum {
     NODE_REPORT_ENTRY_BYTES = 1024,
@@ -24,7 +26,7 @@ enum {
 
 struct json_object;
 
-/* Updates this node's entries, and tells the streams about full disks. Call it on every tick. */
+/* Updates this node's entries, and tells the streams about failing sinks. Call it on every tick. */
 void node_check_backlog(struct node *n);
 
 /* Returns a JSON array of the reports that a member has published, without invalid and forgotten
@@ -35,7 +37,8 @@ struct json_object *node_read_backlog(const struct node *n, const struct gossip_
 /* Returns true if this node has a stale report of the stage, or any member has published one. */
 bool node_knows_stale_report(const struct node *n, struct bytes stage);
 
-/* Returns true if the whole stage has been forgotten since the member was last heard from. */
+/* Returns true if the whole stage has been forgotten since the member was last heard from, or at
+ * any time if `m` is NULL. Only the latest NODE_FORGOTTEN_MAX orders count. */
 bool node_has_forgotten_stage(
         const struct node *n, const struct gossip_member *m, struct bytes stage);
 

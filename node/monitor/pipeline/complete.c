@@ -119,7 +119,13 @@ static void add_decided_stages(struct pipeline_view *view, const struct node *n)
     struct pipeline_stage *stage;
 
     for (size_t i = 0; i < n->commit.decided.placements_count; i++) {
-        stage = pipeline_view_stage(view, bytes_text(n->commit.decided.placements[i].stage));
+        struct bytes name = bytes_text(n->commit.decided.placements[i].stage);
+
+        /* A forgotten stage keeps its placement, which is no reason to list it. */
+        if (node_has_forgotten_stage(n, NULL, name) && pipeline_view_find(view, name) == NULL) {
+            continue;
+        }
+        stage = pipeline_view_stage(view, name);
         if (stage != NULL) {
             stage->is_exactly_once = true;
         }

@@ -14,6 +14,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/complete.h"
+#include "node/monitor/programs/sink_reports.h"
 
 enum {
     /* Only this many faults are compared with a new one, which bounds the time for an answer. */
@@ -144,18 +145,6 @@ static void add(struct listing *l, uint64_t node, const char *remedy, const char
 
 /* --- the faults of sinks --- */
 
-/* Returns what follows the database's URL and a colon in a worker's error, or else all of it. */
-static struct bytes error_without_url(const struct request_report *report)
-{
-    for (struct bytes rest = report->error; rest.size > 0; rest = bytes_skip(rest, 1)) {
-        if (bytes_starts_with(rest, report->directory) &&
-                bytes_starts_with(bytes_skip(rest, report->directory.size), bytes_text(": "))) {
-            return bytes_skip(rest, report->directory.size + 2);
-        }
-    }
-    return report->error;
-}
-
 /* Returns the remedy for the error of a running program, by the kind of fault that it reports. */
 static const char *remedy_for(struct bytes fault)
 {
@@ -184,7 +173,7 @@ static const char *remedy_for(struct bytes fault)
 static void add_error(struct listing *l, const struct pipeline_sink *sink)
 {
     const struct request_report *report = &sink->report;
-    struct bytes error = sink->is_database ? error_without_url(report) : report->error;
+    struct bytes error = sink->is_database ? node_error_without_url(report) : report->error;
     const char *remedy = remedy_for(report->fault);
 
     if (sink->is_stale) {

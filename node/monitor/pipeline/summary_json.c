@@ -8,6 +8,7 @@
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/flow/source_state.h"
+#include "shuffle/flow/stage.h"
 #include "shuffle/wire/released_texts.h"
 
 enum {
@@ -106,7 +107,9 @@ char *pipeline_summary_write(const struct node *n, size_t bytes_max)
 
     assert(bytes_max >= ENVELOPE_BYTES);
     while (shuffle_streams_next_stage(&n->streams, &stage)) {
-        add_stage(json_append_object(all_stages), n, &stage);
+        if (!stage.stage->is_forgotten || stage.sources + stage.sinks > 0) {
+            add_stage(json_append_object(all_stages), n, &stage);
+        }
     }
     node_add_sink_rows(all, n);
     node_add_source_rows(all_sources, n);

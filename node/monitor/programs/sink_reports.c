@@ -114,6 +114,17 @@ struct request_report node_report_now(const struct node *n, const struct node_re
     return now;
 }
 
+struct bytes node_error_without_url(const struct request_report *report)
+{
+    for (struct bytes rest = report->error; rest.size > 0; rest = bytes_skip(rest, 1)) {
+        if (bytes_starts_with(rest, report->directory) &&
+                bytes_starts_with(bytes_skip(rest, report->directory.size), bytes_text(": "))) {
+            return bytes_skip(rest, report->directory.size + 2);
+        }
+    }
+    return report->error;
+}
+
 struct node_stage_backlog node_sum_reports(
         const struct node *n, const struct node_reported_stage *stage)
 {

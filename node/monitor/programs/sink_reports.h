@@ -77,6 +77,9 @@ void node_age_report(struct request_report *report, uint64_t elapsed_ms);
 /* Returns the report with its current ages. The texts are borrowed from `report`. */
 struct request_report node_report_now(const struct node *n, const struct node_report *report);
 
+/* Returns what follows the database's URL and a colon in a worker's error, or else all of it. */
+struct bytes node_error_without_url(const struct request_report *report);
+
 /* The sum of a stage's reports. Numbers that a report leaves out add nothing. */
 struct node_stage_backlog {
     /* The totals of the sinks without a database, and the work of those with a database. */

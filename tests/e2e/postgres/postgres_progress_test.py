@@ -1,6 +1,13 @@
-"""What `weft stages` says about the progress and the faults of PostgreSQL workers."""
+"""What Weft says about the progress and the faults of PostgreSQL workers."""
 
-from support.postgres_workers import SharedPostgresTest
+import os
+import re
+import select
+import signal
+import sys
+
+from support.postgres import PYTHONPATH
+from support.postgres_workers import PostgresTest, SharedPostgresTest, Worker
 
 LINES = [f"{number:04}" for number in range(1000)]
 
@@ -59,3 +66,54 @@ class Progress(SharedPostgresTest):
             row.get("fault") == "temporary" for row in self.stage()["sink_rows"]) == 2)
         self.expect_shown("Check what the function calls")
         self.assertEqual(self.shown.count("its end"), 1)
+
+    def test_wait_shows_its_progress_on_a_terminal(self):
+        for options, line in (("key=bytes, threads=2", r"\d+"), ("", r"\d+ \(est.\)")):
+            self.new_stage()
+            self.worker("function = lambda batch, db: [time.sleep(0.2) for _ in batch]", options)
+            self.send(LINES)
+            screen, terminal = (self.enterContext(open(fd, "r+b", 0)) for fd in os.openpty())
+            self.start_process(
+                [sys.executable, "-m", "weft.postgres", "wait", self.name, self.postgres.url()],
+                stderr=terminal, env={**os.environ, "PYTHONPATH": os.pathsep.join(PYTHONPATH)})
+            pattern = rf"records left: {line}, [\d.]+/s, ends in about \d:\d\d:\d\d"
+            self.wait_until(pattern, lambda screen=screen, pattern=pattern: select.select(
+                [screen], [], [], 1)[0] and re.search(pattern, screen.read(4096).decode()))
+
+
+class WorkersOnAnotherNode(PostgresTest):
+    nodes_count = 2
+
+    def test_timeout_of_a_producer_begins_with_the_error_of_the_database(self):
+        self.worker(node=self.nodes[1])
+        producer = Worker(self.cluster.dir, self.nodes[0], """if True:
+            import weft
+            producer = weft.Producer("lines")
+            while True:
+                try:
+                    producer.send("a", timeout=1)
+                except TimeoutError as error:
+                    print(error)""")
+        self.addCleanup(producer.kill)
+        self.wait_until("a record is processed", self.lines)
+        self.postgres.stop()
+        self.expect_log(producer, "timed out: the database is unavailable to node 2")
+        self.expect_log(producer, "connection")
+        events = self.wait_until("the timeline has the fault", lambda: [
+            event for event in self.nodes[0].call("timeline")[1]["events"] if event["cause"]])
+        self.assertLess(len(events[0]["summary"]), len(events[0]["cause"]))
+        self.postgres.start()
+        self.wait_until("the error is withdrawn",
+                        lambda: not self.nodes[0].get("load:databases", 2))
+
+    def test_forgotten_stage_is_not_listed_until_it_is_used_again(self):
+        for lines in ("a", "aa"):
+            worker = self.worker(node=self.nodes[1])
+            self.send("a")
+            self.expect_lines(lines)
+            self.assertEqual(self.stage()["records_in"], len(lines))
+            worker.signal(signal.SIGTERM)
+            worker.wait()
+            self.wait_until("the stage is forgotten",
+                            lambda: self.nodes[0].run("forget", "stage", "lines").returncode == 0)
+            self.wait_until("no node lists it", lambda: not any(map(self.stage, self.nodes)))

@@ -323,8 +323,8 @@ TEST(source_on_any_node_is_told_that_the_disk_of_a_sink_is_full)
     world_run(w, 1000 + SPREAD_MS);
     for (size_t i = 0; i < 2; i++) {
         assert_true(was_told(w, sources[i],
-                "no node has one; the sink on node 2 cannot store records: the disk of /w is "
-                "full"));
+                "the sink on node 2 cannot store records: the disk of /w is full; waiting for a "
+                "sink of stage words: no node has one"));
     }
     (void)begin_reporting(w, 2, IDLE);
     world_run(w, 1000 + SPREAD_MS);
