@@ -93,13 +93,13 @@ function chart(stage, field, title, format) {
 const rateChart = (stage) =>
   chart(stage, countsRecords(stage) ? "processed" : "rate", "Records per second", perSecond);
 
-/* The banner has the cause of a fault from which the stage has not recovered yet. */
+/* The cause of a current fault is in the banner, and is not repeated. */
 function changeText(change) {
   if (!hasFault(change)) return `The stage is no longer ${change.previous}.`;
-  const isOver = changes.some((c) => c.stage === change.stage && c.time > change.time &&
-    !hasFault(c)) || !latest.pipeline.stages.some((s) => s.name === change.stage && hasFault(s));
-  return isOver ? change.summary ?? change.cause
-    : make("span", "label", "The stage has not recovered yet.");
+  const cause = change.summary ?? change.cause;
+  const isCurrent = latest.pipeline.faults.some((fault) => fault.stages.includes(change.stage) &&
+    (fault.cause === cause || change === changes.find((c) => c.stage === change.stage)));
+  return isCurrent ? make("span", "label", "See the banner above.") : cause;
 }
 
 function showChanges() {
