@@ -161,6 +161,8 @@ class Database:
         """Returns the text of an error on one line, without the password."""
         text = error.diag.message_primary if isinstance(error, psycopg.Error) else None
         text = text or text_of(error)
+        if isinstance(error, psycopg.OperationalError):  # libpq indents its general advice.
+            text = " ".join(line for line in text.split("\n") if not line.startswith("\t"))
         text = text.replace(self._password, "***") if self._password else text
         return " ".join(text[:ERROR_CHARACTERS].split())
 
