@@ -145,7 +145,7 @@ static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
 }
 
 /* If the source is waiting, adds its stage to `found`, and tells its program once the stall has
- * lasted long enough. */
+ * lasted long enough, or at once if a sink cannot store records. */
 static void update_source(
         struct shuffle_streams *st, struct shuffle_source *source, struct stage_reasons *found)
 {
@@ -169,7 +169,8 @@ static void update_source(
     if (source->stall.since_ms == 0) {
         source->stall.since_ms = st->now_ms;
     }
-    if (st->now_ms >= source->stall.since_ms + SHUFFLE_STALLED_REPORT_MS) {
+    if (st->now_ms >= source->stall.since_ms + SHUFFLE_STALLED_REPORT_MS ||
+            shuffle_stage_storage_fault(st, source->stage) != NULL) {
         shuffle_open_send_notify(st, source, &why);
         source->stall.is_reported = true;
     }
