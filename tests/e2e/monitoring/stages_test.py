@@ -133,7 +133,8 @@ class Faults(StagesTest):
 
         self.start(self.recv_command(three, "parts", "p1", "--follow", "--partition", "1/2"))
         self.assertEqual(one.run("forget", "stage", "stranded").returncode, 0)
-        self.await_stages(one, lambda s: fault_of(s) is None, "parts", "stranded")
+        self.await_stages(one, lambda s: fault_of(s) is None, "parts")
+        wait_until("the forgotten stage is gone", lambda: "stranded" not in self.view(one))
 
 
 class Healthy(StagesTest):
