@@ -62,6 +62,9 @@ script_test(clients_lifecycle_replay_python unit/clients/lifecycle/replay_test.p
 # The readers of a Python batch must return exactly the records that its files contain.
 script_test(clients_batch_python unit/clients/batch_test.py)
 
+# The benchmarks must fail when a result misses its limit.
+script_test(bench_verdicts bench/run_test.py)
+
 # The arrows between the folders, and that the test of them can fail.
 script_test(layers layers/layers.py ${PROJECT_SOURCE_DIR})
 script_test(layers_test layers/layers_test.py)
