@@ -1,7 +1,6 @@
 /* The net of pool_harness.h that the tests of the pool use, and their common steps. */
 #pragma once
 
-#include "tests/unit/shuffle/laminar_model.h"
 #include "tests/unit/shuffle/link/pool_harness.h"
 
 #include "shuffle/link/info.h"
@@ -72,7 +71,8 @@ static inline int send_body(struct net *net, uint64_t to, struct bytes body, str
 
 static inline void send_barrier(struct net *net, int from, uint64_t to)
 {
-    struct shuffle_wire_barrier barrier = shuffle_barrier_full_snapshot(17, 42);
+    struct shuffle_wire_barrier barrier = {
+            .cut_id = 17, .epoch = 42, .flags = SHUFFLE_FLAG_FULL_SNAPSHOT};
 
     shuffle_pool_barrier(pool_of(net, from), net->now_ms, to, &barrier);
 }

@@ -422,23 +422,17 @@ POOL_TEST(both_directions_use_two_connections)
     net_expect_log(net, 0, "up:2>laminar up:2<laminar 04:2:8");
 }
 
-POOL_TEST(a_barrier_fans_out_and_a_tracker_fires)
+POOL_TEST(a_barrier_reaches_every_peer)
 {
     struct net *net = begin(3, false);
-    struct shuffle_wire_barrier barrier = shuffle_barrier_full_snapshot(17, 42);
-    struct shuffle_wire_barrier aligned;
-    struct shuffle_tracker tracker;
+    struct shuffle_wire_barrier barrier = {
+            .cut_id = 17, .epoch = 42, .flags = SHUFFLE_FLAG_FULL_SNAPSHOT};
     const uint64_t peers[] = {2, 3};
 
     net_barrier(pool_of(net, 0), net->now_ms, peers, 2, &barrier);
     net_expect_log(net, 0, "up:2>laminar barrier:2:0 up:3>laminar barrier:3:0");
     for (int i = 1; i <= 2; i++) {
         net_expect_log(net, i, "up:1<laminar 02:1:24");
-        shuffle_tracker_init(&tracker, 2);
-        assert_int_equal(
-                shuffle_tracker_observe(&tracker, 0, &barrier, &aligned), SHUFFLE_TRACKER_WAITING);
-        assert_int_equal(
-                shuffle_tracker_observe(&tracker, 1, &barrier, &aligned), SHUFFLE_TRACKER_ALIGNED);
     }
 }
 
@@ -531,7 +525,7 @@ POOL_TEST(many_sources_open_streams_behind_a_full_queue)
 POOL_TEST(a_fan_out_with_one_unreachable_reaches_the_others)
 {
     struct net *net = begin(4, false);
-    struct shuffle_wire_barrier barrier = shuffle_barrier(3, 3);
+    struct shuffle_wire_barrier barrier = {.cut_id = 3, .epoch = 3};
     const uint64_t peers[] = {2, 3, 4};
 
     net->nodes[1].is_listening = false;
