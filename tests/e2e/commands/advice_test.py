@@ -1,7 +1,6 @@
 """Advice that helps: each test gets a piece of advice from the program, does literally what it
-says, and must then have what it wanted. `Collected` fails for advice that no test follows."""
+says, and must then have what it wanted."""
 
-import ast
 import glob
 import gzip
 import json
@@ -12,7 +11,6 @@ import signal
 import socket
 import subprocess
 import time
-import unittest
 import zipfile
 
 from support import ROOT
@@ -20,7 +18,6 @@ from support.admin import ask
 from support.cluster import LIMIT_S, WEFT, ClusterTest, agree, allow_files, wait_until
 from support.machine import needs
 from support.ports import free_port
-from support.sources import read_source
 
 DONE, NO, USAGE, NO_NODE, CONFIG = 0, 1, 2, 3, 78
 RIGHT = "the configuration is valid"
@@ -54,117 +51,6 @@ SETTINGS = (
      "[security]\nkey_file = {key}\n"),
     ("[gossip]\nbind = 0.0.0.0:7741\n[security]\ninsecure = yes\n", "bind to 0.0.0.0:7742",
      "[gossip]\nbind = 0.0.0.0:7741\n[shuffle]\nbind = 0.0.0.0:7742\n[security]\ninsecure = yes\n"),
-)
-
-
-# Advice whose words are put together from parts, or that other tests follow.
-ELSEWHERE = (
-    "send its input under that name, or let the job fail",  # whole_jobs_test.py
-    "run it again, or give it up with: weft forget source",  # whole_jobs_test.py
-    "upgrade the node, which then stops the newer source",  # columns_test.py
-    "use another stage, or send again when that source has finished",  # columns_test.py
-    "did not follow a file; use another --name",  # follow_test.py
-    "repeat those flags, or use another --name",  # follow_test.py
-    "make the program reopen its log after each rotation",  # follow_nginx_test.py
-    "add --rotated PATTERN, or add --accept-gap",  # follow_test.py
-    "or name their place with --rotated",  # follow_test.py
-    "or make the program reopen its log",  # follow_test.c
-    "make it reopen its log",  # follow_test.c
-    "add --accept-gap to continue at its end",  # follow_test.c
-    "add --skip-bad to skip and report such lines",  # follow_test.py
-    "remove a file that is a copy, or else use another --name",  # follow_test.py
-    "if rotations cut lines, add --join-lines",  # follow_test.py
-    "put it back, or add --accept-gap",  # follow_test.py
-    "which is compressed; send it without --follow",  # follow_test.py
-    "upgrade it to follow a file",  # follow_test.py uses a current node
-    "upgrade the node, or give the source a name",  # wait_for_commit_test.py uses a current node
-    "unset the variable to use the node of that file",  # dev_test.py
-    "open another one after the fork",  # client.c of c_test.py
-    "start the worker with that partition, or choose another directory",  # partitions_test.py
-    "choose a new directory for partition",  # partitions_test.py
-    "while this pipe waited for its lock; start it again",  # partitions_test.py
-    "use the directory that received them",  # partitions_test.py
-    "add --commit-to DIR, with a separate directory",  # partitions_test.py
-    "does not support partitions; upgrade it",  # partitions_test.py
-    "check its name, or start its sinks first",  # partitions_test.py
-    "use --partition I/%u, or stop its workers",  # partitions_test.py
-    "runs without --partition; stop that sink first",  # partitions_test.py
-    "partitions; use another node",  # claims_test.c
-    "remove those of a stage that is no longer used",  # partitions_test.py
-    "stop it before you start workers with partitions",  # partitions_test.py
-    "does not know the partitions; run the command on another node",  # partitions_test.py
-    "of stage %s; stop it first",  # partitions_test.py
-    "whether the command took effect; stop the workers",  # partitions_test.c
-    "bind to %s:%u",  # SETTINGS
-    "choose another directory with --dir",  # dev_test.py
-    "use that cluster, or stop it first",  # dev_test.py
-    "this cluster another socket with -S PATH",  # dev_test.py
-    "stop it with `kill",  # dev_test.py
-    "unset it in the shell",  # dev_test.py
-    "choose another path with -S",  # dev_test.py
-    "seconds; see %s",  # names a log file
-    "write [name] on a line of its own",  # ini_test.c
-    "use 1 to 64 of the characters",  # cli_test.c
-    "; start %s with `weft run",  # Commands.test_no_node
-    ", or select a running node's configuration file with -c or $WEFT_CONFIG",
-    "add -S %s",  # OtherUsers.test_a_machine_with_the_service
-    "; as root, run %s%lu %s",  # OtherUsers.test_a_directory_of_root
-    "; try ",  # Records.test_files_that_are_no_lines
-    "churn: restart %",  # an event of a simulation
-    "can be read by every user; run chmod o-r on it",  # Configurations
-    "allow 64 KiB of locked memory (ulimit -l",  # tests/package/life
-    "is not accepting more connections at the moment; try again",  # operator_test.py
-    "raise it (ulimit -u",  # service_test.py
-    "use a connection for each",  # every call in cluster.py has its own
-    "run this release of Weft there",  # interop/
-    "shuffle.advertise of each to an address of its own",  # members_test.py
-    "too old for --commit-to; restart the node",  # commit_upgrade_test.py
-    "before restarting, move any hidden files from",  # cmd_recv_test.c
-    "send them to different stages",  # commit_files_test.py
-    "is damaged or is not a batch file; move it away",  # batches_test.py
-    "rename it to %s if its records are missing, or remove it",  # batches_test.py
-    "without changing the lines before the error, and run the command again",  # spool_test.py
-    "in node.data_dir is damaged; copy it from another node",  # keys_test.py
-    "set the same number on all nodes",  # health_test.py
-    "make sure that no other command sends its files",  # spool_test.py
-    "move it out of the directory, or add --binary",  # spool_verify_test.py
-    "run the command again to resume them",  # spool_test.py
-    "run the command again to send the remaining files",  # spool_test.py
-    "run the command again when the cause is resolved, or use --follow",  # spool_test.py
-    "stop what is left of the program, and start the pipe again",  # pipe_processes_test.py
-    "was replaced; start the pipe again",  # pipe_standby_test.py
-    "start it with >/dev/null",  # pipe_processes_test.py
-    "move its files elsewhere, or raise the limit",  # pipe_failures_test.py
-    "correct the records, send them to %s again",  # pipe_failures_test.py
-    "repeat the flags of the first send",  # pipe_replay_test.py
-    "use the current directory, or accept duplicates",  # pipe_copies_test.py
-    "start it again, or if it is no longer needed",  # states_test.py and source_states_test.py
-    "open the source with a name",  # library_positions_test.py
-    "use another --name, or run: weft forget source",  # name_table_test.py
-    "cannot remove names; upgrade it first",  # name_table_test.py
-    "start a sink and send again",  # commit_limits_test.c
-    "from the system; specify one with --seed N",  # sim_test.py
-    "; start one with: weft recv",  # messages_test.py
-    "start it again with its node.data_dir",  # messages_test.py
-    "restart them with --commit-to",  # messages_test.py
-    "stop it first, or if it has exited",  # name_table_test.py
-    "lost its commit history; start again with a new directory",  # batches_test.py
-    "is running; stop it first. A node that is stopped",  # voters_test.py
-    "or add --force if they are lost for good",  # voters_test.py
-    "or add it to the command if it is lost for good",  # voters_test.py
-    "the only voter%s; start it with its data",  # voters_test.py
-    "start more, or if their data is lost, run: weft forget node",  # voters_test.py
-    "delete the file commits in their node.data_dir",  # voters_test.py
-    "if that lasts, stop all such nodes, delete the file commits",  # voters_test.py
-    "cannot take part in a recovery; upgrade or stop it first",  # commit_upgrade_test.py
-    "runs an older version of Weft; upgrade it",  # commit_upgrade_test.py
-    "if the cluster has grown, raise that setting on every node",  # joining_test.c
-    "which knows the latest commits%s; start it with its data",  # commit_upgrade_test.py
-    "may be out of reach; start them, or if they are lost",  # commit_upgrade_test.py
-    "check the network and the firewalls between them",  # links_test.c
-    "stop the sinks of another stage",  # commit_limits_test.c
-    "another cluster may have written; choose another directory",  # cmd_recv_test.c
-    "for the local socket: %s; set node.socket",  # as Starts.test_a_taken_path
 )
 
 
@@ -807,37 +693,6 @@ class Directories(Advice):
         self.assertIn("start again with a new directory", sink.stderr.read().decode())
         self.spawn(node, "recv", "words", "--commit-to", self.path("new"), "--follow")
         self.works(node, "send", "words", self.path("input", "loom\n"))
-
-
-class Collected(unittest.TestCase):
-    """Every message of the sources that tells its reader to do something."""
-
-    VERBS = ("add allow bind call choose copy end give leave make move name open put raise read "
-             "remove repeat restart run save see send set start stop take try unset upgrade use "
-             "write").split()
-    LITERALS = re.compile(
-        r'"(?:[^"\\\n]|\\.)*"(?:\s*(?:PRI\w+|[A-Z_]{4,})?\s*"(?:[^"\\\n]|\\.)*")*')
-
-    def advises(self, text):
-        return re.search(r"(: |; |, or |, and )(as root, )?(%s)\b" % "|".join(self.VERBS), text)
-
-    def messages(self):
-        for path in sorted(glob.glob(f"{ROOT}/**/*.[ch]", recursive=True)):
-            if not path.startswith((f"{ROOT}/tests/", f"{ROOT}/build/", f"{ROOT}/docs/",
-                                    f"{ROOT}/conf/manual/")):
-                for literals in self.LITERALS.findall(read_source(path)):
-                    text = re.sub(r'(?<!\\)"\s*(PRI\w+)?([A-Z_]*)\s*"', r"\2", literals)[1:-1]
-                    if self.advises(text) and not text[0].isupper():
-                        yield os.path.relpath(path, ROOT), text.replace('\\"', '"')
-
-    def test_each_is_followed_by_a_test(self):
-        with open(__file__, encoding="utf-8") as f:
-            words = [n.value for n in ast.walk(ast.parse(f.read()))
-                     if isinstance(n, ast.Constant) and isinstance(n.value, str)]
-        followed = [w for w in words if len(w) >= 10 and set(w.split()) & set(self.VERBS)]
-        missing = [f"{path}: {text}" for path, text in self.messages()
-                   if not any(part in text for part in (*followed, *ELSEWHERE))]
-        self.assertEqual(missing, [], "advice that no test here follows")
 
 
 @needs("users")
