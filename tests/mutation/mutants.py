@@ -34,8 +34,8 @@ class Token:
 class Mutant:
     """One change of one file: the text between two places becomes another."""
 
-    def __init__(self, path, text, start, end, new, kind):
-        self.path, self.kind = path, kind
+    def __init__(self, path, function, text, start, end, new, kind):
+        self.path, self.function, self.kind = path, function, kind
         self.line = text.count("\n", 0, start) + 1
         begin, stop = text.rfind("\n", 0, start) + 1, text.find("\n", end)
         self.before = " ".join(text[begin:stop].split())
@@ -43,29 +43,42 @@ class Mutant:
         self.text = text[:start] + new + text[end:]
 
     def key(self):
-        """What names it for as long as its line stays as it is."""
-        return self.path, self.before, self.after
+        """Identifies the mutant in survivors.txt, even after its line has moved."""
+        return self.path, self.function, self.before, self.after
 
     def __str__(self):
-        return f"{self.path}:{self.line}: {self.kind}\n    - {self.before}\n    + {self.after}"
+        return (f"{self.path}:{self.line}: {self.kind} in {self.function}\n"
+                f"    - {self.before}\n    + {self.after}")
 
 
 def tokens_of(text):
     return [t for t in map(Token, TOKEN.finditer(text)) if t.kind != "skip"]
 
 
+def function_before(tokens, i):
+    """Returns the name of the function whose body opens at token i, or None for another brace."""
+    if tokens[i - 1].text != ")":
+        return None
+    depth = 0
+    for k in range(i - 1, 0, -1):
+        depth += (tokens[k].text == ")") - (tokens[k].text == "(")
+        if depth == 0:
+            return tokens[k - 1].text
+    return None
+
+
 def bodies(tokens):
-    """The tokens inside of functions: behind a `) {` that stands at the left edge."""
-    depth, inside = 0, False
+    """Yields the function's name and the token's index for each token inside a function."""
+    depth, function = 0, None
     for i, t in enumerate(tokens):
         if t.text == "{":
             if depth == 0:
-                inside = i > 0 and tokens[i - 1].text == ")"
+                function = function_before(tokens, i)
             depth += 1
         elif t.text == "}":
             depth -= 1
-        elif depth > 0 and inside:
-            yield i
+        elif depth > 0 and function:
+            yield function, i
 
 
 def statement_end(tokens, i):
@@ -134,12 +147,12 @@ def mutants_of(root, path):
     """Every mutant of one file, which is named from the root of the tree."""
     text = (root / path).read_text()
     tokens = tokens_of(text)
-    for i in bodies(tokens):
+    for function, i in bodies(tokens):
         if is_within_assert(tokens, i):
             continue
         for new, kind in changes_of_token(tokens, i):
-            yield Mutant(path, text, tokens[i].start, tokens[i].end, new, kind)
+            yield Mutant(path, function, text, tokens[i].start, tokens[i].end, new, kind)
         if tokens[i - 1].text in {";", "{", "}"} and tokens[i].kind == "word":
             end = statement_end(tokens, i)
             if end is not None and is_droppable(tokens, i, end):
-                yield Mutant(path, text, tokens[i].start, tokens[end].end, ";", "dropped")
+                yield Mutant(path, function, text, tokens[i].start, tokens[end].end, ";", "dropped")

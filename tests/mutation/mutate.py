@@ -195,16 +195,18 @@ def candidates(options, src):
 
 
 def explained(src):
-    """Survivors that were looked at: file, line before, line after, reason."""
+    """Returns the keys in survivors.txt that identify exactly one mutant, and reports the rest."""
     rows = [line.split("\t") for line in (HERE / "survivors.txt").read_text().splitlines()
             if line and not line.startswith("#")]
     for row in rows:
-        if len(row) != 4:
-            sys.exit(f"survivors.txt: not four columns: {row}")
-    known = {tuple(row[:3]) for row in rows}
-    there = {m.key() for path in {row[0] for row in rows} for m in mutants_of(src, path)}
-    for path, before, after in sorted(known - there):
-        print(f"survivors.txt: {path} has no such mutant any more: {before} -> {after}")
+        if len(row) != 5:
+            sys.exit(f"survivors.txt: this row does not have five fields: {row}")
+    listed = {tuple(row[:4]) for row in rows}
+    matches = collections.Counter(
+        m.key() for path in {row[0] for row in rows} for m in mutants_of(src, path))
+    known = {key for key in listed if matches[key] == 1}
+    for key in sorted(listed - known):
+        print(f"survivors.txt: ignoring a row that matches {matches[key]} mutants: {key}")
     return known
 
 
