@@ -13,7 +13,9 @@ from support import PYTHON_LIBRARY, ROOT
 from support.machine import program
 from support.ports import free_port
 
-PYTHONPATH = [PYTHON_LIBRARY, os.path.join(ROOT, "build/psycopg"), os.path.join(ROOT, "build/orms")]
+# tests/install/oldest-python replaces the pinned packages with older ones.
+PACKAGES = os.environ.get("TESTED_PACKAGES", "build/psycopg:build/orms").split(":")
+PYTHONPATH = [PYTHON_LIBRARY, *(os.path.join(ROOT, folder) for folder in PACKAGES)]
 USER, PASSWORD, DATABASE = "weft", "s3cret-word", "shop"
 START_S = 60
 # Both servers refuse to run as root. They get another user id, but keep root's access to files,
