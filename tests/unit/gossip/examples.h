@@ -1,7 +1,7 @@
 /* Golden datagrams in both protocol versions, with their contents. The bytes
  * were written or read by chitchat 0.10 and 0.13.
  *
- * The text format is that of `describe` in gossip_wire_golden_test.c:
+ * The text format is that of `describe` in wire/golden_test.c:
  *
  *   VERSION TYPE CLUSTER {ID HEARTBEAT LAST_GC MAX; ...}
  *       [ID LAST_GC FROM: KEY=VALUE@VERSION ... | MAX; ...]

@@ -1,6 +1,6 @@
 /* Golden datagrams in both directions: decoded to the contents beside them, and
- * encoded to the same bytes. Malformed datagrams are in gossip_wire_decode_test.c, size
- * limits in gossip_wire_encode_test.c. */
+ * encoded to the same bytes. Malformed datagrams are in decode_test.c, size
+ * limits in encode_test.c. */
 #include "gossip/wire/message.h"
 
 #include "base/macros.h"
