@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""A service on three nodes: what idle and slow neighbours cost, and what a record waits for.
+"""A service on three nodes: the cost of neighbours and lost nodes, and what a record waits for.
 
 Every node has a batch worker of the stage `events`. Each row of the group `neighbours` compares
 that stage with itself, in turns with and without its neighbours. The group `waits` delays all
 connections or all syncs, and divides the added latency by the delay. It also measures PostgreSQL
-workers, whose database has the same delays."""
+workers, whose database has the same delays. The group `gaps` measures for how long the loss of one
+node interrupts the commits of the others. It needs root, to give each node a network of its own."""
 
+import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -22,6 +24,7 @@ QUIET_SOURCES, IDLE_STAGES = 300, 99
 COMMITS = 300
 JOB_LINES = 2_000_000
 ROUND_TRIP_S, SYNC_S, SLOW_SYNC_S = 0.06, 0.04, 0.1
+FAULT_S = 8  # This includes the moment at which a silent node is declared dead.
 
 # A record is the time at which it was sent. The sync stands for the worker's transaction.
 WORKER = """
@@ -31,6 +34,15 @@ with open(directory + ".latencies", "a", buffering=1) as latencies:
     for batch in weft.connect(socket).batches(stage, directory, lambda: 0, sources=0):
         os.fsync(latencies.fileno())
         latencies.write("".join(f"{time.monotonic() - float(sent)}\\n" for sent in batch))
+"""
+
+PRODUCER = """
+import sys, time, weft
+with weft.connect(sys.argv[1]).source("events", timeout=60) as source:
+    while True:
+        source.send(str(time.monotonic()))
+        source.flush()
+        time.sleep(0.01)
 """
 
 DATABASE_WORKER = """
@@ -56,11 +68,14 @@ class Service(contextlib.ExitStack):
                 port = ports.free_port()
                 link = self.delay(port, round_trip_s)
                 settings |= {"shuffle.bind": f"127.0.0.1:{port}", "shuffle.advertise": link.addr}
-            self.nodes.append(cluster.node(number, **settings).start())
+            self.nodes.append(self.start_node(cluster, number, settings))
         e2e.agree(self.nodes, (1, 2, 3))
         for node in self.nodes:
             self.start_worker(self, node, "events", launcher)
         self.source = self.open_source(self, 1, "events", sinks=3)
+
+    def start_node(self, cluster, number, settings):
+        return cluster.node(number, **settings).start()
 
     def delay(self, port, round_trip_s):
         from support import proxy
@@ -177,6 +192,49 @@ class DatabaseService(Service):
                 latencies.writelines(f"{time.monotonic() - sent}\n" for sent, in new)
 
 
+class ServiceOnHosts(Service):
+    """Each node has a network namespace, so that its packets can be dropped."""
+
+    def __init__(self, cluster, hosts):
+        self.hosts = hosts
+        super().__init__(cluster)
+
+    def start_node(self, cluster, number, settings):
+        from support.hosts import GOSSIP_PORT, SHUFFLE_PORT
+
+        address = self.hosts.address(number)
+        return super().start_node(cluster, number, settings | {
+            "launcher": self.hosts.launcher(number), "security.insecure": "yes",
+            "gossip.bind": f"{address}:{GOSSIP_PORT}", "shuffle.bind": f"{address}:{SHUFFLE_PORT}"})
+
+    def longest_gap(self, lost, fault):
+        """Returns the most seconds between two commits of a source on one of the other nodes."""
+        def commit_until_done(source):
+            times = [time.monotonic()]
+            while not done.wait(0.01):
+                source.send(str(time.monotonic()))
+                source.wait_for_commit(60)
+                times.append(time.monotonic())
+            return max(later - earlier for earlier, later in zip(times, times[1:]))
+
+        self.start(self, [sys.executable, "-c", PRODUCER, lost.socket])
+        sources = [self.open_source(self, index, "events")
+                   for index, node in enumerate(self.nodes) if node is not lost]
+        time.sleep(3)
+        assert any(path.stat().st_size for path in self.dir.glob("events*.latencies"))
+        done = threading.Event()
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            gaps = threads.map(commit_until_done, sources)
+            try:
+                time.sleep(1 + random.random())
+                fault(self.hosts, lost)
+                time.sleep(FAULT_S)
+            finally:
+                done.set()
+        assert lost.number not in self.nodes[1].live()
+        return max(gaps)
+
+
 def add_quiet_sources(service, stack):
     run = time.monotonic_ns()
     sources = [service.open_source(stack, i, "events", name=f"quiet{i}-{run}" if i % 2 else None)
@@ -260,8 +318,33 @@ def bench_waits(rounds, kind, until):
               (latency(least_s, least_s + SYNC_S) - usual) / SYNC_S, "")
 
 
+FAULTS = {
+    "killed": lambda hosts, node: node.kill(),
+    "frozen": lambda hosts, node: node.freeze(),
+    "cut off": lambda hosts, node: hosts.cut(node.number),
+}
+
+
+def bench_gaps(rounds, fault):
+    """Each round loses the leader (node 1) of one cluster and a follower of another. The longer of
+    the two gaps counts."""
+    from support.hosts import Hosts
+
+    def gap(number):
+        def measure(cluster):
+            with contextlib.closing(Hosts(3)) as hosts, ServiceOnHosts(cluster, hosts) as service:
+                found.append(service.longest_gap(service.nodes[number - 1], FAULTS[fault]))
+
+        found = []
+        rows.run([measure])
+        return found[0]
+
+    rows.tell(f"gap between commits when a node is {fault}",
+              statistics.median(max(gap(1), gap(3)) for _ in range(rounds)), "s")
+
+
 def main():
-    arguments = rows.begin(__doc__.splitlines()[0], ("neighbours", "waits"))
+    arguments = rows.begin(__doc__.splitlines()[0], ("neighbours", "waits", "gaps"))
     rounds = min(arguments.rounds, 3)
     if "neighbours" in arguments.groups:
         rows.run((lambda c: bench_idle(c, rounds, "quiet sources", add_quiet_sources),
@@ -270,6 +353,13 @@ def main():
     if "waits" in arguments.groups:
         bench_waits(rounds, Service, "a batch is processed")
         bench_waits(rounds, DatabaseService, "a result is in PostgreSQL")
+    if "gaps" in arguments.groups:
+        from support import machine
+
+        if not machine.has("hosts"):
+            sys.exit("the group `gaps` needs root, iproute2 and nftables")
+        for fault in FAULTS:
+            bench_gaps(rounds, fault)
 
 
 if __name__ == "__main__":
