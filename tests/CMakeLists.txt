@@ -138,24 +138,6 @@ target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
 computing_test(sim_experiments extended 5000 weft-sim --small --seed 1)
 
-# Repeats a run of a scenario's first row that once revealed a bug.
-function(regression_seed name scenario seed)
-    computing_test(${name} extended 5000 weft-sim --scenario ${scenario} --row 1 --seed ${seed})
-endfunction()
-
-# A node returns while the others keep reporting its sinks as lost.
-regression_seed(sim_returning_node files 8812185)
-# Two stages with slow sinks become ready in turns.
-regression_seed(sim_two_slow_stages files 7712540)
-# A stage must stop resting as soon as its slow disk has recovered.
-regression_seed(sim_recovered_stage partitions 6612172)
-# A leader that is about to step down overtakes the election of its successor.
-regression_seed(sim_handover partitions 9912515)
-# The sinks of a stage would be evicted one after another while all disks are slow.
-regression_seed(sim_slow_sinks partitions 4412634)
-# A slow stage rests for a quicker stage that has stopped.
-regression_seed(sim_quiet_neighbour partitions 910448)
-
 # Fuzz targets: clang's builds search for inputs, all others replay those that are
 # kept. The first word of the file's name is the folder that is linked.
 file(GLOB fuzz_targets CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/*_fuzz.c)

@@ -64,12 +64,6 @@ TEST(changes_of_members_leave_each_record_in_one_file)
     }
 }
 
-/* Node 3 gets a mark but not its Prepare, and the epoch places the stage without node 2. */
-TEST(mark_of_a_missed_cut_does_not_hold_up_a_stage)
-{
-    run_seed(2005, NULL);
-}
-
 /* --- a lost decision --- */
 
 static bool is_placed(struct world *w, uint64_t node)

@@ -165,6 +165,20 @@ FIXTURE_TEST(sink_with_a_slow_disk_is_evicted_at_most_once)
     assert_healthy_but(c, SINK, "the sink of stage orders is slow");
 }
 
+FIXTURE_TEST(slow_sink_is_never_evicted_if_the_disk_of_its_node_is_slow_too)
+{
+    struct cluster *c = *state;
+    size_t program;
+
+    begin(c, 3);
+    slow_all_nodes(c);
+    expect_commits(c, orders, 2, SLOW_COMMIT_MS);
+    program = c->workers[0]->sink->number;
+    c->workers[0]->sync_us = SYNC_MS * 1000;
+    expect_commits(c, orders, 3, SLOW_COMMIT_MS);
+    assert_false(world_has_ended(world_program(c->w, program)));
+}
+
 static bool is_writing_a_cut(struct world *w, uint64_t node)
 {
     const struct shuffle_streams *streams = &world_node(w, node)->streams;

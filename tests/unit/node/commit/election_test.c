@@ -18,6 +18,7 @@ struct leader {
     struct control_memory memory;
     uint64_t round; /* of its ELECT */
     uint64_t attempt; /* of the value in its ACCEPT; 0 = none was sent */
+    uint64_t informed; /* The node to which it last sent its state in a STATE_REQUEST. */
 };
 
 static void take_actions(struct leader *l)
@@ -30,6 +31,7 @@ static void take_actions(struct leader *l)
                 epoch_message_read(&l->memory, bytes_text(action.text), &r)) {
             l->round = r.kind == EPOCH_ELECT ? r.elect.term.round : l->round;
             l->attempt = r.kind == EPOCH_ACCEPT ? r.accept.attempt : l->attempt;
+            l->informed = r.kind == EPOCH_STATE_REQUEST ? action.peer : l->informed;
         }
     }
 }
@@ -124,6 +126,20 @@ TEST(promise_with_an_unreadable_value_is_not_counted)
     }
     assert_int_equal(l.commit.lead.answers, 0);
     assert_int_equal(l.attempt, 0);
+    close_leader(&l);
+}
+
+/* Its election may have overtaken that of the successor, which would wait in vain for promises. */
+TEST(leader_that_steps_down_sends_its_state_to_its_successor)
+{
+    struct leader l;
+
+    begin_election(&l);
+    assert_int_equal(l.informed, 0);
+    commit_set_node_state(&l.commit, 0, false, false);
+    take_actions(&l);
+    assert_int_equal(l.commit.lead.phase, COMMIT_PHASE_FOLLOWING);
+    assert_int_equal(l.informed, 2);
     close_leader(&l);
 }
 

@@ -42,16 +42,22 @@ static bool try_cut(struct commit *c, uint64_t now_ms, const char *stage)
     return !commit_schedule_is_resting(c, want.stage);
 }
 
+/* Commits the slow stage in a cut that begins at `now_ms` and takes `cut_ms`. */
+static void commit_slow_stage(struct commit *c, uint64_t now_ms, uint64_t cut_ms)
+{
+    const struct shuffle_sink_time time = {bytes_text("slow"), cut_ms};
+    const struct epoch_written written = {.sink_times = &time, .sink_times_count = 1};
+
+    assert_true(try_cut(c, now_ms, "slow"));
+    commit_schedule_on_written(c, &written);
+    commit_schedule_on_decided(c, now_ms + cut_ms, &(struct epoch_value){.has_cut = true});
+}
+
 /* Commits the slow stage in cuts of 100 ms, of which the last one ends at 1000 ms. */
 static void commit_slowly(struct commit *c, uint64_t cuts)
 {
-    const struct shuffle_sink_time time = {bytes_text("slow"), 100};
-    const struct epoch_written written = {.sink_times = &time, .sink_times_count = 1};
-
-    for (uint64_t now_ms = 1000 - cuts * time.ms; now_ms < 1000; now_ms += time.ms) {
-        assert_true(try_cut(c, now_ms, "slow"));
-        commit_schedule_on_written(c, &written);
-        commit_schedule_on_decided(c, now_ms + time.ms, &(struct epoch_value){.has_cut = true});
+    for (uint64_t now_ms = 1000 - cuts * 100; now_ms < 1000; now_ms += 100) {
+        commit_slow_stage(c, now_ms, 100);
     }
 }
 
@@ -88,4 +94,30 @@ FIXTURE_TEST(new_placement_ends_a_rest)
     assert_true(try_cut(*state, 1000, "quick"));
     commit_schedule_on_placed(*state, bytes_text("slow"));
     assert_true(try_cut(*state, 1001, "slow"));
+}
+
+/* The sink is throttled, and would abort the cut that another slow stage is waiting for. */
+FIXTURE_TEST(throttled_stage_stays_out_of_the_cut_that_follows_its_commit)
+{
+    commit_slow_stage(*state, 1000, 5000);
+    commit_slow_stage(*state, 7000, 5000);
+    assert_false(try_cut(*state, 12001, "slow"));
+    assert_true(try_cut(*state, 12050, "slow"));
+}
+
+FIXTURE_TEST(stage_stops_resting_after_its_first_quick_cut)
+{
+    commit_slowly(*state, 5);
+    commit_slow_stage(*state, 1000, 1);
+    assert_true(try_cut(*state, 1001, "quick"));
+    assert_true(try_cut(*state, 1005, "slow"));
+}
+
+FIXTURE_TEST(rest_ends_when_the_quick_stage_has_been_quiet_for_two_seconds)
+{
+    commit_slow_stage(*state, 1000, 5000);
+    commit_slow_stage(*state, 7000, 5000);
+    assert_true(try_cut(*state, 13000, "quick"));
+    assert_false(try_cut(*state, 14999, "slow"));
+    assert_true(try_cut(*state, 15000, "slow"));
 }
