@@ -9,7 +9,7 @@ from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.files import Files, final_names, lines_in
 from support.machine import needs
 from support.programs import DONE, NO, Stories, joined, words
-from support.released import FIFTH, FIRST, FOURTH, SECOND, THIRD, released_weft
+from support.released import FIFTH, FIRST, FOURTH, SECOND, SIXTH, THIRD, released_weft
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 EXPECT = {"checkpoint.expect": 3}
@@ -93,6 +93,10 @@ class RollingUpgradeFromFifth(RollingUpgradeFromFourth):
     release = FIFTH
 
 
+class RollingUpgradeFromSixth(RollingUpgradeFromFourth):
+    release = SIXTH
+
+
 class RollingUpgradeFromSecond(RollingUpgrade):
     release = SECOND
 
@@ -121,8 +125,8 @@ class Releases(ClusterTest, Stories, Voters):
             node.kill()
 
     def restart_and_stop(self, nodes):
-        """Prepares crashed nodes for a rollback, as docs/operate/upgrading.md describes. Each
-        node runs alone, so the voters stay the same."""
+        """Prepares crashed nodes for a rollback, as docs/reference/older-releases.md describes.
+        Each node runs alone, so the voters stay the same."""
         for node in nodes:
             self.assertEqual(self.start_node(node.number).stop(), DONE)
 
@@ -184,17 +188,42 @@ class StoredState(Releases):
     def test_state_of_the_fifth_release_keeps_its_named_sources(self):
         self.resume_named_source_of(FIFTH)
 
+    def test_state_of_the_sixth_release_keeps_its_named_sources(self):
+        self.resume_named_source_of(SIXTH)
+
 
 class RollbackToFifth(Releases):
-    def test_fifth_release_resumes_a_named_source_from_the_journals_of_killed_nodes(self):
+    release = FIFTH
+
+    def test_release_resumes_a_named_source_from_the_journals_of_killed_nodes(self):
         nodes = self.start_all(WEFT)
         self.run_job(nodes[1], words(10), "--name", "import")
         voters_are(nodes, 1, 2, 3)
         self.kill(nodes)
-        nodes = self.start_all(released_weft(FIFTH))
+        nodes = self.start_all(released_weft(self.release))
         voters_are(nodes, 1, 2, 3)
         self.run_job(nodes[1], words(20), "--name", "import")
         self.assertCountEqual(lines_in(self.files), words(20))
+
+
+class RollbackToSixth(RollbackToFifth):
+    release = SIXTH
+
+    def test_job_with_an_unfinished_source_is_completed_after_the_rollback(self):
+        """Release 0.6 does not know the list of unfinished sources in the stored state."""
+        nodes = self.start_all(WEFT)
+        sink = self.recv(nodes[1], "--commit-to", self.files)
+        self.source(nodes[1], "--name", "import").write(words(10))
+        wait_until("the first part is committed",
+                   lambda: os.path.isdir(self.files) and len(lines_in(self.files)) == 10)
+        voters_are(nodes, 1, 2, 3)
+        self.kill(nodes)
+        sink.wait()
+        for weft, count in ((released_weft(SIXTH), 20), (WEFT, 30)):
+            nodes = self.start_all(weft)
+            self.run_job(nodes[1], words(count), "--name", "import")
+            self.assertCountEqual(lines_in(self.files), words(count))
+            self.kill(nodes)
 
 
 class RoundTrip(Releases):

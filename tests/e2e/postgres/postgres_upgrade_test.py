@@ -1,4 +1,4 @@
-"""The tables and the workers of release 0.5 beside today's workers."""
+"""The tables and the workers of releases 0.5 and 0.6 beside today's workers."""
 
 import signal
 import threading
@@ -6,7 +6,7 @@ import threading
 from support.machine import needs
 from support.postgres import PYTHONPATH
 from support.postgres_workers import GRANT, SharedPostgresTest, python
-from support.released import FIFTH, released_python
+from support.released import FIFTH, SIXTH, released_python
 
 PICKY = """
 weft.postgres._inbox.PART_BYTES = 1
@@ -24,10 +24,14 @@ def function(batch, db):
 
 
 @needs("releases")
-class ReleasedWorkers(SharedPostgresTest):
+class UpgradeTest(SharedPostgresTest):
+    """Begins with the tables of `release`."""
+
+    release = None
+
     def setUp(self):
         super().setUp()
-        self.library = released_python(FIFTH, self.path("released"))
+        self.library = released_python(self.release, self.path("released"))
         self.postgres.query(python("-m", "weft.postgres", path=[self.library, *PYTHONPATH]).stdout)
 
     def keep_sending(self, sent, stop):
@@ -49,14 +53,75 @@ class ReleasedWorkers(SharedPostgresTest):
         worker.signal(signal.SIGTERM)
         self.assertEqual(worker.wait(), 0, worker.log())
 
-    def test_deployment_upgrade_and_rollback_under_load_with_only_the_documented_grant(self):
+    def user_with_the_released_grant(self):
         self.postgres.query("CREATE USER app PASSWORD 'word'; "
                             f"GRANT ALL ON lines, lines_id_seq TO app; {GRANT.format('app')}")
-        url = self.postgres.url(user="app", password="word")
+        return self.postgres.url(user="app", password="word")
+
+    def start_load(self):
+        """Returns a function that ends the load, and checks that each record was processed once
+        and in the order of its key."""
         sent, stop = [], threading.Event()
         source = threading.Thread(target=self.keep_sending, args=(sent, stop), daemon=True)
         source.start()
         self.addCleanup(stop.set)
+
+        def finish():
+            stop.set()
+            source.join()
+            self.wait_until("all are processed", lambda: self.count("weft_batches") == 0)
+            self.assertEqual(*(sorted(each, key=lambda r: r[-1]) for each in (self.lines(), sent)))
+            self.assertEqual(self.count("weft_failed"), len(sent) / 20)
+
+        return finish
+
+
+class FromSixth(UpgradeTest):
+    release = SIXTH
+
+    def test_upgrade_and_rollback_under_load_with_only_the_documented_grant(self):
+        """Follows docs/operate/upgrading.md."""
+        options = dict(code=PICKY, options="max_failed=9999, max_records=4",
+                       database=self.user_with_the_released_grant())
+        finish = self.start_load()
+        old = self.working(self.worker(**options, library=self.library))
+        new = self.working(self.worker(**options))
+        self.expect_log(new, "cannot upgrade Weft's tables")
+        self.wait_until("the owner's script gets its locks", self.upgrade_tables)
+        self.assertEqual(self.count("weft_upgrade"), 1)
+        self.stop(self.working(old))
+        self.working(new)
+        restarted = self.working(self.worker(**options))
+        self.assertNotIn("cannot upgrade", restarted.log())
+
+        old = self.working(self.worker(**options, library=self.library))
+        self.stop(new)
+        restarted.kill()
+        self.working(old)
+        finish()
+
+    def upgrade_tables(self):
+        from psycopg import errors
+        try:
+            self.postgres.query(python("-m", "weft.postgres").stdout)
+        except (errors.LockNotAvailable, errors.DeadlockDetected):
+            return False
+        return True
+
+    def test_released_worker_resumes_the_batch_of_a_killed_worker(self):
+        killed = self.worker(SIGNALLING.format("SIGKILL"), "max_records=1, commit_interval=60")
+        self.send("abcd")
+        killed.wait()
+        self.assertEqual(self.lines(), ["a"])
+        self.worker(library=self.library)
+        self.expect_lines("abcd")
+
+
+class FromFifth(UpgradeTest):
+    release = FIFTH
+
+    def test_deployment_upgrade_and_rollback_under_load_with_only_the_documented_grant(self):
+        url, finish = self.user_with_the_released_grant(), self.start_load()
         old = self.working(self.worker(PICKY, "max_failed=9999", None, url, library=self.library))
         new = self.working(self.worker(PICKY, "max_failed=9999, max_records=4", None, url))
         self.expect_log(new, "python3 -m weft.postgres | psql")
@@ -69,11 +134,7 @@ class ReleasedWorkers(SharedPostgresTest):
         self.stop(new)
         self.postgres.query(f"SELECT weft_make_whole('{self.name}')")
         self.working(old)
-        stop.set()
-        source.join()
-        self.wait_until("all are processed", lambda: self.count("weft_batches") == 0)
-        self.assertEqual(*(sorted(each, key=lambda r: r[-1]) for each in (self.lines(), sent)))
-        self.assertEqual(self.count("weft_failed"), len(sent) / 20)
+        finish()
 
     def leave_half_processed_batch(self):
         """Kills a new worker in a batch, and starts a released worker, which has to wait."""
