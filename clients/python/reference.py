@@ -26,8 +26,7 @@ INTRODUCTION = """\
 
 # Python reference
 
-This page describes every class, function and option of the Python library. If you are new to the
-library, read [the guide](../../clients/python/README.md) first.
+If you are new to the library, read [the guide](../../clients/python/README.md) first.
 
 Most programs need only these calls:
 

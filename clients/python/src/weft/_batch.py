@@ -71,9 +71,8 @@ class Batch:
         quote. The number of fields is not checked.
 
         [Reading a batch](../../clients/python/README.md#reading-a-batch) shows the call for each
-        library. State the types of your columns too, because the guessed types can differ from
-        batch to batch. `polars.read_csv` reads a blank line as a row of nulls, and cannot guess any
-        types if a batch has only blank lines."""
+        library. `polars.read_csv` reads a blank line as a row of nulls, and cannot guess any types
+        if a batch has only blank lines."""
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
         files = self._read_files()
         headers = list(filter(None, map(_read_header, files)))

@@ -150,9 +150,6 @@ class Node:
         A named source needs a stage with exactly-once sinks. Your program must [skip its committed
         records](own-sources.md), and use a new name for each input.
 
-        A second source with the same name waits for the first. If an earlier run has already
-        finished, a new run waits for a sink only if it has more records to send.
-
         Hashing the results of `key` is slow unless the package `xxhash` or the system's libxxhash
         is installed."""
         return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name),
@@ -236,10 +233,8 @@ class Node:
 
 
 class Keys:
-    """The [KV store](kv.md), which is available as `node.kv`. A node can change only its own
-    entries, but can read the entries of every node. Other nodes see a change after a short delay,
-    typically about a second. The name (`key`) and the value of an entry must be str, and any other
-    type raises `TypeError`.
+    """The [KV store](kv.md), which is available as `node.kv`. The name (`key`) and the value of an
+    entry must be str, and any other type raises `TypeError`.
 
         node.kv.set("service/api", "10.0.0.5:8080")
         for entry in node.kv.list("service/"):

@@ -16,9 +16,7 @@ return a source, a sink, batches or changes are not coroutines. These are the ot
 - `send_many()` also accepts an asynchronous iterable, and `after` may be a coroutine function.
 - `Changes` has `aclose()` instead of `close()`.
 
-A call that is cancelled or times out loses nothing, and the next call resumes the operation.
-But if a source's `async with` block is cancelled, or its end times out, the source fails, and its
-records may or may not have been delivered. Repeating `Producer.send()` sends a second record.
+Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).
 
 Sources and sinks attach to their stage when you enter `async with`, or on their first call. A call
 that times out raises an error that is both a `TimeoutError` and an `asyncio.TimeoutError`.
