@@ -49,11 +49,11 @@ def process(stage: str, database: Address, function: Function, *,
             node: Optional[Node] = None) -> None:
     """Calls `function(batch, db)` for the batches of a stage, until the worker is stopped.
 
-    `batch` is a [`Batch`](#weftbatch). `db` is a psycopg connection inside a transaction, which the
-    function must not end. The changes that it makes through `db`, and no others, are committed
+    `batch` is a [`Batch`](#weftbatch). `db` is a `psycopg.Connection` inside a transaction, which
+    the function must not end. The changes that it makes through `db`, and no others, are committed
     exactly once for each record. Records with the same key are processed in the order in which
-    their source sent them, and never by two workers at once. Any worker may receive any key, so
-    keep all state in the database.
+    their source sent them, and never by two calls at once. Any worker may receive any key, so keep
+    all state in the database.
 
     Temporary database errors are logged and retried. If `function` raises any other exception, its
     transaction is rolled back, and by default the exception is raised here.
@@ -70,12 +70,13 @@ def process(stage: str, database: Address, function: Function, *,
       again. The worker keeps storing new records meanwhile, so use this in a service.
     - `temporary` lists further exceptions, such as `(ConnectionError, TimeoutError)`, after which
       the call is retried without counting any record as failed. It also matches an exception that
-      was raised while a listed one was being handled, or a group that contains one.
+      was raised while a listed one was being handled, or a group that contains one. The example
+      does not match [HTTP statuses](../recipes/remote-calls.md#write-the-worker) such as 503.
     - `max_records` limits the number of records in one call. With `key`, the default is 1.
     - `batch_timeout` is the number of seconds after which a call is interrupted, rolled back and
       tried again with fewer records. The other workers end the transaction of a frozen worker, so
       give all workers the same value and the same database user.
-    - `max_bytes` limits the size of the stage's unprocessed batches, by default to 4 GiB. Above it,
+    - `max_bytes` limits the size of the stage's unprocessed records, by default to 4 GiB. Above it,
       the sources wait until half of that size is left, and `weft info` shows this reason.
     - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
       seconds.
