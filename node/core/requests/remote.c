@@ -10,6 +10,7 @@
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/answer_json.h"
+#include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/pipeline/summary_json.h"
 #include "node/monitor/sampling/sampling.h"
@@ -132,7 +133,14 @@ static void answer_client(
     struct local_client *c = &n->local.clients[client];
     struct bytes name = bytes_of(c->wait_text, c->wait_text_bytes);
     const struct pipeline_stage *stage = pipeline_view_find(view, name);
+    struct pipeline_stage forgotten = {
+            .is_exactly_once = true, .reported = pipeline_sink_of(0, PIPELINE_ANSWERED).report};
 
+    /* A forgotten stage is not listed, but a script that asks for it by name finds it idle. */
+    if (stage == NULL && shuffle_wire_is_stage(name) && node_has_forgotten_stage(n, NULL, name)) {
+        memcpy(forgotten.name, name.data, name.size);
+        stage = &forgotten;
+    }
     if (name.size == 0) {
         *all = *all != NULL ? *all : pipeline_answer(n, view, NULL);
         c->wait = LOCAL_WAIT_NONE;

@@ -257,11 +257,12 @@ char *pipeline_answer(
     json_add_flag(object, "is_truncated", view->is_truncated);
     stages = json_add_array(object, "stages");
     faults = json_add_array(object, "faults");
-    for (size_t i = 0; i < view->stages_count; i++) {
-        if (only == NULL || only == view->stages[i]) {
-            add_stage(json_append_object(stages), faults, n, view, view->stages[i],
-                    PIPELINE_ANSWER_ROWS_MAX / (only == NULL ? view->stages_count : 1));
-        }
+    if (only != NULL) {
+        add_stage(json_append_object(stages), faults, n, view, only, PIPELINE_ANSWER_ROWS_MAX);
+    }
+    for (size_t i = 0; only == NULL && i < view->stages_count; i++) {
+        add_stage(json_append_object(stages), faults, n, view, view->stages[i],
+                PIPELINE_ANSWER_ROWS_MAX / view->stages_count);
     }
     return json_finish(object);
 }

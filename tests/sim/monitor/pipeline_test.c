@@ -177,7 +177,7 @@ TEST(pipeline_shows_the_batches_that_are_stranded_on_a_dead_node)
     world_sink(w, &(struct world_sink_options){.node = 1, .stage = "t", .commits = true});
     (void)call(w, 1, "{\"cmd\":\"forget_stage\",\"stage\":\"s\"}");
     world_run(w, 5000);
-    expect_answer(w, 2, STAGE("s"), 1, "there is no stage s");
+    expect_answer(w, 2, STAGE("s"), 0, "\"cause\":null");
     expect_answer(w, 2, STAGE("t"), 0, "\"cause\":null");
     expect_answer(w, 2, STAGE("u"), 1, "there is no stage u");
     story_end(w);
