@@ -337,7 +337,8 @@ static void add_failed_records(struct listing *l)
         }
         if (sink->is_database) {
             add(l, 0,
-                    "Process them again with python3 -m weft.postgres retry, or delete their rows.",
+                    "Process them again with python3 -m weft.postgres retry (with an ORM, call "
+                    "retry_failed), or delete their rows.",
                     "%s %s set aside in the table weft_failed", format_count(total, count), unit);
         } else {
             add(l, sink->node, "Send them again, or delete their files.",

@@ -63,6 +63,8 @@ class Commands(SharedPostgresTest):
         self.expect_error("1 of its records failed", "wait")
         self.path("careless.py", STORE + "weft.postgres.process('lines', '', store)")
         self.expect_error("would start a worker", "retry", "careless:store")
+        self.path("mapped.py", STORE + "import sys; sys.modules['weft.django'] = sys")
+        self.expect_error("call weft.django.retry_failed", "retry", "mapped:store")
         self.path("careful.py", STORE)
         self.assertEqual(self.command("retry", "careful:store"), (0, ""))
         self.worker()

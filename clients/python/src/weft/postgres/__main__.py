@@ -80,6 +80,9 @@ def _retry(stage: str, database: str, name: str) -> None:
         function = pkgutil.resolve_name(name)
     except (ImportError, AttributeError) as error:
         raise WeftError(f"cannot import {name}: {error}") from error
+    for orm in sorted({"weft.django", "weft.sqlalchemy"}.intersection(sys.modules)):
+        raise WeftError(f"{name} uses {orm}, but this command passes a plain connection; call "
+                        f"{orm}.retry_failed instead")
     if failed := retry_failed(stage, database, function):
         raise WeftError(f"{failed:,} of the records of stage {stage} failed again")
 
