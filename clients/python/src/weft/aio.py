@@ -1,5 +1,7 @@
 """The asyncio client, which has the same interface as the blocking client.
 
+    import weft.aio
+
     node = await weft.aio.connect()
     async with node.source("words") as source:
         await source.send("loom")
