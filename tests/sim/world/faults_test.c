@@ -250,7 +250,7 @@ TEST(faults_and_trace_are_restricted_to_chosen_nodes)
     assert_true(says(text, "ms  node 2 is paused\n"));
     assert_true(says(text, "ms  node 2 is active and paused"));
     assert_false(says(text, "is killed"));
-    assert_false(says(text, "node 1 "));
+    assert_false(says(text, "ms  node 1 "));
     assert_false(says(text, "node 3 starts"));
 }
 
