@@ -5,6 +5,7 @@ import re
 import select
 import signal
 import sys
+import time
 
 from support.postgres import PYTHONPATH
 from support.postgres_workers import PostgresTest, SharedPostgresTest, Worker
@@ -54,6 +55,21 @@ class Progress(SharedPostgresTest):
         self.send("a")
         self.expect_metric("stage_failures_total", 1)
         self.assertNotIn(f"the program of stage {self.name} in", self.nodes[0].log())
+
+    def test_broken_function_stays_reported_while_another_worker_empties_the_table(self):
+        self.worker()
+        broken = self.worker("function = lambda batch, db: 1 / 0", "on_error='retry'")
+
+        def is_reported():
+            return any(row.get("fault") == "function" for row in self.stage()["sink_rows"])
+
+        def send_until_reported():
+            self.send(LINES[:20])
+            time.sleep(2.5)  # After its longest pause, the broken worker finds the table empty.
+            return is_reported()
+
+        self.wait_until("the error is reported", send_until_reported, timeout=120)
+        self.assertIsNone(broken.process.poll())
 
     def test_errors_of_a_service_appear_once_and_whole_with_their_remedy(self):
         for _ in range(2):
@@ -116,4 +132,6 @@ class WorkersOnAnotherNode(PostgresTest):
             worker.wait()
             self.wait_until("the stage is forgotten",
                             lambda: self.nodes[0].run("forget", "stage", "lines").returncode == 0)
-            self.wait_until("no node lists it", lambda: not any(map(self.stage, self.nodes)))
+            self.wait_until("no node lists it", lambda: not any(
+                node.call("pipeline")[1]["stages"] for node in self.nodes))
+            self.assertEqual(self.stage()["state"], "idle")  # A script may ask for it by name.

@@ -14,6 +14,7 @@ from .._reporter import Reporter
 FIRST_PAUSE_S = 0.1
 PAUSE_MAX_S = 2.0
 STUCK_S = 1.5  # An error is only counted, until its retries have failed for this long.
+STUCK_FAILURES = 5  # If other workers do those retries, it takes this many failures in a row too.
 DOUBT_S = 10.0  # An error is reported for this long if the failed operation is not repeated.
 LOG_AGAIN_S = 60.0  # An error that recurs with the same text is logged this often.
 
@@ -39,6 +40,8 @@ class Trouble:
         self._reporter = reporter
         self._activity = activity
         self._stage = stage
+        self.fault: Optional[Fault] = None  # The kind of the latest failure.
+        self._failures = 0
         self._pause_s = 0.0
         self._began = 0.0  # The series of failures began at this time.
         self._ends = 0.0  # A failure after this time begins a new series.
@@ -49,8 +52,11 @@ class Trouble:
         deadlocked do not meet again. The traceback of `error` is logged too."""
         now = time.monotonic()
         if now >= self._ends:
-            self._began, self._pause_s = now, 0.0
-        if now >= self._began + STUCK_S:
+            self._began, self._pause_s, self._failures = now, 0.0, 0
+        self.fault = fault
+        self._failures += 1
+        is_retry = self._ends == math.inf or fault is Fault.DATABASE
+        if now >= self._began + STUCK_S and (is_retry or self._failures >= STUCK_FAILURES):
             self._reporter.add_failure(self._activity, text, fault.value)
         else:
             self._reporter.count_failure(self._activity)

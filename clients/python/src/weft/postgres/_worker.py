@@ -279,7 +279,10 @@ class Worker:
         """Like `_process_next`, but after an error that it survives, it returns FAILED."""
         try:
             state = self._process_next(last_epoch)
-            self._trouble.end(is_certain=state in (Result.FINISHED, Result.ADVANCED, Found.EMPTY))
+            # An empty table proves that the database works, but not that the function does, because
+            # another worker may have taken over the failed batch.
+            self._trouble.end(is_certain=state in (Result.FINISHED, Result.ADVANCED) or (
+                state is Found.EMPTY and self._trouble.fault is Fault.DATABASE))
             return state
         except Failure as caught:
             failure = caught
