@@ -20,3 +20,13 @@ void *array_reserve(void *items, size_t *capacity, size_t needed, size_t item_by
     *capacity = MAX(2 * *capacity, needed);
     return xreallocarray(items, *capacity, item_bytes);
 }
+
+bool array_has_u64(const uint64_t *items, size_t count, uint64_t value)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (items[i] == value) {
+            return true;
+        }
+    }
+    return false;
+}

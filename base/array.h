@@ -9,7 +9,9 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /* Returns the array with room for `count` + 1 items.
  *
@@ -22,3 +24,5 @@ void *array_grow(void *items, size_t count, size_t item_bytes);
  * at least doubles when it changes, and never shrinks. Use this function to append several items
  * at once, or for an array that is emptied and refilled often. */
 void *array_reserve(void *items, size_t *capacity, size_t needed, size_t item_bytes);
+
+bool array_has_u64(const uint64_t *items, size_t count, uint64_t value);

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/writer.h"
 #include "base/xmalloc.h"
@@ -17,16 +18,6 @@ enum {
     /* The time that an automatic attempt allows after `left_ms` for refusals to arrive. */
     ANSWER_MS = 500,
 };
-
-static bool has_id(const uint64_t *ids, size_t count, uint64_t id)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (ids[i] == id) {
-            return true;
-        }
-    }
-    return false;
-}
 
 /* --- Prepare --- */
 
@@ -405,7 +396,8 @@ static bool has_timed_out(const struct checkpoint *c, uint64_t now_us, uint64_t 
     size_t at = checkpoint_attempt_find(&lead->attempt, id);
 
     return checkpoint_peers_find(c, id)->facts.speaks_weft && lead->replies[at] == REPLY_NONE &&
-           (now_us >= lead->deadline_us || !has_id(lead->failed_members, lead->failed_count, id));
+           (now_us >= lead->deadline_us ||
+                   !array_has_u64(lead->failed_members, lead->failed_count, id));
 }
 
 /* Resets the failure count of the members that acked, and increments it for live members that
@@ -417,7 +409,8 @@ static void count_failures(struct checkpoint *c, uint64_t now_us, const uint64_t
     const struct control_announcement *attempt = &c->lead.attempt;
 
     for (size_t i = 0; i < attempt->members_count; i++) {
-        if (c->lead.replies[i] == REPLY_ACK && !has_id(failed, failed_count, attempt->members[i])) {
+        if (c->lead.replies[i] == REPLY_ACK &&
+                !array_has_u64(failed, failed_count, attempt->members[i])) {
             checkpoint_suspension_reset_failures(c, attempt->members[i]);
         }
     }
@@ -473,7 +466,7 @@ void checkpoint_leader_abort(struct checkpoint *c, uint64_t now_us, const uint64
 
 static void add_failed(struct checkpoint_lead *lead, uint64_t id)
 {
-    if (!has_id(lead->failed_members, lead->failed_count, id) &&
+    if (!array_has_u64(lead->failed_members, lead->failed_count, id) &&
             lead->failed_count < CHECKPOINT_NAMED_MAX) {
         lead->failed_members[lead->failed_count++] = id;
     }

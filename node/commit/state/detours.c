@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "node/commit/state/links.h"
 #include "node/commit/state/participants.h"
@@ -13,16 +14,6 @@ enum {
      * but a running source counts this many times as much. */
     SOURCE_WEIGHT = 1024,
 };
-
-static bool has_id(const uint64_t *ids, size_t count, uint64_t id)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (ids[i] == id) {
-            return true;
-        }
-    }
-    return false;
-}
 
 static const struct shuffle_stage_count *find_count(
         const struct shuffle_stage_count *counts, size_t count, struct bytes stage)
@@ -55,7 +46,7 @@ bool commit_detours_is_missed_by(const struct commit *c, uint64_t id)
 {
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
 
-    return entry != NULL && has_id(entry->facts.epochs.detours.unanswering,
+    return entry != NULL && array_has_u64(entry->facts.epochs.detours.unanswering,
                                     entry->facts.epochs.detours.unanswering_count, c->options.id);
 }
 
@@ -168,7 +159,7 @@ static uint64_t weight_at(const struct commit *c, size_t i, struct bytes stage, 
     const struct shuffle_member_detours *d = &entry->facts.epochs.detours;
     const struct shuffle_stage_count *sources = find_count(d->sources, d->sources_count, stage);
 
-    if (sources == NULL || !has_id(d->avoided, d->avoided_count, id) ||
+    if (sources == NULL || !array_has_u64(d->avoided, d->avoided_count, id) ||
             !commit_participants_include(c, entry)) {
         return 0;
     }
