@@ -1076,6 +1076,24 @@ FIXTURE_TEST(reports_of_unreachable_nodes_are_published_in_ascending_order)
             *state, bytes_text(EPOCHS_WITH(",\"unreachable\":[\"7\",\"1\"]")), &epochs));
 }
 
+FIXTURE_TEST(detours_are_published_with_their_sources_and_jobs)
+{
+    static const char golden[] =
+            EPOCHS_WITH(",\"can_detour\":true,\"unanswering\":[\"3\"],\"avoided\":[\"3\",\"7\"],"
+                        "\"sources\":{\"words\":\"2\"},\"jobs\":{\"import\":\"1\"}");
+    struct shuffle_member_epochs epochs;
+    char text[256];
+
+    assert_true(control_read_epochs(*state, bytes_text(golden), &epochs));
+    assert_true(epochs.detours.is_supported);
+    assert_int_equal(epochs.detours.unanswering_count, 1);
+    assert_int_equal(epochs.detours.avoided[1], 7);
+    assert_int_equal(epochs.detours.sources[0].count, 2);
+    assert_true(bytes_equal_text(epochs.detours.jobs[0].stage, "import"));
+    assert_int_equal(control_write_epochs(&epochs, text, sizeof(text)), 0);
+    assert_string_equal(text, golden);
+}
+
 FIXTURE_TEST(position_and_removal_of_a_name_are_optional)
 {
     struct epoch_message r =
