@@ -282,6 +282,32 @@ static bool lacks_owners(const struct shuffle_streams *st, const struct shuffle_
     return shuffle_partitions_of(&st->partitions, bytes_text(source->stage->name)) != NULL;
 }
 
+/* Rule: a key leaves a sink only when its records there are committed or can be resent. Otherwise
+ * its later records would overtake them.
+ *
+ * A cut without this node may add a sink, and keep one that has uncommitted records of the source.
+ * This function gives up such sinks and returns true. The source then keeps its placement until a
+ * later one has dropped them. */
+static bool give_up_overtaken_sinks(struct shuffle_streams *st, const struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
+{
+    struct shuffle_placement next;
+    bool is_overtaken = false;
+
+    shuffle_placement_init(&next, st->options.vnodes, sinks);
+    for (uint32_t vnode = 0; vnode < MIN(source->placement.vnodes, next.vnodes); vnode++) {
+        struct shuffle_outstream *out = source->streams[source->placement.owners[vnode]];
+
+        if (out->routed_records > out->committed_records &&
+                shuffle_placement_sink(&next, next.owners[vnode]).node != out->sink.node &&
+                shuffle_wire_has_sink(sinks, &out->sink)) {
+            is_overtaken |= shuffle_commit_on_sink_lost(st, out);
+        }
+    }
+    shuffle_placement_close(&next);
+    return is_overtaken;
+}
+
 /* Switches a source to a new placement. Streams to dropped sinks end, and their uncommitted records
  * are queued ahead of any others that are waiting to be resent, because those are newer. */
 static void move_source(struct shuffle_streams *st, struct shuffle_source *source,
@@ -296,7 +322,8 @@ static void move_source(struct shuffle_streams *st, struct shuffle_source *sourc
         }
         return;
     }
-    if (source->placement.epoch >= sinks->epoch || lacks_owners(st, source, sinks)) {
+    if (source->placement.epoch >= sinks->epoch || lacks_owners(st, source, sinks) ||
+            give_up_overtaken_sinks(st, source, sinks)) {
         return;
     }
 
