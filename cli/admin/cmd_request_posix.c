@@ -187,11 +187,13 @@ static int wait_for_end(struct client *client, uint64_t deadline_ms)
     return rc == CLIENT_TIMED_OUT ? rc : 0;
 }
 
-/* Scripts split the lines of `kv ls` at spaces, so that table has names only on a terminal. */
+/* Scripts split the lines of a plain table at spaces, so it has names only on a terminal. */
 static bool shows_names(const struct cli *cli)
 {
-    return !cli_is_json(cli) && (kind_of(cli)->command == REQUEST_INFO ||
-                                        (cli->verb == CLI_KV_LS && isatty(STDOUT_FILENO) != 0));
+    bool is_table = cli->verb == CLI_KV_LS || kind_of(cli)->command == REQUEST_CHECKPOINTS;
+
+    return !cli_is_json(cli) &&
+           (kind_of(cli)->command == REQUEST_INFO || (is_table && isatty(STDOUT_FILENO) != 0));
 }
 
 static int request(const struct cli *cli, const struct request *request)

@@ -78,6 +78,8 @@ void cmd_show_with_names(show_view *view, struct bytes json, struct client *clie
         members = json_parse(answer.json);
     }
     name_column(shown, "node", members);
+    name_column(shown, "leader", members);
+    name_column(shown, "last_acked", members);
     name_column(json_field(shown, "shuffle.peers"), "id", members);
     name_column(json_field(shown, "commits.names"), "node", members);
     for (size_t i = 0; i < json_count(stages); i++) {

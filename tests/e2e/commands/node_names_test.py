@@ -1,5 +1,7 @@
 """Commands accept the names of nodes, and tables, waits and logs show them."""
 
+import os
+
 from support.cluster import ClusterTest, agree, wait_until
 from support.programs import DONE
 
@@ -27,6 +29,11 @@ class Names(ClusterTest):
         wait_until("a checkpoint commits", lambda: a.run("barrier").returncode == DONE)
         self.assertRegex(a.run("info").stdout, rb"PEER .*\n *2 \(n2\) ")
         self.assertEqual(a.json("info")["shuffle"]["peers"][0]["id"], "2")
+        self.assertNotIn(b"(n1)", a.run("info", "--checkpoints").stdout)
+        screen, terminal = (self.enterContext(open(fd, "r+b", 0)) for fd in os.openpty())
+        self.assertEqual(self.spawn(a, "info", "--checkpoints", stdout=terminal).wait(60), DONE)
+        self.assertIn(b"LEADER", screen.readline())
+        self.assertIn(b" 1 (n1) ", screen.readline())
 
     def test_a_wait_and_the_table_of_sources_name_the_holder(self):
         a, b = self.start_nodes(2)
