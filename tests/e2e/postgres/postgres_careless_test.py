@@ -32,6 +32,21 @@ class CallSizes(unittest.TestCase):
     def test_only_a_full_call_raises_the_limit(self):
         self.assertEqual(self.settle(0, 0.001, available=5)[1], 8)
 
+    def test_backlog_with_occasional_bad_records_is_still_merged(self):
+        """Every 200th batch is bad, and each call takes 0.1 seconds."""
+        from weft.postgres._pace import RECORDS_MAX, Pace, Success
+        pace, done, calls = Pace(RECORDS_MAX), 0, 0
+        while done < 4000:
+            calls += 1
+            count = min(pace.batches, 4000) if pace.may_merge(calls / 10) else 1
+            if count > 1 and done % 200 + count >= 200:
+                pace.fail_merged(calls / 10, 0.1, count)
+                continue
+            pace.succeed(calls / 10, Success(0.1, 100 * count, False, False,
+                                             count if count > 1 else 0, count >= pace.batches))
+            done += count
+        self.assertLess(calls, 1000)
+
 
 class CarelessFunctions(SharedPostgresTest):
     def expect_count(self, count):

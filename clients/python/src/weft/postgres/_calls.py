@@ -125,7 +125,7 @@ class Calls:
             if watch.was_blocked:
                 suspects.slow_since = math.inf
             if shares[1:] and isinstance(failure, BadBatch):  # Each batch may succeed alone.
-                self._pace.stop_merging(time.monotonic(), time.monotonic() - began)
+                self._pace.fail_merged(time.monotonic(), time.monotonic() - began, len(shares))
                 self._session.roll_back()
             else:
                 self._fail(failure, time.monotonic() - began, records, place, suspects)
@@ -138,7 +138,8 @@ class Calls:
         epochs = len({claim.place.epoch for claim, _ in shares}) if self._is_merging else 0
         self._pace.succeed(time.monotonic(), Success(
             took_s, size, is_single=size == LENGTH.size + LENGTH.unpack_from(records)[0],
-            is_full=size >= self._pace.size, merged_epochs=epochs))
+            is_full=size >= self._pace.size, merged_epochs=epochs,
+            is_capped=len(shares) >= self._pace.batches))
         is_mergeable = shares[1:] or (last.ends_at(end) and end <= SMALL_BATCH_BYTES)
         self._finished_epoch = last.place.epoch if is_mergeable else 0
         if not last.ends_at(end):
@@ -153,7 +154,8 @@ class Calls:
         is_counted = LENGTH.size * limit < self._pace.size + len(rest)
         limit -= _count(rest) if is_counted else 0
         shares: list[Share] = []
-        for claim in self._claims.following(first, min(limit, MERGED_MAX), size):
+        count = min(limit, MERGED_MAX, self._pace.batches - 1)
+        for claim in self._claims.following(first, count, size):
             if size <= 0 or limit <= 0:
                 break
             end = claim.skip(0, limit, size)

@@ -29,12 +29,14 @@ class Success(NamedTuple):
     is_single: bool  # The call had one record.
     is_full: bool  # Only the limit on its size has kept the call from getting more.
     merged_epochs: int  # This is 0 unless further batches were sought.
+    is_capped: bool = False  # The call has merged as many batches as it was allowed to.
 
 
 class Pace:
     def __init__(self, max_records: int) -> None:
         self.records = self._max_records = max_records
         self.size = FIRST_BYTES
+        self.batches = RECORDS_MAX  # The most batches that the next call may merge.
         self.is_cautious = False  # A call that was too large may have killed the previous worker.
         self.alone_until = -math.inf
         self._alone_s = 0.0
@@ -57,12 +59,14 @@ class Pace:
         if 3 * call.took_s < self._failed_s or now >= self._grow_at:
             self.records = min(2 * self.records, self._max_records)
         is_growing = self._resize(call)
+        if call.is_capped:
+            self.batches *= 2
         if call.merged_epochs == 0:
             self._call_s = (self._call_s + call.took_s) / 2 if self._call_s else call.took_s
         elif call.merged_epochs > 1 and call.took_s < call.merged_epochs * self._call_s:
             self._backoff = BACKOFF_MIN
-        elif not is_growing:
-            self.stop_merging(now, call.took_s)
+        elif not is_growing and not call.is_capped:
+            self._stop_merging(now, call.took_s)
 
     def _resize(self, call: Success) -> bool:
         """Returns True if the next call may be at least twice as large.
@@ -81,7 +85,14 @@ class Pace:
             self.size = max(self.size, int(call.size * factor))
         return call.is_full and factor >= 2
 
-    def stop_merging(self, now: float, took_s: float) -> None:
+    def fail_merged(self, now: float, took_s: float, batches: int) -> None:
+        """Almost every large merge of a backlog may contain a bad record. The next call therefore
+        tries fewer batches. Merging pauses only if even two have failed, or if failing is slow."""
+        self.batches = max(batches // 4, 2)
+        if batches == 2 or took_s > 2 * CALL_S:
+            self._stop_merging(now, took_s)
+
+    def _stop_merging(self, now: float, took_s: float) -> None:
         """The pause keeps the time that is wasted on such attempts small."""
         self._merge_at = now + self._backoff * took_s
         self._backoff = min(4 * self._backoff, BACKOFF_MAX)
