@@ -28,6 +28,9 @@ from support.programs import Stories
 
 RULES = os.path.join(ROOT, "conf", "alerts.yml")
 INTERVALS = (15, 60)  # of scrapes, in seconds of Prometheus
+# An alert has ended after this many minutes: one until the next scrape, one until the next
+# evaluation, and one to spare, because a scrape may have been under way.
+RESOLVED = 3
 CLIENTS = 4  # of a node whose loop is busy
 
 
@@ -255,7 +258,7 @@ class AlertsOfNodes(Alerts):
         recording.expect(8, "WeftNodeDown", "WeftMemberDead", "WeftNodeAlone")
         self.cluster.node(2, **served(self.cluster)).start()
         agree(nodes[:1], (1, 2))
-        recording.expect(2)
+        recording.expect(RESOLVED)
         recording.check()
 
     def test_node_that_stays_unhealthy_is_reported(self):
@@ -408,7 +411,7 @@ class AlertsOfLoops(Alerts):
         recording.expect(12, "WeftLoopBusy")
         for client in clients:
             client.kill()
-        recording.expect(2)
+        recording.expect(RESOLVED)
         recording.check()
 
 
@@ -426,7 +429,7 @@ class AlertsOfCheckpoints(Alerts):
         recording.expect(5, "WeftCheckpointsFail")
         sink.process.send_signal(signal.SIGCONT)
         wait_until("a checkpoint commits", lambda: nodes[0].call("barrier")[0] == 0)
-        recording.expect(2)
+        recording.expect(RESOLVED)
         recording.check()
 
     def test_suspended_member_is_reported(self):
@@ -473,7 +476,7 @@ class AlertsOfCheckpoints(Alerts):
         agree(nodes, (1, 2, 3))
         wait_until("commits resume", lambda: not any(
             node.info()["commits"]["obstacle"] for node in nodes))
-        recording.expect(2)
+        recording.expect(RESOLVED)
         recording.check()
 
     @needs("strace")
