@@ -35,6 +35,8 @@ MACHINES, DATABASE_HOST = (1, 2, 3), 4
 ROUTES = ("direct", "pool", "breaker")  # The ways in which a worker reaches the database.
 WORKERS_MAX = 6
 CHECK_S = 0.5
+# The sources slow down while this many records wait, so that a busy machine can catch up.
+LAG_MAX = 400
 WAIT_S = 180  # The node may wait a minute for a sink that has been slow before.
 # The server does not wait for its log unless the library asks for that. Only its processes crash,
 # so the log is safe without fsync once it is written.
@@ -146,7 +148,9 @@ class Exactness(ClusterTest):
         for worker in self.all_workers:
             if overlap := re.search(f"{OVERLAP} .*", worker.log()):
                 raise clicks.WrongResult(overlap[0])
-        self.judge.check_progress()
+        lag = sum(len(source.records) for source in self.sources) - self.judge.check_progress()
+        for source in self.sources:
+            source.rate_share = 0.05 if lag > LAG_MAX else 1
         for worker in self.workers:
             if worker.process.poll() is not None:
                 self.on_exit(worker)

@@ -48,6 +48,7 @@ class Source(threading.Thread):
         self.bad = []
         self.errors = []
         self.moves = 0
+        self.rate_share = 1  # The test lowers this while the workers are far behind.
         self.is_ending = self.is_abandoned = self.is_committed = False
         self._chance = chance
         self._choose_node = choose_node
@@ -80,7 +81,7 @@ class Source(threading.Thread):
     def _generate(self):
         """A few users click much more often than the others, so they occur in every batch."""
         previous, self._generated_at = self._generated_at, time.monotonic()
-        self._due += (self._generated_at - previous) * self.clicks_per_s
+        self._due += (self._generated_at - previous) * self.clicks_per_s * self.rate_share
         while len(self.records) < self._due and not self.is_ending:
             user = f"{self.name}-{int(USERS * self._chance.random() ** 3)}"
             self._clock += self._chance.randrange(100)
