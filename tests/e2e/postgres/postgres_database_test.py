@@ -247,7 +247,9 @@ class DatabaseOutages(SharedPostgresTest):
         self.postgres.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
                             "WHERE usename = 'rotated'")
         self.expect_log(worker, "is not permitted to log in")
-        self.postgres.query("ALTER USER rotated LOGIN PASSWORD 'new-word'")
+        # The server checks the password before the right to log in. If that right were restored
+        # here, an attempt that is between the two checks would succeed.
+        self.postgres.query("ALTER USER rotated PASSWORD 'new-word'")
         self.expect_exit(worker, "password authentication failed")
 
     def test_frozen_worker_holds_up_its_stage_and_is_reported(self):
