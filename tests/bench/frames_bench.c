@@ -221,18 +221,20 @@ static void print_zmq(const struct bench_settings *settings, size_t bytes,
         const struct column columns[static KINDS])
 {
     double ratios[BENCH_ROUNDS_MAX];
-    double rates[BENCH_ROUNDS_MAX];
+    double ours[BENCH_ROUNDS_MAX];
+    double theirs[BENCH_ROUNDS_MAX];
     char name[BENCH_NAME_BYTES];
     struct bench_row row = {.name = name, .unit = "k/s", .beside = "ZeroMQ"};
 
     for (int i = 0; i < settings->rounds; i++) {
-        rates[i] = columns[ZMQ].rate[i];
-        ratios[i] = columns[OURS].rate[i] / rates[i];
+        ours[i] = columns[OURS].rate[i];
+        theirs[i] = columns[ZMQ].rate[i];
+        ratios[i] = ours[i] / theirs[i];
     }
     bench_name_size(name, "frames", bytes);
     (void)strcat(name, ", ZeroMQ");
-    row.value = columns[OURS].rate[settings->rounds / 2] / 1e3;
-    row.baseline = bench_median(rates, settings->rounds) / 1e3;
+    row.value = bench_median(ours, settings->rounds) / 1e3;
+    row.baseline = bench_median(theirs, settings->rounds) / 1e3;
     row.ratio = bench_median(ratios, settings->rounds);
     bench_print(settings, &row);
 }

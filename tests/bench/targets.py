@@ -35,7 +35,7 @@ class AtMost(NamedTuple):
 
 # A target applies to the row's ratio if the row has a baseline, and otherwise to its value.
 TARGETS = {
-    "frames of 64 B": AtLeast(0.75, 0.52),
+    "frames of 64 B": AtLeast(0.85, 0.52),
     "frames of 256 B": AtLeast(0.85, 0.59),
     "frames of 1 KiB": AtLeast(0.85, 0.59),
     "frames of 24 KiB": AtLeast(0.85, 0.59),
@@ -45,6 +45,7 @@ TARGETS = {
     "frames of 1 KiB, ZeroMQ": AtLeast(4, 2.8),
     "frames of 24 KiB, ZeroMQ": AtLeast(2.5, 1.8),
     "frames of 64 KiB, ZeroMQ": AtLeast(2, 0.98),
+    "frames of 1024 KiB, ZeroMQ": AtLeast(1, 0.5),
     "frames of 1 KiB, LaminarDB": AtLeast(40, 28),
     "frames of 24 KiB, LaminarDB": AtLeast(4, 2.8),
     "frames of 64 KiB, LaminarDB": AtLeast(5, 3.5),
