@@ -187,13 +187,30 @@ void commit_stages_trim(const struct commit *c, struct stage_reasons *waits)
     }
 }
 
+static bool has_unplaced_sink(const struct commit *c, struct bytes stage)
+{
+    for (size_t i = 0; i <= c->members->count; i++) {
+        const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
+        const struct shuffle_member *facts = &entry->facts;
+        const struct shuffle_sink_id sink = {
+                facts->id, facts->generation, commit_stages_sink_number(facts, stage)};
+
+        if (sink.number != 0 && facts->active && commit_participants_can_commit(c, entry) &&
+                !commit_is_placed(c, stage, &sink)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool commit_stages_lack_placement(const struct commit *c)
 {
     struct bytes names[COMMIT_STAGES_MAX];
     size_t count = commit_stages_list(c, names);
 
     for (size_t i = 0; i < count; i++) {
-        if (commit_find_placement(c, names[i]) == NULL) {
+        if (commit_find_placement(c, names[i]) == NULL ||
+                (commit_find_partitions(c, names[i]) == NULL && has_unplaced_sink(c, names[i]))) {
             return true;
         }
     }

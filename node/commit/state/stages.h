@@ -31,7 +31,8 @@ void commit_stages_add_refused(const struct commit *c, const struct bytes *admit
  * placement are always kept, because only they can make a cut fail. */
 void commit_stages_trim(const struct commit *c, struct stage_reasons *waits);
 
-/* Returns whether an admitted stage has no placement. */
+/* Returns whether an admitted stage has no placement, or one that omits a sink which gossip shows.
+ * This node may then have missed an epoch. A partitioned stage may omit sinks. */
 bool commit_stages_lack_placement(const struct commit *c);
 
 /* Returns whether at least two stages have sinks, apart from the `ignored` ones. */

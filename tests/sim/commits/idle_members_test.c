@@ -14,6 +14,7 @@ enum {
     IDLE = 4,
     NODES = 4,
     SETTLE_MS = 4000,
+    OUTAGE_MS = 15000,
 };
 
 static int set_up(void **context)
@@ -100,4 +101,41 @@ FIXTURE_TEST(idle_member_learns_a_decision_that_no_cut_follows)
     world_run(c->w, COMMIT_POSTPONE_MS);
     assert_int_equal(epoch_at(c->w, LEADER), decided);
     assert_int_equal(epoch_at(c->w, IDLE), decided);
+}
+
+/* The idle member is paused while another sink is placed. No further epoch follows that would show
+ * it what it has missed. */
+static void miss_placement(struct cluster *c, bool is_replacement)
+{
+    const struct world_source_options options = {.node = IDLE,
+            .stage = "fast",
+            .sinks = is_replacement ? 1 : 2,
+            .records = 3,
+            .keys = 3};
+    size_t source;
+
+    world_run(c->w, SETTLE_MS);
+    world_apply(c->w, IDLE, WORLD_PAUSE);
+    world_run(c->w, OUTAGE_MS);
+    if (is_replacement) {
+        world_recv_kill(c->w, c->all.items[0]);
+    }
+    (void)world_recv(c->w, SOURCE, "fast");
+    world_run(c->w, OUTAGE_MS);
+    assert_true(epoch_at(c->w, IDLE) < epoch_at(c->w, LEADER));
+    world_end_faults(c->w);
+    world_run(c->w, OUTAGE_MS);
+    source = world_checked_source(c->w, &options);
+    assert_true(world_within(c->w, world_program_has_ended, source, SETTLE_MS));
+    assert_int_equal(world_program(c->w, source)->state, WORLD_DONE);
+}
+
+FIXTURE_TEST(member_that_missed_the_replacement_of_all_sinks_catches_up)
+{
+    miss_placement(*state, true);
+}
+
+FIXTURE_TEST(member_that_missed_an_added_sink_catches_up)
+{
+    miss_placement(*state, false);
 }
