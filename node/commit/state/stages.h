@@ -31,8 +31,9 @@ void commit_stages_add_refused(const struct commit *c, const struct bytes *admit
  * placement are always kept, because only they can make a cut fail. */
 void commit_stages_trim(const struct commit *c, struct stage_reasons *waits);
 
-/* Returns whether an admitted stage has no placement, or one that omits a sink which gossip shows.
- * This node may then have missed an epoch. A partitioned stage may omit sinks. */
+/* Returns true if an admitted stage has no placement, or if an active node has published a sink
+ * that is missing from its stage's placement. Either can mean that this node has missed an epoch.
+ * The second test skips partitioned stages, which place only the sinks that hold a partition. */
 bool commit_stages_lack_placement(const struct commit *c);
 
 /* Returns whether at least two stages have sinks, apart from the `ignored` ones. */
