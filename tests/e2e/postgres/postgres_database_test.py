@@ -159,6 +159,19 @@ class DatabaseSetup(SharedPostgresTest):
         print(f"    {queries} queries in 2 s")
         self.assertLessEqual(queries, 4 * (time.monotonic() - began))
 
+    def test_survey_of_a_backlog_takes_one_statement(self):
+        offset = len(self.postgres.log())
+        self.worker(database=f"{self.postgres.url()}?options=-clog_statement%3Dall", code="""
+            def function(batch, db):
+                time.sleep(2)
+                store(batch, db)""")
+        self.send(["a"])
+        self.expect_lines(["a"])
+        statements = self.postgres.log()[offset:].split("LOG:  ")[:-1]
+        found = {tuple(part in text for part in ("survey_from($1", "survey_queues($", "agg(substr"))
+                 for text in statements if text.startswith("execute")}
+        self.assertEqual(found, {(True, True, True), (False, False, False)})
+
 
 class DatabaseOutages(SharedPostgresTest):
     def test_worker_waits_for_a_database_that_is_not_up_yet(self):

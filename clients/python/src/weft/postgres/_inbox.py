@@ -35,6 +35,18 @@ SWEEP_S = 60.0
 HINTS_S = 10.0  # The interval of the surveys that search the queues from their beginning.
 # weft_sweep deletes a worker's latest insert after 30 days, so the worker forgets it earlier.
 REMEMBER_S = 29 * 86400
+# A survey is a single statement, because the sink answers no mark while it waits for the server.
+# It locks weft_failed before weft_batches, as the script that upgrades the tables does.
+_SURVEY = f"""WITH locked_first AS (SELECT FROM weft_failed)
+    SELECT * FROM weft_survey_from(%s, %s, %s, %s, %s) s,
+        LATERAL ({SAMPLE.format(epoch="s.first_epoch")}) sample"""
+# Records reach the queues through commits and batches, so an idle stage skips them. So does a
+# survey that has just stopped the stage, because weft_survey_queues would make its commit
+# asynchronous. OFFSET makes the server test these conditions before it calls the function.
+_AND_QUEUES = """ LEFT JOIN LATERAL (
+    SELECT * FROM weft_survey_queues(%s, %s, %s)
+    WHERE (s.is_stopped_ IS NOT TRUE OR pg_current_xact_id_if_assigned() IS NULL)
+        AND (%s OR s.batches > 0 OR s.epoch_ IS DISTINCT FROM %s) OFFSET 0) queues ON true"""
 
 _log = logging.getLogger("weft")
 
@@ -162,7 +174,6 @@ class Inbox:
         self._timeout_s = timeout_s
         self._backlog: Optional[Backlog] = None
         self._oldest = _Oldest()
-        self._before_queues = _Survey()  # The survey that preceded the latest look at the queues.
         self._ranges = _Ranges()
         self._survey_at = self._sweep_at = self._hints_until = 0.0
         self._checked: Optional[_Survey] = None  # The survey that the history check is examining.
@@ -214,10 +225,9 @@ class Inbox:
         """Surveys the stage if that is due."""
         if time.monotonic() < self._survey_at:
             return
-        self.survey = survey = self._take_survey()
+        survey, queues, self.batched_records = self._take_survey()
+        self.survey, self.queues = survey, queues
         self.name = self.session.database.name  # Only a connection reveals the complete name.
-        self.queues = queues = self._survey_queues()
-        self.batched_records = self._estimate_records(survey)
         oldest = self._oldest.update(survey._replace(first_epoch=queues.epoch, age_s=queues.age_s)
                                      if queues.records else survey)
         # A queued record is processed on its own, so it counts as a batch.
@@ -245,37 +255,32 @@ class Inbox:
         finally:
             self.session.close()
 
-    def _take_survey(self) -> _Survey:
+    def _take_survey(self) -> tuple[_Survey, Queues, Optional[int]]:
+        """The last result is an estimate of the records in the batches."""
         with self.session.timed():  # Only a connection reveals the state of the tables.
-            is_upgraded = self.session.database.is_upgraded
+            database = self.session.database
         values = self.history, self.worker, self._previous_insert
-        survey = _Survey(*(
-            self._run("SELECT * FROM weft_survey_from(%s, %s, %s, %s, %s)", *values,
-                      self._ranges.from_epoch) if is_upgraded
-            else self._run("SELECT * FROM weft_survey(%s, %s, %s, %s)", *values)))
+        if database.is_current:
+            row = self._run(_SURVEY + _AND_QUEUES, *values, self._ranges.from_epoch, self._stage,
+                            *self._queue_arguments())
+        elif database.is_upgraded:
+            row = self._run(_SURVEY, *values, self._ranges.from_epoch, self._stage)
+        else:
+            row = self._run("SELECT * FROM weft_survey(%s, %s, %s, %s)", *values)
+        survey, rest = _Survey(*row[:len(_Survey._fields)]), row[len(_Survey._fields):]
         self._survey_at = time.monotonic() + SURVEY_S + SURVEY_BATCH_S * survey.batches
-        return self._ranges.complete(survey) if is_upgraded else survey
+        if not rest:
+            return survey, Queues(), None if survey.batches else 0
+        survey, (processed, samples, *queues) = self._ranges.complete(survey), rest
+        return (survey, self.queues if queues and queues[0] is None else Queues(*queues),
+                estimate_records(survey.size - int(processed), samples))
 
-    def _estimate_records(self, survey: _Survey) -> Optional[int]:
-        if survey.batches == 0:
-            return 0
-        if not self.session.database.is_upgraded:
-            return None
-        processed, samples = self._run(SAMPLE, survey.first_epoch)
-        return estimate_records(survey.size - int(processed), samples)
-
-    def _survey_queues(self) -> Queues:
-        """Records reach the queues through commits and batches, so an idle stage needs no query."""
-        hints, last, survey = self.queues[:2], self._before_queues, self.survey
-        self._before_queues = survey
-        if not self.session.database.is_current:
-            return Queues()
+    def _queue_arguments(self) -> tuple[object, ...]:
+        """Returns the values for _AND_QUEUES."""
+        hints, is_due = self.queues[:2], self.queues.has_keys or self.survey.batches > 0
         if time.monotonic() >= self._hints_until:
-            hints, self._hints_until = (0, 0), time.monotonic() + HINTS_S
-        elif not (self.queues.has_keys or last.batches or survey.batches
-                  or last.epoch != survey.epoch):
-            return self.queues
-        return Queues(*self._run("SELECT * FROM weft_survey_queues(%s, %s, %s)", *hints))
+            hints, is_due, self._hints_until = (0, 0), True, time.monotonic() + HINTS_S
+        return self._stage, *hints, is_due, self.survey.epoch
 
     @property
     def _size(self) -> int:

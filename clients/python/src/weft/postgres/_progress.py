@@ -21,7 +21,7 @@ SAMPLE = f"""
             SELECT sum(octet_length(records)) FROM weft_batches p WHERE p.part < b.next_part
             AND (stage, epoch, cut, attachment) = (b.stage, b.epoch, b.cut, b.attachment)), 0)), 0),
         array_agg(substr(records, 1, {SAMPLE_BYTES}))
-    FROM (SELECT * FROM weft_batches WHERE stage = %s AND epoch >= %s AND part = 0
+    FROM (SELECT * FROM weft_batches WHERE stage = %s AND epoch >= {{epoch}} AND part = 0
           ORDER BY epoch LIMIT 16) b"""
 
 
@@ -66,7 +66,8 @@ class Countdown:
         values = self._stage, first_epoch, last_epoch
         (size,) = session.fetch(
             f"SELECT sum(octet_length(records)) FROM weft_batches {where}", values)
-        processed, samples = session.fetch(SAMPLE, values[:2]) if size else (0, None)
+        sample = SAMPLE.format(epoch="%s")
+        processed, samples = session.fetch(sample, values[:2]) if size else (0, None)
         left = estimate_records((size or 0) - int(processed), samples)
         if session.database.has_queues:
             left += session.fetch(f"SELECT count(*) FROM weft_queue {where}", values)[0]
