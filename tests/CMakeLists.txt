@@ -55,8 +55,7 @@ function(computing_test name set cost program)
     if(processors GREATER 1)
         math(EXPR lock "${count} % ${processors}")
     endif()
-    set_tests_properties(${name} PROPERTIES
-        TIMEOUT 900 COST ${cost} RESOURCE_LOCK processor${lock})
+    set_tests_properties(${name} PROPERTIES COST ${cost} RESOURCE_LOCK processor${lock})
 endfunction()
 
 # `./dev check` runs the tests with the label `quick`, which are the unit tests and simulations

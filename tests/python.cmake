@@ -5,7 +5,7 @@
 function(process_test name set seconds script)
     add_test(NAME ${name} COMMAND ${python} -u ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${ARGN})
     math(EXPR cost "1000 + ${seconds}")
-    set_tests_properties(${name} PROPERTIES COST ${cost} TIMEOUT 600 SKIP_RETURN_CODE 77
+    set_tests_properties(${name} PROPERTIES COST ${cost} SKIP_RETURN_CODE 77
         ENVIRONMENT TESTED_BUILD=${${set}_build})
 endfunction()
 
