@@ -86,8 +86,8 @@ enum {
     MINUTE_MS = 60000,
 };
 
-/* Only nodes on `v1` sent V1 to old nodes, and each no more than three times in
- * ten minutes to each address. */
+/* Only nodes on `v1` sent V1 to old nodes: in the early rounds after their start, and then no more
+ * than three times in ten minutes to each address. */
 static void assert_few_unanswered_v1_syns(struct world *w, const enum kind *kinds, size_t nodes)
 {
     uint64_t holds = 1 + world_now_ms(w) / GOSSIP_FALLBACK_MS;
@@ -98,7 +98,7 @@ static void assert_few_unanswered_v1_syns(struct world *w, const enum kind *kind
 
             assert_true(unread == 0 || kinds[from - 1] == WEFT_V1);
             /* The network duplicates some datagrams. */
-            assert_true(unread <= 2 * GOSSIP_MISSES_MAX * holds);
+            assert_true(unread <= GOSSIP_EARLY_ROUNDS + 2 * GOSSIP_MISSES_MAX * holds);
         }
     }
 }
