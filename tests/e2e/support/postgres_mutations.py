@@ -69,8 +69,8 @@ MUTATIONS = {
                      "b.attachment) FROM (VALUES (%s, %s, %s, %s)) v (stage, epoch, cut, own) "
                      "WHERE abs(b.attachment) = own "
                      "AND b.cut NOT IN (SELECT cut FROM weft_commits) RETURNING 1",
-                     mark.epoch, str(mark.checkpoint), self._attachment):
-            self._marked = Held(mark.epoch, mark.checkpoint, self._attachment, [])
+                     mark.epoch, str(mark.checkpoint), self.attachment):
+            self._marked = _Marked(mark.epoch, mark.checkpoint, self.attachment, [])
         if self._full:""")),
     "aborted_records_are_not_inserted_again": Mutation(
         ["kill_worker_in_cut"], ("_inbox.py", KEEP_ABORTED, "pass")),
