@@ -255,7 +255,7 @@ def print_table(judged):
                              of["survived"]))
         total += of
     real = total["noticed"] + total["survived"]
-    share = total["noticed"] / real if real else 1.0
+    share = total["noticed"] / real if real else 1.0  # All of them may be explained.
     print(row.format("all", total.total(), total["noticed"], total["explained"],
                      total["survived"]))
     print(f"{100 * share:.1f} % of those that change something were noticed")
@@ -267,7 +267,7 @@ def parse_arguments():
     parser.add_argument("--count", type=int, default=300, metavar="N",
                         help="mutants that compile to something else (300)")
     parser.add_argument("--minutes", type=float, default=25, metavar="N",
-                        help="begin no further mutant after this time, including the build (25)")
+                        help="begin no further mutant this long after the build (25)")
     parser.add_argument("--seed", type=int, default=int(time.time()), metavar="S",
                         help="the same mutants again")
     parser.add_argument("--jobs", type=int, default=2, metavar="N",
@@ -299,8 +299,11 @@ def main():
     wanted = candidates(options, src)
     for path in sorted({m.path.split("/")[0]: m.path for m in wanted}.values()):
         judge.control(path)
-    judged = judge_all(options, judge, iter(wanted), known, start + 60 * options.minutes)
+    deadline = time.monotonic() + 60 * options.minutes
+    judged = judge_all(options, judge, iter(wanted), known, deadline)
     judge.order.keep()
+    if not judged:
+        sys.exit("mutate.py: no mutant was judged; allow more --minutes, or choose other lines")
     share = print_table(judged)
     print(f"{(time.monotonic() - start) / 60:.0f} minutes")
     return 0 if share >= MUST else 1
