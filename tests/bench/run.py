@@ -79,7 +79,7 @@ BENCHES = {
 }
 
 # These run only by name: LaminarDB compiles for minutes, "static" needs ./dev package, the soak
-# takes an hour, "keys" takes over two minutes a round, and the others are parts of "job".
+# takes an hour, "keys" takes minutes for each round, and the others are parts of "job".
 BY_NAME = {"laminar", "static", "job-postgres-soak", "keys", "job-totals", "job-latency",
            "job-members", "job-awk", "job-start"}
 
