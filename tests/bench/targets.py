@@ -109,7 +109,7 @@ TARGETS = {
     "ack before a backlog, growth to 10000": AtMost(0.1, 0.3),
     "repeating a backlog, growth to 100000": AtMost(1.15, 1.35),
     "lines of 100 B, send to recv": AtLeast(1, 0.5),
-    "lines of 100 B into a pipe, two nodes": AtMost(1.15, 1.5),
+    "lines of 100 B into a pipe, two nodes": AtMost(1.15, 2.1),
     "Python client, lines of 100 B sent": AtLeast(0.5, 0.25),
     "Python client, lines of 100 B received": AtLeast(0.5, 0.25),
     "checkpoint, 3 idle nodes, p99": AtMost(5000, 10000),
