@@ -60,6 +60,7 @@ class Test:
     def __init__(self, name, kind, command):
         self.name, self.kind, self.command = name, kind, command
         self.seconds = None  # of processor time, once it ran unchanged
+        self.is_measured = False  # Otherwise, `seconds` is only a lower bound.
         self.lock = threading.Lock()
 
 
@@ -123,20 +124,21 @@ class Build:
 
     # --- tests ---
 
-    def seconds_of(self, test):
-        """How long it takes unchanged; one that fails unchanged ends the run."""
+    def is_quick(self, test, limit):
+        """Returns True if the unchanged test takes at most `limit` seconds. A slower test is not
+        run to its end. A test that fails unchanged ends the whole run."""
         with test.lock:
-            if test.seconds is None:
-                good, seconds = self.run(test, None, 300, 3000)
-                if not good:
+            if not test.is_measured and (test.seconds or 0) <= limit:
+                test.is_measured, seconds = self.run(test, None, limit + 1, 3000)
+                if not test.is_measured and seconds <= limit:
                     print(f"mutate.py: {test.name} fails without any change", flush=True)
                     os._exit(2)
                 test.seconds = seconds
-        return test.seconds
+        return test.seconds <= limit
 
     def passes(self, test, where):
-        """With the library that was linked last into that place."""
-        seconds = 1 + PATIENCE * self.seconds_of(test)
+        """Runs a quick test with the library that was linked last into that place."""
+        seconds = 1 + PATIENCE * test.seconds
         return self.run(test, where, seconds, 30 + 10 * seconds)[0]
 
     def run(self, test, where, seconds, patience):

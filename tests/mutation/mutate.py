@@ -54,7 +54,7 @@ ABOVE = {
 FOLDERS = list(ABOVE)
 MUST = 0.85
 SLOW_SANITIZED_SECONDS = 2  # of a test that is not asked again
-SLOW_CONTROL_SECONDS = 0.5  # and of one that is not asked about what is unchanged
+CONTROL_TESTS = 5  # This many tests show that an unchanged file works when built like a mutant.
 TOLD_EACH = 25  # mutants, on the way
 
 
@@ -118,14 +118,13 @@ class Judge:
             self.places.put(place)
 
     def control(self, path):
-        """An unchanged file that is built like a mutant must pass all tests; otherwise
+        """An unchanged file that is built like a mutant must pass its tests; otherwise
         tests would fail for another reason than the change."""
         text = (self.plain.src / path).read_text()
-        seconds = min(self.slow_seconds, SLOW_CONTROL_SECONDS)
 
         def judge_at(place):
             self.plain.compile(path, text, place)
-            return self.noticed_by(path, text, place, seconds)
+            return self.noticed_by(path, text, place, self.order.of(path)[:CONTROL_TESTS])
 
         by = self.at_a_place(judge_at)
         if by:
@@ -149,26 +148,27 @@ class Judge:
         changed = self.plain.compile(mutant.path, mutant.text, place)
         if changed is None or changed == original:
             return mutant, "same", ""
-        by = self.noticed_by(mutant.path, mutant.text, place, self.slow_seconds)
+        by = self.noticed_by(mutant.path, mutant.text, place, self.order.of(mutant.path))
         return mutant, "noticed" if by else "survived", by
 
-    def noticed_by(self, path, text, place, slow_seconds):
+    def noticed_by(self, path, text, place, tests):
         """The first test that fails beside what was compiled there last, or None; the
         sanitizers' build compiles it only if the plain one saw nothing."""
-        by = self.failing(self.plain, path, place, slow_seconds)
+        by = self.failing(self.plain, path, place, tests, self.slow_seconds)
         if by:
             return by
         again = place / "sanitized"
         self.sanitized.compile(path, text, again)
-        return self.failing(self.sanitized, path, again,
-                            min(slow_seconds, SLOW_SANITIZED_SECONDS))
+        return self.failing(self.sanitized, path, again, tests,
+                            min(self.slow_seconds, SLOW_SANITIZED_SECONDS))
 
-    def failing(self, build, path, where, slow_seconds):
+    def failing(self, build, path, where, tests, slow_seconds):
         if not build.link(path, where):
             sys.exit(f"mutate.py: {path} does not link")
-        for test in self.order.of(path):
-            if self.order.seconds_of(test) <= slow_seconds and \
-                    not build.passes(build.tests[test.name], where):
+        for test in tests:
+            own = build.tests[test.name]
+            if (self.order.seconds_of(test) <= slow_seconds
+                    and build.is_quick(own, self.slow_seconds) and not build.passes(own, where)):
                 return test.name
         return None
 
