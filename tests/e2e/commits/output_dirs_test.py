@@ -58,7 +58,7 @@ class Output(ClusterTest, Stories):
         return Flow(self, self.nodes[0], self.stage(), rate=3000)
 
     def next_file(self, ending="", directory=None):
-        """Waits for a further committed file whose name ends in this way."""
+        """Waits for a further committed file whose name ends in this way, or in one of these."""
         directory = directory or self.out
 
         def count():
@@ -262,9 +262,10 @@ class EarlierReleases(Output):
         self.next_file()
         sink = self.sink("--suffix", ".csv")
         for _ in range(2):
-            self.next_file("-1.2.csv")
+            self.next_file(".csv")
             sink.end()
             sink = self.sink("--suffix", ".csv")
-        for ending in ("-1.2.csv", "-1", "-2"):
+        # The old sink of node 1 attaches again after each kill, and may lose its number to the new.
+        for ending in (".csv", ("-1", "-1.2"), "-2"):
             self.next_file(ending)
         self.check(flow, [*olds, sink], self.out)
