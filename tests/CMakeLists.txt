@@ -36,11 +36,18 @@ function(label_test name set)
 endfunction()
 
 # `./dev test` runs several tests for each processor, because most end-to-end tests wait
-# for time to pass. Beside them, one test for each processor computes all the time: tests
-# with the same lock run one after another, and a higher COST starts earlier.
+# for time to pass. Beside them, one test for each processor computes all the time. Such a test
+# occupies a slot of the resource `processors`, and a higher COST starts earlier.
 include(ProcessorCount)
-ProcessorCount(processors) # 0 if it is not known
-set_property(GLOBAL PROPERTY WEFT_COMPUTING_TESTS 0)
+ProcessorCount(processors)
+if(processors EQUAL 0) # The number is unknown.
+    set(processors 1)
+endif()
+set(CTEST_RESOURCE_SPEC_FILE ${CMAKE_CURRENT_BINARY_DIR}/resources.json)
+file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE} CONTENT [[{
+    "version": {"major": 1, "minor": 0},
+    "local": [{"processors": [{"id": "all", "slots": @processors@}]}]
+}]])
 
 # computing_test(NAME SET COST PROGRAM ARGUMENT...)
 function(computing_test name set cost program)
@@ -48,21 +55,15 @@ function(computing_test name set cost program)
         COMMAND ${CMAKE_CROSSCOMPILING_EMULATOR} ${${set}_build}/tests/${program} ${ARGN}
         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
     label_test(${name} ${set} TARGETS ${program})
-    get_property(count GLOBAL PROPERTY WEFT_COMPUTING_TESTS)
-    math(EXPR count "${count} + 1")
-    set_property(GLOBAL PROPERTY WEFT_COMPUTING_TESTS ${count})
-    set(lock 0)
-    if(processors GREATER 1)
-        math(EXPR lock "${count} % ${processors}")
-    endif()
-    set_tests_properties(${name} PROPERTIES COST ${cost} RESOURCE_LOCK processor${lock})
+    set_tests_properties(${name} PROPERTIES COST ${cost} RESOURCE_GROUPS processors:1)
 endfunction()
 
 # `./dev check` runs the tests with the label `quick`, which are the unit tests and simulations
 # except for these. Each of them needs more than a few seconds, and is in the extended set.
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
     checkpoint_stories_test commits_intervals_test commits_memory_test commits_name_table_test
-    commits_partitions_test commits_links_test commits_progress_test commits_random_test commits_shared_sinks_test
+    commits_partitions_test commits_links_test commits_progress_test commits_random_test
+    commits_service_test commits_shared_sinks_test
     files_pipe_test gossip_mixed_test gossip_packets_test gossip_stories_test
     limits_commit_limits_test limits_stream_limits_test monitor_health_test node_joining_test
     node_killed_test monitor_pipeline_test
