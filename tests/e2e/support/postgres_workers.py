@@ -114,7 +114,8 @@ class PostgresTest(ClusterTest):
 
     def wait_until(self, what, condition, timeout=60):
         try:
-            return wait_until(what, condition, timeout)
+            # Most conditions open a connection, for which the server starts a process.
+            return wait_until(what, condition, timeout, every=0.2)
         except AssertionError as error:
             raise AssertionError(f"{error}\n--- the workers:\n{self.logs()}") from None
 
