@@ -179,6 +179,21 @@ TEST(restart_of_a_member_causes_one_event_for_each_state)
     story_end(w);
 }
 
+TEST(return_of_an_unreachable_member_causes_an_event)
+{
+    struct world *w = begin_with_disks(2, NULL);
+    size_t events = call(w, 1, "{\"cmd\":\"events\"}");
+
+    world_run(w, 10);
+    world_set_cut(w, 2, 1, true);
+    world_run(w, 20 * INTERVAL_MS);
+    assert_int_equal(count_events(w, events, "{\"member\":", "\"live\":false"), 1);
+    world_set_cut(w, 2, 1, false);
+    world_run(w, 20 * INTERVAL_MS);
+    assert_int_equal(count_events(w, events, "{\"member\":", "\"live\":true"), 1);
+    story_end(w);
+}
+
 TEST(change_of_leader_causes_one_event)
 {
     struct world *w = begin_with_disks(2, NULL);

@@ -69,6 +69,30 @@ CUT_WORLD_TEST(all_peers_of_a_round_get_the_same_spans)
     assert_true(distinct * 3 <= count);
 }
 
+/* Starts an exchange with node 2, and returns the number of its Syns. */
+static size_t count_spans(struct world *w, struct gossip *g)
+{
+    const struct addr peer = addr_of_node(2);
+    struct gossip_action action;
+    size_t count = 0;
+
+    assert_int_equal(gossip_test_send_syn(g, w->now_ms, &peer), 0);
+    while (gossip_next(g, &action)) {
+        count += action.kind == GOSSIP_SEND ? 1 : 0;
+    }
+    return count;
+}
+
+CUT_WORLD_TEST(exchange_continues_where_the_previous_one_reached_its_limit)
+{
+    struct world *w = *state;
+    struct gossip *g = add_member(w, 1);
+
+    g->sending.rotation = MANY - 2;
+    assert_int_equal(count_spans(w, g), 1);
+    assert_true(count_spans(w, g) > 1); /* This exchange starts with the first member again. */
+}
+
 /* The answer of `g` to a Syn that `from` sends: the number of its datagrams. */
 static size_t answer(struct world *w, struct gossip *g, struct gossip *from)
 {

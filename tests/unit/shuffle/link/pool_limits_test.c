@@ -197,6 +197,14 @@ POOL_TEST(wildcards_and_our_own_address_are_no_targets)
     net_expect_log(net, 0, "unreachable:2:-5");
 }
 
+POOL_TEST(facts_about_this_node_are_ignored)
+{
+    struct net *net = begin(2, true);
+
+    assert_int_equal(shuffle_pool_peer(pool_of(net, 0), net->now_ms, &net->kv[1]), 0);
+    assert_int_equal(pool_of(net, 0)->peers.count, 1);
+}
+
 POOL_TEST(a_removed_member_is_unknown_again)
 {
     struct net *net = begin(2, true);
