@@ -115,6 +115,10 @@ TEST(a_system_without_ipv6_serves_ipv4_at_the_wildcard)
     int status;
 
     assert_true(listens("[::]:0", ADDR_IPV6));
+    if (prctl(PR_GET_SECCOMP) < 0) {
+        print_message("skipped because the test needs seccomp, which emulators do not provide\n");
+        skip();
+    }
     child = fork();
     if (child == 0) {
         remove_ipv6();
