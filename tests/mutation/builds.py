@@ -59,8 +59,7 @@ class Test:
 
     def __init__(self, name, kind, command):
         self.name, self.kind, self.command = name, kind, command
-        self.seconds = None  # of processor time, once it ran unchanged
-        self.is_measured = False  # Otherwise, `seconds` is only a lower bound.
+        self.seconds = None  # The processor time of its unchanged run, which may have been cut off.
         self.lock = threading.Lock()
 
 
@@ -126,11 +125,12 @@ class Build:
 
     def is_quick(self, test, limit):
         """Returns True if the unchanged test takes at most `limit` seconds. A slower test is not
-        run to its end. A test that fails unchanged ends the whole run."""
+        run to its end, so all calls must use the same limit. A test that fails unchanged ends the
+        whole run."""
         with test.lock:
-            if not test.is_measured and (test.seconds or 0) <= limit:
-                test.is_measured, seconds = self.run(test, None, limit + 1, 3000)
-                if not test.is_measured and seconds <= limit:
+            if test.seconds is None:
+                has_passed, seconds = self.run(test, None, limit + 1, 3000)
+                if not has_passed and seconds <= limit:
                     print(f"mutate.py: {test.name} fails without any change", flush=True)
                     os._exit(2)
                 test.seconds = seconds

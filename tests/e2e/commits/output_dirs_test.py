@@ -58,7 +58,7 @@ class Output(ClusterTest, Stories):
         return Flow(self, self.nodes[0], self.stage(), rate=3000)
 
     def next_file(self, ending="", directory=None):
-        """Waits for a further committed file whose name ends in this way, or in one of these."""
+        """Waits for a further committed file with this ending, which may be a tuple of endings."""
         directory = directory or self.out
 
         def count():

@@ -73,14 +73,11 @@ CUT_WORLD_TEST(all_peers_of_a_round_get_the_same_spans)
 static size_t count_spans(struct world *w, struct gossip *g)
 {
     const struct addr peer = addr_of_node(2);
-    struct gossip_action action;
-    size_t count = 0;
+    const size_t before = node_of(w, g)->sent;
 
     assert_int_equal(gossip_test_send_syn(g, w->now_ms, &peer), 0);
-    while (gossip_next(g, &action)) {
-        count += action.kind == GOSSIP_SEND ? 1 : 0;
-    }
-    return count;
+    drain(w, g);
+    return node_of(w, g)->sent - before;
 }
 
 CUT_WORLD_TEST(exchange_continues_where_the_previous_one_reached_its_limit)
