@@ -16,7 +16,8 @@ THIRD = "2b00565"  # 0.3, with batches, pipes and named sources
 FOURTH = "88889e7b"  # 0.4, with voters and partitions
 FIFTH = "a700c1ff"  # 0.5, with PostgreSQL workers, the follower and the journal
 SIXTH = "7fdc5c1e"  # 0.6, with producers and destinations
-RELEASES = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH)
+SEVENTH = "b0745aef"  # 0.7, with keys in PostgreSQL workers, whole jobs and detours
+RELEASES = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH)
 # All clones share the programs. Machines with other system libraries may share the home directory.
 FOLDER = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "weft",
                       "-".join(["released", platform.machine(), *platform.libc_ver()]))
