@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/addr_posix.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 
 enum {
@@ -19,6 +20,7 @@ enum {
     HELD_MAX_BYTES = 512 << 10,
     /* The limit on held-back output over all connections, chosen to fit in the CPU cache. */
     HELD_ALL_BYTES = 1536 << 10,
+    HEAD_START_MS = 250, /* How long an attempt from the listening address runs alone. */
 };
 
 /* One connection. It outlives its link until the close callback. */
@@ -27,6 +29,11 @@ struct shuffle_tcp_conn {
     uint32_t link;
     uv_tcp_t tcp;
     uv_connect_t connecting;
+    struct addr to;
+    int connect_error; /* The libuv error with which connecting has failed, or 0. */
+    bool is_bound; /* The connection leaves from the listening address. */
+    struct shuffle_tcp_conn *rival; /* The other attempt to connect the same link, or NULL. */
+    uv_timer_t race; /* Starts the rival, or ends the wait for it. */
     uv_write_t writing;
     uv_shutdown_t finishing;
     size_t writing_bytes; /* the size of the write that is waiting for room, or 0 */
@@ -68,9 +75,16 @@ void shuffle_tcp_init(struct shuffle_tcp *self, uv_loop_t *loop, struct shuffle_
 
 /* --- closing --- */
 
-static void on_conn_closed(uv_handle_t *handle)
+static void on_timer_closed(uv_handle_t *handle)
 {
     free(handle->data);
+}
+
+static void on_conn_closed(uv_handle_t *handle)
+{
+    struct shuffle_tcp_conn *conn = handle->data;
+
+    uv_close((uv_handle_t *)&conn->race, on_timer_closed);
 }
 
 static void remove_pending(struct shuffle_tcp_conn *conn)
@@ -86,10 +100,25 @@ static void remove_pending(struct shuffle_tcp_conn *conn)
     }
 }
 
+/* Cancels the other attempt to connect the same link, and any plan to start one. */
+static void end_race(struct shuffle_tcp_conn *conn)
+{
+    struct shuffle_tcp_conn *rival = conn->rival;
+
+    (void)uv_timer_stop(&conn->race);
+    if (rival != NULL) {
+        conn->rival = NULL;
+        rival->link = 0;
+        (void)uv_timer_stop(&rival->race);
+        uv_close((uv_handle_t *)&rival->tcp, on_conn_closed);
+    }
+}
+
 static void close_conn(struct shuffle_tcp_conn *conn)
 {
     uv_handle_t *handle = (uv_handle_t *)&conn->tcp;
 
+    end_race(conn);
     remove_pending(conn);
     if (conn->link != 0) {
         conn->self->conns[shuffle_link_slot(conn->link)] = NULL;
@@ -447,7 +476,9 @@ static struct shuffle_tcp_conn *new_conn(struct shuffle_tcp *self)
 
     conn->self = self;
     (void)uv_tcp_init(self->loop, &conn->tcp);
+    (void)uv_timer_init(self->loop, &conn->race);
     conn->tcp.data = conn;
+    conn->race.data = conn;
     return conn;
 }
 
@@ -520,7 +551,48 @@ int shuffle_tcp_listen(
     return 0;
 }
 
-/* --- actions --- */
+/* --- connecting --- */
+
+static void start_rival(struct shuffle_tcp_conn *conn);
+
+static void report_connect_error(const struct shuffle_tcp_conn *conn)
+{
+    int why = conn->connect_error;
+
+    if (conn->rival != NULL && conn->rival->connect_error == UV_ECONNREFUSED) {
+        why = UV_ECONNREFUSED;
+    }
+    shuffle_pool_connect_failed(conn->self->pool, now_ms(conn->self), conn->link,
+            why == UV_ECONNREFUSED, uv_strerror(why));
+}
+
+static void on_race_timer(uv_timer_t *timer)
+{
+    struct shuffle_tcp_conn *conn = timer->data;
+
+    if (conn->rival == NULL) {
+        start_rival(conn);
+    } else {
+        report_connect_error(conn);
+    }
+    conn->self->on_turn(conn->self->owner);
+}
+
+/* Reports a failure once both attempts have failed. A refusal waits only briefly for the other
+ * attempt, because it is the earliest sign that the peer's process has died. */
+static void connect_failed(struct shuffle_tcp_conn *conn, int why)
+{
+    conn->connect_error = why;
+    (void)uv_timer_stop(&conn->race);
+    if (conn->is_bound && conn->rival == NULL) {
+        start_rival(conn);
+    }
+    if (conn->rival == NULL || conn->rival->connect_error != 0) {
+        report_connect_error(conn);
+    } else if (why == UV_ECONNREFUSED) {
+        (void)uv_timer_start(&conn->race, on_race_timer, HEAD_START_MS, 0);
+    }
+}
 
 static void on_connected(uv_connect_t *request, int status)
 {
@@ -534,9 +606,10 @@ static void on_connected(uv_connect_t *request, int status)
         status = uv_tcp_nodelay(&conn->tcp, 1);
     }
     if (status != 0) {
-        shuffle_pool_connect_failed(self->pool, now_ms(self), conn->link, status == UV_ECONNREFUSED,
-                uv_strerror(status));
+        connect_failed(conn, status);
     } else {
+        end_race(conn);
+        bind_to_link(conn, conn->link);
         conn->is_connected = true;
         update_reading(conn);
         shuffle_pool_connected(self->pool, now_ms(self), conn->link);
@@ -567,26 +640,50 @@ static void bind_source(struct shuffle_tcp_conn *conn, const struct addr *to)
     (void)setsockopt(fd, IPPROTO_IP, IP_BIND_ADDRESS_NO_PORT, &on, sizeof(on));
     if (bind(fd, (struct sockaddr *)&address, size) != 0 || uv_tcp_open(&conn->tcp, fd) != 0) {
         (void)close(fd);
+        return;
     }
+    conn->is_bound = true;
 }
 
-static void connect_to(struct shuffle_tcp *self, uint32_t link, const struct addr *to)
+/* Returns 0 or a libuv error code. */
+static int start_connecting(struct shuffle_tcp_conn *conn, const struct addr *to)
 {
-    struct shuffle_tcp_conn *conn = new_conn(self);
     struct sockaddr_storage address;
+
+    (void)addr_posix_to_sockaddr(to, &address);
+    conn->to = *to;
+    conn->connecting.data = conn;
+    return uv_tcp_connect(
+            &conn->connecting, &conn->tcp, (const struct sockaddr *)&address, on_connected);
+}
+
+static void start_rival(struct shuffle_tcp_conn *conn)
+{
+    struct shuffle_tcp_conn *rival = new_conn(conn->self);
+
+    conn->rival = rival;
+    rival->rival = conn;
+    rival->link = conn->link;
+    rival->connect_error = start_connecting(rival, &conn->to);
+}
+
+static void connect_to(struct shuffle_tcp *self, const struct shuffle_pool_action *action)
+{
+    uint64_t head_start_ms = MIN(HEAD_START_MS, self->pool->options.connect_timeout_ms / 2);
+    struct shuffle_tcp_conn *conn = new_conn(self);
     int status;
 
-    bind_to_link(conn, link);
-    bind_source(conn, to);
-    (void)addr_posix_to_sockaddr(to, &address);
-    conn->connecting.data = conn;
-    status = uv_tcp_connect(
-            &conn->connecting, &conn->tcp, (const struct sockaddr *)&address, on_connected);
+    bind_to_link(conn, action->link);
+    bind_source(conn, &action->address);
+    status = start_connecting(conn, &action->address);
     if (status != 0) {
-        shuffle_pool_connect_failed(
-                self->pool, now_ms(self), link, status == UV_ECONNREFUSED, uv_strerror(status));
+        connect_failed(conn, status);
+    } else if (conn->is_bound) {
+        (void)uv_timer_start(&conn->race, on_race_timer, head_start_ms, 0);
     }
 }
+
+/* --- actions --- */
 
 static void on_finished(uv_shutdown_t *request, int status)
 {
@@ -603,7 +700,7 @@ void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_act
         return;
     }
     if (action->type == SHUFFLE_POOL_CONNECT) {
-        connect_to(self, action->link, &action->address);
+        connect_to(self, action);
         return;
     }
     if (conn == NULL || conn->link != action->link) {

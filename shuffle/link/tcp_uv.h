@@ -14,6 +14,10 @@
  * A connection is not read again until the next turn once it has delivered 1 MiB, or once all
  * connections together have delivered 8 MiB. This keeps timers and gossip from starving.
  *
+ * A connection leaves from the listening address. If that attempt fails or is slow, a second one
+ * leaves from the address that the system selects, and the first to succeed is used, as in Happy
+ * Eyeballs (RFC 8305). The pool sees only one attempt.
+ *
  * The owner arms the timer for the pool's deadlines. Both ends set TCP_NODELAY. The
  * process must ignore SIGPIPE. */
 #pragma once

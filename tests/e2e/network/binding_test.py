@@ -14,6 +14,19 @@ class Binding(HostsTest):
         agree([*self.nodes, node], [1, 2, 3, 4])
         self.assertEqual(node.json("info", "--node", "1")["id"], "1")
 
+    def test_connections_leave_from_another_address_if_the_bound_one_fails(self):
+        self.hosts.add(4)
+        ip("addr", "add", "10.77.0.44/24", "dev", "eth0", where=self.hosts.names[4])
+        verdicts = {1: "drop", 2: "reject with tcp reset",
+                    3: "reject with icmp type admin-prohibited"}
+        for number, verdict in verdicts.items():
+            self.hosts.rules(number, f"ip saddr 10.77.0.44 tcp dport 7742 {verdict}")
+        node = self.node(4, **{"shuffle.bind": "10.77.0.44:7742"})
+        agree([*self.nodes, node], [1, 2, 3, 4])
+        for number in map(str, verdicts):
+            self.assertEqual(node.json("info", "--node", number)["id"], number)
+        self.assertNotIn("no connection", node.log())
+
     def test_a_node_on_loopback_reports_a_remote_seed_name(self):
         self.hosts.add(4)
         node = self.node(4, launcher=self.hosts.knowing(4, "far", 2), seeds=["far:7741"],
