@@ -16,6 +16,7 @@
 enum {
     SWEEP_MS = 1000,
     FLUSH_TURNS = 8,
+    FAILURE_REPORT_MS = 60000,
 };
 
 static uint64_t now_ms(const struct admin_http *self)
@@ -34,7 +35,7 @@ void admin_call_suspend(struct admin_call *call)
 static void on_again(uv_timer_t *timer);
 
 /* Schedules another run of libmicrohttpd. By itself it does not notice that a connection was
- * resumed, nor that one has ended while it is at ADMIN_CONNECTIONS_MAX. */
+ * resumed. */
 static void run_again(struct admin_http *self)
 {
     (void)uv_timer_start(&self->again, on_again, 0, 0);
@@ -139,7 +140,7 @@ static void end_call(struct admin_call *call)
     self->streams_count -= call->answer.is_stream ? 1 : 0;
     free(call->body);
     free(call);
-    run_again(self);
+    shuffle_accept_resume(&self->accept);
 }
 
 static void on_connection(void *owner, struct MHD_Connection *connection, void **context,
@@ -256,11 +257,11 @@ static int start_server(struct admin_http *self, struct error *err)
     if (code != 0) {
         return code;
     }
-    self->daemon = self->mhd.start_daemon(MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL,
-            admin_request, self, MHD_OPTION_LISTEN_SOCKET, self->listener,
-            MHD_OPTION_NOTIFY_CONNECTION, on_connection, self, MHD_OPTION_UNESCAPE_CALLBACK,
-            unescape, self, MHD_OPTION_CONNECTION_LIMIT, (unsigned)ADMIN_CONNECTIONS_MAX,
-            MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1, MHD_OPTION_END);
+    self->daemon = self->mhd.start_daemon(
+            MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_NO_LISTEN_SOCKET, 0, NULL, NULL,
+            admin_request, self, MHD_OPTION_NOTIFY_CONNECTION, on_connection, self,
+            MHD_OPTION_UNESCAPE_CALLBACK, unescape, self, MHD_OPTION_SIGPIPE_HANDLED_BY_APP, 1,
+            MHD_OPTION_END);
     if (self->daemon == NULL) {
         return error_set(err, ERR_IO, "cannot start the HTTP server: %s", strerror(errno));
     }
@@ -268,39 +269,58 @@ static int start_server(struct admin_http *self, struct error *err)
     return 0;
 }
 
-/* Starts libmicrohttpd when the first connection arrives. It accepts all connections from then
- * on. */
-static void on_first_connection(uv_poll_t *poll, int status, int events)
+static bool has_room(void *owner)
 {
-    struct admin_http *self = poll->data;
+    const struct admin_http *self = owner;
+
+    return self->calls_count < ADMIN_CONNECTIONS_MAX;
+}
+
+/* Passes a connection to libmicrohttpd, which is started first if necessary. The library does not
+ * accept connections itself, because it would spin while the process has no free descriptor. */
+static void on_accepted(void *owner, int fd, const struct sockaddr *from)
+{
+    struct admin_http *self = owner;
+    size_t size = sizeof(struct sockaddr_in6);
     struct error err;
 
-    (void)status;
-    (void)events;
-    uv_close((uv_handle_t *)poll, NULL);
-    if (start_server(self, &err) == 0) {
-        run_daemon(self);
+    if (self->daemon == NULL && start_server(self, &err) != 0) {
+        if (now_ms(self) >= self->next_failure_ms) {
+            self->next_failure_ms = now_ms(self) + FAILURE_REPORT_MS;
+            self->on_failed(self->owner, err.text);
+        }
+        (void)close(fd);
         return;
     }
-    self->on_failed(self->owner, err.text);
-    (void)close(self->listener);
+    if (from->sa_family == AF_INET) {
+        size = sizeof(struct sockaddr_in);
+    }
+    /* The library closes the descriptor even if this call fails. */
+    (void)self->mhd.add_connection(self->daemon, fd, from, (socklen_t)size);
+    run_daemon(self);
 }
 
 int admin_http_init(
         struct admin_http *self, uv_loop_t *loop, const struct addr *at, struct error *err)
 {
+    int fd = addr_posix_listen(at, &self->bound, err);
     uv_timeval64_t now;
+    int code;
 
-    self->listener = addr_posix_listen(at, &self->bound, err);
-    if (self->listener < 0) {
-        return self->listener;
+    if (fd < 0) {
+        return fd;
+    }
+    self->accept = (struct shuffle_accept){
+            .owner = self, .on_accepted = on_accepted, .has_room = has_room};
+    code = shuffle_accept_init(&self->accept, loop, fd);
+    if (code != 0) {
+        (void)close(fd);
+        return error_set(err, ERR_IO, "cannot accept connections: %s", uv_strerror(code));
     }
     (void)uv_gettimeofday(&now);
     self->start_s = (double)now.tv_sec + (double)now.tv_usec / 1e6;
     self->loop = loop;
-    (void)uv_poll_init(loop, &self->first, self->listener);
-    self->first.data = self;
-    (void)uv_poll_start(&self->first, UV_READABLE, on_first_connection);
+    self->is_listening = true;
     return 0;
 }
 
@@ -321,12 +341,11 @@ static void stop_server(struct admin_http *self)
 
 void admin_http_close(struct admin_http *self)
 {
-    uv_handle_t *first = (uv_handle_t *)&self->first;
-
     if (self->daemon != NULL) {
         stop_server(self);
-    } else if (self->loop != NULL && !uv_is_closing(first)) {
-        uv_close(first, NULL);
-        (void)close(self->listener);
+    }
+    if (self->is_listening) {
+        self->is_listening = false;
+        shuffle_accept_close(&self->accept);
     }
 }

@@ -19,6 +19,9 @@
  * immediately, since libmicrohttpd does not always notice that. If no client qualifies, new
  * connections wait in the listen backlog.
  *
+ * The server starts at the first connection. If it cannot start, for example for lack of file
+ * descriptors, that connection is closed and the next one tries again.
+ *
  * Each turn of the loop serves a connection at most once, so gossip never waits for more
  * than one read or write of each. */
 #pragma once
@@ -32,6 +35,7 @@
 #include "node/http/linger_uv.h"
 #include "node/http/microhttpd_posix.h"
 #include "node/http/resource.h"
+#include "shuffle/link/accept_uv.h"
 
 enum {
     ADMIN_CONNECTIONS_MAX = 48,
@@ -57,12 +61,13 @@ struct admin_http {
     double start_s; /* When the process started, in seconds since 1970. */
 
     struct addr bound;
-    int listener;
-    uv_poll_t first; /* Waits for the first connection. */
+    struct shuffle_accept accept;
+    bool is_listening;
+    uint64_t next_failure_ms; /* `on_failed` is not called again before this time. */
 
     /* The remaining fields are set up when the first connection arrives. */
     struct microhttpd mhd;
-    struct MHD_Daemon *daemon; /* NULL before the first connection. */
+    struct MHD_Daemon *daemon; /* NULL until the server has started. */
     struct admin_call *calls; /* The list of all connections. */
     size_t calls_count;
     size_t streams_count;

@@ -9,6 +9,7 @@
 
 /* The functions that Weft calls, without the prefix MHD_. */
 #define MICROHTTPD_FUNCTIONS(X)                                                                    \
+    X(add_connection)                                                                              \
     X(add_response_header)                                                                         \
     X(create_response_from_buffer)                                                                 \
     X(create_response_from_callback)                                                               \

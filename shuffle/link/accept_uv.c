@@ -8,11 +8,16 @@
 
 static void on_readable(uv_poll_t *poll, int status, int events);
 
+void shuffle_accept_resume(struct shuffle_accept *self)
+{
+    if (!uv_is_active((uv_handle_t *)&self->poll)) {
+        (void)uv_poll_start(&self->poll, UV_READABLE, on_readable);
+    }
+}
+
 static void on_pause_over(uv_timer_t *timer)
 {
-    struct shuffle_accept *self = timer->data;
-
-    (void)uv_poll_start(&self->poll, UV_READABLE, on_readable);
+    shuffle_accept_resume(timer->data);
 }
 
 /* Stops polling for a while. Otherwise the pending connection would wake the loop again

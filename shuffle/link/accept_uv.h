@@ -38,4 +38,7 @@ int shuffle_accept_init(struct shuffle_accept *self, uv_loop_t *loop, int fd);
 /* Replaces the listening socket with `fd`, and takes ownership of `fd`. */
 void shuffle_accept_replace(struct shuffle_accept *self, int fd);
 
+/* Ends a pause early, because the owner has room again. */
+void shuffle_accept_resume(struct shuffle_accept *self);
+
 void shuffle_accept_close(struct shuffle_accept *self);

@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import re
+import resource
 import socket
 import struct
 import subprocess
@@ -355,6 +356,25 @@ class HttpSettings(ClusterTest):
                 ask(node, "GET", "/livez")
         self.assertRegex(node.log(), "the console and HTTP API are off: .*libmicrohttpd")
         self.assertEqual(node.info()["id"], "1")
+
+    def test_server_starts_after_a_shortage_of_descriptors(self):
+        """The node can accept the first connections, but has no descriptor left for the server."""
+        node = self.cluster.node(1, **{"admin.bind": "127.0.0.1:0"}).start()
+        pid = node.process.pid
+        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+
+        def fails_with_one_free_descriptor():
+            used = {int(name) for name in os.listdir(f"/proc/{pid}/fd")}
+            lowest_free = min(set(range(len(used) + 1)) - used)
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, (lowest_free + 1, limits[1]))
+            with self.assertRaises(ConnectionError):
+                ask(node, "GET", "/livez", token=None)
+
+        for _ in range(2):
+            fails_with_one_free_descriptor()
+        self.assertEqual(node.log().count("the console and HTTP API are off"), 1)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+        self.assertEqual(ask(node, "GET", "/livez", token=None).status, 200)
 
     def test_token_file_as_people_save_it(self):
         for text, encoding in ((TOKEN, "utf-8"), (TOKEN + "\r\n", "utf-8-sig")):
