@@ -9,7 +9,7 @@ from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.files import Files, final_names, lines_in
 from support.machine import needs
 from support.programs import DONE, NO, Stories, joined, words
-from support.released import FIFTH, FIRST, FOURTH, SECOND, SIXTH, THIRD, released_weft
+from support.released import FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD, released_weft
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 EXPECT = {"checkpoint.expect": 3}
@@ -93,8 +93,8 @@ class RollingUpgradeFromFifth(RollingUpgradeFromFourth):
     release = FIFTH
 
 
-class RollingUpgradeFromSixth(RollingUpgradeFromFourth):
-    release = SIXTH
+class RollingUpgradeFromSeventh(RollingUpgradeFromFourth):
+    release = SEVENTH
 
 
 class RollingUpgradeFromSecond(RollingUpgrade):
@@ -188,8 +188,8 @@ class StoredState(Releases):
     def test_state_of_the_fifth_release_keeps_its_named_sources(self):
         self.resume_named_source_of(FIFTH)
 
-    def test_state_of_the_sixth_release_keeps_its_named_sources(self):
-        self.resume_named_source_of(SIXTH)
+    def test_state_of_the_seventh_release_keeps_its_named_sources(self):
+        self.resume_named_source_of(SEVENTH)
 
 
 class RollbackToFifth(Releases):
@@ -210,7 +210,7 @@ class RollbackToSixth(RollbackToFifth):
     release = SIXTH
 
     def test_job_with_an_unfinished_source_is_completed_after_the_rollback(self):
-        """Release 0.6 does not know the list of unfinished sources in the stored state."""
+        """Release 0.6 ignores the stored list of unfinished sources, and 0.7 reads it."""
         nodes = self.start_all(WEFT)
         sink = self.recv(nodes[1], "--commit-to", self.files)
         self.source(nodes[1], "--name", "import").write(words(10))
@@ -219,11 +219,15 @@ class RollbackToSixth(RollbackToFifth):
         voters_are(nodes, 1, 2, 3)
         self.kill(nodes)
         sink.wait()
-        for weft, count in ((released_weft(SIXTH), 20), (WEFT, 30)):
+        for weft, count in ((released_weft(self.release), 20), (WEFT, 30)):
             nodes = self.start_all(weft)
             self.run_job(nodes[1], words(count), "--name", "import")
             self.assertCountEqual(lines_in(self.files), words(count))
             self.kill(nodes)
+
+
+class RollbackToSeventh(RollbackToSixth):
+    release = SEVENTH
 
 
 class RoundTrip(Releases):
