@@ -77,7 +77,7 @@ struct shuffle_link {
     uint64_t ping_ms; /* when the unanswered PING was sent, or 0 if there is none */
     uint32_t scouted; /* If this link is a scout (timeouts.c), the number of the silent link. */
     uint64_t next_scout_ms;
-    uint64_t outage_ms; /* When the latest scout was opened that got no answer. */
+    uint64_t outage_ms; /* The latest time at which a scout or retransmission got no answer. */
     struct shuffle_link *next_waiting; /* the next link that waits for memory */
     bool waits_for_memory;
 

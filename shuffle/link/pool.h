@@ -124,6 +124,7 @@ enum shuffle_pool_action_type {
 struct shuffle_pool_action {
     enum shuffle_pool_action_type type;
     uint32_t link;
+    uint32_t scouted; /* CONNECT: the silent link that this connection tests, or 0. */
     uint64_t peer;
     struct bytes payload;
     uint8_t tag;
@@ -280,6 +281,11 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms);
  * a limit is reached or the node is leaving. The adaptor must then close the connection. */
 int shuffle_pool_accepted(
         struct shuffle_pool *pool, uint64_t now_ms, const struct addr *from, uint32_t *link);
+
+/* Reports how many times in a row the kernel has retransmitted on the link without an answer. Call
+ * it for the link `scouted` of a CONNECT action, right before shuffle_pool_connected. */
+void shuffle_pool_retransmitted(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint32_t count);
 
 void shuffle_pool_connected(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 

@@ -30,6 +30,7 @@ struct shuffle_tcp_conn {
     uv_tcp_t tcp;
     uv_connect_t connecting;
     struct addr to;
+    uint32_t scouted; /* The silent link that this connection tests, or 0. */
     int connect_error; /* The libuv error with which connecting has failed, or 0. */
     bool is_bound; /* The connection leaves from the listening address. */
     struct shuffle_tcp_conn *rival; /* The other attempt to connect the same link, or NULL. */
@@ -594,6 +595,23 @@ static void connect_failed(struct shuffle_tcp_conn *conn, int why)
     }
 }
 
+/* The kernel counts probes instead of retransmissions if the window is closed, or if a firewall on
+ * this machine drops the packets. */
+static void report_retransmissions(const struct shuffle_tcp *self, uint32_t link)
+{
+    const struct shuffle_tcp_conn *conn = self->conns[shuffle_link_slot(link)];
+    struct tcp_info info;
+    socklen_t size = sizeof(info);
+    int fd;
+
+    if (conn != NULL && conn->link == link &&
+            uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0 &&
+            getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0) {
+        shuffle_pool_retransmitted(
+                self->pool, now_ms(self), link, MAX(info.tcpi_retransmits, info.tcpi_probes));
+    }
+}
+
 static void on_connected(uv_connect_t *request, int status)
 {
     struct shuffle_tcp_conn *conn = request->data;
@@ -612,6 +630,7 @@ static void on_connected(uv_connect_t *request, int status)
         bind_to_link(conn, conn->link);
         conn->is_connected = true;
         update_reading(conn);
+        report_retransmissions(self, conn->scouted);
         shuffle_pool_connected(self->pool, now_ms(self), conn->link);
     }
     self->on_turn(self->owner);
@@ -664,6 +683,7 @@ static void start_rival(struct shuffle_tcp_conn *conn)
     conn->rival = rival;
     rival->rival = conn;
     rival->link = conn->link;
+    rival->scouted = conn->scouted;
     rival->connect_error = start_connecting(rival, &conn->to);
 }
 
@@ -674,6 +694,7 @@ static void connect_to(struct shuffle_tcp *self, const struct shuffle_pool_actio
     int status;
 
     bind_to_link(conn, action->link);
+    conn->scouted = action->scouted;
     bind_source(conn, &action->address);
     status = start_connecting(conn, &action->address);
     if (status != 0) {

@@ -17,12 +17,16 @@
  * *scout* every second: a connection to the same address, which is closed as soon as it is
  * established. If one scout gets no answer and a later one does, the link is replaced.
  *
+ * The link is also replaced if a scout gets an answer while the link's own retransmissions get
+ * none. That happens when a firewall or NAT has forgotten the connection.
+ *
  * A link to a peer that is merely slow or paused is kept, because the peer's kernel answers every
- * scout. */
+ * scout and every retransmission. */
 
 enum {
     PONG_MS = 500, /* A link is silent if nothing arrives for this long after a PING. */
     HANDSHAKE_MS = 2000, /* A link is also silent if it is not established within this time. */
+    OUTAGE_RETRANSMISSIONS = 3, /* Fewer unanswered retransmissions count as ordinary loss. */
 };
 
 /* Each direction recovers by itself, so only a PONG shows that the link has survived an outage. */
@@ -66,7 +70,18 @@ static void tick_scout(struct shuffle_pool *pool, struct shuffle_link *link)
     scout->deadline_ms = link->next_scout_ms;
     event = shuffle_pool_emit(pool, SHUFFLE_POOL_CONNECT);
     event->action.link = scout->number;
+    event->action.scouted = link->number;
     event->action.address = scout->address;
+}
+
+void shuffle_pool_retransmitted(
+        struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, uint32_t count)
+{
+    struct shuffle_link *link = shuffle_link_find(pool, number);
+
+    if (link != NULL && count >= OUTAGE_RETRANSMISSIONS) {
+        link->outage_ms = now_ms;
+    }
 }
 
 void shuffle_link_end_scout(

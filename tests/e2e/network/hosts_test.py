@@ -195,6 +195,21 @@ class Cables(HostsTest):
         self.assertIn(b"10.77.0.1:7742", told)
 
 
+class ForgottenConnections(HostsTest):
+    settings = {"shuffle.peer_timeout": "10m"}
+
+    def test_a_connection_that_a_firewall_has_forgotten_is_replaced(self):
+        a, b, _ = self.nodes
+        self.spawn(a, "recv", "words", "--follow")
+        self.assertEqual(b.run("send", "words", input=b"before\n").returncode, 0)
+        with open(f"/proc/{b.process.pid}/net/tcp", encoding="ascii") as table:
+            rows = [row.split() for row in table]
+        ports = [int(row[1][-4:], 16) for row in rows if row[2].endswith(f":{7742:04X}")]
+        self.assertTrue(ports)
+        self.hosts.rules(1, *(f"tcp sport {port} tcp dport 7742 drop" for port in ports))
+        self.assertEqual(b.run("send", "words", input=b"after\n").returncode, 0)
+
+
 class Firewalls(HostsTest):
     usual_seconds = 35
 

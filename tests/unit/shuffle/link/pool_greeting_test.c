@@ -395,6 +395,31 @@ POOL_TEST(link_that_works_again_after_an_outage_is_kept)
     net_expect_log(net, 0, "");
 }
 
+/* Reports `count` unanswered retransmissions to a silent link whose scouts all connect. */
+static struct net *retransmit_on_silent_link(uint32_t count)
+{
+    struct net *net = begin(1, true);
+    struct wire *wire = greet_stranger(net);
+
+    shuffle_pool_stream_open(pool_of(net, 0), net->now_ms, wire->link[0], true);
+    net_advance(net, 4000);
+    shuffle_pool_retransmitted(pool_of(net, 0), net->now_ms, wire->link[0], count);
+    return net;
+}
+
+POOL_TEST(link_that_a_firewall_has_forgotten_is_replaced_by_the_next_scout)
+{
+    expect_after(retransmit_on_silent_link(3), 500, "down:3>lost");
+}
+
+POOL_TEST(silent_link_with_few_retransmissions_is_kept)
+{
+    struct net *net = retransmit_on_silent_link(2);
+
+    net_advance(net, 20000);
+    net_expect_log(net, 0, "");
+}
+
 POOL_TEST(ping_after_a_long_silence_has_its_full_time)
 {
     struct net *net = begin(1, true);
