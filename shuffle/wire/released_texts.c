@@ -69,6 +69,11 @@ bool shuffle_released_is_disk_full(struct bytes error)
     return contains(error, SHUFFLE_RELEASED_DISK_FULL) || contains(error, "No space left");
 }
 
+bool shuffle_released_is_at_limit(struct bytes status)
+{
+    return contains(status, SHUFFLE_RELEASED_AT_LIMIT);
+}
+
 bool shuffle_released_strip_columns(struct bytes *text)
 {
     return bytes_starts_with(*text, bytes_text(SHUFFLE_RELEASED_COLUMNS)) &&

@@ -29,6 +29,9 @@
 /* A released node reports a full disk if the disk error of a sink contains these words. */
 #define SHUFFLE_RELEASED_DISK_FULL "is full"
 
+/* The status of a sink contains these words while it is detached at the limit of its size. */
+#define SHUFFLE_RELEASED_AT_LIMIT "have reached the limit of"
+
 /* Begins the text of a FAIL with which a sink's node stops a source because of its CSV header. A
  * released node would reject a FAIL with a new code as malformed. */
 #define SHUFFLE_RELEASED_COLUMNS "columns:"
@@ -42,6 +45,9 @@ struct shuffle_wire_reason shuffle_released_wait(struct bytes text);
 
 /* True if the disk error in a sink's report says that the disk is full. */
 bool shuffle_released_is_disk_full(struct bytes error);
+
+/* True if the status of a sink says that its directory or its tables have reached their limit. */
+bool shuffle_released_is_at_limit(struct bytes status);
 
 /* If the text of a FAIL begins with SHUFFLE_RELEASED_COLUMNS, removes that and returns true. */
 bool shuffle_released_strip_columns(struct bytes *text);

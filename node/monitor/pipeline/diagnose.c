@@ -50,6 +50,13 @@ static bool has_waited(const struct pipeline_stage *stage, uint64_t duration_ms)
     return stage->wait.node != 0 && stage->wait.duration_ms >= duration_ms;
 }
 
+/* Returns true if the stage would have to wait even if all of its sinks worked. */
+static bool waits_for_cluster(const struct pipeline_stage *stage)
+{
+    return stage->wait.reason.code == SHUFFLE_WAIT_CLUSTER ||
+           stage->wait.reason.code == SHUFFLE_WAIT_DISCONNECTED;
+}
+
 static bool is_gone(enum pipeline_presence presence)
 {
     return presence == PIPELINE_DEAD || presence == PIPELINE_LEFT;
@@ -135,6 +142,9 @@ static struct finding find_fault(const struct pipeline_stage *stage)
                         sink->report.progress.oldest_ms > found.sink->report.progress.oldest_ms)) {
             found = (struct finding){fault, sink};
         }
+    }
+    if (found.fault == FAULT_WAIT && stage->full_node != 0 && !waits_for_cluster(stage)) {
+        found.fault = FAULT_FULL;
     }
     if (found.fault < FAULT_NO_WORKER && stage->lacks_workers && stage->has_unknown_backlog &&
             !has_sink && found.fault != FAULT_ERROR) {
@@ -359,6 +369,7 @@ static void describe_sink(struct pipeline_diagnosis *d, const struct node *n,
         break;
     case FAULT_NO_WORKER:
     case FAULT_WAIT:
+    case FAULT_FULL:
     case FAULT_SOURCE:
     case FAULT_NONE:
         break;
@@ -534,6 +545,10 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         describe_sink(result, n, view, stage, found);
     } else if (found.fault == FAULT_SOURCE) {
         describe_source(result, n, view, stage);
+    } else if (found.fault == FAULT_FULL) {
+        result->node = stage->full_node;
+        say_node(result, n, "a sink on ", stage->full_node);
+        say(result, " is full: %s", stage->full_status);
     } else if (found.fault == FAULT_WAIT) {
         describe_wait(result, n, view, &stage->wait);
     } else if (stage->has_database && stage->has_unknown_backlog && !result->has_sink) {

@@ -10,6 +10,7 @@
  *             database
  *   stalled   the stage is waiting, and a partition is missing
  *   stalled   the last sink of the stage was on a node that has died
+ *   stalled   the stage has been waiting for some seconds, and the directory of a sink is full
  *   stalled   the stage has been waiting for some seconds, for any other reason
  *   stalled   no PostgreSQL worker is running, and the backlog in the database is unknown
  *   failing   a program reports an error, a named source has crashed, or records have been set
@@ -55,6 +56,7 @@ enum pipeline_fault {
     FAULT_ERROR,
     FAULT_NO_WORKER, /* This fault and all later ones stall the stage. */
     FAULT_WAIT,
+    FAULT_FULL,
     FAULT_LAST_SINK,
     FAULT_MISSING,
     FAULT_DETACHED,

@@ -376,6 +376,11 @@ void pipeline_faults_add(struct json_object *faults, const struct node *n,
     }
     if (diagnosis->fault == FAULT_WAIT) {
         add_wait(&l, diagnosis->node);
+    } else if (diagnosis->fault == FAULT_FULL) {
+        add(&l, stage->full_node,
+                "It attaches again once half of its batches are processed. If they cannot be, as "
+                "when pipes form a circle, restart it with a higher --max-bytes or max_bytes.",
+                "%s", stage->full_status);
     } else if (diagnosis->fault == FAULT_NO_WORKER) {
         add(&l, 0, "Start a worker, or use weft forget stage if the stage is no longer needed.",
                 "no worker is running, so the backlog in the database is unknown");

@@ -1,6 +1,7 @@
 #include "node/monitor/pipeline/summary_json.h"
 
 #include <json-c/json.h>
+#include <stdio.h>
 
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
@@ -61,6 +62,7 @@ static bool shows_fault(struct json_object *row)
 {
     return json_number(row, "batches") > 0 || json_text(row, "error").size > 0 ||
            json_number(row, "failed_records") > 0 || json_text(row, "obstacle").size > 0 ||
+           shuffle_released_is_at_limit(json_text(row, "status")) ||
            bytes_equal_text(json_text(row, "state"), node_source_state_name(NODE_SOURCE_CRASHED));
 }
 
@@ -193,6 +195,23 @@ static void read_program(struct pipeline_view *view, uint64_t node, enum pipelin
     pipeline_view_add_sink(view, stage, &sink);
 }
 
+/* Notes a sink that has detached at the limit of its size. It says so in a status without a report. */
+static void read_full_sink(struct pipeline_view *view, uint64_t node, struct json_object *row)
+{
+    struct bytes status = pipeline_cut_text(json_text(row, "status"));
+    struct pipeline_stage *stage;
+
+    if (json_text(row, "directory").size > 0 || !shuffle_released_is_at_limit(status)) {
+        return;
+    }
+    stage = pipeline_view_stage(view, json_text(row, "stage"));
+    if (stage != NULL) {
+        stage->full_node = node;
+        (void)snprintf(stage->full_status, sizeof(stage->full_status), "%.*s", (int)status.size,
+                (const char *)status.data);
+    }
+}
+
 static struct shuffle_wire_reason read_reason(struct json_object *row, struct bytes text)
 {
     if (!has_number(row, "obstacle_code")) {
@@ -316,6 +335,7 @@ bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct byt
 
     for (size_t i = 0; is_valid && i < json_count(programs); i++) {
         read_program(view, node, PIPELINE_ANSWERED, json_item(programs, i));
+        read_full_sink(view, node, json_item(programs, i));
     }
     for (size_t i = 0; i < json_count(stages); i++) {
         read_stage(view, identity, json_item(stages, i), &allowance);

@@ -79,6 +79,8 @@ class RoomOfBatches(Room, BusyWorker):
         self.send_part(source)
         wait_until("the source's node says why", lambda: b"waiting for a new sink: the sink on node"
                    in self.nodes[2].run("info").stdout)
+        wait_until("the stage names the limit",
+                   lambda: b"have reached the limit of" in self.nodes[2].run("stages").stdout)
         self.assertLessEqual(size_of(self.path("batches")), MAX_BYTES + PART_BYTES)
         self.go_on()
         self.sent.append(b"first")

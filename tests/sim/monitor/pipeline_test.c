@@ -411,6 +411,28 @@ TEST(pipeline_reports_a_source_without_a_sink_only_after_some_seconds)
     story_end(w);
 }
 
+TEST(pipeline_names_a_full_directory_as_the_cause_of_a_wait)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    size_t status = call(w, 3,
+            "{\"cmd\":\"status\",\"key\":\"s\",\"value\":\"the sink is detached, because its "
+            "unprocessed batches have reached the limit of 1 MiB in /data/s\"}");
+    const char *json;
+
+    report(w, 3, "s", "\"kind\":\"pipe\",\"batches\":1,\"bytes\":9,\"oldest_ms\":0");
+    expect_answer(w, 1, PIPELINE, 0, "\"state\":\"ok\",\"cause\":null");
+    attach_source(w, 2, "s");
+    world_run(w, 7000);
+    json = expect_answer(
+            w, 1, PIPELINE, 0, "\"stalled\",\"cause\":\"a sink on node 3 (loom) is full");
+    assert_contains(json, "limit of 1 MiB in /data/s\",\"cause_node\":\"3\"");
+    assert_contains(json, "a higher --max-bytes");
+    world_kill_program(w, status);
+    world_run(w, 100);
+    expect_answer(w, 1, PIPELINE, 0, "\"cause\":\"node 2 (loom) is waiting for a sink");
+    story_end(w);
+}
+
 #define EXITED                                                                                     \
     "\"programs\":[{\"stage\":\"s\",\"directory\":\"/"                                             \
     "d\",\"kind\":\"recv\",\"error\":\"boom\",\"is_stale\":true}]"
