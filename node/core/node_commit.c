@@ -19,6 +19,8 @@
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/named_source.h"
 #include "shuffle/flow/source_state.h"
+#include "shuffle/endpoint/source.h"
+#include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/stream/stalled.h"
 
@@ -168,7 +170,17 @@ static void report_stream_use(struct node *n)
     stage_reasons_clear(&stalled);
 }
 
-/* Tells the commit core which partitioned stages have a source on this node. */
+static bool has_unspent_source(const struct shuffle_stage *stage)
+{
+    for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
+        if (!shuffle_source_is_spent(s)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Tells the commit core which partitioned stages a source on this node needs. */
 static void report_source_stages(struct node *n)
 {
     const struct shuffle_partitions *entries = &n->commit.decided.partitions.entries;
@@ -178,7 +190,7 @@ static void report_source_stages(struct node *n)
         struct bytes name = bytes_text(entries->items[at].stage);
         const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
 
-        if (stage != NULL && stage->sources != NULL) {
+        if (stage != NULL && has_unspent_source(stage)) {
             (void)stage_set_add(&stages, name);
         }
     }

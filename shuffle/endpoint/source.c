@@ -488,19 +488,26 @@ static void fail_too_large(struct shuffle_streams *st, struct shuffle_source *so
     shuffle_source_fail(st, source, reason);
 }
 
-/* True if the source has outlived its program and has no uncommitted record, but its final cut
- * would have to wait for a lost sink. Keeping it would only make its stage look stalled. */
+bool shuffle_source_is_spent(const struct shuffle_source *source)
+{
+    return source->program.client == 0 &&
+           shuffle_source_confirmed_records(source) == source->input.records;
+}
+
+/* True if the final cut of a spent source would have to wait for a lost sink, and is of no use. The
+ * end of a complete input may still end a job, so it is kept until the stage is forgotten. */
 static bool waits_in_vain(const struct shuffle_source *source)
 {
     bool has_lost_sink = false;
 
-    if (source->program.client != 0 || source->input.state != SHUFFLE_INPUT_ABANDONED) {
+    if (source->program.client != 0 ||
+            (source->input.state != SHUFFLE_INPUT_ABANDONED && !source->stage->is_forgotten)) {
         return false;
     }
     for (size_t i = 0; i < source->streams_count; i++) {
         has_lost_sink |= source->streams[i]->state == SHUFFLE_OUT_LOST;
     }
-    return has_lost_sink && shuffle_source_confirmed_records(source) == source->input.records;
+    return has_lost_sink && shuffle_source_is_spent(source);
 }
 
 bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source)
@@ -511,7 +518,9 @@ bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_sourc
         return true;
     }
     if (waits_in_vain(source)) {
-        end_abandoned(st, source, source->input.abandon_reason);
+        end_abandoned(st, source,
+                source->stage->is_forgotten ? "its stage was forgotten"
+                                            : source->input.abandon_reason);
         return true;
     }
     if (source->input.too_large != NULL) {

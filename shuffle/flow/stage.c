@@ -98,6 +98,7 @@ void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name)
 
     if (stage != NULL) {
         stage->is_forgotten = stage->sink == NULL;
+        st->must_recheck = true;
     }
 }
 

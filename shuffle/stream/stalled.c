@@ -160,7 +160,7 @@ static void update_source(
         }
         return;
     }
-    if (!find_obstacle(st, source, &why)) {
+    if (shuffle_source_is_spent(source) || !find_obstacle(st, source, &why)) {
         end_wait(st, source);
         return;
     }

@@ -433,6 +433,49 @@ TEST(pipeline_names_a_full_directory_as_the_cause_of_a_wait)
     story_end(w);
 }
 
+/* Stops the sink, and then a source on node 2 that has ended its input and has no records left. */
+static struct world *retire_stage(uint32_t partitions)
+{
+    struct world *w = begin_with_disks(2, NULL);
+    size_t sink = world_sink(
+            w, &(struct world_sink_options){
+                       .node = 1, .stage = "s", .commits = true, .partitions = partitions});
+    size_t source =
+            world_source(w, &(struct world_source_options){
+                                    .node = 2, .stage = "s", .sinks = 1, .pace_us = 3600000000});
+
+    world_run(w, 5000);
+    world_kill_program(w, sink);
+    world_run(w, 1000);
+    world_end_source(w, source);
+    world_run(w, 5000);
+    expect_answer(w, 1, PIPELINE, 0, "\"state\":\"stalled\"");
+    world_kill_program(w, source);
+    world_run(w, 10000);
+    return w;
+}
+
+TEST(stage_is_idle_when_only_the_end_of_an_exited_source_is_uncommitted)
+{
+    for (uint32_t partitions = 0; partitions <= 1; partitions++) {
+        struct world *w = retire_stage(partitions);
+
+        expect_answer(w, 1, PIPELINE, 0, "\"state\":\"idle\",\"cause\":null");
+        assert_non_null(world_node(w, 2)->streams.sources);
+        story_end(w);
+    }
+}
+
+TEST(forgotten_stage_drops_the_end_of_an_exited_source)
+{
+    struct world *w = retire_stage(1);
+
+    call(w, 1, "{\"cmd\":\"forget_stage\",\"stage\":\"s\"}");
+    world_run(w, 5000);
+    assert_null(world_node(w, 2)->streams.sources);
+    story_end(w);
+}
+
 #define EXITED                                                                                     \
     "\"programs\":[{\"stage\":\"s\",\"directory\":\"/"                                             \
     "d\",\"kind\":\"recv\",\"error\":\"boom\",\"is_stale\":true}]"
