@@ -12,6 +12,8 @@
 #define CLAIM_PREFIX "weft:tables:"
 #define WORKERS_PREFIX "weft:destination:"
 #define NEEDS_PREFIX "weft:needs:"
+#define LOCATION_PREFIX "weft:location:"
+#define CONTESTED_PREFIX "weft:contested:"
 #define CAPABILITY_KEY "weft:needs"
 
 enum {
@@ -35,9 +37,18 @@ static struct bytes value_of(const struct gossip_member *m, const char *prefix, 
     return node_member_value(m, key_of(prefix, stage, key));
 }
 
+static bool has_number(
+        const struct gossip_member *m, const char *prefix, struct bytes stage, uint64_t wanted)
+{
+    uint64_t number;
+
+    return bytes_to_u64(value_of(m, prefix, stage), &number) && number == wanted;
+}
+
 struct bytes node_destination_stage_of(struct bytes key)
 {
-    static const char *const prefixes[] = {CLAIM_PREFIX, WORKERS_PREFIX, NEEDS_PREFIX};
+    static const char *const prefixes[] = {
+            CLAIM_PREFIX, WORKERS_PREFIX, NEEDS_PREFIX, CONTESTED_PREFIX};
 
     for (size_t i = 0; i < COUNT_OF(prefixes); i++) {
         if (bytes_starts_with(key, bytes_text(prefixes[i]))) {
@@ -50,7 +61,8 @@ struct bytes node_destination_stage_of(struct bytes key)
 bool node_destination_is_persistent(struct bytes key)
 {
     return bytes_equal_text(key, NODE_DESTINATIONS_KEY) ||
-           bytes_starts_with(key, bytes_text(CLAIM_PREFIX));
+           bytes_starts_with(key, bytes_text(CLAIM_PREFIX)) ||
+           bytes_starts_with(key, bytes_text(CONTESTED_PREFIX));
 }
 
 bool node_member_knows_claims(const struct gossip_member *m)
@@ -170,11 +182,23 @@ struct node_remote_use node_read_remote_use(const struct node *n, const struct n
         }
         if (node_may_be_same_tables(claim.tables, d->claim.tables)) {
             use.workers = MAX(use.workers, workers);
+            use.is_at_location |= has_number(m, LOCATION_PREFIX, stage, d->claim.location);
         }
         use.is_needed |= is_needed || (!node_member_knows_claims(m) &&
                                               node_member_value(m, NODE_COMMITS_KEY).size > 0);
     }
     return use;
+}
+
+bool node_is_destination_contested(const struct node *n, const struct node_destination *d)
+{
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        if (has_number(n->gossip.members.list[i], CONTESTED_PREFIX, bytes_text(d->stage),
+                    d->claim.generation)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* If the list names other tables than the claim does, release 0.6 has moved the stage after a
@@ -212,6 +236,27 @@ static void set_entry(struct node *n, const char *key, const char *value)
                node_may_log_again(n, &n->destinations.error_logged_ms)) {
         node_log(n, NODE_ERROR, "cannot store %s: %s", key, err.text);
     }
+}
+
+static void set_number(
+        struct node *n, const char *prefix, const char *stage, bool exists, uint64_t number)
+{
+    char key[KEY_BYTES];
+    char value[VALUE_BYTES];
+
+    (void)snprintf(value, sizeof(value), "%" PRIu64, number);
+    set_entry(n, key_of(prefix, bytes_text(stage), key), exists ? value : "");
+}
+
+void node_publish_contest(struct node *n, const struct node_destination *d, bool is_contested)
+{
+    set_number(
+            n, CONTESTED_PREFIX, d->stage, d->claim.is_held && is_contested, d->claim.generation);
+}
+
+void node_publish_location(struct node *n, const struct node_destination *d, uint64_t location)
+{
+    set_number(n, LOCATION_PREFIX, d->stage, d->claim.is_held && location != 0, location);
 }
 
 void node_publish_destination(

@@ -14,6 +14,7 @@
 struct node_remote_use {
     enum node_workers workers; /* The workers of the claimed tables, on live nodes. */
     bool is_needed; /* A live node objects to a release, or has no means to object. */
+    bool is_at_location; /* A live node has a running worker at the claimed location. */
     bool was_in_use; /* A node that is dead or has left was still using the stage. */
 };
 
@@ -32,7 +33,17 @@ struct stage_claim node_merge_claims(
 
 struct node_remote_use node_read_remote_use(const struct node *n, const struct node_destination *d);
 
-/* Updates this node's entries for one stage. `workers` and `is_needed` describe local programs. */
+/* Returns true if any member, whether this node or another and whether live or dead, has noted that
+ * this generation of the destination is contested. */
+bool node_is_destination_contested(const struct node *n, const struct node_destination *d);
+
+/* Notes in a persistent entry whether this generation of the destination is contested. */
+void node_publish_contest(struct node *n, const struct node_destination *d, bool is_contested);
+
+/* Publishes the location of this node's running workers, which is 0 if there are none. */
+void node_publish_location(struct node *n, const struct node_destination *d, uint64_t location);
+
+/* Updates this node's other entries for one stage. `workers` and `is_needed` describe local programs. */
 void node_publish_destination(struct node *n, const struct node_destination *d,
         enum node_workers workers, bool is_needed);
 

@@ -27,7 +27,8 @@ enum {
 struct local_use {
     enum node_workers workers;
     bool has_others; /* The stage has a source, or a sink that is kept out. */
-    uint64_t location; /* The location that a running worker has stated, or 0. */
+    bool has_rival; /* A sink of another kind or location is kept out. */
+    uint64_t location; /* The location of a running worker, preferably the claimed one, or 0. */
     uint64_t new_tables; /* Other tables at the claimed location, whose worker waits, or 0. */
 };
 
@@ -140,9 +141,14 @@ static struct local_use read_local_use(const struct node *n, const struct node_d
         }
         if (program->tables != 0 && program->tables == d->claim.tables) {
             use.workers = NODE_WORKERS_RUNNING;
-            use.location = MAX(use.location, program->location);
+            if (program->location != 0 &&
+                    (use.location == 0 || use.location != d->claim.location)) {
+                use.location = program->location;
+            }
         } else if (program->location != 0 && program->location == d->claim.location) {
             use.new_tables = program->tables;
+        } else {
+            use.has_rival |= !admits(&d->claim, program);
         }
         use.has_others |= program->is_source || !admits(&d->claim, program);
     }
@@ -165,16 +171,20 @@ static struct local_use read_local_use(const struct node *n, const struct node_d
 static void adopt(struct node *n, struct node_destination *d, struct stage_claim claim)
 {
     struct stage_claim former = d->claim;
+    bool has_same_holder = claim.is_held == former.is_held && claim.tables == former.tables;
 
     d->claim = claim;
-    if (claim.generation == former.generation && claim.is_held == former.is_held &&
-            claim.tables == former.tables) {
+    if (claim.generation == former.generation && has_same_holder) {
         return;
     }
     if (former.is_held && claim.generation > former.generation) {
-        node_log(n, NODE_NOTICE, "stage %s %s (generation %" PRIu64 ")", d->stage,
-                claim.is_held ? "now belongs to new PostgreSQL tables"
-                              : "no longer belongs to its PostgreSQL tables",
+        const char *change = "no longer belongs to its PostgreSQL tables";
+
+        if (claim.is_held) {
+            change = has_same_holder ? "has followed its PostgreSQL tables to another address"
+                                     : "now belongs to new PostgreSQL tables";
+        }
+        node_log(n, NODE_NOTICE, "stage %s %s (generation %" PRIu64 ")", d->stage, change,
                 claim.generation);
     }
     d->expects_workers = claim.is_held || (d->expects_workers && claim.tables != 0);
@@ -206,10 +216,11 @@ static void update_remains(struct node *n, struct node_destination *d,
 /* Plans the next generation of a stage without workers, if one is due. A sink that arrives after
  * that does not cancel the plan, because it has found the stage unused. */
 static void plan_change(struct node *n, struct node_destination *d, const struct local_use *local,
-        const struct node_remote_use *remote)
+        const struct node_remote_use *remote, bool is_contested)
 {
     uint64_t timeout_ms = n->options.destination_timeout_ms;
-    bool is_unused = d->remains == NODE_REMAINS_NONE && !local->has_others && !remote->is_needed;
+    bool is_unused = d->remains == NODE_REMAINS_NONE && !local->has_others && !remote->is_needed &&
+                     !is_contested;
     bool has_expired = timeout_ms != 0 && n->now_ms >= d->seen_ms + timeout_ms;
 
     if (d->planned.generation == 0 && (local->new_tables != 0 || is_unused || has_expired)) {
@@ -218,6 +229,21 @@ static void plan_change(struct node *n, struct node_destination *d, const struct
                 .tables = local->new_tables != 0 ? local->new_tables : d->claim.tables,
                 .location = d->claim.location,
                 .epoch = commit_head(&n->commit) + 1};
+    }
+}
+
+/* Plans the next generation of a stage whose workers have all left the claimed location. Workers may
+ * reach one database under several names, so the location stays while any worker uses it. */
+static void plan_move(struct node *n, struct node_destination *d, const struct local_use *local,
+        const struct node_remote_use *remote)
+{
+    if (local->location == 0 || local->location == d->claim.location || remote->is_at_location) {
+        d->planned.generation = 0;
+    } else if (d->planned.generation == 0 || d->planned.location != local->location) {
+        d->planned = d->claim;
+        d->planned.generation++;
+        d->planned.location = local->location;
+        d->planned.epoch = commit_head(&n->commit) + 1;
     }
 }
 
@@ -240,22 +266,26 @@ static void update(struct node *n, struct node_destination *d)
 {
     struct local_use local;
     struct node_remote_use remote;
+    bool is_contested;
 
     adopt(n, d, node_merge_claims(n, bytes_text(d->stage), d->claim));
     local = read_local_use(n, d);
     remote = node_read_remote_use(n, d);
+    is_contested = local.has_rival || node_is_destination_contested(n, d);
     update_remains(n, d, &local, &remote);
     d->has_workers = d->claim.is_held && MAX(local.workers, remote.workers) >= NODE_WORKERS_RUNNING;
     if (d->has_workers) {
         d->seen_ms = n->now_ms;
         d->claim.location = d->claim.location != 0 ? d->claim.location : local.location;
     }
-    if (d->has_workers || !d->claim.is_held || is_cut_off(n)) {
+    if (!d->claim.is_held || is_cut_off(n)) {
         d->planned.generation = 0;
+    } else if (d->has_workers) {
+        plan_move(n, d, &local, &remote);
     } else {
-        plan_change(n, d, &local, &remote);
-        confirm_change(n, d);
+        plan_change(n, d, &local, &remote, is_contested);
     }
+    confirm_change(n, d);
     if (d->claim.epoch == EPOCH_UNKNOWN && !is_cut_off(n)) {
         d->claim.epoch = commit_head(&n->commit);
     }
@@ -263,8 +293,12 @@ static void update(struct node *n, struct node_destination *d)
         node_supersede_reports(n, d->stage, d->claim.tables, NODE_REPORT_STALE_MS);
     }
     evict_other_sinks(n, d);
-    node_publish_destination(
-            n, d, local.workers, local.has_others || d->remains == NODE_REMAINS_POSSIBLE);
+    /* A move or a replacement passes the contest on to the new generation. Release 0.7 knows no
+     * contests, but respects the objection. */
+    node_publish_contest(n, d, is_contested);
+    node_publish_location(n, d, local.location);
+    node_publish_destination(n, d, local.workers,
+            local.has_others || is_contested || d->remains == NODE_REMAINS_POSSIBLE);
 }
 
 /* Makes a worker's tables the destination, unless the stage has one or will refuse the worker. */
@@ -314,7 +348,7 @@ bool node_admit_program(struct node *n, uint32_t client, const struct shuffle_wi
     }
     program->is_kept_out = !admits(&d->claim, program);
     name = attach->stage.size <= QUOTED_STAGE_MAX ? d->stage : "STAGE";
-    if (d->planned.generation != 0) {
+    if (d->planned.generation != 0 && !d->has_workers) {
         (void)shuffle_reason_set(why, SHUFFLE_WAIT_NODE_NOT_READY, 0,
                 "waiting for the cluster to release the stage from its former PostgreSQL tables");
     } else {

@@ -6,7 +6,10 @@
  *       ▲                        │
  *       └────────────────────────┘ `weft forget stage`, or the stage is completely unused
  *
- * Every node stores and gossips the destination (destination_entries.h). Each release or
+ * The location follows the running workers, for example after a failover. A destination that has
+ * kept out a sink of another kind or location is *contested*, and never counts as unused.
+ *
+ * Every node stores and gossips the destination (destination_entries.h). Each release, move or
  * replacement raises its generation, and the higher generation wins. While a destination is held,
  * a node evicts its other sinks of the stage, and makes new ones wait. A waiting sink is never
  * announced, so no placement of either delivery mode can contain it. docs/internals/commits.md has

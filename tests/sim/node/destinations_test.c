@@ -272,3 +272,82 @@ TEST(destination_stays_moved_when_a_node_returns_with_a_former_worker)
     assert_int_equal(count_sinks(w, 3), 1);
     story_end(w);
 }
+
+TEST(destination_follows_its_workers_and_keeps_out_new_tables_at_the_former_location)
+{
+    for (uint64_t location = 99; location <= 101; location += 2) {
+        struct world *w = begin_with_disks(3, NULL);
+        size_t worker;
+
+        world_kill_program(w, start_at(w, 1, 7, 100));
+        worker = start_at(w, 2, 7, location);
+        expect_waiting(w, start_at(w, 3, 8, 100));
+        world_kill_program(w, worker);
+        world_apply(w, 1, WORLD_KILL);
+        world_restart(w, 1, true);
+        world_run(w, SETTLE_MS);
+        expect_waiting(w, start_at(w, 1, 8, 100));
+        assert_int_equal(count_sinks(w, 3), 0);
+        start_at(w, 2, 9, location);
+        assert_int_equal(count_sinks(w, 2), 1);
+        story_end(w);
+    }
+}
+
+TEST(destination_keeps_its_location_while_any_worker_uses_it)
+{
+    struct world *w = begin_with_disks(3, NULL);
+    size_t first = start_at(w, 1, 7, 100);
+
+    start_at(w, 1, 7, 101);
+    start_at(w, 2, 7, 102);
+    start_at(w, 3, 7, 103);
+    assert_int_equal(logged(1, "has followed"), 0);
+    world_kill_program(w, first);
+    world_run(w, 10 * SETTLE_MS);
+    assert_int_equal(logged(1, "has followed"), 1);
+    story_end(w);
+}
+
+static void restart_all(struct world *w)
+{
+    for (uint64_t node = 1; node <= 3; node++) {
+        world_apply(w, node, WORLD_KILL);
+    }
+    for (uint64_t node = 1; node <= 3; node++) {
+        world_restart(w, node, true);
+    }
+    world_run(w, 5 * SETTLE_MS);
+}
+
+TEST(contested_destination_is_never_unused_until_it_is_forgotten)
+{
+    for (uint64_t rival_tables = 0; rival_tables <= 6; rival_tables += 6) {
+        struct world *w = begin_with_disks(3, NULL);
+
+        start_at(w, 1, 5, 100);
+        world_kill_program(w, start_at(w, 2, rival_tables, rival_tables == 0 ? 0 : 200));
+        world_run(w, SETTLE_MS);
+        restart_all(w);
+        world_kill_program(w, start_at(w, 1, 7, 100)); /* The contest survives a replacement, */
+        stop_normally(w, 1, start_at(w, 1, 7, 101)); /* and it survives a move. */
+        world_run(w, 3 * SETTLE_MS);
+        assert_int_equal(logged(1, "no longer belongs"), 0);
+        expect_answer(w, 1, "{\"cmd\":\"pipeline\"}", 0, "\"state\":\"idle\"");
+        forget(w, 0, "\"s\"");
+        stop_normally(w, 1, start_at(w, 1, 7, 101));
+        assert_int_equal(logged(1, "no longer belongs"), 2);
+        story_end(w);
+    }
+}
+
+TEST(destination_is_not_contested_by_new_tables_at_its_location)
+{
+    struct world *w = begin_with_disks(2, NULL);
+    size_t worker = start_at(w, 1, 7, 100);
+
+    world_kill_program(w, start_at(w, 2, 8, 100));
+    stop_normally(w, 1, worker);
+    assert_int_equal(logged(1, "no longer belongs"), 1);
+    story_end(w);
+}
