@@ -276,10 +276,24 @@ static void collect_tombstones(struct gossip *g)
         return;
     }
     for (size_t i = 0; i < g->members.count; i++) {
-        any |= kv_state_collect(&g->members.list[i]->state, g->members.now_ms, grace_ms);
+        struct gossip_member *m = g->members.list[i];
+
+        if (kv_state_collect(&m->state, g->members.now_ms, grace_ms)) {
+            gossip_members_add_event(&g->members, m, GOSSIP_KEY_DROPPED);
+            any = true;
+        }
     }
     if (any) {
         g->next_collection_ms = g->members.now_ms + grace_ms / GOSSIP_COLLECTIONS_PER_GRACE;
+    }
+}
+
+/* Deletes this node's entries whose TTL has ended. chitchat leaves them to garbage collection. */
+static void expire_entries(struct gossip *g)
+{
+    if (!g->options.is_plain &&
+            kv_state_expire(&g->self->state, g->members.now_ms, g->options.tombstone_grace_ms)) {
+        gossip_members_add_event(&g->members, g->self, GOSSIP_KEY);
     }
 }
 
@@ -301,6 +315,7 @@ static void run_round(struct gossip *g)
     pick_targets(g);
     try_removed_addr(g);
     g->self->heartbeat++;
+    expire_entries(g);
     collect_tombstones(g);
     gossip_failure_detector_check(&g->members, false);
     remove_expired(g);

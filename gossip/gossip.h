@@ -135,8 +135,8 @@ struct gossip_options {
     /* For this long after its start, the node confirms no early Syn (gossip/early_rounds.h). */
     uint64_t confirm_after_ms;
     bool is_passive; /* Start in passive mode, which lasts until gossip_announce. */
-    /* Behave like chitchat: send no trailers or spans, run no early rounds, and declare members
-     * live only in rounds. */
+    /* Behave like chitchat: send no trailers or spans, run no early rounds, declare members live
+     * only in rounds, and write no tombstone when a TTL ends. */
     bool is_plain;
     uint64_t seed; /* The seed for all random choices. */
 };

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "gossip/gossip.h"
 
 /* --- deferred messages -------------------------------------------------- */
@@ -133,6 +134,7 @@ static void apply_digest(struct gossip *g, const struct gossip_message *m, const
             }
         }
         if (member != NULL) {
+            member->latest_version = MAX(member->latest_version, entry->max_version);
             apply_heartbeat(g, member, entry->heartbeat);
             check_sender(g, member, from);
         }
@@ -146,6 +148,14 @@ static void reset_copy(struct gossip_member *member, uint64_t last_gc)
 {
     kv_state_reset(&member->state, last_gc);
     member->heartbeat = 0;
+}
+
+/* Reports the entries that a reset has dropped and that are still absent. The caller waits until
+ * the copy has caught up, or has run out of memory and so cannot catch up. */
+static void end_reset(struct gossip *g, struct gossip_member *member)
+{
+    kv_state_end_reset(&member->state);
+    gossip_members_add_event(&g->members, member, GOSSIP_KEY_DROPPED);
 }
 
 /* Returns false if the memory budget ran out before the last entry was stored. */
@@ -204,6 +214,10 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
         kv_state_raise_max_version(&member->state, delta->max_version);
     } else {
         g->counters.refused[GOSSIP_REFUSED_REMOTE_FULL]++;
+        end_reset(g, member);
+    }
+    if (member->state.max_version >= MAX(member->latest_version, member->state.last_gc_version)) {
+        end_reset(g, member);
     }
     gossip_members_add_event(&g->members, member, GOSSIP_KEY);
     if (decision == KV_RESET || member->state.max_version > known) {

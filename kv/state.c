@@ -204,6 +204,60 @@ static void destroy(struct kv_state *s, struct kv_entry *entry)
     free(entry);
 }
 
+/* --- dropped entries --------------------------------------------------- */
+
+/* Takes over an entry that is in neither treap any more. If its removal is news to the readers,
+ * the entry is kept without its value, and otherwise it is freed. */
+static void drop(struct kv_state *s, struct kv_entry *entry, bool is_news)
+{
+    struct kv_entry *shrunk;
+
+    if (!is_news) {
+        destroy(s, entry);
+        return;
+    }
+    budget_release(s->budget, entry->value.size);
+    shrunk = realloc(entry, sizeof(*entry) + entry->node.key.size);
+    if (shrunk != NULL) {
+        entry = shrunk;
+    }
+    *entry = (struct kv_entry){.node.key = bytes_of(entry + 1, entry->node.key.size),
+            .node.priority = entry->node.priority,
+            .version = entry->version,
+            .status = KV_DELETE};
+    kv_tree_insert(&s->dropped, &entry->node);
+}
+
+/* `node` may be NULL. */
+static void forget_dropped(struct kv_state *s, struct kv_tree_node *node)
+{
+    if (node != NULL) {
+        kv_tree_remove(&s->dropped, node);
+        destroy(s, entry_of(node));
+    }
+}
+
+const struct kv_entry *kv_state_next_dropped(struct kv_state *s)
+{
+    if (s->last_dropped != NULL) {
+        destroy(s, s->last_dropped);
+    }
+    s->last_dropped = s->is_catching_up ? NULL : entry_of(s->dropped);
+    if (s->last_dropped != NULL) {
+        kv_tree_remove(&s->dropped, s->dropped);
+    }
+    return s->last_dropped;
+}
+
+const struct kv_entry *kv_state_peek_dropped(
+        const struct kv_state *s, const struct kv_entry *previous)
+{
+    if (previous == NULL) {
+        return entry_of(kv_tree_lower_bound(s->dropped, bytes_of(NULL, 0)));
+    }
+    return entry_of(kv_tree_upper_bound(s->dropped, previous->node.key));
+}
+
 /* --- writing ----------------------------------------------------------- */
 
 static struct kv_entry *find_entry(const struct kv_state *s, struct bytes key)
@@ -249,6 +303,7 @@ static int store(
         kv_tree_remove(&s->by_key, &old->node);
         free(old);
     }
+    forget_dropped(s, kv_tree_find(s->dropped, entry->node.key));
     kv_tree_insert(&s->by_key, &entry->node);
     attach_entry(s, entry);
     kv_state_raise_max_version(s, update->version);
@@ -285,6 +340,22 @@ int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms)
     return store(s, entry,
             &(struct kv_update){.key = key, .version = next_version(s), .status = KV_DELETE},
             now_ms);
+}
+
+bool kv_state_expire(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms)
+{
+    struct kv_entry *entry = s->next_to_collect;
+    bool any = false;
+
+    while (entry != NULL && now_ms - entry->status_ms >= grace_ms) {
+        struct kv_entry *next = first_collectable(entry->after);
+
+        if (entry->status == KV_DELETE_AFTER_TTL) {
+            any |= kv_state_delete(s, entry->node.key, now_ms) == 0;
+        }
+        entry = next;
+    }
+    return any;
 }
 
 /* --- reading ----------------------------------------------------------- */
@@ -374,27 +445,48 @@ static void remove_entry(struct kv_state *s, struct kv_entry *entry)
 {
     detach_entry(s, entry);
     kv_tree_remove(&s->by_key, &entry->node);
-    destroy(s, entry);
+    drop(s, entry, kv_entry_is_visible(entry));
 }
 
-/* Frees all entries without rebalancing the tree for each. */
+/* Drops all entries without rebalancing the treaps for each. */
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version)
 {
     struct kv_entry *entry = s->first;
+    bool is_unreported = false;
 
     while (entry != NULL) {
         struct kv_entry *after = entry->after;
 
-        destroy(s, entry);
+        is_unreported |= entry == s->unreported;
+        drop(s, entry, is_unreported || kv_entry_is_visible(entry));
         entry = after;
     }
-    *s = (struct kv_state){
-            .last_gc_version = last_gc_version, .budget = s->budget, .prng = s->prng};
+    *s = (struct kv_state){.last_gc_version = last_gc_version,
+            .dropped = s->dropped,
+            .last_dropped = s->last_dropped,
+            .is_catching_up = true,
+            .budget = s->budget,
+            .prng = s->prng};
+}
+
+void kv_state_end_reset(struct kv_state *s)
+{
+    s->is_catching_up = false;
 }
 
 void kv_state_close(struct kv_state *s)
 {
-    kv_state_reset(s, 0);
+    while (s->first != NULL) {
+        struct kv_entry *entry = s->first;
+
+        s->first = entry->after;
+        destroy(s, entry);
+    }
+    while (s->dropped != NULL) {
+        forget_dropped(s, s->dropped);
+    }
+    (void)kv_state_next_dropped(s); /* This frees `last_dropped`. */
+    *s = (struct kv_state){.budget = s->budget, .prng = s->prng};
 }
 
 int kv_state_receive(
@@ -440,6 +532,7 @@ void kv_state_check(const struct kv_state *s)
     for (entry = s->first; entry != NULL; entry = entry->after) {
         assert(entry->version > version);
         assert(find_entry(s, entry->node.key) == entry);
+        assert(kv_tree_find(s->dropped, entry->node.key) == NULL);
         assert(kv_state_first_newer(s, entry->version) == entry->after);
         assert(kv_state_count_newer(s, entry->version) == s->entries - entries - 1);
         version = entry->version;

@@ -18,10 +18,13 @@
  * call kv_state_collect. Keys and values are copied into the state. A returned entry is valid until
  * the state changes.
  *
+ * Garbage collection and resets *drop* entries without a tombstone. The state keeps the key of a
+ * dropped entry until kv_state_next_dropped has reported it, or until the key is stored again.
+ *
  * Each entry charges KV_ENTRY_BYTES plus the size of its key and value to a budget, which several
- * states may share. A write that would exceed the budget returns ERR_FULL and changes nothing.
- * Looking up an entry takes O(log n) time, as does finding or counting the entries above a
- * version. */
+ * states may share. A dropped entry is charged like a tombstone. A write that would exceed the
+ * budget returns ERR_FULL and changes nothing. Looking up an entry takes O(log n) time, as does
+ * finding or counting the entries above a version. */
 #pragma once
 
 #include "base/budget.h"
@@ -67,6 +70,11 @@ struct kv_state {
     uint64_t last_gc_version;
     size_t entries; /* The number of entries, including tombstones. */
     size_t visible; /* The number of entries, excluding tombstones. */
+    /* The dropped entries that have not been reported yet. They have no values. */
+    struct kv_tree_node *dropped;
+    /* The entry that kv_state_next_dropped returned last. The next call frees it. */
+    struct kv_entry *last_dropped;
+    bool is_catching_up; /* True from kv_state_reset until kv_state_end_reset. */
     struct budget *budget;
     struct prng prng;
 };
@@ -103,6 +111,12 @@ void kv_state_close(struct kv_state *s);
 int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value, enum kv_status status,
         uint64_t now_ms);
 int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms);
+
+/* Replaces each entry that was given a TTL at least `grace_ms` ago with a tombstone, and returns
+ * true if there was one. Only the owner calls this. A copy measures a TTL from the time at which it
+ * learned of the entry, so without the tombstone each new copy would prolong the entry's life. */
+bool kv_state_expire(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms);
+
 /* Returns the entry with this key, or NULL if it is absent or deleted. */
 const struct kv_entry *kv_state_get(const struct kv_state *s, struct bytes key);
 
@@ -121,9 +135,17 @@ size_t kv_state_count_newer(const struct kv_state *s, uint64_t floor);
 
 /* Returns the next entry that was written or received and has not been reported yet, or NULL if
  * there is none. Entries are reported in version order, including tombstones. An entry that changed
- * twice between two calls is returned once. Removals by garbage collection or by a reset are not
- * reported. */
+ * twice between two calls is returned once. */
 const struct kv_entry *kv_state_next_change(struct kv_state *s);
+
+/* Returns the next dropped entry that has not been reported yet, as a tombstone, or NULL. While the
+ * copy catches up after a reset, this returns NULL, because most entries will come back. */
+const struct kv_entry *kv_state_next_dropped(struct kv_state *s);
+
+/* Iterates over the dropped entries that have not been reported yet, also during a reset. Pass NULL
+ * to get the first entry. Returns NULL at the end. */
+const struct kv_entry *kv_state_peek_dropped(
+        const struct kv_state *s, const struct kv_entry *previous);
 
 /* True if kv_state_next_change has returned this version of the entry. */
 bool kv_state_is_reported(const struct kv_state *s, const struct kv_entry *entry);
@@ -150,8 +172,11 @@ enum kv_decision {
 
 enum kv_decision kv_state_decide(const struct kv_state *s, const struct kv_delta *delta);
 
-/* Removes all entries, sets max_version to 0, and adopts the given last_gc_version. */
+/* Drops all entries, sets max_version to 0, and adopts the given last_gc_version. */
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version);
+
+/* Lets kv_state_next_dropped report the entries that have not come back since a reset. */
+void kv_state_end_reset(struct kv_state *s);
 
 /* Stores one entry of a delta. `known` is the copy's max_version before the delta was applied. The
  * entry is skipped if its version is at most `known`, if it has already been garbage-collected, or

@@ -372,16 +372,18 @@ bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *a
         *action = (struct gossip_action){.kind = first_of(m->events), .member = m};
         if (action->kind == GOSSIP_KEY) {
             action->entry = kv_state_next_change(&m->state);
-            if (action->entry != NULL) {
-                return true;
-            }
+        } else if (action->kind == GOSSIP_KEY_DROPPED) {
+            action->entry = kv_state_next_dropped(&m->state);
+        }
+        if (action->entry != NULL) {
+            return true;
         }
         m->events &= ~(1U << action->kind);
         if (action->kind == GOSSIP_REMOVED) {
             dequeue(t, m);
             t->removed = m;
         }
-        if (action->kind != GOSSIP_KEY) {
+        if (action->kind != GOSSIP_KEY && action->kind != GOSSIP_KEY_DROPPED) {
             return true;
         }
     }

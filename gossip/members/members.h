@@ -43,6 +43,9 @@ enum gossip_event {
     GOSSIP_DEAD,
     /* `entry` of `member` has a new version. This node's own writes are reported too. */
     GOSSIP_KEY,
+    /* `entry` of `member` is gone without a tombstone: it has expired in this copy, or has not come
+     * back after a reset. */
+    GOSSIP_KEY_DROPPED,
     GOSSIP_IDENTITY_CLONED, /* A peer knows versions of this node's state that it never wrote. */
     /* Other nodes are asking about `member`, and it does not reply. The caller should try to
      * connect to it, and call gossip_port_closed if the connection is refused. */
@@ -67,7 +70,8 @@ struct gossip_action {
     struct addr to;
     struct bytes datagram;
     const struct gossip_member *member;
-    const struct kv_entry *entry; /* For GOSSIP_KEY. The entry may be a tombstone. */
+    /* For GOSSIP_KEY, where it may be a tombstone, and GOSSIP_KEY_DROPPED, where it always is. */
+    const struct kv_entry *entry;
     uint64_t pause_ms;
 };
 
@@ -76,6 +80,7 @@ struct gossip_action {
 struct gossip_member {
     struct gossip_id id; /* The name is stored in the same allocation as the member. */
     uint64_t heartbeat; /* The member's latest heartbeat counter, or 0 if none is known. */
+    uint64_t latest_version; /* The highest max_version that a digest has stated for the member. */
     bool is_self;
     bool is_hidden; /* Set for this node while it is in passive mode, until gossip_announce. */
     bool is_beating; /* The heartbeat has risen recently (gossip/members/failure_detector.h). */

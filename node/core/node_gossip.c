@@ -420,6 +420,10 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         }
         affects_shuffle = is_shuffle_entry(event->entry->node.key);
         break;
+    case GOSSIP_KEY_DROPPED:
+        node_notify_kv_changed(n, event);
+        affects_shuffle = is_shuffle_entry(event->entry->node.key);
+        break;
     case GOSSIP_BEATING:
         follow_generation(n, m);
         return;

@@ -342,13 +342,30 @@ static void change_key(struct fuzz *f, size_t node)
     drain(f, node);
 }
 
+/* Records the tombstones above `version`, which a node has written for its expired entries. */
+static void note_expired(struct fuzz *f, size_t node, uint64_t version)
+{
+    for (unsigned key = 0; key < KEYS; key++) {
+        const struct kv_entry *e = kv_test_entry(&f->cores[node].g.self->state, key_of(key));
+
+        if (e != NULL && e->version > version) {
+            assert(f->writes_count < WRITES_MAX);
+            f->writes[f->writes_count++] =
+                    (struct write){node, f->cores[node].generation, e->version, key, 0, KV_DELETE};
+        }
+    }
+}
+
 /* Advances the time of all nodes; some may be paused. */
 static void advance_time(struct fuzz *f, uint64_t ms, size_t asleep)
 {
     f->now_ms += ms;
     for (size_t node = 0; node < NODES; node++) {
         if (f->cores[node].is_up && node != asleep) {
+            uint64_t version = f->cores[node].g.self->state.max_version;
+
             gossip_tick(&f->cores[node].g, f->now_ms);
+            note_expired(f, node, version);
             drain(f, node);
         }
     }

@@ -400,6 +400,17 @@ static void notify_watches(struct node *n, const struct report_kv_entry *key)
     node_event_kv_entry(n, key);
 }
 
+/* Returns true if a watch shows an entry with this key for the node. */
+static bool is_listed(const struct node *n, uint64_t id, struct bytes key)
+{
+    const struct gossip_member *newest = node_member(n, id);
+
+    return newest != NULL && gossip_member_is_live(newest) &&
+           kv_state_get(&newest->state, key) != NULL;
+}
+
+/* A removal is also sent for a former generation that is still live, because the watchers have seen
+ * its entries, and its death will remove only those that are left. */
 void node_notify_kv_changed(struct node *n, const struct gossip_action *event)
 {
     const struct gossip_member *m = event->member;
@@ -407,7 +418,7 @@ void node_notify_kv_changed(struct node *n, const struct gossip_action *event)
 
     key.has_value = kv_entry_is_visible(event->entry);
     if (gossip_member_is_live(m) && gossip_member_node_id(m, &key.node) &&
-            node_member(n, key.node) == m) {
+            (key.has_value ? node_member(n, key.node) == m : !is_listed(n, key.node, key.key))) {
         notify_watches(n, &key);
     }
 }
@@ -428,10 +439,16 @@ void node_notify_liveness(struct node *n, const struct gossip_member *m)
             e = kv_state_next(&m->state, e, all)) {
         struct report_kv_entry key = describe_entry(id, e);
 
-        key.has_value = newest != NULL && gossip_member_is_live(newest) &&
-                        kv_state_get(&newest->state, e->node.key) != NULL;
+        key.has_value = is_listed(n, id, key.key);
         if (!key.has_value || (m == newest && kv_state_is_reported(&m->state, e))) {
             notify_watches(n, &key);
+        }
+    }
+    /* A member that dies during a reset never catches up. */
+    for (const struct kv_entry *e = kv_state_peek_dropped(&m->state, NULL); e != NULL;
+            e = kv_state_peek_dropped(&m->state, e)) {
+        if (!gossip_member_is_live(m) && !is_listed(n, id, e->node.key)) {
+            notify_watches(n, &(struct report_kv_entry){.node = id, .key = e->node.key});
         }
     }
 }

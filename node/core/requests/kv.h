@@ -42,7 +42,7 @@ node_handler node_kv_set;
 node_handler node_kv_del;
 node_handler node_kv_watch;
 
-/* Sends a changed KV entry to the clients that watch it. */
+/* Sends a changed or dropped KV entry to the clients that watch it. */
 void node_notify_kv_changed(struct node *n, const struct gossip_action *event);
 
 /* Sends the KV entries of a member that has become live or dead to the clients that watch them. */
