@@ -157,35 +157,6 @@ void gossip_update_clock(struct gossip *g, uint64_t now_ms)
 
 /* --- rounds ------------------------------------------------------------- */
 
-static void remove_member(struct gossip *g, struct gossip_member *m)
-{
-    gossip_suspects_remove(g, m);
-    gossip_removed_put(&g->removed, &m->id, m->heartbeat);
-    if (addr_is_target(&m->id.addr)) {
-        gossip_versions_member_removed(&g->versions, m);
-    }
-    gossip_members_remove(&g->members, m);
-}
-
-/* Removes the members whose grace period has ended. If the table is full, also removes dead members
- * whose heartbeat has never risen. */
-static void remove_expired(struct gossip *g)
-{
-    uint64_t unconfirmed_ms = GOSSIP_UNCONFIRMED_INTERVALS * g->options.interval_ms;
-    bool is_full = gossip_members_is_full(&g->members);
-
-    for (size_t i = g->members.count; i-- > 0;) {
-        struct gossip_member *m = g->members.list[i];
-        bool is_unconfirmed =
-                !m->phi.has_heartbeat && g->members.now_ms - m->added_ms >= unconfirmed_ms;
-
-        if (m->is_dead && ((is_full && is_unconfirmed) || g->members.now_ms - m->dead_since_ms >=
-                                                                  g->members.dead_grace_ms)) {
-            remove_member(g, m);
-        }
-    }
-}
-
 static bool is_own_addr(const struct gossip *g, const struct addr *addr)
 {
     return addr_equal(addr, &g->self->id.addr);
@@ -318,7 +289,7 @@ static void run_round(struct gossip *g)
     expire_entries(g);
     collect_tombstones(g);
     gossip_failure_detector_check(&g->members, false);
-    remove_expired(g);
+    gossip_room_evict(g);
 }
 
 void gossip_tick(struct gossip *g, uint64_t now_ms)

@@ -71,6 +71,8 @@
  * - `remote_max_bytes` limits the names and entries of all other members. If a delta would exceed
  *   it, the entries that fit are applied, and the rejection of the rest is counted.
  *
+ * A node's former runs make room for its present run under these limits (gossip/room.h).
+ *
  * In addition, each member takes about 4.5 KiB, mostly for its heartbeat intervals, and each
  * address takes 0.2 KiB. The decoder reserves 11 MiB but touches little of it. Handling a datagram
  * allocates memory only for new members and entries, for a deferred or fragmented message, and
@@ -87,6 +89,7 @@
 #include "gossip/members/removed.h"
 #include "gossip/reachability.h"
 #include "gossip/receive.h"
+#include "gossip/room.h"
 #include "gossip/send.h"
 #include "gossip/suspects.h"
 #include "gossip/targets.h"
@@ -150,6 +153,7 @@ struct gossip {
     struct budget own_budget;
     struct budget remote_budget; /* Limited to `remote_max_bytes`. */
     struct gossip_removed removed;
+    struct gossip_room room;
     struct gossip_versions versions;
     struct gossip_decoder decoder;
     struct gossip_encoder encoder;

@@ -43,6 +43,7 @@ static int check_pair(struct bytes key, struct bytes value, size_t max_bytes, st
 static int finish_write(struct gossip *g, int code, struct error *err)
 {
     if (code != 0) {
+        gossip_room_note_full(g, GOSSIP_LIMIT_OWN);
         return error_set(err, ERR_FULL,
                 "this node's KV entries would exceed kv.max_node_state, which is %zu bytes",
                 g->options.node_state_max_bytes);

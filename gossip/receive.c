@@ -63,27 +63,59 @@ static void check_own_entry(struct gossip *g, const struct gossip_digest_entry *
     }
 }
 
-/* Adds the member that a digest entry describes, or returns NULL if it is rejected. The check for a
- * full table comes first, because it rejects most of a flood of invented members. */
-static struct gossip_member *add_member(struct gossip *g, const struct gossip_digest_entry *entry)
+/* True if the digest or the table contains a higher generation of the node at entry `i`. Both are
+ * sorted, so such a generation comes next. */
+static bool has_successor(const struct gossip *g, const struct gossip_message *message, size_t i)
 {
-    struct gossip_removed_entry *removed = NULL;
-    struct gossip_member *m = NULL;
+    const struct gossip_id *id = &message->digest[i].id;
+    size_t index = gossip_members_index(&g->members, id);
 
-    if (!gossip_members_is_full(&g->members)) {
-        removed = gossip_removed_find(&g->removed, &entry->id);
-        if (removed != NULL && entry->heartbeat <= removed->heartbeat) {
-            g->counters.refused[GOSSIP_REFUSED_GHOST]++;
-            return NULL;
-        }
-        m = gossip_members_add(&g->members, &entry->id, &g->remote_budget);
+    return (i + 1 < message->digest_count && gossip_id_precedes(id, &message->digest[i + 1].id)) ||
+           (index < g->members.count && gossip_id_precedes(id, &g->members.list[index]->id));
+}
+
+/* Adds a member, if necessary in place of its former run. Returns NULL if there is no room. */
+static struct gossip_member *place_member(
+        struct gossip *g, const struct gossip_message *message, size_t i)
+{
+    const struct gossip_id *id = &message->digest[i].id;
+    bool is_table_full = gossip_members_is_full(&g->members);
+    struct gossip_member *m;
+
+    if ((is_table_full || gossip_room_is_short(g)) && has_successor(g, message, i)) {
+        return NULL;
     }
+    m = gossip_members_add(&g->members, id, &g->remote_budget);
+    if (m != NULL) {
+        return m;
+    }
+    gossip_room_note_full(g, is_table_full ? GOSSIP_LIMIT_MEMBERS : GOSSIP_LIMIT_REMOTE);
+    if (!gossip_room_replace(g, id)) {
+        return NULL;
+    }
+    return gossip_members_add(&g->members, id, &g->remote_budget);
+}
+
+/* Adds the member that entry `i` of a digest describes, or returns NULL if it is rejected. */
+static struct gossip_member *add_member(
+        struct gossip *g, const struct gossip_message *message, size_t i)
+{
+    const struct gossip_digest_entry *entry = &message->digest[i];
+    const struct gossip_removed_entry *removed = gossip_removed_find(&g->removed, &entry->id);
+    struct gossip_member *m;
+
+    if (removed != NULL && entry->heartbeat <= removed->heartbeat) {
+        g->counters.refused[GOSSIP_REFUSED_GHOST]++;
+        return NULL;
+    }
+    m = place_member(g, message, i);
     if (m == NULL) {
         g->counters.refused[GOSSIP_REFUSED_MEMBERS_FULL]++;
         return NULL;
     }
     m->was_declared_dead = removed != NULL;
-    gossip_removed_drop(&g->removed, removed);
+    /* The removal of a former run may have reused the slot of `removed`. */
+    gossip_removed_drop(&g->removed, gossip_removed_find(&g->removed, &entry->id));
     if (addr_is_target(&m->id.addr)) {
         gossip_versions_member_added(&g->versions, m);
     }
@@ -128,7 +160,9 @@ static void apply_digest(struct gossip *g, const struct gossip_message *m, const
             continue;
         }
         if (member == NULL) {
-            member = add_member(g, entry);
+            member = add_member(g, m, i);
+            /* The removal of a former run moves the later members down by one. */
+            index -= index > 0 ? 1 : 0;
             if (member != NULL) {
                 note_progress(g, from);
             }
@@ -214,6 +248,7 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
         kv_state_raise_max_version(&member->state, delta->max_version);
     } else {
         g->counters.refused[GOSSIP_REFUSED_REMOTE_FULL]++;
+        gossip_room_note_full(g, GOSSIP_LIMIT_REMOTE);
         end_reset(g, member);
     }
     if (member->state.max_version >= MAX(member->latest_version, member->state.last_gc_version)) {

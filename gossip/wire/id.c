@@ -34,6 +34,11 @@ int gossip_id_compare(const struct gossip_id *a, const struct gossip_id *b)
     return addr_compare(&a->addr, &b->addr);
 }
 
+bool gossip_id_precedes(const struct gossip_id *a, const struct gossip_id *b)
+{
+    return a->generation < b->generation && bytes_equal(a->node_id, b->node_id);
+}
+
 bool gossip_id_equal(const struct gossip_id *a, const struct gossip_id *b)
 {
     return gossip_id_compare(a, b) == 0;

@@ -37,6 +37,9 @@ int gossip_id_compare(const struct gossip_id *a, const struct gossip_id *b);
 
 bool gossip_id_equal(const struct gossip_id *a, const struct gossip_id *b);
 
+/* True if `a` is a lower generation of the same node as `b`. */
+bool gossip_id_precedes(const struct gossip_id *a, const struct gossip_id *b);
+
 /* Hashes the name, the generation and the address. The hash does not resist deliberate
  * collisions. */
 uint64_t gossip_id_hash(const struct gossip_id *id);

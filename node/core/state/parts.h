@@ -153,6 +153,7 @@ struct node_health {
     unsigned probes_unanswered;
     uint64_t probe_ms; /* When to send the next probe. */
     uint64_t unreached_logged_ms;
+    uint64_t limit_logged_ms[GOSSIP_LIMIT_COUNT];
 };
 
 /* The latest order from a local program to change the cluster keys. */

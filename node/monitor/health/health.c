@@ -416,6 +416,39 @@ static void mention_slow_disks(const struct node *n, struct error *reason)
     }
 }
 
+/* --- limits on members and KV entries --- */
+
+static const char *const limit_texts[GOSSIP_LIMIT_COUNT] = {
+        [GOSSIP_LIMIT_MEMBERS] = "gossip.members_max is reached, so members may be missing",
+        [GOSSIP_LIMIT_REMOTE] =
+                "kv.max_remote is reached, so KV entries and sinks of other nodes may be missing",
+        [GOSSIP_LIMIT_OWN] = "kv.max_node_state is reached, so new KV entries are refused",
+};
+
+/* Appends a clause for each limit that is reached. `reason` may be NULL. */
+static void mention_limits(const struct node *n, struct error *reason)
+{
+    for (enum gossip_limit limit = 0; reason != NULL && limit < GOSSIP_LIMIT_COUNT; limit++) {
+        size_t size = strlen(reason->text);
+
+        if (gossip_room_is_full(&n->gossip, limit)) {
+            (void)snprintf(
+                    reason->text + size, sizeof(reason->text) - size, "; %s", limit_texts[limit]);
+        }
+    }
+}
+
+static void log_limits(struct node *n)
+{
+    for (enum gossip_limit limit = 0; limit < GOSSIP_LIMIT_COUNT; limit++) {
+        if (gossip_room_is_full(&n->gossip, limit) &&
+                node_may_log_again(n, &n->health.limit_logged_ms[limit])) {
+            node_log(n, NODE_WARNING, "%s; raise the setting if this warning repeats",
+                    limit_texts[limit]);
+        }
+    }
+}
+
 /* --- the verdict --- */
 
 /* Returns false, and sets the reason, if the node is not active. */
@@ -491,6 +524,7 @@ bool node_is_healthy(const struct node *n, struct error *reason)
     } else {
         (void)error_set(reason, 0, "active with %zu live members%s", node_live_count(n) + 1, more);
     }
+    mention_limits(n, reason);
     mention_slow_disks(n, reason);
     return true;
 }
@@ -501,6 +535,7 @@ void node_check_health(struct node *n)
     struct error reason;
 
     n->health.has_others = !node_is_alone(n);
+    log_limits(n);
     if (n->state != NODE_ACTIVE) {
         return;
     }
