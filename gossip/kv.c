@@ -1,5 +1,7 @@
 #include "gossip/kv.h"
 
+#include <inttypes.h>
+
 #include "base/macros.h"
 
 /* --- writing ------------------------------------------------------------ */
@@ -52,6 +54,26 @@ static int finish_write(struct gossip *g, int code, struct error *err)
     return 0;
 }
 
+/* Adds to a refusal that tombstones are its cause, if the entry would fit without them.
+ * `free_bytes` is the room that was left for the entry. */
+static void blame_tombstones(const struct gossip *g, struct bytes key, struct bytes value,
+        size_t free_bytes, struct error *err)
+{
+    const struct kv_state *s = &g->self->state;
+    const struct kv_entry *old = kv_state_get(s, key);
+    size_t more_bytes =
+            old != NULL ? value.size - old->value.size : KV_ENTRY_BYTES + key.size + value.size;
+
+    if (s->tombstone_bytes > 0 && more_bytes <= free_bytes + s->tombstone_bytes) {
+        (void)error_set(err, ERR_FULL,
+                "this node's KV entries would exceed kv.max_node_state, which is %zu bytes, "
+                "because deleted and expired entries take up %zu bytes, each for %" PRIu64
+                " s (gossip.tombstone_grace); wait, reuse names, or raise the limit",
+                g->options.node_state_max_bytes, s->tombstone_bytes,
+                g->options.tombstone_grace_ms / 1000);
+    }
+}
+
 /* Writes a user's entry. The space reserved for internal entries is charged to the budget for the
  * duration of the write, so that the user's entries cannot consume it. */
 static int set(struct gossip *g, struct bytes key, struct bytes value, enum kv_status status,
@@ -67,7 +89,11 @@ static int set(struct gossip *g, struct bytes key, struct bytes value, enum kv_s
     (void)budget_take(&g->own_budget, reserve);
     code = kv_state_set(&g->self->state, key, value, status, now_ms);
     budget_release(&g->own_budget, reserve);
-    return finish_write(g, code, err);
+    code = finish_write(g, code, err);
+    if (code != 0) {
+        blame_tombstones(g, key, value, left - reserve, err);
+    }
+    return code;
 }
 
 int gossip_kv_set(struct gossip *g, struct bytes key, struct bytes value, struct error *err)

@@ -24,6 +24,11 @@ bool kv_entry_is_visible(const struct kv_entry *entry)
     return entry->status != KV_DELETE;
 }
 
+static size_t entry_bytes(const struct kv_entry *entry)
+{
+    return KV_ENTRY_BYTES + entry->node.key.size + entry->value.size;
+}
+
 /* --- order by version --------------------------------------------------
  *
  * The entries are linked in version order, and also form a treap like that of kv/tree.h in which
@@ -175,7 +180,11 @@ static void attach_entry(struct kv_state *s, struct kv_entry *entry)
         s->next_to_collect = entry;
     }
     s->entries++;
-    s->visible += kv_entry_is_visible(entry) ? 1 : 0;
+    if (kv_entry_is_visible(entry)) {
+        s->visible++;
+    } else {
+        s->tombstone_bytes += entry_bytes(entry);
+    }
 }
 
 static void detach_entry(struct kv_state *s, struct kv_entry *entry)
@@ -188,15 +197,14 @@ static void detach_entry(struct kv_state *s, struct kv_entry *entry)
     }
     unlink_entry(s, entry);
     s->entries--;
-    s->visible -= kv_entry_is_visible(entry) ? 1 : 0;
+    if (kv_entry_is_visible(entry)) {
+        s->visible--;
+    } else {
+        s->tombstone_bytes -= entry_bytes(entry);
+    }
 }
 
 /* --- memory ------------------------------------------------------------ */
-
-static size_t entry_bytes(const struct kv_entry *entry)
-{
-    return KV_ENTRY_BYTES + entry->node.key.size + entry->value.size;
-}
 
 static void destroy(struct kv_state *s, struct kv_entry *entry)
 {

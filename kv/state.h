@@ -70,6 +70,7 @@ struct kv_state {
     uint64_t last_gc_version;
     size_t entries; /* The number of entries, including tombstones. */
     size_t visible; /* The number of entries, excluding tombstones. */
+    size_t tombstone_bytes; /* The part of the budget that tombstones use. */
     /* The dropped entries that have not been reported yet. They have no values. */
     struct kv_tree_node *dropped;
     /* The entry that kv_state_next_dropped returned last. The next call frees it. */

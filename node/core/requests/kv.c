@@ -42,16 +42,41 @@ static void add_name(struct node *n, struct bytes key)
     (void)code;
 }
 
+static int refuse_damaged(struct error *err)
+{
+    return error_set(err, ERR_INVALID,
+            "the file \"values\" in node.data_dir is damaged; move it away to start without the KV "
+            "entries that were set with --keep");
+}
+
+/* An entry that exceeds a limit is intact: it was stored while the setting was higher. */
+static int restore_entry(struct node *n, struct bytes key, struct bytes value, struct error *err)
+{
+    struct error why;
+    int code = gossip_kv_set(&n->gossip, key, value, &why);
+
+    if (code == 0) {
+        return 0;
+    }
+    if (code != ERR_FULL && value.size <= n->gossip.options.value_max_bytes) {
+        return refuse_damaged(err);
+    }
+    return error_set(err, ERR_INVALID,
+            "cannot restore the KV entries that were set with --keep: %s; raise that setting, and "
+            "lower it only after you have deleted the entries that do not fit",
+            why.text);
+}
+
 /* Sets a KV entry for each member of a JSON object. `buffer` is scratch memory of the same size as
- * `stored`. Returns false if the text is damaged or an entry cannot be set. */
-static bool restore(struct node *n, struct bytes stored, uint8_t *buffer)
+ * `stored`. */
+static int restore(struct node *n, struct bytes stored, uint8_t *buffer, struct error *err)
 {
     struct json_walk walk;
     struct bytes name;
     struct bytes text;
 
     if (!json_walk_document(stored, &text) || !json_walk_enter(text, '{', &walk)) {
-        return false;
+        return refuse_damaged(err);
     }
     while (json_walk_next(&walk, &name, &text)) {
         struct writer key = writer_of(buffer, stored.size);
@@ -59,17 +84,17 @@ static bool restore(struct node *n, struct bytes stored, uint8_t *buffer)
         struct writer value = writer_of(buffer + key.size, stored.size - key.size);
 
         if (!is_text || !json_walk_text(text, &value)) {
-            return false;
+            return refuse_damaged(err);
         }
         if (bytes_equal_text(writer_bytes(&key), NODE_SOURCES_KEY)) {
             node_restore_sources(n, writer_bytes(&value));
             (void)node_publish_sources(n);
-        } else if (gossip_kv_set(&n->gossip, writer_bytes(&key), writer_bytes(&value), NULL) != 0) {
-            return false;
+        } else if (restore_entry(n, writer_bytes(&key), writer_bytes(&value), err) != 0) {
+            return ERR_INVALID;
         }
         add_name(n, writer_bytes(&key));
     }
-    return true;
+    return 0;
 }
 
 void node_values_init(struct node *n)
@@ -82,17 +107,12 @@ int node_values_restore(struct node *n, struct error *err)
 {
     struct bytes stored = bytes_text(n->options.values == NULL ? "{}" : n->options.values);
     uint8_t *buffer = xmalloc(stored.size + 1);
-    bool is_restored;
+    int code;
 
     n->options.values = NULL;
-    is_restored = restore(n, stored, buffer);
+    code = restore(n, stored, buffer, err);
     free(buffer);
-    if (!is_restored) {
-        return error_set(err, ERR_INVALID,
-                "the file \"values\" in node.data_dir is damaged; move it away to start without "
-                "the KV entries that were set with --keep");
-    }
-    return 0;
+    return code;
 }
 
 void node_values_close(struct node *n)
