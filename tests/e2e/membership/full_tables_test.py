@@ -30,6 +30,22 @@ class FullTables(ClusterTest):
         self.assertEqual(node.run("kv", "del", next(iter(kept))).returncode, 0)
         self.assertEqual(node.run("kv", "set", "colour", "madder", "--keep").returncode, 0)
 
+    def test_lowered_limit_that_excludes_kept_entries_is_named(self):
+        settings = {"node.data_dir": self.path("data"), "kv.max_value": "32KiB"}
+        node = self.cluster.node(1, **settings).start()
+        for key in "abc":
+            self.assertEqual(node.call("kv_set", key=key, value="x" * 30000, keep=True)[0], 0)
+        self.assertEqual(node.stop(), 0)
+        for setting, low, high in (("kv.max_value", "8KiB", "32KiB"),
+                                   ("kv.max_node_state", "64KiB", "1MiB")):
+            node.settings[setting] = low
+            with self.assertRaises(AssertionError):
+                node.start()
+            self.assertRegex(node.log(), f"set with --keep: .*{setting}.*raise that setting")
+            node.settings[setting] = high
+        self.assertNotIn("damaged", node.log())
+        self.assertEqual(node.start().get("c"), "x" * 30000)
+
     def test_cluster_keys_beyond_the_limit_are_refused_until_one_is_removed(self):
         nodes = self.start_keyed(2)
         files = [self.key_file(f"{i}.key") for i in range(10)]
