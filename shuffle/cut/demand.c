@@ -3,7 +3,9 @@
 
 #include "base/macros.h"
 #include "shuffle/cut/commit_cut.h"
+#include "shuffle/cut/pace.h"
 #include "shuffle/endpoint/sink.h"
+#include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/programs.h"
@@ -39,6 +41,15 @@ struct demand {
     uint32_t interval_ms;
     bool has_later_records; /* The source has records after its latest cut. */
 };
+
+/* True if the time has come. Otherwise requests a tick for it. */
+static bool has_come(struct shuffle_streams *st, uint64_t due_ms)
+{
+    if (st->now_ms < due_ms) {
+        shuffle_streams_arm_turn(st, due_ms);
+    }
+    return st->now_ms >= due_ms;
+}
 
 /* True if the stage cannot be cut, so that requesting an epoch for it would be useless. */
 static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_stage *stage)
@@ -95,12 +106,45 @@ static enum need find_source_need(
                    : need;
 }
 
-/* A sink with an open stream requests nothing, because the source's node does so. */
-static enum need find_sink_need(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+/* Returns since when a program of the sink has had records without acknowledging any, or
+ * UINT64_MAX if all records are acknowledged. */
+static uint64_t unresponsive_since_ms(const struct shuffle_sink *sink)
 {
-    if (!shuffle_sink_awaits_commit(sink) || shuffle_sink_has_open_stream(sink) ||
-            is_blocked(st, sink->stage)) {
+    uint64_t since_ms = UINT64_MAX;
+
+    if (sink->workers == NULL) {
+        return sink->output.acked_records < sink->output.delivered_records
+                       ? sink->output.progress_ms
+                       : UINT64_MAX;
+    }
+    for (const struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
+        if (w->acked_records < w->delivered_records) {
+            since_ms = MIN(since_ms, w->progress_ms);
+        }
+    }
+    return since_ms;
+}
+
+/* True if the sink has stopped taking records. The time that it spends on a commit does not count,
+ * because each commit on a slow disk would otherwise cause the next one. */
+static bool is_unresponsive(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    uint64_t since_ms = MAX(unresponsive_since_ms(sink), sink->stage->demand.committed_ms);
+    uint64_t grace_ms = MAX(shuffle_pace_patience_ms(st, sink) / 8, SHUFFLE_DEFAULT_INTERVAL_MS);
+
+    return since_ms != UINT64_MAX && !shuffle_cut_includes(&st->commit->cut, sink->stage) &&
+           has_come(st, since_ms + grace_ms);
+}
+
+/* A sink with an open stream normally leaves the requests to the source's node. But only a cut can
+ * evict a frozen sink (pace.h), and the interval may be an hour. */
+static enum need find_sink_need(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (!shuffle_sink_awaits_commit(sink) || is_blocked(st, sink->stage)) {
         return NONE;
+    }
+    if (shuffle_sink_has_open_stream(sink)) {
+        return is_unresponsive(st, sink) ? SOON : NONE;
     }
     return shuffle_sink_is_run_over(sink) ? NOW : SOON;
 }
@@ -144,9 +188,9 @@ uint32_t shuffle_demand_interval_ms(
     return MIN(longest_ms, SHUFFLE_COMMIT_MAX_MS);
 }
 
-/* A sink needs an epoch only when its sources are gone, so it has no reason to await its own
- * interval. */
-static struct demand demand_of(const struct shuffle_streams *st, const struct shuffle_program *p)
+/* A sink needs an epoch only when its sources are gone or it is unresponsive, so it has no reason
+ * to await its own interval. */
+static struct demand demand_of(struct shuffle_streams *st, const struct shuffle_program *p)
 {
     struct demand d = {.need = NONE, .interval_ms = SHUFFLE_DEFAULT_INTERVAL_MS};
 
@@ -209,15 +253,6 @@ static void report_lost_sinks(struct shuffle_streams *st)
 }
 
 /* ---- requests ---- */
-
-/* True if the time has come. Otherwise requests a tick for it. */
-static bool has_come(struct shuffle_streams *st, uint64_t due_ms)
-{
-    if (st->now_ms < due_ms) {
-        shuffle_streams_arm_turn(st, due_ms);
-    }
-    return st->now_ms >= due_ms;
-}
 
 static uint64_t back_off(uint64_t repeat_ms)
 {

@@ -14,6 +14,9 @@
  * when a stage is short of memory, or after the records of a lost sink were resent. A request that
  * gets no outcome is repeated with exponential backoff.
  *
+ * A sink's node asks too if the sink has acknowledged none of its records for a second, or for
+ * longer if it is known to be slow. The cut then shows whether the sink is frozen.
+ *
  * Lost sinks are reported to the leader too, so that it replaces them. */
 #pragma once
 

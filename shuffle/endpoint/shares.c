@@ -255,6 +255,9 @@ static void send_part(struct shuffle_streams *st, struct shuffle_worker *worker)
     uint64_t first = worker->delivered_records;
 
     if (part != NULL) {
+        if (worker->acked_records == first) {
+            worker->progress_ms = st->now_ms;
+        }
         worker->part = NULL;
         worker->delivered_records += part->records;
         worker->delivered_bytes += part->size;

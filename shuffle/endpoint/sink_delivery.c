@@ -109,8 +109,13 @@ static bool admit_header(struct shuffle_streams *st, struct shuffle_instream *in
 
 /* ---- delivery ---- */
 
-static void count_delivered(struct shuffle_sink *sink, uint64_t records, size_t bytes)
+static void count_delivered(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records, size_t bytes)
 {
+    /* The time in which the sink had nothing to do does not count as a lack of progress. */
+    if (sink->output.acked_records == sink->output.delivered_records) {
+        sink->output.progress_ms = st->now_ms;
+    }
     sink->output.delivered_records += records;
     sink->output.delivered_bytes += bytes;
     sink->stage->records_out += records;
@@ -205,7 +210,7 @@ static bool deliver(
     in->waiting_bytes -= bytes;
     handed_bytes = send_block(st, sink, in, block);
     shuffle_sink_add_delivery(sink, in, records, bytes + shuffle_window_extra_bytes(in, records));
-    count_delivered(sink, records, handed_bytes);
+    count_delivered(st, sink, records, handed_bytes);
     if (handed_bytes == 0) {
         /* The block may hold only a header, which no worker acknowledges. */
         shuffle_shares_grant(st, sink);
@@ -252,7 +257,7 @@ static bool deliver_laminar(struct shuffle_streams *st, struct shuffle_sink *sin
     shuffle_notify_records(st, sink->program.client, sink->output.delivered_records,
             block_list_pop(&st->laminar->waiting));
     st->laminar->waiting_bytes -= bytes;
-    count_delivered(sink, 1, bytes);
+    count_delivered(st, sink, 1, bytes);
     return true;
 }
 

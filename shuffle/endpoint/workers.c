@@ -70,6 +70,7 @@ void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink
     worker->delivered_records = sink->output.delivered_records;
     worker->delivered_bytes = sink->output.delivered_bytes;
     worker->acked_records = sink->output.acked_records;
+    worker->progress_ms = sink->output.progress_ms;
     worker->credit_limit = sink->output.credit_limit;
     worker->record_max = sink->output.record_max;
     worker->echoes = sink->cut.echoes;
@@ -364,12 +365,16 @@ void shuffle_workers_notify_close(struct shuffle_streams *st, uint32_t client)
 /* ---- frames from the workers ---- */
 
 /* Records an acknowledgement. Returns false if it exceeds what the worker was sent. */
-static bool note_ack(struct shuffle_worker *worker, uint64_t records)
+static bool note_ack(
+        const struct shuffle_streams *st, struct shuffle_worker *worker, uint64_t records)
 {
     if (records > worker->delivered_records) {
         return false;
     }
-    worker->acked_records = MAX(worker->acked_records, records);
+    if (records > worker->acked_records) {
+        worker->acked_records = records;
+        worker->progress_ms = st->now_ms;
+    }
     return true;
 }
 
@@ -377,7 +382,7 @@ static bool handle_grant(struct shuffle_streams *st, struct shuffle_worker *work
         const struct shuffle_wire_grant *grant)
 {
     worker->credit_limit = MAX(worker->credit_limit, grant->limit);
-    if (!note_ack(worker, grant->taken)) {
+    if (!note_ack(st, worker, grant->taken)) {
         return false;
     }
     worker->record_max = grant->record_max;
@@ -413,7 +418,7 @@ static bool handle_echo(struct shuffle_streams *st, struct shuffle_worker *worke
         const struct shuffle_wire_mark *mark)
 {
     if (!shuffle_pending_echoes_take(&worker->echoes, mark) ||
-            !note_ack(worker, mark->records_before)) {
+            !note_ack(st, worker, mark->records_before)) {
         return false;
     }
     shuffle_shares_grant(st, worker->sink);

@@ -4,6 +4,7 @@
  *   node 2   the sinks
  *   node 3   the sources, and a second sink in some tests */
 #include "shuffle/cut/commit_cut.h"
+#include "shuffle/endpoint/source.h"
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/source_state.h"
 #include "tests/sim/commits/cluster.h"
@@ -197,6 +198,41 @@ FIXTURE_TEST(end_of_a_source_does_not_wait_for_the_interval)
     assert_int_equal(count_new_files(c, slow, 15000), 0);
     world_end_source(c->w, source);
     assert_int_equal(count_new_files(c, slow, 200), 1);
+}
+
+/* Freezes a sink next to one that commits every minute, and expects its keys to move in time. */
+static void expect_takeover(struct cluster *c, struct world_recv *frozen, uint64_t other_node)
+{
+    const struct world_recv *other = start_sink(c, other_node, "slow", MINUTE_MS);
+    const struct shuffle_source *source;
+    uint64_t sent;
+
+    world_run(c->w, SETTLE_MS);
+    (void)start_source(c, "slow");
+    world_run(c->w, SETTLE_MS);
+    assert_int_equal(count_new_files(c, other, SETTLE_MS), 0);
+    source = world_node(c->w, SOURCES)->streams.sources;
+    world_recv_hang(c->w, frozen, true);
+    world_run(c->w, 500);
+    sent = source->input.records;
+    world_run(c->w, ALIGN_MS + 1500);
+    assert_true(shuffle_source_confirmed_records(source) >= sent);
+}
+
+TEST_WITH(frozen_sink_is_replaced_before_its_interval_ends, set_up_with_room, cluster_tear_down)
+{
+    expect_takeover(*state, start_sink(*state, SINKS, "slow", MINUTE_MS), 1);
+}
+
+TEST_WITH(frozen_sink_is_replaced_despite_the_interval_of_another, set_up_with_room,
+        cluster_tear_down)
+{
+    expect_takeover(*state, start_sink(*state, SINKS, "slow", 0), 1);
+}
+
+TEST_WITH(frozen_worker_is_replaced_by_another_on_its_node, set_up_with_room, cluster_tear_down)
+{
+    expect_takeover(*state, start_sink(*state, SINKS, "slow", MINUTE_MS), SINKS);
 }
 
 FIXTURE_TEST(lack_of_memory_does_not_wait_for_the_interval)
