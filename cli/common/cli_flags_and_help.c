@@ -294,15 +294,15 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "weft forget stage orders"},
     [CLI_BARRIER] = {"barrier", "", 0, 0, 12000, 0,
         "take a checkpoint of the cluster, and wait for the result",
-        "A checkpoint is one consistent point in all streams of the cluster. You do not need "
-        "this command for exactly-once delivery, which commits automatically.\n\n"
+        "A checkpoint is one consistent point in the streams of the nodes that take part. You "
+        "do not need this command for exactly-once delivery, which commits automatically.\n\n"
         "You can run it on any node. Requests that arrive during a checkpoint share the next "
         "one. The default timeout is the setting checkpoint.align_timeout plus 4 seconds. The "
         "exit code is 0 if the checkpoint was committed, 1 if it was aborted, and 5 if the "
         "result is unknown or the command timed out.\n\n"
         "If one node makes checkpoint.patience checkpoints in a row fail, usually because its "
-        "sink is paused, the next checkpoint excludes that node. Sources that have "
-        "unacknowledged records for it then fail.",
+        "sink is paused, the next checkpoint excludes that node, and the output names it. "
+        "Sources that have unacknowledged records for it then fail.",
         "weft barrier"},
     [CLI_HEALTH] = {"health", "", 0, 0, 5000, 0,
         "check whether the node is ready",

@@ -366,7 +366,10 @@ enum weft_event_type {
 
     /* The outcome of a checkpoint, with the reason in `text`. WEFT_UNKNOWN may be followed by
      * another outcome. `records` is the same as in the checkpoint's WEFT_MARK, or WEFT_NO_MARK if
-     * there was no such event. */
+     * there was no such event.
+     *
+     * A checkpoint can be committed without the sinks of a suspended node. A source that has sent
+     * records to such a sink gets WEFT_ABORTED, although other programs get WEFT_COMMITTED. */
     WEFT_COMMITTED,
     WEFT_ABORTED,
     WEFT_UNKNOWN,
@@ -428,8 +431,10 @@ const char *weft_node_members(struct weft_node *node, uint32_t wait);
  * may not have read all flushed records either: the source's event WEFT_COMMITTED reports how many
  * are covered.
  *
- * The checkpoint waits for every sink. A program that has a sink must keep reading it, either in
- * another thread or in an event loop with weft_node_begin. */
+ * The checkpoint waits for the sinks of the nodes that take part. A program that has a sink must
+ * keep reading it, either in another thread or in an event loop with weft_node_begin. Otherwise its
+ * node is suspended, and checkpoints are committed without that node's sinks. The answer lists
+ * such nodes in `left_out`. */
 const char *weft_node_checkpoint(struct weft_node *node);
 
 struct weft_owner {

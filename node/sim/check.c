@@ -254,7 +254,7 @@ void world_check_source_end(struct world *w, const struct world_program *p)
 
 /* --- cuts ---------------------------------------------------------------------------- */
 
-static const struct world_mark *mark_of(const struct world_program *c, uint64_t checkpoint)
+const struct world_mark *world_mark_of(const struct world_program *c, uint64_t checkpoint)
 {
     for (size_t i = 0; i < c->marks_count; i++) {
         if (c->marks[i].checkpoint == checkpoint) {
@@ -269,7 +269,7 @@ static const struct world_mark *mark_of(const struct world_program *c, uint64_t 
 static uint64_t count_before(
         struct world *w, struct world_program *sink, size_t source, const struct world_mark *cut)
 {
-    const struct world_mark *mark = mark_of(sink, cut->checkpoint);
+    const struct world_mark *mark = world_mark_of(sink, cut->checkpoint);
     uint64_t count = 0;
 
     for (size_t i = 0; i < sink->records_count; i++) {
@@ -297,7 +297,7 @@ static uint64_t count_before(
 
 void world_check_cut(struct world *w, struct world_program *source, uint64_t checkpoint)
 {
-    const struct world_mark *cut = mark_of(source, checkpoint);
+    const struct world_mark *cut = world_mark_of(source, checkpoint);
     uint64_t count = 0;
 
     if (cut == NULL || source->role != WORLD_SOURCE) {

@@ -2,6 +2,8 @@
  * record them. */
 #include "node/sim/internal.h"
 
+#include <string.h>
+
 enum {
     END_MS = 2000, /* The time that a checkpoint may take beyond its deadline. */
     LATE_US = 20000, /* The time by which a turn may begin after its timer is due. */
@@ -141,11 +143,31 @@ static void on_outcome(struct world *w, struct world_attempt *a, enum shuffle_ou
     }
 }
 
+/* Returns true if some sink of the source's stage has had no mark of the checkpoint. */
+static bool has_unmarked_sink(
+        const struct world *w, const struct world_program *source, uint64_t checkpoint)
+{
+    for (size_t i = 0; i < w->programs_count; i++) {
+        const struct world_program *sink = w->programs[i];
+
+        if (sink->role == WORLD_SINK && strcmp(sink->stage, source->stage) == 0 &&
+                world_mark_of(sink, checkpoint) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void world_check_outcome(
         struct world *w, const struct world_program *c, const struct shuffle_wire_outcome *outcome)
 {
     struct world_attempt *a = w->shares_ids ? NULL : find_attempt(w, outcome->cut_id);
 
+    /* A source is also told of an abort if the checkpoint was committed without one of its sinks. */
+    if (c->role == WORLD_SOURCE && outcome->code == SHUFFLE_OUTCOME_ABORTED &&
+            has_unmarked_sink(w, c, outcome->cut_id)) {
+        return;
+    }
     if (a != NULL) {
         on_outcome(w, a, (enum shuffle_outcome_code)outcome->code, "a program", c->node);
     }

@@ -526,6 +526,8 @@ void world_check_source_end(struct world *w, const struct world_program *source)
 /* Checks that a committed checkpoint is a consistent cut for this source, if the source has
  * received its mark. */
 void world_check_cut(struct world *w, struct world_program *source, uint64_t checkpoint);
+/* Returns the program's mark of the checkpoint, or NULL. */
+const struct world_mark *world_mark_of(const struct world_program *c, uint64_t checkpoint);
 
 /* --- check_checkpoints.c --- */
 

@@ -11,6 +11,7 @@
 
 #include "base/sort.h"
 #include "base/xmalloc.h"
+#include "shuffle/cut/coverage.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/cut/laminar_cut.h"
 #include "shuffle/cut/rotate.h"
@@ -358,6 +359,7 @@ void shuffle_streams_begin_checkpoint_cut(
     }
     if (shuffle_cut_is_running(cut)) {
         (void)shuffle_cut_mark_sources(st, cut);
+        shuffle_coverage_on_cut(st);
         shuffle_laminar_mark_sources(st);
         send_barriers(st);
     }
@@ -482,7 +484,7 @@ static void notify_clients(
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
             s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
         if (shuffle_source_is_established(s)) {
-            (void)shuffle_cut_notify_source(st, s, outcome, is_for_all);
+            shuffle_coverage_notify_source(st, s, outcome, is_for_all);
         }
     }
     for (struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);

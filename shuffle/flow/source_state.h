@@ -170,6 +170,12 @@ struct shuffle_source {
     /* Written by cuts.c. */
     struct shuffle_source_cut cut;
 
+    /* Written by coverage.c. */
+    /* The undecided checkpoints that lack a sink with records of this source, and the node of the
+     * sink that the latest of them lacks. */
+    struct shuffle_pending_outcomes uncovered_by;
+    uint64_t missing_node;
+
     /* Written by recovery.c. */
     /* Since the latest commit, the records of a lost sink were resent or a partition got a new
      * holder. The next commit is then requested at once. */

@@ -34,6 +34,7 @@
  * it fails, unless all records of that stream are acknowledged. The leader excludes only suspended
  * members. If `is_exact` is set and a connected peer that is neither listed nor excluded has a
  * stream here, the attempt fails before anything is marked, and no records are lost.
+ * shuffle/cut/coverage.h describes the outcome for a source whose sink takes no part.
  *
  * A checkpoint can also *rotate* stages, which means that it gives them a new placement. The
  * sources of these stages hold back their records from the mark until the outcome. A commit

@@ -15,6 +15,7 @@ import signal
 import threading
 import time
 
+import weft
 from support.checkpoints import ABORTED, COMMITTED, FAILOVER_S, FAST, UNKNOWN, Barriers
 from support.cluster import (
     DEFAULT_PHI,
@@ -311,6 +312,13 @@ class Sick(ClusterTest, Barriers):
 
     def test_it_is_left_out_and_comes_back(self):
         a, b, c = self.cluster.start(3, **self.SETTINGS)
+        sink = self.recv(c, "--follow")
+        outcomes = {}
+        source = weft.connect(a.socket).source(
+            self.stage(), on_outcome=lambda outcome: outcomes.update({outcome.epoch: outcome}))
+        source.send(b"record")
+        source.flush()
+        wait_until("the record has arrived", sink.lines)
         self.barrier(a)
         c.signal(signal.SIGSTOP)
         failed = []
@@ -322,7 +330,7 @@ class Sick(ClusterTest, Barriers):
             failed.append(answer["epoch"])
         self.assertEqual(a.live(), [1, 2, 3])
         answer = self.barrier(b)
-        self.assertEqual(answer["participants"], ["1", "2"])
+        self.assertEqual((answer["participants"], answer["left_out"]), (["1", "2"], ["3"]))
         member = a.members()["3"]
         self.assertTrue(member["suspended"])
         self.assertEqual(member["failed_epochs"], failed)
@@ -336,6 +344,10 @@ class Sick(ClusterTest, Barriers):
         self.assertEqual(back["participants"], ["1", "2", "3"])
         self.assertEqual(a.info()["checkpoint"]["suspended"], [])
         self.assertEqual(a.members()["3"]["failed_epochs"], [])
+        source.close()
+        self.assertEqual(outcomes[int(answer["epoch"])].state, "aborted")
+        self.assertIn("on node 3", outcomes[int(answer["epoch"])].reason)
+        self.assertEqual(outcomes[int(back["epoch"])].state, "committed")
 
     def two_lost(self, nodes):
         """Node 3 is stopped, and left out."""
@@ -379,7 +391,7 @@ class Sick(ClusterTest, Barriers):
         self.end_well(flow, *sinks)
         check_whole(self, [flow], sinks)
         self.assertLess(max(flow.numbers(sinks[1].lines())), before)
-        self.assertEqual(flow.report()["committed_records"], before)
+        self.assertIsNone(flow.report()["committed_records"], "one sink took no part")
         (cut,) = committed(sinks[0].said())
         self.assertEqual(cut.records + len(sinks[1].lines()), before)
 

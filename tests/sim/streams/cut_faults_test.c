@@ -1,4 +1,6 @@
 /* Cuts with lost streams and links, unlisted or paused nodes, and their outcomes. */
+#include "node/checkpoint/leader/suspension.h"
+#include "node/checkpoint/state/peers.h"
 #include "tests/sim/streams/cluster.h"
 
 /* ---- failures ---- */
@@ -460,4 +462,117 @@ CLUSTER_TEST(stream_of_a_node_that_gave_up_is_behind_the_cut, 3)
     assert_true(cluster_run_cut(a, 2000));
     assert_int_equal(a->code, committed);
     assert_int_equal(cluster_mark(sink, a)->records, 0);
+}
+
+/* ---- sources that a checkpoint does not cover ---- */
+
+/* Each node has a sink, and all records of the source on node 1 are acknowledged. */
+static struct spread spread_and_rest(void)
+{
+    struct spread s = cluster_spread(50);
+
+    s.source->pace = 0;
+    cluster_run(200);
+    return s;
+}
+
+/* Suspends node 3 for one checkpoint, which the other nodes write. */
+static struct tap_attempt *write_without_node_3(const char *rotate)
+{
+    struct checkpoint *leader = &cluster_core(1)->checkpoint;
+    struct checkpoint_peer *peer = checkpoint_peers_find(leader, 3);
+    struct tap_attempt *a;
+
+    peer->checkpoints_to_skip = 1;
+    checkpoint_suspension_set(leader, peer, true);
+    a = cluster_propose(rotate);
+    assert_false(a->is_listed[3]);
+    a->excluded = 3;
+    cluster_prepare(a, ALL_NODES);
+    assert_true(cluster_run_cut(a, 200));
+    cluster_run(10);
+    return a;
+}
+
+static void decide_without_node_3(const struct tap_attempt *a, enum shuffle_outcome_code code)
+{
+    cluster_decide(a, 1, code);
+    cluster_decide(a, 2, code);
+}
+
+/* Readmits node 3, and commits a checkpoint on all nodes. */
+static void commit_with_node_3(void)
+{
+    struct checkpoint *leader = &cluster_core(1)->checkpoint;
+    struct tap_attempt *a;
+
+    checkpoint_suspension_set(leader, checkpoint_peers_find(leader, 3), false);
+    cluster_run(500);
+    a = cluster_cut(NULL);
+    assert_true(a->is_listed[3] && cluster_run_cut(a, 200));
+    cluster_run(10);
+    cluster_decide(a, ALL_NODES, committed);
+}
+
+static void expect_outcomes(const struct script *s, unsigned commits, unsigned aborts)
+{
+    assert_int_equal(s->fails, 0);
+    assert_int_equal(s->outcomes[committed], commits);
+    assert_int_equal(s->outcomes[aborted], aborts);
+}
+
+CLUSTER_TEST(only_a_source_with_records_at_a_suspended_node_is_told_of_an_abort, 3)
+{
+    struct spread s = spread_and_rest();
+    struct script *empty = script_source(1, "words", 3, SCRIPT_ENDLESS);
+    struct script *elsewhere;
+
+    empty->pace = 0;
+    script_sink(2, "names", 0);
+    elsewhere = script_source(1, "names", 1, SCRIPT_ENDLESS);
+    elsewhere->pace = 50;
+    cluster_run(500);
+    decide_without_node_3(write_without_node_3(NULL), committed);
+    expect_outcomes(s.source, 0, 1);
+    assert_contains(s.source->outcome_text, "without the sink of words on node 3");
+    expect_outcomes(empty, 1, 0);
+    expect_outcomes(elsewhere, 1, 0);
+    commit_with_node_3();
+    expect_outcomes(s.source, 1, 1);
+}
+
+CLUSTER_TEST(a_late_commit_without_a_sink_is_reported_as_an_abort, 3)
+{
+    struct spread s = spread_and_rest();
+    struct tap_attempt *a = write_without_node_3(NULL);
+
+    decide_without_node_3(a, unknown);
+    decide_without_node_3(a, committed);
+    assert_int_equal(s.source->outcomes[unknown], 1);
+    expect_outcomes(s.source, 0, 1);
+}
+
+CLUSTER_TEST(a_suspended_sink_that_lost_its_keys_is_needed_for_one_checkpoint, 3)
+{
+    struct spread s = spread_and_rest();
+
+    decide_without_node_3(write_without_node_3("words"), committed);
+    assert_int_equal(cluster_streams(1)->sources->placement.sinks_count, 2);
+    decide_without_node_3(write_without_node_3(NULL), committed);
+    expect_outcomes(s.source, 0, 2);
+    commit_with_node_3();
+    decide_without_node_3(write_without_node_3(NULL), committed);
+    expect_outcomes(s.source, 2, 2);
+}
+
+CLUSTER_TEST(records_of_a_sink_that_exits_while_suspended_are_never_covered, 3)
+{
+    struct spread s = spread_and_rest();
+
+    decide_without_node_3(write_without_node_3("words"), committed);
+    cluster_run(100);
+    script_leave(s.sinks[3]);
+    script_sink(3, "words", 0);
+    commit_with_node_3();
+    expect_outcomes(s.source, 0, 2);
 }

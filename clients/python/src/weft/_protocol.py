@@ -115,7 +115,8 @@ class Outcome:
     """The argument of an `on_outcome` callback: the result of a checkpoint or commit.
 
     - `checkpoint` and `epoch` identify the checkpoint, as in its `Mark`.
-    - `state` is "committed", "aborted" or "unknown".
+    - `state` is "committed", "aborted" or "unknown". A source also gets "aborted" if a checkpoint
+      was committed [without one of its sinks](at-most-once.md#suspended-nodes).
     - `reason` is the node's explanation, and may be empty."""
 
     checkpoint: int
