@@ -10,12 +10,12 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/endpoint/claims.h"
-#include "shuffle/endpoint/job.h"
 #include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/programs.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/sink_state.h"
@@ -439,16 +439,6 @@ static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
             shuffle_sink_remove_due(sink, in);
         }
     }
-}
-
-bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink)
-{
-    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->state == SHUFFLE_IN_OPEN) {
-            return true;
-        }
-    }
-    return false;
 }
 
 bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)

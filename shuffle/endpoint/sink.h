@@ -70,8 +70,6 @@ void shuffle_sink_deliver(struct shuffle_streams *st, struct shuffle_sink *sink)
  * it was sent. */
 bool shuffle_sink_on_ack(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records);
 
-bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);
-
 /* True if no record that has arrived waits for the client's credit. */
 bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink);
 

@@ -20,6 +20,16 @@ struct shuffle_sink *shuffle_sink_with_mode(
     return first;
 }
 
+bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources)
 {
     sink->ended.count += sources;

@@ -63,7 +63,7 @@ struct shuffle_sink_ended {
     uint64_t names_since; /* only named sources that ended after this epoch are counted */
 };
 
-/* The kinds of unfinished sources in the sink's job (shuffle/endpoint/job.h). All fields are false
+/* The kinds of unfinished sources in the sink's job (shuffle/flow/job.h). All fields are false
  * while the sink has an open stream. */
 struct shuffle_sink_job {
     bool awaits_name;
@@ -231,6 +231,8 @@ struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_
 /* Returns the first sink with that delivery mode in the list that starts at `first`, or NULL. */
 struct shuffle_sink *shuffle_sink_with_mode(
         struct shuffle_sink *first, const struct shuffle_mode *mode);
+
+bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);
 
 /* Adds to the number of sources that have ended. */
 void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources);

@@ -1,9 +1,8 @@
-#include "shuffle/endpoint/job.h"
+#include "shuffle/flow/job.h"
 
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/state/unfinished.h"
