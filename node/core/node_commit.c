@@ -297,14 +297,12 @@ static void apply_outcome(struct node *n, const struct commit_action *action)
         outcome.placements_count = value->placements_count;
     }
     shuffle_streams_apply_commit_outcome(&n->streams, n->now_ms, &outcome);
-    node_update_ended_sources(n);
 }
 
 static void install_placements(struct node *n, const struct epoch_value *value)
 {
     shuffle_streams_install_placements(&n->streams, n->now_ms,
             value == NULL ? NULL : value->placements, value == NULL ? 0 : value->placements_count);
-    node_update_ended_sources(n);
 }
 
 static void install_partitions(struct node *n, const struct shuffle_partitions *table)
@@ -312,7 +310,6 @@ static void install_partitions(struct node *n, const struct shuffle_partitions *
     struct shuffle_partitions claims;
 
     shuffle_streams_set_partitions(&n->streams, n->now_ms, table);
-    node_update_ended_sources(n);
     claims = list_claims(n);
     commit_on_partitions_installed(&n->commit, n->now_ms, &claims);
     free(claims.items);

@@ -27,9 +27,9 @@ void node_publish_detours(struct node *n)
         }
     }
     for (const struct shuffle_sink *s = n->streams.sinks; s != NULL; s = s->next) {
-        if (s->mode->is_exactly_once && s->want > 0 && local.jobs_count < COMMIT_STAGES_MAX) {
+        if (shuffle_sink_has_job(s) && local.jobs_count < COMMIT_STAGES_MAX) {
             jobs[local.jobs_count++] =
-                    (struct shuffle_stage_count){bytes_text(s->stage->name), s->want};
+                    (struct shuffle_stage_count){bytes_text(s->stage->name), s->stage->job.want};
         }
     }
     commit_detours_publish(&n->commit, n->now_ms, &local);

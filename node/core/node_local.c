@@ -6,7 +6,6 @@
 
 #include "node/admission/destinations.h"
 #include "node/core/requests/answer.h"
-#include "node/core/requests/forget.h"
 #include "node/core/requests/request.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/flow/send.h"
@@ -64,17 +63,6 @@ static void wait_until_active(
     local_pause(&n->local, client, true);
 }
 
-/* An exactly-once sink that resumes an earlier run states the epoch at which that run began. Named
- * sources that have ended since then count towards the end of its input. */
-static void resume_earlier_run(
-        struct node *n, uint32_t client, const struct shuffle_wire_attach *attach)
-{
-    if (attach->options.has_since) {
-        shuffle_streams_set_since(&n->streams, node_program_of(client), attach->options.since);
-        node_update_ended_sources(n);
-    }
-}
-
 static void attach_client(struct node *n, uint32_t client, const struct frame *frame)
 {
     struct shuffle_wire_attach attach;
@@ -98,7 +86,6 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
         postpone_attach(n, client, frame, wait.code, wait.text);
     } else {
         shuffle_streams_attach(&n->streams, n->now_ms, node_program_of(client), &attach);
-        resume_earlier_run(n, client, &attach);
     }
 }
 

@@ -384,8 +384,9 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
         }
     }
     if (shuffle_cut_notify_sink(st, sink, outcome, false) && is_committed &&
-            sink->may_lack_sources) {
-        shuffle_sink_on_commit(st, sink, has_all_nodes(st));
+            sink->stage->job.may_lack_sources &&
+            (sink->placement.packed != NULL || shuffle_claims_of(sink) != NULL)) {
+        shuffle_job_on_commit(st, sink, has_all_nodes(st));
     }
 }
 

@@ -7,6 +7,7 @@
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/programs.h"
 #include "shuffle/flow/route.h"
@@ -140,13 +141,13 @@ static bool is_unresponsive(struct shuffle_streams *st, const struct shuffle_sin
  * evict a frozen sink (pace.h), and the interval may be an hour. */
 static enum need find_sink_need(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    if (!shuffle_sink_awaits_commit(sink) || is_blocked(st, sink->stage)) {
+    if (!shuffle_job_awaits_commit(sink) || is_blocked(st, sink->stage)) {
         return NONE;
     }
     if (shuffle_sink_has_open_stream(sink)) {
         return is_unresponsive(st, sink) ? SOON : NONE;
     }
-    return shuffle_sink_is_run_over(sink) ? NOW : SOON;
+    return shuffle_job_is_over(sink) ? NOW : SOON;
 }
 
 /* The next cut would probably leave a blocked stage out again, so a request for such a stage is not

@@ -11,6 +11,7 @@
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/mode.h"
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/sink_state.h"
@@ -149,7 +150,7 @@ static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *
 {
     if (in->is_published) {
         shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
-    } else if (!shuffle_sink_is_run_over(in->sink)) {
+    } else if (!shuffle_job_is_over(in->sink)) {
         (void)shuffle_own_mark_send(st, in->sink);
     }
 }

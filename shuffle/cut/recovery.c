@@ -53,12 +53,7 @@ enum {
     STEADY_MS = 30000,
 };
 
-static bool is_endless(const struct shuffle_sink *sink)
-{
-    return sink->mode->is_exactly_once && sink->want == 0;
-}
-
-/* Reports the node's sinks in the stages that have an endless sink here. A fixed partition stays
+/* Reports the node's sinks in the stages that have the sink of a service here. A fixed partition stays
  * with its holder.
  *
  * A sink that is placed later shows that the node has returned, which the leader's list says only
@@ -68,7 +63,7 @@ static void report_sinks(struct shuffle_streams *st, uint64_t node, struct shuff
     for (const struct shuffle_stored_placement *p = st->placements; p != NULL; p = p->next) {
         const struct shuffle_stage *stage = shuffle_stage_find(st, bytes_text(p->stage));
 
-        if (stage == NULL || stage->sink == NULL || !is_endless(stage->sink) ||
+        if (stage == NULL || stage->sink == NULL || !shuffle_sink_is_service(stage->sink) ||
                 p->sinks.owners.size > 0) {
             continue;
         }
@@ -92,8 +87,8 @@ static void evict_sinks(struct shuffle_streams *st, uint64_t node)
         bool has_stream = false;
 
         next = sink->next;
-        for (struct shuffle_instream *in = sink->streams; in != NULL && is_endless(sink);
-                in = in->next) {
+        for (struct shuffle_instream *in = sink->streams;
+                in != NULL && shuffle_sink_is_service(sink); in = in->next) {
             in->is_source_absent = in->state == SHUFFLE_IN_OPEN && in->source.node == node;
             has_stream |= in->is_source_absent;
         }
@@ -145,7 +140,7 @@ static void review_absent_source(struct shuffle_streams *st, struct shuffle_inst
     if (!shuffle_members_has_restarted(&st->members, in->source.node, in->source.generation) &&
             !shuffle_streams_has_lost_node(st, in->source.node)) {
         in->is_source_absent = entry == NULL || entry->absence.state != SHUFFLE_NODE_PRESENT;
-    } else if (stage != NULL && stage->sink != NULL && is_endless(stage->sink) &&
+    } else if (stage != NULL && stage->sink != NULL && shuffle_sink_is_service(stage->sink) &&
                stage->sink->placement.packed != NULL) {
         in->is_source_absent = false;
         in->received_records = in->committed_records;
@@ -181,7 +176,6 @@ static bool is_in_checksum(const struct shuffle_streams *st, const struct shuffl
 
 void shuffle_commit_on_source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    shuffle_job_on_source_lost(st, in);
     if (!is_in_checksum(st, in)) {
         shuffle_cut_remove_mark(in);
     }
@@ -375,9 +369,7 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         shuffle_sink_evict(st, sink, "was detached, because its placement has other partitions");
     } else if (is_placed) {
         shuffle_sink_set_placement(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
-        if (sink->stage->job_epoch == 0) {
-            sink->stage->job_epoch = sinks->epoch;
-        }
+        shuffle_job_on_placed(sink);
         remove_decided_marks(st, sink);
     } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
                shuffle_claims_of(sink) == NULL && shuffle_sink_is_fully_committed(sink)) {

@@ -11,6 +11,7 @@
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/flow/window.h"
 #include "shuffle/state/actions.h"
@@ -237,50 +238,23 @@ void shuffle_streams_explain_claim(struct shuffle_streams *st, uint64_t now_ms,
 static void suspend_run(const struct shuffle_streams *st, const struct shuffle_worker *worker)
 {
     const struct shuffle_sink *sink = worker->sink;
-    struct shuffle_stage *stage = sink->stage;
-    uint64_t ended =
-            sink->status.had_source ? shuffle_sink_ended_in_streams(sink) : worker->claim.ended;
+    struct shuffle_job *job = &sink->stage->job;
 
-    if (stage->suspended_runs == NULL) {
-        stage->suspended_runs = xcalloc(SHUFFLE_PARTITIONS_MAX, sizeof(*stage->suspended_runs));
-    }
-    stage->suspended_runs[worker->claim.index] = (struct shuffle_suspended_run){.ended = ended,
-            .want = sink->want,
-            .partitions = shuffle_claims_of(sink)->partitions,
-            .until_ms = st->now_ms + SHUFFLE_REATTACH_MS};
-}
-
-/* Returns how many sources had ended in the worker's run, not counting those that the node counts
- * by name, and removes the partition's note. */
-static uint64_t resume_run(const struct shuffle_worker *worker)
-{
-    const struct shuffle_sink *sink = worker->sink;
-    struct shuffle_suspended_run *runs = sink->stage->suspended_runs;
-    struct shuffle_suspended_run run = {.ended = 0};
-    bool is_same;
-
-    if (runs != NULL) {
-        run = runs[worker->claim.index];
-        runs[worker->claim.index].until_ms = 0;
-    }
-    is_same = worker->claim.attached_ms < run.until_ms && run.want == sink->want &&
-              run.partitions == shuffle_claims_of(sink)->partitions;
-    return is_same && run.ended > worker->claim.ended ? run.ended : worker->claim.ended;
+    shuffle_job_suspend_run(st, job, worker->claim.index, shuffle_claims_of(sink)->partitions,
+            sink->status.had_source ? job->ended_count : worker->claim.ended);
 }
 
 /* The sink's run is as far advanced as the most advanced run of its workers.
  * Named sources are counted either by their streams or by the node, as the first worker decides. */
-static void join_run(struct shuffle_worker *worker)
+static void join_run(const struct shuffle_streams *st, struct shuffle_worker *worker)
 {
     struct shuffle_sink *sink = worker->sink;
-    uint64_t ended = resume_run(worker);
+    struct shuffle_job *job = &sink->stage->job;
 
-    worker->claim.ended = ended;
-    if (ended > shuffle_sink_ended_in_streams(sink)) {
-        shuffle_sink_count_ended(sink, ended - shuffle_sink_ended_in_streams(sink));
-    }
-    if (worker->claim.has_since && (sink->ended.counts_names || shuffle_claims_are_pending(sink))) {
-        shuffle_sink_count_names_since(sink, worker->claim.since);
+    worker->claim.ended = shuffle_job_resume_run(job, worker->claim.index,
+            shuffle_claims_of(sink)->partitions, worker->claim.attached_ms, worker->claim.ended);
+    if (worker->claim.has_since && (job->counts_names || shuffle_claims_are_pending(sink))) {
+        shuffle_job_count_names_since(st, sink, worker->claim.since);
     }
 }
 
@@ -288,12 +262,12 @@ static void join_run(struct shuffle_worker *worker)
  * only since the earliest epoch of all workers, so that count says nothing about the others. */
 static bool has_finished_run(const struct shuffle_worker *worker)
 {
-    const struct shuffle_sink *sink = worker->sink;
-    bool has_named_count = worker->claim.has_since && sink->ended.counts_names &&
-                           worker->claim.since == sink->ended.names_since;
-    uint64_t named = has_named_count ? sink->ended.named_count : 0;
+    const struct shuffle_job *job = &worker->sink->stage->job;
+    bool has_named_count =
+            worker->claim.has_since && job->counts_names && worker->claim.since == job->names_since;
+    uint64_t named = has_named_count ? job->named_count : 0;
 
-    return named >= sink->want || worker->claim.ended >= sink->want - named;
+    return named >= job->want || worker->claim.ended >= job->want - named;
 }
 
 /* If only the combination of several runs is over, all workers finish. Otherwise they would attach
@@ -324,7 +298,7 @@ static void activate(struct shuffle_streams *st, struct shuffle_worker *worker, 
 {
     struct shuffle_sink *sink = worker->sink;
 
-    join_run(worker);
+    join_run(st, worker);
     shuffle_claims_of(sink)->is_held[worker->claim.index] = true;
     shuffle_notify(st, worker->program.client, SHUFFLE_TAG_WORKER,
             &(struct shuffle_wire_worker){.number = worker->number, .epoch = epoch});

@@ -9,8 +9,8 @@
 #include "shuffle/endpoint/source.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/send.h"
-#include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/state/actions.h"
@@ -195,12 +195,8 @@ void shuffle_streams_name_removed(
         struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name)
 {
     const struct shuffle_name released = {.stage = name->stage, .name = name->name};
-    const struct shuffle_stage *stage = shuffle_stage_find(st, name->stage);
-    struct shuffle_sink *sink = stage == NULL ? NULL : stage->sink;
 
-    if (sink != NULL) {
-        shuffle_sink_forget_named(sink, name->ended);
-    }
+    shuffle_job_on_name_removed(st, name);
     if (name->node != 0) {
         shuffle_streams_on_name_granted(st, now_ms, &released, name);
     }

@@ -71,7 +71,7 @@ static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *s
  * run. */
 void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (!shuffle_sink_is_run_over(sink)) {
+    if (!shuffle_job_is_over(sink)) {
         publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_GATHERING;
         shuffle_sink_clear_placement(sink);
@@ -91,29 +91,10 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
     if (sink->workers == NULL) {
         shuffle_workers_share(st, sink);
     }
-    sink->status.has_reported_loss = false;
+    shuffle_job_on_worker_joined(sink);
     shuffle_workers_add(st, sink, client, attach);
     start_if_gathered(st, sink);
     shuffle_sink_repeat_reason(st, sink);
-}
-
-/* A sink that attaches again after it was evicted or detached continues its run, with the sources
- * that had already ended. */
-static void continue_run(
-        const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t reported)
-{
-    struct shuffle_stage *stage = sink->stage;
-    bool is_same = sink->mode->is_exactly_once && stage->evicted_ms != 0 &&
-                   sink->want == stage->evicted_want &&
-                   st->now_ms < stage->evicted_ms + SHUFFLE_REATTACH_MS;
-
-    stage->evicted_ms = 0;
-    stage->job_epoch = is_same ? stage->job_epoch : 0;
-    shuffle_sink_count_ended(sink, is_same ? MAX(stage->evicted_ended, reported) : reported);
-    if (is_same && !stage->had_running_source && shuffle_sink_has_enough_sources(sink) &&
-            !shuffle_job_may_have_running_source(st, stage)) {
-        sink->may_lack_sources = false;
-    }
 }
 
 void shuffle_sink_attach(
@@ -139,16 +120,10 @@ void shuffle_sink_attach(
     sink->stage = stage;
 
     sink->number = ++st->last_sink_number;
-    sink->want = attach->want;
     sink->format = attach->format;
     sink->mode = commits ? st->exactly_once : st->at_most_once;
     sink->attached_ms = st->now_ms;
-    sink->may_lack_sources = commits;
-    if (attach->role != SHUFFLE_ROLE_PARTITION) {
-        continue_run(st, sink, attach->options.ended);
-    } else {
-        stage->job_epoch = 0;
-    }
+    shuffle_job_begin(st, sink, attach);
     shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
     st->sinks = sink;
@@ -258,7 +233,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
 static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
         enum shuffle_instream_state state, enum shuffle_fail_code code)
 {
-    sink->stage->had_running_source = sink->may_lack_sources || shuffle_sink_has_open_stream(sink);
+    shuffle_job_on_sink_left(sink);
     while (sink->streams != NULL) {
         if (sink->streams->state == SHUFFLE_IN_LOST) {
             shuffle_instream_free(st, sink->streams);
@@ -318,9 +293,7 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
      * run, which would end at once if it inherited the count of ended sources. */
     if (sink->mode->retains_records && shuffle_claims_of(sink) == NULL &&
             sink->state != SHUFFLE_SINK_END_SENT) {
-        sink->stage->evicted_ended = shuffle_sink_ended_in_streams(sink);
-        sink->stage->evicted_want = sink->want;
-        sink->stage->evicted_ms = st->now_ms + 1;
+        shuffle_job_on_evicted(st, sink);
     }
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
@@ -344,7 +317,7 @@ void shuffle_sink_declared_dead(
  * for its streams to end. It stays only for local sources, and for the outcome of a cut. */
 static bool may_release_partitions(const struct shuffle_sink *sink)
 {
-    return shuffle_claims_of(sink) != NULL && !shuffle_sink_is_run_over(sink) &&
+    return shuffle_claims_of(sink) != NULL && !shuffle_job_is_over(sink) &&
            sink->stage->sources_count == 0 && sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
            sink->cut.outcomes.count == 0;
 }
@@ -377,10 +350,8 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
             format_count(in->received_records, count), shuffle_records_word(in->received_records),
             why);
     if (!shuffle_source_has_name(&in->source)) { /* a named source can be resumed */
-        /* The run has failed, and must be able to end even if the cluster can no longer commit. */
-        sink->may_lack_sources = false;
-        sink->status.has_reported_loss =
-                sink->workers == NULL || sink->workers->active_count == sink->workers->count;
+        shuffle_job_on_loss_reported(
+                sink, sink->workers == NULL || sink->workers->active_count == sink->workers->count);
         shuffle_notify_fail(
                 st, sink->program.client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
     }
@@ -451,33 +422,12 @@ bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)
     return true;
 }
 
-void shuffle_sink_on_commit(
-        const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes)
-{
-    bool has_keys = sink->placement.packed != NULL || shuffle_claims_of(sink) != NULL;
-    bool may_be_resumed = sink->stage->had_running_source || !sink->status.had_source;
-    bool awaits_node = !has_all_nodes && may_be_resumed &&
-                       st->now_ms < sink->attached_ms + shuffle_streams_reconnect_ms(st);
-
-    if (has_keys && !awaits_node) {
-        sink->may_lack_sources = false;
-    }
-}
-
-bool shuffle_sink_is_run_over(const struct shuffle_sink *sink)
-{
-    bool is_enough = shuffle_sink_has_enough_sources(sink) && !sink->may_lack_sources &&
-                     !sink->job.awaits_name;
-
-    return (is_enough || sink->placement.is_removed) && !shuffle_sink_has_open_stream(sink);
-}
-
 /* Advances a sink whose run is over to ENDING, and sends it MARK DRAIN after its last record. The
  * workers of fixed partitions leave one by one after that mark, so they must first have echoed all
  * others. */
 static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_sink_is_run_over(sink) &&
+    if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_job_is_over(sink) &&
             shuffle_sink_is_fully_committed(sink)) {
         publish_sinks(st, sink);
         sink->state = SHUFFLE_SINK_ENDING;
@@ -505,8 +455,8 @@ static bool holds_partition_of_unplaced_stage(
 
 void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->may_lack_sources && holds_partition_of_unplaced_stage(st, sink)) {
-        sink->may_lack_sources = false;
+    if (sink->stage->job.may_lack_sources && holds_partition_of_unplaced_stage(st, sink)) {
+        shuffle_job_confirm(sink);
     }
     shuffle_shares_settle(st, sink);
     shuffle_sink_deliver(st, sink);

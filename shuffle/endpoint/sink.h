@@ -73,19 +73,6 @@ bool shuffle_sink_on_ack(struct shuffle_streams *st, struct shuffle_sink *sink, 
 /* True if no record that has arrived waits for the client's credit. */
 bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink);
 
-/* Called when a cut is committed in which the sink has taken part.
- *
- * Rule: the run of an exactly-once sink ends only after such a commit, because a sink that attaches
- * again inherits the sources that have ended, but not those that are running. A running source
- * blocks its stage until all its streams are open, so the commit proves that the sink knows every
- * source on the cut's nodes. If a node was absent, its sources get the time to reconnect. */
-void shuffle_sink_on_commit(
-        const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes);
-
-/* True if the sink will receive no more records, because enough sources have ended and its job
- * awaits no other (job.h), or it was removed from the placement, and no stream is open. */
-bool shuffle_sink_is_run_over(const struct shuffle_sink *sink);
-
 struct shuffle_sink_id shuffle_sink_id(
         const struct shuffle_streams *st, const struct shuffle_sink *sink);
 

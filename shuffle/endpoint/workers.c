@@ -128,7 +128,7 @@ bool shuffle_workers_why_refused(const struct shuffle_streams *st, const struct 
                 "same for all",
                 stage, node);
     }
-    if (attach->want != sink->want) {
+    if (attach->want != sink->stage->job.want) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "the other sinks of %s on node %llu expect a different number of sources; use the "
                 "same for all",

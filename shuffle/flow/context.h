@@ -66,7 +66,6 @@ struct shuffle_streams {
     struct prng prng;
     struct actions actions;
     struct shuffle_members members;
-    struct shuffle_names lost_sources; /* The sources that local jobs have lost; see job.h. */
 
     /* The only ways in which a lower layer calls a higher one. */
     const struct shuffle_mode *at_most_once;

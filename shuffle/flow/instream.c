@@ -11,6 +11,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/sink_streams.h"
@@ -133,9 +134,7 @@ static void settle(struct shuffle_instream *in)
     if (in->state == SHUFFLE_IN_OPEN && in->has_end && in->received_records == in->total_records) {
         in->state = SHUFFLE_IN_DRAINED;
         in->expires_ms = UINT64_MAX;
-        if (!in->sink->ended.counts_names || !shuffle_source_has_name(&in->source)) {
-            shuffle_sink_count_finished(in->sink);
-        }
+        shuffle_job_on_source_finished(in);
     }
 }
 
@@ -332,9 +331,7 @@ void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *
 
 void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    if (in->state == SHUFFLE_IN_OPEN && !shuffle_source_has_name(&in->source)) {
-        shuffle_sink_count_ended(in->sink, 1);
-    }
+    shuffle_job_on_source_lost(st, in);
     in->sink->mode->source_lost(st, in);
     unbind(st, in);
     in->state = SHUFFLE_IN_LOST;

@@ -18,26 +18,109 @@
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/state/name_list.h"
 
-/* Adds the notes about the sink's sources to the names of a cut. */
-void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffle_sink *sink,
-        uint64_t cut_id, struct shuffle_names *list);
+enum {
+    /* An evicted sink continues its run if it attaches within this time. */
+    SHUFFLE_REATTACH_MS = 60000,
+};
 
-/* Remembers that the source of an open stream was lost. */
-void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
+/* What keeps the input of a sink from ending. */
+enum shuffle_job_obstacle {
+    SHUFFLE_JOB_NO_OBSTACLE,
+    SHUFFLE_JOB_OPEN_STREAM,
+    SHUFFLE_JOB_ENDLESS, /* The sink waits for no particular sources. */
+    SHUFFLE_JOB_UNFINISHED_NAME, /* A named source has begun, but is not running. */
+    SHUFFLE_JOB_TOO_FEW_SOURCES,
+    SHUFFLE_JOB_UNCONFIRMED, /* The sink may not know all sources yet. */
+};
 
-/* Called after each epoch, which may have changed the tables. */
-void shuffle_job_on_epoch(struct shuffle_streams *st);
+/* --- the decision --- */
 
-/* True if the stage has an unnamed source that has neither finished nor been lost at this node. */
-bool shuffle_job_may_have_running_source(
-        const struct shuffle_streams *st, const struct shuffle_stage *stage);
+/* Both the end of the input and the explanation of a wait follow from this result. */
+enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *sink);
 
-/* Updates `sink->job`, and counts the lost sources as ended. */
+/* True if the sink will receive no more records. */
+static inline bool shuffle_job_is_over(const struct shuffle_sink *sink)
+{
+    return shuffle_job_find_obstacle(sink) == SHUFFLE_JOB_NO_OBSTACLE;
+}
+
+/* True if the sink needs a commit, for its records or in order to end its job. */
+bool shuffle_job_awaits_commit(const struct shuffle_sink *sink);
+
+/* Looks for unfinished sources in the tables, and counts the lost ones as ended. Call this in each
+ * turn of the sink, before asking for the obstacle. */
 void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* If the job waits because of a named source, fills in `why` and returns true. */
+/* If the job waits for a source, fills in `why` and returns true. */
 bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         struct shuffle_reason *why);
 
 /* Tells the client if its job has failed. Call this just before the end of its input. */
 void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle_sink *sink);
+
+/* --- events of the sink --- */
+
+/* Begins the run of a new sink. A sink that attaches again after an eviction continues its run,
+ * with the sources that had already ended. */
+void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach);
+
+/* Counts the named sources that have ended after the epoch, even those that had no stream to this
+ * sink. The earliest epoch of all calls applies. */
+void shuffle_job_count_names_since(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t epoch);
+
+void shuffle_job_on_worker_joined(struct shuffle_sink *sink);
+void shuffle_job_on_placed(struct shuffle_sink *sink);
+
+/* Called when a cut is committed in which a sink with keys has taken part.
+ *
+ * Rule: the run of an exactly-once sink ends only after such a commit, because a sink that attaches
+ * again inherits the sources that have ended, but not those that are running. A running source
+ * blocks its stage until all its streams are open, so the commit proves that the sink knows every
+ * source on the cut's nodes. If a node was absent, its sources get the time to reconnect. */
+void shuffle_job_on_commit(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes);
+
+/* Notes that the sink needs no such commit, because no source can be running without it. */
+void shuffle_job_confirm(struct shuffle_sink *sink);
+
+/* Notes that the sink's programs, or only some of them, have been told of a lost source. */
+void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all);
+
+/* Lets the next sink continue the run. */
+void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Called before the streams of a departing sink are ended. */
+void shuffle_job_on_sink_left(struct shuffle_sink *sink);
+
+void shuffle_job_close(struct shuffle_job *job);
+
+/* --- fixed partitions --- */
+
+/* Remembers how many sources had ended for the worker of a partition, which is being detached. */
+void shuffle_job_suspend_run(const struct shuffle_streams *st, struct shuffle_job *job,
+        uint32_t index, uint32_t partitions, uint64_t ended);
+
+/* Returns how many sources have ended for a worker that has reported `ended`, and raises the job's
+ * count to that number. */
+uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_t partitions,
+        uint64_t attached_ms, uint64_t ended);
+
+/* --- events of the sources --- */
+
+void shuffle_job_on_source_finished(const struct shuffle_instream *in);
+
+/* Call this before the stream changes its state. */
+void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
+
+/* Adds the notes about the sink's sources to the names of a cut. */
+void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        uint64_t cut_id, struct shuffle_names *list);
+
+/* Called after each epoch, which may have changed the tables. */
+void shuffle_job_on_epoch(struct shuffle_streams *st);
+
+/* Called with the last entry of a name that has left the table. If its source had ended, it still
+ * counts. */
+void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffle_name *name);

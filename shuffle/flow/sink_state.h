@@ -1,7 +1,7 @@
 /* The state of a sink, which is the local client that reads a stage on this node. Several
  * programs may share one sink; they are then called its workers.
  *
- *   attach ─► GATHERING ◄─► RUNNING ──`want` sources have ended──► ENDING
+ *   attach ─► GATHERING ◄─► RUNNING ────nothing blocks its end───► ENDING
  *                                                                     │ all delivered: MARK DRAIN
  *                                                                     ▼
  *         (gone) ◄── DONE to every stream ◄── the client's DONE ── END_SENT
@@ -48,27 +48,8 @@ enum shuffle_sink_pace_state {
 struct shuffle_sink_status {
     bool is_waiting; /* the latest STATE frame gave a reason for waiting */
     bool had_source; /* the arrival of the first source has been reported */
-    bool has_reported_loss; /* all its programs have been told of a lost source */
     uint64_t next_ms; /* when the reason for waiting is repeated */
     uint64_t late_ms; /* since when it has had a reason for waiting that may pass, or 0 */
-};
-
-/* The sources that have finished or failed. The run ends when `count` reaches the sink's `want`. */
-struct shuffle_sink_ended {
-    uint64_t count;
-    uint64_t finished_count; /* The sources in `count` that finished in a stream to this sink. */
-    /* True if the node counts the named sources, even those that had no stream to this sink. */
-    bool counts_names;
-    uint64_t named_count; /* the named sources in `count`; valid only if `counts_names` is set */
-    uint64_t names_since; /* only named sources that ended after this epoch are counted */
-};
-
-/* The kinds of unfinished sources in the sink's job (shuffle/flow/job.h). All fields are false
- * while the sink has an open stream. */
-struct shuffle_sink_job {
-    bool awaits_name;
-    bool has_forgotten_name;
-    bool lacks_unnamed_source;
 };
 
 /* The placement that the sink's streams must use. */
@@ -101,7 +82,7 @@ struct shuffle_sink_output {
     uint64_t delivered_records;
     uint64_t delivered_bytes; /* the size that is charged to the client's credit */
     uint64_t acked_records;
-    uint64_t progress_ms; /* when `acked_records` last increased */
+    uint64_t progress_ms; /* when `acked_records` last increased, or began to lag behind */
     uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max; /* the largest record that the client accepts; 0 if no large ones */
     uint64_t header_hash; /* identifies the CSV header that the client has; 0 if it has none */
@@ -138,25 +119,15 @@ struct shuffle_sink {
     const struct shuffle_mode *mode;
     enum shuffle_sink_state state;
     uint64_t number;
-    uint32_t want; /* how many sources the run has; 0 if it never ends (--follow) */
     uint8_t format;
     struct shuffle_sink_status status;
     uint64_t attached_ms;
-    /* Sources may be running that have no stream to this exactly-once sink yet, so its run must
-     * not end (shuffle_sink_on_commit). */
-    bool may_lack_sources;
 
     /* Written by programs.c. */
     struct shuffle_program program;
 
     /* Written by workers.c. */
     struct shuffle_workers *workers; /* NULL if the sink is not shared */
-
-    /* Written by sink_state.c. */
-    struct shuffle_sink_ended ended;
-
-    /* Written by job.c. */
-    struct shuffle_sink_job job;
 
     /* Written by sink_placement.c. */
     struct shuffle_sink_placement placement;
@@ -198,24 +169,15 @@ static inline bool shuffle_sink_is_fully_committed(const struct shuffle_sink *si
            sink->commit.committed_records == sink->output.delivered_records;
 }
 
-/* True if as many sources have ended as the sink waits for. Others may still be running. */
-static inline bool shuffle_sink_has_enough_sources(const struct shuffle_sink *sink)
+/* An exactly-once sink either has a job, which ends, or belongs to a service, which does not. */
+static inline bool shuffle_sink_has_job(const struct shuffle_sink *sink)
 {
-    return sink->want > 0 && sink->ended.count >= sink->want;
+    return sink->mode->is_exactly_once && sink->stage->job.want > 0;
 }
 
-/* True if the sink needs a commit, for its records or in order to end its run. */
-static inline bool shuffle_sink_awaits_commit(const struct shuffle_sink *sink)
+static inline bool shuffle_sink_is_service(const struct shuffle_sink *sink)
 {
-    return !shuffle_sink_is_fully_committed(sink) ||
-           (sink->may_lack_sources &&
-                   (shuffle_sink_has_enough_sources(sink) || sink->job.lacks_unnamed_source));
-}
-
-/* Returns how many sources have ended, without those that the node counts by name. */
-static inline uint64_t shuffle_sink_ended_in_streams(const struct shuffle_sink *sink)
-{
-    return sink->ended.count - (sink->ended.counts_names ? sink->ended.named_count : 0);
+    return sink->mode->is_exactly_once && !shuffle_sink_has_job(sink);
 }
 
 /* True if the sink is slow, and its sources should send nothing new for now. */
@@ -233,21 +195,3 @@ struct shuffle_sink *shuffle_sink_with_mode(
         struct shuffle_sink *first, const struct shuffle_mode *mode);
 
 bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);
-
-/* Adds to the number of sources that have ended. */
-void shuffle_sink_count_ended(struct shuffle_sink *sink, uint64_t sources);
-
-/* Counts a source whose stream to the sink is complete. */
-void shuffle_sink_count_finished(struct shuffle_sink *sink);
-
-/* From now on the node counts the named sources that end after the epoch. The earliest epoch of
- * all calls applies. */
-void shuffle_sink_count_names_since(struct shuffle_sink *sink, uint64_t epoch);
-
-/* Stores the node's count of the named sources that have ended. Returns true if it has
- * increased. */
-bool shuffle_sink_count_named(struct shuffle_sink *sink, uint64_t sources);
-
-/* Called when the name of a source that ended in the epoch is removed. The source still counts as
- * ended, but the node no longer includes it in its count. */
-void shuffle_sink_forget_named(struct shuffle_sink *sink, uint64_t epoch);

@@ -11,6 +11,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/flow/context.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/state/stage_reasons.h"
 
 static size_t stage_bucket(struct bytes name)
@@ -66,7 +67,7 @@ static void evict_stage(struct shuffle_streams *st)
 
         *unused = gone->next;
         remove_idle_stage(st, gone);
-        free(gone->suspended_runs);
+        shuffle_job_close(&gone->job);
         free(gone);
     }
 }
@@ -109,7 +110,7 @@ void shuffle_stage_close_all(struct shuffle_streams *st)
         struct shuffle_stage *stage = st->stages;
 
         st->stages = stage->next;
-        free(stage->suspended_runs);
+        shuffle_job_close(&stage->job);
         free(stage);
     }
 }

@@ -6,6 +6,7 @@
  * oldest that has no client. */
 #pragma once
 
+#include "shuffle/flow/job_state.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/state/stage_reasons.h"
 
@@ -15,21 +16,11 @@ enum {
     /* The delay between detecting a stall, which itself takes a second, and telling the programs
      * about it. */
     SHUFFLE_STALLED_REPORT_MS = 9000,
-    /* An evicted sink continues its run if it attaches within this time. */
-    SHUFFLE_REATTACH_MS = 60000,
 };
 
 struct shuffle_sink;
 struct shuffle_source;
 struct shuffle_streams;
-
-/* The unfinished run of a partition's worker whose sink has ended. */
-struct shuffle_suspended_run {
-    uint64_t ended; /* the sources that had ended, except those that the node counts by name */
-    uint32_t want;
-    uint32_t partitions;
-    uint64_t until_ms; /* a worker that attaches before this time continues the run */
-};
 
 /* The timing of this node's requests for commits of the stage. Written by demand.c. */
 struct shuffle_stage_demand {
@@ -70,15 +61,7 @@ struct shuffle_stage {
     /* The number of marks for which the local sink and its predecessors have been slow since one
      * of them was last fast. Written by pace.c. */
     uint64_t slow_marks;
-    bool had_running_source; /* The previous sink left while a source may have been running. */
-    uint64_t job_epoch; /* The epoch of the first placement in the local sink's run, or 0. */
-    /* An exactly-once sink that is evicted and attaches again continues its run. These fields keep
-     * its count of ended sources and its `want`. */
-    uint64_t evicted_ended;
-    uint32_t evicted_want;
-    uint64_t evicted_ms; /* when it was evicted, plus 1; 0 once a sink has attached */
-    /* The equivalent for fixed partitions: NULL, or an array with an entry for each partition. */
-    struct shuffle_suspended_run *suspended_runs;
+    struct shuffle_job job;
 };
 
 /* Returns the stage with that name, or NULL if no local client has used it. */

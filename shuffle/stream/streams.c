@@ -122,7 +122,6 @@ void shuffle_streams_close(struct shuffle_streams *st)
     shuffle_laminar_close(st);
     shuffle_open_accept_close(&st->deferred);
     shuffle_barriers_close(st->barriers);
-    shuffle_names_clear(&st->lost_sources);
     shuffle_commit_close(st->commit);
     shuffle_placements_close(st);
     stage_reasons_clear(&st->waits);

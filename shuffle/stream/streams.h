@@ -147,16 +147,6 @@ void shuffle_streams_on_declared_dead(
 void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         const struct shuffle_wire_attach *attach);
 
-/* Reports that the run of an exactly-once sink began after the epoch `since`. Named sources that
- * have ended since then count towards the end of the run, even if they ended before the sink
- * attached or sent it no record. If several programs share the sink, the first one's value is
- * used. */
-void shuffle_streams_set_since(struct shuffle_streams *st, uint32_t client, uint64_t since);
-
-/* Reports how many named sources have ended in the sink's run. */
-void shuffle_streams_set_ended_sources(
-        struct shuffle_streams *st, uint32_t client, uint64_t sources);
-
 /* Handles a frame from an attached client. `own` is NULL, or the block that contains the frame,
  * which this function takes over. After CLIENT_READ has turned reading off, the rest of the same
  * read (up to SHUFFLE_CLIENT_READ_MAX) is still accepted. Returns false if the frame is malformed

@@ -130,30 +130,6 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_
     }
 }
 
-void shuffle_streams_set_since(struct shuffle_streams *st, uint32_t client, uint64_t since)
-{
-    const struct shuffle_program *program = shuffle_program_find(st, client);
-    struct shuffle_sink *sink = program == NULL           ? NULL
-                                : program->worker != NULL ? program->worker->sink
-                                                          : program->sink;
-    bool is_first = sink != NULL && (sink->workers == NULL || sink->workers->count == 1);
-
-    /* The epoch of a partition's worker applies only once its claim is granted. */
-    if (is_first && shuffle_claims_of(sink) == NULL) {
-        shuffle_sink_count_names_since(sink, since);
-    }
-}
-
-void shuffle_streams_set_ended_sources(
-        struct shuffle_streams *st, uint32_t client, uint64_t sources)
-{
-    struct shuffle_sink *sink = shuffle_sink_find(st, client);
-
-    if (sink != NULL && shuffle_sink_count_named(sink, sources)) {
-        shuffle_streams_request_turn(st);
-    }
-}
-
 static bool from_source(struct shuffle_streams *st, struct shuffle_source *source, uint8_t tag,
         const union shuffle_wire_frame *frame, struct block **own)
 {

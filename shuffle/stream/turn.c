@@ -9,6 +9,7 @@
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/programs.h"
 #include "shuffle/flow/route.h"
@@ -78,7 +79,7 @@ static bool is_sink_at_rest(const struct shuffle_streams *st, const struct shuff
     }
     return !sink->mode->retains_records ||
            (sink->due == NULL && sink->pace.state == SHUFFLE_SINK_PROMPT &&
-                   !shuffle_sink_awaits_commit(sink));
+                   !shuffle_job_awaits_commit(sink));
 }
 
 /* True if the program has nothing to do until another frame or event arrives. */

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Fails if a field of a source or sink is written by a file that does not own it.
+"""Fails if a field of a source, sink or job is written by a file that does not own it.
 
     owners.py [ROOT]
 
@@ -21,6 +21,7 @@ FOLDERS = ["shuffle/flow", "shuffle/endpoint", "shuffle/cut", "shuffle/stream"]
 STRUCTS = {
     "shuffle/flow/source_state.h": "shuffle_source",
     "shuffle/flow/sink_state.h": "shuffle_sink",
+    "shuffle/flow/job_state.h": "shuffle_job",
 }
 
 OWNER = re.compile(r"/\* Written by (\w+\.c)\. \*/")

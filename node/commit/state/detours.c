@@ -26,7 +26,9 @@ static const struct shuffle_stage_count *find_count(
     return NULL;
 }
 
-static bool is_service(const struct commit *c, struct bytes stage)
+/* True if no node has published a job of the stage (shuffle_sink_has_job), and all nodes can lead
+ * its records around a broken link. */
+static bool may_take_detour(const struct commit *c, struct bytes stage)
 {
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
@@ -58,7 +60,7 @@ static bool is_severed(const struct commit *c, uint64_t id)
 
 bool commit_detours_is_severed(const struct commit *c, struct bytes stage, uint64_t id)
 {
-    return is_severed(c, id) && is_service(c, stage);
+    return is_severed(c, id) && may_take_detour(c, stage);
 }
 
 static void update_hold(const struct commit *c, uint64_t now_ms, struct commit_link *link)
@@ -169,7 +171,7 @@ static uint64_t weight_at(const struct commit *c, size_t i, struct bytes stage, 
 uint64_t commit_detours_find_avoider(const struct commit *c, struct bytes stage, uint64_t id)
 {
     for (size_t i = 0; i <= c->members->count; i++) {
-        if (weight_at(c, i, stage, id) > 0 && is_service(c, stage)) {
+        if (weight_at(c, i, stage, id) > 0 && may_take_detour(c, stage)) {
             return commit_participants_node_at(c, i)->facts.id;
         }
     }
@@ -192,7 +194,7 @@ uint64_t commit_detours_choose(const struct commit *c, struct bytes stage, struc
     uint64_t least = UINT64_MAX;
     uint64_t best = 0;
 
-    if (!is_any_node_avoided(c) || !is_service(c, stage)) {
+    if (!is_any_node_avoided(c) || !may_take_detour(c, stage)) {
         return 0;
     }
     for (size_t k = 0; k < shuffle_wire_sinks_count(&sinks) && least > 0; k++) {

@@ -51,19 +51,6 @@ const struct shuffle_name *commit_find_name(const struct commit *c, const struct
     return shuffle_names_find(&c->decided.named_sources, name->stage, name->name);
 }
 
-uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since)
-{
-    uint64_t count = 0;
-
-    for (size_t i = 0; i < c->decided.named_sources.count; i++) {
-        count += c->decided.named_sources.items[i].ended > since &&
-                                 bytes_equal(c->decided.named_sources.items[i].stage, stage)
-                         ? 1
-                         : 0;
-    }
-    return count;
-}
-
 /* --- Paxos values --- */
 
 bool commit_value_parse(struct commit_value *value, struct bytes text)

@@ -661,9 +661,6 @@ const struct shuffle_wire_sinks *commit_find_unpartitioned_sinks(
 const struct shuffle_name *commit_find_name(
         const struct commit *c, const struct shuffle_name *name);
 
-/* Returns how many named sources of the stage have ended after the epoch `since`. */
-uint64_t commit_count_ended_sources(const struct commit *c, struct bytes stage, uint64_t since);
-
 /* --- Paxos values --- */
 
 /* The Paxos values that this node keeps: the one that it has accepted, and the one that it

@@ -101,7 +101,6 @@ void node_on_source_name_removed(
 {
     log_removal(n, name, removal);
     shuffle_streams_name_removed(&n->streams, n->now_ms, name);
-    node_update_ended_sources(n);
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
         const struct local_client *c = &n->local.clients[i];
         struct shuffle_name wanted;
@@ -112,17 +111,6 @@ void node_on_source_name_removed(
         wanted = wanted_by(c);
         if (bytes_equal(wanted.stage, name->stage) && bytes_equal(wanted.name, name->name)) {
             node_end_waiting(n, i, 0, report_source_name(name));
-        }
-    }
-}
-
-void node_update_ended_sources(struct node *n)
-{
-    for (const struct shuffle_sink *sink = n->streams.sinks; sink != NULL; sink = sink->next) {
-        if (sink->ended.counts_names) {
-            shuffle_streams_set_ended_sources(&n->streams, sink->program.client,
-                    commit_count_ended_sources(
-                            &n->commit, bytes_text(sink->stage->name), sink->ended.names_since));
         }
     }
 }

@@ -16,6 +16,3 @@ void node_repeat_forgetting(struct node *n);
 /* Logs the removal, and tells the streams and the waiting clients. */
 void node_on_source_name_removed(
         struct node *n, const struct shuffle_name *name, enum commit_removal removal);
-
-/* Tells each sink that counts named sources how many of them have ended. */
-void node_update_ended_sources(struct node *n);

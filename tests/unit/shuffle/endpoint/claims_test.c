@@ -45,6 +45,8 @@ struct fixture {
     uint8_t packed[2 * SHUFFLE_SINK_BYTES];
     uint8_t owners[N];
     struct shuffle_wire_sinks placement;
+    struct shuffle_names names;
+    struct shuffle_name ended;
     uint64_t sent;
     bool is_written;
     uint8_t opened_code; /* of the latest OPENED to the peer */
@@ -396,6 +398,7 @@ static int set_up(void **state)
 
     options.vnodes = VNODES;
     options.can_commit = true;
+    options.names = &f->names;
     shuffle_streams_init(&f->st, &options, 0);
     for (uint32_t i = 0; i < N; i++) {
         f->table[i] = (struct shuffle_partition){.stage = "orders", .index = i, .count = N};
@@ -787,7 +790,7 @@ FIXTURE_TEST(the_run_of_a_waiting_worker_does_not_end_that_of_the_holder)
     attach(f, 1, "0/3:9.");
     grant(f, 0);
     assert_int_equal(f->programs[1].marks + f->programs[2].marks, 0);
-    assert_int_equal(sink_of(f)->ended.names_since, 9);
+    assert_int_equal(sink_of(f)->stage->job.names_since, 9);
     grant(f, 1);
     finish(f, 2);
     assert_int_equal(f->programs[1].marks, 0);
@@ -807,8 +810,11 @@ FIXTURE_TEST(a_named_source_of_an_earlier_job_ends_only_the_workers_that_resume_
     for (uint32_t i = 0; i < N; i++) {
         grant(f, i);
     }
-    assert_int_equal(sink_of(f)->ended.names_since, 5);
-    shuffle_streams_set_ended_sources(&f->st, sink_of(f)->program.client, 1);
+    assert_int_equal(sink_of(f)->stage->job.names_since, 5);
+    f->ended = (struct shuffle_name){
+            .stage = bytes_text("orders"), .name = bytes_text("east"), .ended = 7};
+    f->names = (struct shuffle_names){&f->ended, 1};
+    shuffle_streams_install_placements(&f->st, f->now_ms, NULL, 0);
     settle(f);
     finish(f, 2);
     finish(f, 3);
