@@ -359,7 +359,7 @@ static void remove_decided_marks(struct shuffle_streams *st, struct shuffle_sink
 }
 
 /* Switches a sink to a new placement. A sink that was dropped is evicted, unless its node is
- * leaving and all its records are committed, in which case it ends its run normally. */
+ * leaving and all its records are committed, in which case it waits for its streams to end. */
 static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks)
 {
@@ -373,6 +373,7 @@ static void move_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
         remove_decided_marks(st, sink);
     } else if (sink->placement.packed != NULL && st->drain_at_ms != 0 &&
                shuffle_claims_of(sink) == NULL && shuffle_sink_is_fully_committed(sink)) {
+        shuffle_job_on_retiring(st, sink);
         shuffle_sink_retire(sink);
     } else if (sink->placement.packed != NULL) {
         shuffle_sink_evict(st, sink, "was detached, because its keys have moved to other sinks");

@@ -295,17 +295,19 @@ struct survey {
     const struct shuffle_name *awaited;
     const struct shuffle_name *forgotten;
     const struct shuffle_name *unnamed;
-    uint64_t unnamed_count;
+    uint64_t recent_count; /* The unnamed sources that began after the sink's first placement. */
 };
 
-static void add_to_survey(
-        const struct shuffle_streams *st, const struct shuffle_name *entry, struct survey *survey)
+static void add_to_survey(const struct shuffle_streams *st, const struct shuffle_job *job,
+        const struct shuffle_name *entry, struct survey *survey)
 {
     const struct shuffle_name *name = find(st->options.names, entry);
 
     if (entry->node != 0) {
         survey->unnamed = entry;
-        survey->unnamed_count++;
+        if (job->first_epoch != 0 && entry->began >= job->first_epoch) {
+            survey->recent_count++;
+        }
     } else if (name == NULL) {
         survey->forgotten = entry;
     } else if (name->ended == 0) {
@@ -313,14 +315,13 @@ static void add_to_survey(
     }
 }
 
-/* The result is empty while the sink has an open stream, and after it has left its job to others
- * because its node is shutting down. */
+/* The result is empty while the sink has an open stream, and after it has left the job unfinished. */
 static struct survey survey_of(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     const struct shuffle_names *lost = &sink->stage->job.lost_sources;
     struct survey survey = {.awaited = NULL};
 
-    if (!tracks_sources(st, sink) || sink->placement.is_removed ||
+    if (!tracks_sources(st, sink) || sink->stage->job.is_left_unfinished ||
             shuffle_sink_has_open_stream(sink)) {
         return survey;
     }
@@ -328,7 +329,7 @@ static struct survey survey_of(const struct shuffle_streams *st, const struct sh
         const struct shuffle_name *entry = &st->options.unfinished->items[i];
 
         if (is_in_job(sink, entry->stage, entry->began)) {
-            add_to_survey(st, entry, &survey);
+            add_to_survey(st, &sink->stage->job, entry, &survey);
         }
     }
     for (size_t i = 0; i < lost->count; i++) {
@@ -338,7 +339,7 @@ static struct survey survey_of(const struct shuffle_streams *st, const struct sh
             const struct shuffle_name *decided = find(st->options.unfinished, entry);
 
             if (decided == NULL || !is_in_job(sink, decided->stage, decided->began)) {
-                add_to_survey(st, entry, &survey);
+                add_to_survey(st, &sink->stage->job, entry, &survey);
             }
         }
     }
@@ -357,10 +358,10 @@ void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
     job->awaits_name = survey.awaited != NULL;
     job->has_forgotten_name = survey.forgotten != NULL;
-    job->lacks_unnamed_source = survey.unnamed != NULL;
+    job->has_recent_loss = survey.recent_count > 0;
     /* The sink has already counted the losses that it saw, or that it inherited in an eviction. */
-    if (job->lacks_unnamed_source && !job->may_lack_sources) {
-        job->ended_count = MAX(job->ended_count, survey.unnamed_count + job->finished_count);
+    if (job->has_recent_loss && !job->may_lack_sources) {
+        job->ended_count = MAX(job->ended_count, survey.recent_count + job->finished_count);
     }
 }
 
@@ -368,6 +369,9 @@ enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *s
 {
     const struct shuffle_job *job = &sink->stage->job;
 
+    if (job->is_left_unfinished) {
+        return SHUFFLE_JOB_LEFT_UNFINISHED;
+    }
     if (shuffle_sink_has_open_stream(sink)) {
         return SHUFFLE_JOB_OPEN_STREAM;
     }
@@ -389,12 +393,23 @@ enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *s
     return SHUFFLE_JOB_NO_OBSTACLE;
 }
 
+/* The decision is made now, because the streams to a retired sink end although their sources
+ * continue. */
+void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (tracks_sources(st, sink) && !sink->placement.is_removed && !shuffle_sink_is_ending(sink)) {
+        count_names(st, sink);
+        shuffle_job_review(st, sink);
+        sink->stage->job.is_left_unfinished = !shuffle_job_is_over(sink);
+    }
+}
+
 bool shuffle_job_awaits_commit(const struct shuffle_sink *sink)
 {
     const struct shuffle_job *job = &sink->stage->job;
 
     return !shuffle_sink_is_fully_committed(sink) ||
-           (job->may_lack_sources && (has_enough_sources(job) || job->lacks_unnamed_source));
+           (job->may_lack_sources && (has_enough_sources(job) || job->has_recent_loss));
 }
 
 bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,

@@ -10,7 +10,8 @@
  *
  *   with a name            The job waits until that name has ended.
  *   with a forgotten name  The job fails, unless the name is used again before the job ends.
- *   without a name         The job fails, and the source counts as ended.
+ *   without a name         The job fails. The source counts as ended only if it began during the
+ *                          present run of the sink, because a resumed sink expects another source.
  *
  * A source that has finished with the position SHUFFLE_INCOMPLETE_POSITION also fails the job. */
 #pragma once
@@ -26,6 +27,7 @@ enum {
 /* What keeps the input of a sink from ending. */
 enum shuffle_job_obstacle {
     SHUFFLE_JOB_NO_OBSTACLE,
+    SHUFFLE_JOB_LEFT_UNFINISHED, /* The sink fails instead, and resumes the job later. */
     SHUFFLE_JOB_OPEN_STREAM,
     SHUFFLE_JOB_ENDLESS, /* The sink waits for no particular sources. */
     SHUFFLE_JOB_UNFINISHED_NAME, /* A named source has begun, but is not running. */
@@ -72,6 +74,9 @@ void shuffle_job_count_names_since(
 
 void shuffle_job_on_worker_joined(struct shuffle_sink *sink);
 void shuffle_job_on_placed(struct shuffle_sink *sink);
+
+/* Called before a sink whose node is shutting down is removed from its placement. */
+void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Called when a cut is committed in which a sink with keys has taken part.
  *

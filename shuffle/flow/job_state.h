@@ -39,10 +39,13 @@ struct shuffle_job {
     /* All programs of the sink have been told of a lost source. */
     bool has_reported_loss;
 
+    /* The sink's node is shutting down, and other sinks continue the unfinished job. */
+    bool is_left_unfinished;
+
     /* The kinds of unfinished sources that the latest review has found. */
     bool awaits_name;
     bool has_forgotten_name;
-    bool lacks_unnamed_source;
+    bool has_recent_loss; /* An unnamed source that began after `first_epoch` was lost. */
     /* The sources whose loss a sink of this node has seen, as in shuffle/state/unfinished.h. */
     struct shuffle_names lost_sources;
 
