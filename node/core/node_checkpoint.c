@@ -9,6 +9,7 @@
 
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/cluster/named_text.h"
 #include "node/core/requests/events.h"
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
@@ -248,14 +249,17 @@ static void send_control(struct node *n, const struct checkpoint_action *action)
 
 static void log_suspension(struct node *n, const struct checkpoint_action *action)
 {
+    char name[NODE_PEER_BYTES];
+
+    (void)node_name_suffix(n, action->peer, name);
     if (action->on) {
         node_log(n, NODE_WARNING,
                 "node %" PRIu64
-                " is suspended from checkpoints, because it made the last ones fail",
-                action->peer);
+                "%s is suspended from checkpoints, because it made the last ones fail",
+                action->peer, name);
     } else {
-        node_log(n, NODE_NOTICE, "node %" PRIu64 " is taking part in checkpoints again",
-                action->peer);
+        node_log(n, NODE_NOTICE, "node %" PRIu64 "%s is taking part in checkpoints again",
+                action->peer, name);
     }
 }
 

@@ -7,6 +7,7 @@
 #include "node/admission/destinations.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/cluster/named_text.h"
 #include "node/core/cluster/published_sinks.h"
 #include "node/core/cluster/session.h"
 #include "node/core/requests/events.h"
@@ -159,9 +160,14 @@ static bool is_shuffle_entry(struct bytes key)
 static void log_member(struct node *n, const struct gossip_member *m, const char *what)
 {
     char addr[ADDR_TEXT_BYTES];
+    char name[NODE_PEER_BYTES] = "";
+    uint64_t id;
 
-    node_log(n, NODE_NOTICE, "%.*s at %s %s", (int)m->id.node_id.size,
-            (const char *)m->id.node_id.data, addr_format(&m->id.addr, addr), what);
+    if (gossip_member_node_id(m, &id)) {
+        (void)node_name_suffix(n, id, name);
+    }
+    node_log(n, NODE_NOTICE, "%.*s%s at %s %s", (int)m->id.node_id.size,
+            (const char *)m->id.node_id.data, name, addr_format(&m->id.addr, addr), what);
 }
 
 static void log_leaving(struct node *n, const struct gossip_action *event)

@@ -124,8 +124,12 @@ static void log_unreachable(struct node *n, const struct shuffle_pool_action *ac
 
     if (m != NULL && gossip_member_is_live(m) && node_is_active(n, peer) &&
             node_may_log_again(n, &n->unreachable_logged_ms)) {
-        node_log(n, NODE_WARNING, "no connection%s %s", action->has_tried_address ? " to" : ":",
-                action->text);
+        char named[sizeof(struct error)];
+        struct bytes text =
+                node_named_text(n, peer, bytes_text(action->text), writer_of(named, sizeof(named)));
+
+        node_log(n, NODE_WARNING, "no connection%s %.*s", action->has_tried_address ? " to" : ":",
+                (int)text.size, (const char *)text.data);
     }
 }
 
@@ -277,20 +281,26 @@ static void request_source_name(struct node *n, const struct shuffle_streams_act
     shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->number, is_standby, &why);
 }
 
-/* Sends a frame to a local program, and adds the names of nodes to the reason for a wait. */
+/* Sends a frame to a local program, and names the node that it is waiting for. */
 static void send_to_program(struct node *n, const struct shuffle_streams_action *action)
 {
     struct bytes head = action->payload;
     struct bytes text = bytes_of(NULL, 0);
+    uint32_t client = node_client_of(action->client);
+    struct local_client *c = &n->local.clients[client];
+    struct shuffle_wire_reason reason;
     struct shuffle_wire_state state;
     char named[SHUFFLE_REASON_BYTES - 1];
 
+    if (action->tag == SHUFFLE_TAG_REASON && shuffle_wire_decode(action->tag, head, &reason)) {
+        c->reason_node = reason.node;
+    }
     if (action->tag == SHUFFLE_TAG_STATE && shuffle_wire_decode(action->tag, head, &state) &&
             state.code == SHUFFLE_STATE_WAITING) {
         head.size -= state.text.size; /* The text is the rest of the frame. */
-        text = node_named_text(n, state.text, writer_of(named, sizeof(named)));
+        text = node_named_text(n, c->reason_node, state.text, writer_of(named, sizeof(named)));
     }
-    local_push(&n->local, node_client_of(action->client), action->tag, head, text);
+    local_push(&n->local, client, action->tag, head, text);
 }
 
 void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action)

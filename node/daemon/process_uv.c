@@ -4,7 +4,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "node/core/cluster/named_text.h"
 #include "node/daemon/notify_posix.h"
 
 enum {
@@ -33,11 +32,8 @@ static void write_log(struct process *p, const struct node_action *action)
             [NODE_WARNING] = LOG_WARN,
             [NODE_NOTICE] = LOG_INFO,
     };
-    char named[sizeof(struct error)];
-    struct bytes text =
-            node_named_text(&p->node, bytes_text(action->text), writer_of(named, sizeof(named)));
 
-    log_line(&p->log, levels[action->urgency], "%.*s", (int)text.size, (const char *)text.data);
+    log_line(&p->log, levels[action->urgency], "%s", action->text);
 }
 
 static void save_generation(struct process *p, uint64_t generation)

@@ -159,6 +159,7 @@ struct local_client {
     /* The frames that arrived before the client could attach, or NULL. */
     struct block *stash;
     struct local_program program;
+    uint64_t reason_node; /* The node in the latest REASON, which the next STATE describes. */
 
     /* The request that the client waits for. The use of the other fields depends on `wait`. */
     enum local_wait wait;

@@ -22,3 +22,6 @@ uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why
 /* Returns what an operator has to repair, and describes it in `why`. A node that has never been
  * needed for a commit has no trouble. */
 enum commit_trouble commit_find_trouble(const struct commit *c, struct error *why);
+
+/* Returns the node that the present trouble concerns, or 0 if it concerns none or several. */
+uint64_t commit_trouble_find_node(const struct commit *c, enum commit_trouble trouble);

@@ -1,8 +1,8 @@
 #include "node/core/cluster/named_text.h"
 
 #include <ctype.h>
-
-#include "node/core/cluster/member_view.h"
+#include <inttypes.h>
+#include <stdio.h>
 
 static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
 {
@@ -19,74 +19,56 @@ static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
 }
 
 /* Only a single word is inserted, because released clients search messages for certain phrases. */
-static void put_name(struct writer *out, const struct node *n, uint64_t id)
+const char *node_name_suffix(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
 {
     struct bytes name = node_value_of(n, id, "node:name");
-    bool is_word = name.size > 0 && bytes_is_utf8(name);
+    bool is_word =
+            name.size > 0 && name.size + sizeof(" ()") <= NODE_PEER_BYTES && bytes_is_utf8(name);
 
     for (size_t i = 0; i < name.size; i++) {
         is_word = is_word && name.data[i] > ' ';
     }
+    text[0] = '\0';
     if (is_word && is_unique(n, id, name)) {
-        writer_put(out, bytes_text(" ("));
-        writer_put(out, name);
-        writer_u8(out, ')');
+        (void)snprintf(text, NODE_PEER_BYTES, " (%.*s)", (int)name.size, (const char *)name.data);
     }
+    return text;
 }
 
-static struct bytes take_word(struct bytes *rest)
+/* Returns the offset at which the first "node ID" ends, or 0 if there is none before a command. */
+static size_t find_mention(struct bytes text, uint64_t id)
 {
-    struct bytes word = bytes_cut(rest, ' ');
+    char mention[NODE_PEER_BYTES];
+    size_t size = (size_t)snprintf(mention, sizeof(mention), "node %" PRIu64, id);
 
-    if (word.data == NULL) {
-        word = *rest;
-        rest->size = 0;
+    for (size_t at = 0; at < text.size; at++) {
+        struct bytes rest = bytes_skip(text, at);
+
+        if (at > 0 && text.data[at - 1] != ' ') {
+            continue;
+        }
+        if (bytes_starts_with(rest, bytes_text("weft "))) {
+            return 0;
+        }
+        if (bytes_starts_with(rest, bytes_text(mention)) &&
+                (rest.size == size || isdigit(rest.data[size]) == 0)) {
+            return at + size;
+        }
     }
-    return word;
+    return 0;
 }
 
-struct bytes node_named_text(const struct node *n, struct bytes text, struct writer out)
+struct bytes node_named_text(
+        const struct node *n, uint64_t id, struct bytes text, struct writer out)
 {
-    enum {
-        NO_ID,
-        ONE_ID,
-        ID_LIST
-    } expected = NO_ID;
-    const struct bytes gossip_prefix = bytes_text("node-");
-    struct bytes previous = bytes_text("");
-    bool is_quoted = false;
+    size_t end = id == 0 ? 0 : find_mention(text, id);
+    char suffix[NODE_PEER_BYTES];
 
-    for (struct bytes rest = text; rest.size > 0;) {
-        size_t size = rest.size;
-        struct bytes word = take_word(&rest);
-        struct bytes bare = word;
-        uint64_t id;
-        bool is_id;
-
-        while (bare.size > 0 && ispunct(bare.data[bare.size - 1]) != 0) {
-            bare.size--;
-        }
-        is_id = bytes_starts_with(bare, gossip_prefix)
-                        ? bytes_to_u64(bytes_skip(bare, gossip_prefix.size), &id)
-                        : expected != NO_ID && bytes_to_u64(bare, &id);
-        writer_put(&out, bare);
-        if (is_id && !is_quoted && !bytes_starts_with(rest, bytes_text("("))) {
-            put_name(&out, n, id);
-        }
-        writer_put(&out, bytes_of(word.data + bare.size, size - rest.size - bare.size));
-        for (size_t i = 0; i < word.size; i++) {
-            is_quoted = is_quoted != (word.data[i] == '"');
-        }
-        if (bytes_equal_text(word, "node") && !bytes_equal_text(previous, "forget")) {
-            expected = ONE_ID;
-        } else if (bytes_equal_text(word, "nodes")) {
-            expected = ID_LIST;
-        } else if (expected != ID_LIST ||
-                   !(is_id ? bare.size == word.size || word.data[bare.size] == ','
-                           : bytes_equal_text(word, "and"))) {
-            expected = NO_ID;
-        }
-        previous = word;
+    if (end == 0) {
+        return text;
     }
+    writer_put(&out, bytes_of(text.data, end));
+    writer_put(&out, bytes_text(node_name_suffix(n, id, suffix)));
+    writer_put(&out, bytes_skip(text, end));
     return out.failed ? text : writer_bytes(&out);
 }

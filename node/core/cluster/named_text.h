@@ -1,11 +1,15 @@
 /* Adds the names of nodes to a message when it is shown, so that the protocols need only ids. */
 #pragma once
 
-#include "node/core/state/state.h"
+#include "node/core/cluster/member_view.h"
 
-/* Turns "node 2" into "node 2 (beta)", and does the same for "node-2" and "nodes 1, 2 and 3". Quoted
- * text, suggested commands and ids that are already followed by a parenthesis are left alone, as are
- * nodes that share a name.
+/* Returns the text that follows a node's id, such as " (beta)". It is empty unless the name is a
+ * single word that no other node has. */
+const char *node_name_suffix(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES]);
+
+/* Names the node that a reason concerns: if `id` is 2, the first "node 2" becomes "node 2 (beta)".
+ * Nothing else changes, and nothing is inserted into or after a suggested command.
  *
  * Returns the result, which is written to `out`, or `text` itself if the result does not fit. */
-struct bytes node_named_text(const struct node *n, struct bytes text, struct writer out);
+struct bytes node_named_text(
+        const struct node *n, uint64_t id, struct bytes text, struct writer out);

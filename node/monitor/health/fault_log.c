@@ -4,12 +4,13 @@
 #include <stdio.h>
 
 #include "base/text/format.h"
+#include "node/core/cluster/named_text.h"
 #include "node/core/state/output.h"
 
 enum {
     /* Shorter faults are normal while the nodes of a cluster start, and are not logged. */
     QUIET_MS = 5000,
-    VOTERS_BYTES = CONTROL_VOTERS_MAX * sizeof(", 18446744073709551615"),
+    VOTERS_BYTES = CONTROL_VOTERS_MAX * (sizeof(", 18446744073709551615") + NODE_PEER_BYTES),
     WAITS_CHECK_MS = 1000,
 };
 
@@ -52,7 +53,11 @@ static void check_trouble(struct node *n)
         n->commit_watch.trouble = (struct node_trouble){.cause = cause, .since_ms = n->now_ms};
     } else if (cause != COMMIT_TROUBLE_NONE && !n->commit_watch.trouble.is_logged &&
                n->now_ms - n->commit_watch.trouble.since_ms >= QUIET_MS) {
-        node_log(n, NODE_WARNING, "%s", why.text);
+        char named[sizeof(why.text)];
+        struct bytes text = node_named_text(n, commit_trouble_find_node(&n->commit, cause),
+                bytes_text(why.text), writer_of(named, sizeof(named)));
+
+        node_log(n, NODE_WARNING, "%.*s", (int)text.size, (const char *)text.data);
         n->commit_watch.trouble.is_logged = true;
     }
 }
@@ -60,11 +65,13 @@ static void check_trouble(struct node *n)
 static void log_voters(struct node *n, const struct commit_roster *roster)
 {
     char ids[VOTERS_BYTES] = "";
+    char name[NODE_PEER_BYTES];
     size_t size = 0;
 
     for (size_t i = 0; i < roster->voters_count; i++) {
-        size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64, i == 0 ? "" : ", ",
-                roster->voters[i].id);
+        size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64 "%s",
+                i == 0 ? "" : ", ", roster->voters[i].id,
+                node_name_suffix(n, roster->voters[i].id, name));
     }
     node_log(n, NODE_NOTICE,
             roster->voters_count == 1 ? "the only voter is now node %s"
@@ -103,10 +110,12 @@ void node_log_commit_changes(struct node *n)
 static void log_wait(struct node *n, const struct stage_reason *wait)
 {
     bool commits = stage_reasons_find(&n->commit.waiting, wait->stage) != NULL;
+    char named[sizeof(struct error)];
+    struct bytes text = node_named_text(n, wait->node, wait->text, writer_of(named, sizeof(named)));
 
     node_log(n, NODE_WARNING, "stage %.*s %s for 10 s: %.*s", (int)wait->stage.size,
             (const char *)wait->stage.data, commits ? "has not committed" : "has been stalled",
-            (int)wait->text.size, (const char *)wait->text.data);
+            (int)text.size, (const char *)text.data);
 }
 
 /* The stall may have ended because the programs exited, so the message does not claim that records

@@ -1,5 +1,7 @@
 /* What a node answers to its programs, and what it logs for its operator. */
 #include "base/macros.h"
+#include "node/core/cluster/named_text.h"
+#include "node/core/state/output.h"
 #include "shuffle/wire/record.h"
 #include "tests/sim/node/requests.h"
 
@@ -665,5 +667,32 @@ TEST(unreachable_live_member_is_logged_with_the_reason)
     } while (strstr((const char *)reported.text.data, "vnodes") == NULL);
     world_run(w, 30000);
     assert_int_equal(logged(1, "no connection to node 2 at "), 1);
+    story_end(w);
+}
+
+/* --- the names of nodes --- */
+
+TEST(reason_names_only_its_own_node_and_leaves_commands_intact)
+{
+    static const char *const texts[][2] = {
+            {"node 2", "node 2 (beta)"},
+            {"node 1 and node 21 wait for node 2, and node 2 is slow",
+                    "node 1 and node 21 wait for node 2 (beta), and node 2 is slow"},
+            {"waiting on node 2; run: weft forget source words node-2",
+                    "waiting on node 2 (beta); run: weft forget source words node-2"},
+            {"waiting for node-2 of stage inode 2; run: weft forget source node 2", NULL},
+            {"run: weft forget node 2 --force", NULL},
+    };
+    struct world *w = begin_with_disks(2, NULL);
+    char out[128];
+
+    node_publish(world_node(w, 2), "node:name", "beta");
+    world_run(w, 3000);
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
+        struct bytes named = node_named_text(
+                world_node(w, 1), 2, bytes_text(texts[i][0]), writer_of(out, sizeof(out)));
+
+        assert_true(bytes_equal_text(named, texts[i][texts[i][1] != NULL ? 1 : 0]));
+    }
     story_end(w);
 }
