@@ -1,7 +1,8 @@
 /* What nodes of earlier releases cannot do.
  *
- * A cluster may mix releases during an upgrade. Nodes publish no version number. Instead, each
- * release publishes more about itself in gossip, and the protocols ask the questions below.
+ * A cluster may mix releases during an upgrade. Nodes publish a protocol level since
+ * release 0.8. Each earlier release published a flag for each of its new abilities instead. The
+ * protocols ask the questions below.
  *
  *   release   lacks
  *   0.2       agreed placements of at-most-once stages, and all of `weft:epochs`
@@ -9,6 +10,7 @@
  *   0.4       probes, and a choice of the leader that considers broken links and slow disks
  *   0.5       sources that survive a missed cut, and cuts that list only their own stages
  *   0.6       detours of services around broken links
+ *   0.7       the reopening of finished source names
  *
  * Release 0.1 takes no part in commits at all. node/commit/policy/keeper.h has the quorum rule of
  * 0.2 and 0.3. */
@@ -88,4 +90,10 @@ static inline bool compat_knows_probes(const struct shuffle_member *node)
 static inline bool compat_knows_selection(const struct shuffle_member *node)
 {
     return node->epochs.can_isolate;
+}
+
+/* Returns whether the node lets a finished source name become unfinished without new records. */
+static inline bool compat_reopens_names(const struct shuffle_member *node)
+{
+    return node->level >= SHUFFLE_LEVEL_0_8;
 }

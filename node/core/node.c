@@ -77,6 +77,8 @@ void node_publish_shuffle(struct node *n)
     char text[ADDR_TEXT_BYTES];
 
     if (n->shuffle_addr.family != ADDR_NONE) {
+        (void)snprintf(text, sizeof(text), "%d", SHUFFLE_LEVEL);
+        node_publish(n, NODE_LEVEL_KEY, text);
         node_publish(n, NODE_PLACING_KEY, "1");
         node_publish(n, NODE_PORT_KEY, "open");
         node_publish_epoch_floor(n);

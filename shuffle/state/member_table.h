@@ -8,6 +8,13 @@
 
 #include "shuffle/wire/wire.h"
 
+/* A node publishes one protocol level, which rises whenever a release adds an ability that other
+ * nodes depend on. Releases up to 0.7 publish none, and have the level 0. */
+enum {
+    SHUFFLE_LEVEL_0_8 = 8,
+    SHUFFLE_LEVEL = SHUFFLE_LEVEL_0_8, /* The level of this release. */
+};
+
 struct shuffle_member_sink {
     struct bytes stage;
     uint64_t number;
@@ -87,6 +94,7 @@ struct shuffle_member {
     bool active; /* the member has published that it is active */
     bool draining; /* the member has published that it is leaving */
     bool speaks_weft;
+    uint64_t level;
     bool can_place; /* it takes part in placing at-most-once stages */
     bool can_commit; /* it has a disk, and takes part in commits */
     struct shuffle_member_epochs epochs;

@@ -43,6 +43,9 @@ bool node_member_has_left(const struct gossip_member *m);
 /* A node publishes this entry if it takes part in the placement of at-most-once stages. */
 #define NODE_PLACING_KEY "weft:placing"
 
+/* The protocol level of the node, in decimal. */
+#define NODE_LEVEL_KEY "weft:level"
+
 /* Returns the newest known generation of a node, or NULL if the node is unknown. */
 const struct gossip_member *node_member(const struct node *n, uint64_t id);
 

@@ -42,6 +42,8 @@ char *report_epoch_outcome(const struct node *n, enum shuffle_outcome_code outco
     /* This tells the client that ATTACH accepts a destination, and its location. */
     json_add_flag(object, "destinations", true);
     json_add_flag(object, "locations", true);
+    /* The level tells the client of all later abilities. */
+    json_add_digits(object, "level", SHUFFLE_LEVEL);
     return json_finish(object);
 }
 
