@@ -91,7 +91,7 @@ static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
     if (sink->workers == NULL) {
         shuffle_workers_share(st, sink);
     }
-    shuffle_job_on_worker_joined(sink);
+    shuffle_job_on_worker_joined(st, sink, attach);
     shuffle_workers_add(st, sink, client, attach);
     start_if_gathered(st, sink);
     shuffle_sink_repeat_reason(st, sink);
@@ -149,18 +149,33 @@ static bool has_waited_long(struct shuffle_streams *st, struct shuffle_sink *sin
     return false;
 }
 
+/* An interrupted source comes first, because only the user can end that wait. Sources that have not
+ * begun come last, because they may be waiting for the stage themselves. */
+static bool why_committing_sink_waits(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
+{
+    bool is_job_waiting = shuffle_job_why_waiting(st, sink, why);
+
+    if (!is_job_waiting) {
+        sink->status.late_ms = 0;
+    }
+    is_job_waiting = is_job_waiting && has_waited_long(st, sink);
+    if (is_job_waiting && why->code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
+        return true;
+    }
+    if ((!sink->status.had_source || shuffle_stage_is_long_stalled(st, sink->stage)) &&
+            shuffle_stage_why_waiting(st, sink->stage, why)) {
+        return true;
+    }
+    return is_job_waiting;
+}
+
 /* If the sink is waiting, fills in `why` and returns true. */
 static bool why_sink_waits(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
 {
     if (sink->mode->is_placed_by_epochs) {
-        if (!shuffle_job_why_waiting(st, sink, why)) {
-            sink->status.late_ms = 0;
-        } else if (has_waited_long(st, sink)) {
-            return true;
-        }
-        return (!sink->status.had_source || shuffle_stage_is_long_stalled(st, sink->stage)) &&
-               shuffle_stage_why_waiting(st, sink->stage, why);
+        return why_committing_sink_waits(st, sink, why);
     }
     if (shuffle_workers_why_waiting(st, sink, why)) {
         return true;
@@ -349,7 +364,8 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
             in->source.number, (unsigned long long)in->source.node,
             format_count(in->received_records, count), shuffle_records_word(in->received_records),
             why);
-    if (!shuffle_source_has_name(&in->source)) { /* a named source can be resumed */
+    /* A named source can be resumed, and a listed job has no unnamed source. */
+    if (!shuffle_source_has_name(&in->source) && sink->stage->job.listed == NULL) {
         shuffle_job_on_loss_reported(
                 sink, sink->workers == NULL || sink->workers->active_count == sink->workers->count);
         shuffle_notify_fail(
@@ -444,23 +460,53 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
-/* A stage without a placement has no running source. If it lacks a partition, it is not cut
- * either. */
-static bool holds_partition_of_unplaced_stage(
-        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+/* True if the sink's job may end without a commit (shuffle_job_on_commit). A listed job needs only
+ * the epoch that gave the sink its keys. A stage without a placement has no running source, and if
+ * it lacks a partition, it is not cut either. */
+static bool needs_no_commit(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    return shuffle_claims_of(sink) != NULL && !shuffle_claims_are_pending(sink) &&
-           shuffle_placements_find(st, bytes_text(sink->stage->name)) == NULL;
+    bool is_listed = sink->stage->job.listed != NULL;
+
+    if (shuffle_claims_of(sink) == NULL) {
+        return is_listed && sink->placement.packed != NULL;
+    }
+    return !shuffle_claims_are_pending(sink) &&
+           (is_listed || shuffle_placements_find(st, bytes_text(sink->stage->name)) == NULL);
+}
+
+/* Ends the open streams of a sink whose listed job is complete. Their sources resend the uncommitted
+ * records to the next sink. A sink that has received such records must first roll back, and then
+ * ends as soon as it has attached again. Returns false if the sink was freed. */
+static bool leave_other_sources(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_instream *next;
+
+    if (!shuffle_sink_is_fully_committed(sink)) {
+        shuffle_sink_evict(st, sink,
+                "rolled back the records of other sources, because its listed sources have ended");
+        return false;
+    }
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
+        next = in->next;
+        if (in->state == SHUFFLE_IN_OPEN) {
+            shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
+        }
+    }
+    return true;
 }
 
 void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (sink->stage->job.may_lack_sources && holds_partition_of_unplaced_stage(st, sink)) {
+    if (sink->stage->job.may_lack_sources && needs_no_commit(st, sink)) {
         shuffle_job_confirm(sink);
+    }
+    shuffle_job_review(st, sink);
+    if (shuffle_job_find_obstacle(sink) == SHUFFLE_JOB_OTHER_SOURCES &&
+            !leave_other_sources(st, sink)) {
+        return;
     }
     shuffle_shares_settle(st, sink);
     shuffle_sink_deliver(st, sink);
-    shuffle_job_review(st, sink);
     settle_streams(st, sink);
     end_run(st, sink);
     if (st->drain_at_ms != 0) {

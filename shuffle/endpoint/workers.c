@@ -15,6 +15,7 @@
 #include "shuffle/flow/compat.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/programs.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/sink_state.h"
@@ -128,11 +129,11 @@ bool shuffle_workers_why_refused(const struct shuffle_streams *st, const struct 
                 "same for all",
                 stage, node);
     }
-    if (attach->want != sink->stage->job.want) {
+    if (!shuffle_job_matches(sink, attach)) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
-                "the other sinks of %s on node %llu expect a different number of sources; use the "
+                "the other sinks of %s on node %llu expect a different %s of sources; use the "
                 "same for all",
-                stage, node);
+                stage, node, sink->stage->job.listed != NULL ? "list" : "number");
     }
     if (sink->workers != NULL && sink->workers->claims == NULL &&
             sink->workers->count == count_max(sink)) {
@@ -174,6 +175,7 @@ void shuffle_workers_repeat_status(struct shuffle_streams *st, const struct shuf
     if (worker->sink->status.had_source) {
         shuffle_notify_ready(st, client, "the first source has come");
     }
+    shuffle_job_repeat_status(st, worker->sink, client);
 }
 
 /* Sends a new worker its number, and repeats what the sink has already told the others. */

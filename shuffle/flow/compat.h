@@ -30,3 +30,17 @@ static inline bool shuffle_compat_can_share(
     }
     return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
 }
+
+/* Returns a live node that takes part in commits but cannot reopen a finished source name, or 0.
+ * With such a node, the table of names could show a failed source as finished. */
+static inline uint64_t shuffle_compat_find_node_without_reruns(const struct shuffle_streams *st)
+{
+    for (size_t i = 0; i < st->members.count; i++) {
+        const struct shuffle_member *node = &st->members.items[i].facts;
+
+        if (node->live && node->can_commit && node->level < SHUFFLE_LEVEL_0_8) {
+            return node->id;
+        }
+    }
+    return 0;
+}

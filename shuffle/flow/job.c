@@ -1,5 +1,6 @@
 #include "shuffle/flow/job.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -16,10 +17,11 @@ enum {
     NEW_SOURCES_MAX = 128,
 };
 
-/* True if the job must not succeed while a source that began in it is unfinished. */
+/* True for a counted job that must not succeed while a source that began in it is unfinished. */
 static bool tracks_sources(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    return shuffle_sink_has_job(sink) && !st->options.allows_partial_jobs;
+    return shuffle_sink_has_job(sink) && sink->stage->job.listed == NULL &&
+           !st->options.allows_partial_jobs;
 }
 
 /* A client that does not state when its job began has a job from its first placement on. */
@@ -33,13 +35,77 @@ static bool is_in_job(const struct shuffle_sink *sink, struct bytes stage, uint6
 
 static bool has_enough_sources(const struct shuffle_job *job)
 {
-    return job->want > 0 && job->ended_count + job->named_count >= job->want;
+    return job->listed == NULL && job->want > 0 && job->ended_count + job->named_count >= job->want;
 }
 
 static const struct shuffle_name *find(
         const struct shuffle_names *table, const struct shuffle_name *name)
 {
     return shuffle_names_find(table, name->stage, name->name);
+}
+
+static bool is_incomplete(const struct shuffle_name *name)
+{
+    return name->position_at == name->records &&
+           bytes_equal_text(name->position, SHUFFLE_INCOMPLETE_POSITION);
+}
+
+/* ---- listed sources ---- */
+
+/* Returns the item of the job's list for an entry of the table of names, or NULL. */
+static struct shuffle_job_name *find_listed(
+        const struct shuffle_stage *stage, const struct shuffle_name *entry)
+{
+    struct shuffle_job_names *listed = stage->job.listed;
+    size_t at;
+
+    if (!bytes_equal_text(entry->stage, stage->name)) {
+        return NULL;
+    }
+    at = shuffle_job_names_find(listed, entry->name);
+    return at < listed->count ? &listed->items[at] : NULL;
+}
+
+static void update_listed(struct shuffle_stage *stage, const struct shuffle_name *entry)
+{
+    struct shuffle_job_name *item = find_listed(stage, entry);
+    uint8_t state = SHUFFLE_NAME_MISSING;
+
+    if (item == NULL) {
+        return;
+    }
+    if (entry->ended != 0) {
+        state = is_incomplete(entry) ? SHUFFLE_NAME_INCOMPLETE : SHUFFLE_NAME_FINISHED;
+    }
+    if (item->state != state) {
+        item->state = state;
+        stage->job.is_list_reported = false;
+    }
+}
+
+static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
+{
+    for (size_t i = 0; i < st->options.names->count; i++) {
+        update_listed(stage, &st->options.names->items[i]);
+    }
+    stage->job.missing_count = shuffle_job_names_count(stage->job.listed, SHUFFLE_NAME_MISSING);
+}
+
+static void parse_listed(struct shuffle_job_names *names, const struct shuffle_wire_attach *attach)
+{
+    int rc = shuffle_job_names_parse(names, attach->options.sources, true, NULL);
+
+    assert(rc == 0);
+}
+
+static void send_listed(struct shuffle_streams *st, const struct shuffle_job *job, uint32_t client)
+{
+    uint8_t text[SHUFFLE_JOB_NAMES_BYTES];
+    struct writer w = writer_of(text, sizeof(text));
+
+    shuffle_job_names_format(job->listed, &w);
+    shuffle_notify(
+            st, client, SHUFFLE_TAG_SOURCES, &(struct shuffle_wire_sources){writer_bytes(&w)});
 }
 
 /* ---- events of the sources ---- */
@@ -107,12 +173,16 @@ void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle
     }
 }
 
-/* The count never falls, although a name may begin again. */
-static void count_names(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+/* Reads the table of names. The count of a counted job never falls, although a name may begin again. */
+static void read_names(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     struct shuffle_job *job = &sink->stage->job;
     uint64_t count = 0;
 
+    if (job->listed != NULL) {
+        read_listed(st, sink->stage);
+        return;
+    }
     for (size_t i = 0; job->counts_names && i < st->options.names->count; i++) {
         const struct shuffle_name *name = &st->options.names->items[i];
 
@@ -127,7 +197,7 @@ void shuffle_job_on_epoch(struct shuffle_streams *st)
 {
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
         if (shuffle_sink_has_job(sink)) {
-            count_names(st, sink);
+            read_names(st, sink);
             wake(st, sink);
         }
     }
@@ -139,6 +209,9 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
 
     if (stage == NULL || name->ended == 0) {
         return;
+    }
+    if (stage->job.listed != NULL) {
+        update_listed(stage, name);
     }
     shuffle_unfinished_remove(&stage->job.lost_sources, name);
     if (stage->sink != NULL && stage->job.named_count > 0 && name->ended > stage->job.names_since) {
@@ -170,10 +243,10 @@ void shuffle_job_count_names_since(
 {
     struct shuffle_job *job = &sink->stage->job;
 
-    if (!job->counts_names || epoch < job->names_since) {
+    if (job->listed == NULL && (!job->counts_names || epoch < job->names_since)) {
         job->counts_names = true;
         job->names_since = epoch;
-        count_names(st, sink);
+        read_names(st, sink);
     }
 }
 
@@ -189,6 +262,14 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
             .had_running_source = before.had_running_source,
             .lost_sources = before.lost_sources,
             .suspended_runs = before.suspended_runs};
+    free(before.listed);
+    if (attach->options.has_sources) {
+        job->listed = xmalloc(sizeof(*job->listed));
+        parse_listed(job->listed, attach);
+        job->want = (uint32_t)job->listed->count;
+        read_listed(st, sink->stage);
+        return;
+    }
     if (attach->role == SHUFFLE_ROLE_PARTITION) {
         return;
     }
@@ -205,9 +286,31 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
     }
 }
 
-void shuffle_job_on_worker_joined(struct shuffle_sink *sink)
+bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
 {
-    sink->stage->job.has_reported_loss = false;
+    const struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job_names names;
+
+    if (job->listed == NULL || !attach->options.has_sources) {
+        return job->listed == NULL && !attach->options.has_sources && attach->want == job->want;
+    }
+    parse_listed(&names, attach);
+    return shuffle_job_names_match(job->listed, &names);
+}
+
+void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job_names remembered;
+
+    job->has_reported_loss = false;
+    if (job->listed != NULL) {
+        parse_listed(&remembered, attach);
+        shuffle_job_names_merge(job->listed, &remembered);
+        read_listed(st, sink->stage);
+        job->is_list_reported = false;
+    }
 }
 
 void shuffle_job_on_placed(struct shuffle_sink *sink)
@@ -242,7 +345,9 @@ void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all
 
 void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    sink->stage->job.evicted_ms = st->now_ms + 1;
+    if (sink->stage->job.listed == NULL) {
+        sink->stage->job.evicted_ms = st->now_ms + 1;
+    }
 }
 
 void shuffle_job_on_sink_left(struct shuffle_sink *sink)
@@ -256,6 +361,7 @@ void shuffle_job_close(struct shuffle_job *job)
 {
     shuffle_names_clear(&job->lost_sources);
     free(job->suspended_runs);
+    free(job->listed);
 }
 
 /* ---- fixed partitions ---- */
@@ -351,6 +457,10 @@ void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
     const struct survey survey = survey_of(st, sink);
     struct shuffle_job *job = &sink->stage->job;
 
+    if (job->listed != NULL && !job->is_list_reported && !job->may_lack_sources) {
+        job->is_list_reported = true;
+        send_listed(st, job, sink->program.client);
+    }
     if (job->awaits_name != (survey.awaited != NULL) ||
             job->has_forgotten_name != (survey.forgotten != NULL)) {
         st->must_recheck = true; /* The reason for waiting has changed. */
@@ -365,12 +475,29 @@ void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
     }
 }
 
+static enum shuffle_job_obstacle find_listed_obstacle(const struct shuffle_sink *sink)
+{
+    if (sink->stage->job.may_lack_sources) {
+        return SHUFFLE_JOB_UNCONFIRMED;
+    }
+    if (sink->stage->job.missing_count > 0) {
+        return SHUFFLE_JOB_MISSING_NAMES;
+    }
+    if (shuffle_sink_has_open_stream(sink)) {
+        return SHUFFLE_JOB_OTHER_SOURCES;
+    }
+    return SHUFFLE_JOB_NO_OBSTACLE;
+}
+
 enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *sink)
 {
     const struct shuffle_job *job = &sink->stage->job;
 
     if (job->is_left_unfinished) {
         return SHUFFLE_JOB_LEFT_UNFINISHED;
+    }
+    if (job->listed != NULL) {
+        return find_listed_obstacle(sink);
     }
     if (shuffle_sink_has_open_stream(sink)) {
         return SHUFFLE_JOB_OPEN_STREAM;
@@ -397,8 +524,10 @@ enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *s
  * continue. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    if (tracks_sources(st, sink) && !sink->placement.is_removed && !shuffle_sink_is_ending(sink)) {
-        count_names(st, sink);
+    bool must_finish = tracks_sources(st, sink) || sink->stage->job.listed != NULL;
+
+    if (must_finish && !sink->placement.is_removed && !shuffle_sink_is_ending(sink)) {
+        read_names(st, sink);
         shuffle_job_review(st, sink);
         sink->stage->job.is_left_unfinished = !shuffle_job_is_over(sink);
     }
@@ -412,29 +541,118 @@ bool shuffle_job_awaits_commit(const struct shuffle_sink *sink)
            (job->may_lack_sources && (has_enough_sources(job) || job->has_recent_loss));
 }
 
+/* ---- explanations ---- */
+
+enum {
+    NAMES_TEXT_BYTES = 400,
+};
+
+bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+    uint64_t ended = job->ended_count + job->named_count;
+    char names[NAMES_TEXT_BYTES];
+
+    if (!shuffle_sink_has_job(sink) || shuffle_sink_is_ending(sink)) {
+        return false;
+    }
+    if (job->listed != NULL) {
+        return job->missing_count > 0 &&
+               shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SOURCES, 0,
+                       "waiting for %zu of the %" PRIu32 " listed sources: %s", job->missing_count,
+                       job->want,
+                       shuffle_job_names_describe(
+                               job->listed, SHUFFLE_NAME_MISSING, names, sizeof(names)));
+    }
+    return ended > 0 && ended < job->want &&
+           shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SOURCES, 0,
+                   "waiting for another source: %" PRIu64 " of %" PRIu32 " sources %s ended", ended,
+                   job->want, ended == 1 ? "has" : "have");
+}
+
+/* True if the source that holds the name has an open stream to the sink. */
+static bool is_sending(const struct shuffle_sink *sink, const struct shuffle_name *entry)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN && in->source.node == entry->node &&
+                in->source.generation == entry->generation && in->source.number == entry->number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Sources that have not begun are no reason to wait while another listed source is sending. */
+static bool explain_missing_names(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why)
+{
+    bool has_running_source = false;
+
+    for (size_t i = 0; i < st->options.names->count; i++) {
+        const struct shuffle_name *entry = &st->options.names->items[i];
+        const struct shuffle_job_name *item = find_listed(sink->stage, entry);
+
+        if (item == NULL || entry->ended != 0) {
+            continue;
+        }
+        if (!is_sending(sink, entry)) {
+            return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+                    "waiting for the source \"%s\", which has begun but is not sending; if it has "
+                    "exited, run it again",
+                    item->text);
+        }
+        has_running_source = true;
+    }
+    return !has_running_source && shuffle_job_describe_progress(sink, why);
+}
+
+static bool explain_unfinished_name(const struct shuffle_name *entry, struct shuffle_reason *why)
+{
+    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+            "waiting for the source \"%.*s\"%s, which began in this job and has not finished; run "
+            "it again, or give it up with: weft forget source %.*s %.*s",
+            (int)entry->name.size, (const char *)entry->name.data,
+            shuffle_name_is_generated(entry) ? " (a pipe or weft send --from)" : "",
+            (int)entry->stage.size, (const char *)entry->stage.data, (int)entry->name.size,
+            (const char *)entry->name.data);
+}
+
+static bool explain_forgotten_name(const struct shuffle_name *entry, struct shuffle_reason *why)
+{
+    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+            "waiting for a source in place of \"%.*s\", which was forgotten; send its input under "
+            "that name, or let the job fail with: weft send %.*s /dev/null",
+            (int)entry->name.size, (const char *)entry->name.data, (int)entry->stage.size,
+            (const char *)entry->stage.data);
+}
+
 bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         struct shuffle_reason *why)
 {
-    enum shuffle_job_obstacle obstacle = shuffle_job_find_obstacle(sink);
     const struct survey survey = survey_of(st, sink);
-    const struct shuffle_name *entry = survey.awaited != NULL ? survey.awaited : survey.forgotten;
-    const char *stage = sink->stage->name;
 
-    if (entry == NULL || obstacle == SHUFFLE_JOB_NO_OBSTACLE || shuffle_sink_is_ending(sink)) {
+    if (shuffle_sink_is_ending(sink)) {
         return false;
     }
-    if (survey.awaited == NULL) {
-        return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
-                "waiting for a source in place of \"%.*s\", which was forgotten; send its input "
-                "under that name, or let the job fail with: weft send %s /dev/null",
-                (int)entry->name.size, (const char *)entry->name.data, stage);
+    switch (shuffle_job_find_obstacle(sink)) {
+    case SHUFFLE_JOB_MISSING_NAMES:
+        return explain_missing_names(st, sink, why);
+    case SHUFFLE_JOB_UNFINISHED_NAME:
+        return survey.awaited != NULL && explain_unfinished_name(survey.awaited, why);
+    case SHUFFLE_JOB_TOO_FEW_SOURCES:
+        if (survey.forgotten != NULL) {
+            return explain_forgotten_name(survey.forgotten, why);
+        }
+        return shuffle_job_describe_progress(sink, why);
+    case SHUFFLE_JOB_NO_OBSTACLE:
+    case SHUFFLE_JOB_LEFT_UNFINISHED:
+    case SHUFFLE_JOB_OTHER_SOURCES:
+    case SHUFFLE_JOB_OPEN_STREAM:
+    case SHUFFLE_JOB_ENDLESS:
+    case SHUFFLE_JOB_UNCONFIRMED:
+        break;
     }
-    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
-            "waiting for the source \"%.*s\"%s, which began in this job and has not finished; run "
-            "it again, or give it up with: weft forget source %s %.*s",
-            (int)entry->name.size, (const char *)entry->name.data,
-            shuffle_name_is_generated(entry) ? " (a pipe or weft send --from)" : "", stage,
-            (int)entry->name.size, (const char *)entry->name.data);
+    return false;
 }
 
 static bool has_incomplete_source(const struct shuffle_streams *st, const struct shuffle_sink *sink)
@@ -442,34 +660,72 @@ static bool has_incomplete_source(const struct shuffle_streams *st, const struct
     for (size_t i = 0; tracks_sources(st, sink) && i < st->options.names->count; i++) {
         const struct shuffle_name *name = &st->options.names->items[i];
 
-        if (is_in_job(sink, name->stage, name->ended) && name->position_at == name->records &&
-                bytes_equal_text(name->position, SHUFFLE_INCOMPLETE_POSITION)) {
+        if (is_in_job(sink, name->stage, name->ended) && is_incomplete(name)) {
             return true;
         }
     }
     return false;
 }
 
-void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle_sink *sink)
+/* If the job has failed, describes the reason in `why` and returns a value other than 0. */
+static int find_failure(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink, struct error *why)
 {
+    const struct shuffle_job *job = &sink->stage->job;
     const struct survey survey = survey_of(st, sink);
-    struct error why;
+    char names[NAMES_TEXT_BYTES / 2];
 
+    if (job->listed != NULL && shuffle_job_names_count(job->listed, SHUFFLE_NAME_INCOMPLETE) > 0) {
+        return error_set(why, ERR_INVALID,
+                "the output is incomplete, because these sources ended without all their input: %s",
+                shuffle_job_names_describe(
+                        job->listed, SHUFFLE_NAME_INCOMPLETE, names, sizeof(names)));
+    }
     if (survey.forgotten != NULL) {
-        (void)error_set(&why, 0,
+        return error_set(why, ERR_INVALID,
                 "the source \"%.*s\" was lost, because it was forgotten before it had finished",
                 (int)survey.forgotten->name.size, (const char *)survey.forgotten->name.data);
-    } else if (survey.unnamed != NULL && !sink->stage->job.has_reported_loss) {
-        (void)error_set(&why, 0,
+    }
+    if (survey.unnamed != NULL && !job->has_reported_loss) {
+        return error_set(why, ERR_INVALID,
                 "source %" PRIu64 " of node %" PRIu64
                 " was lost earlier in this job, so the output is incomplete",
                 survey.unnamed->number, survey.unnamed->node);
-    } else if (has_incomplete_source(st, sink)) {
-        (void)error_set(&why, 0,
-                "a source was lost upstream of a pipe into stage %s, so the output is incomplete",
+    }
+    if (has_incomplete_source(st, sink)) {
+        return error_set(why, ERR_INVALID,
+                "a source was lost upstream of a pipe into stage %s, or the pipe has set records "
+                "aside, so the output is incomplete",
                 sink->stage->name);
-    } else {
+    }
+    return 0;
+}
+
+static void send_failure(
+        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client)
+{
+    struct error why;
+
+    if (find_failure(st, sink, &why) != 0) {
+        shuffle_notify_fail(st, client, 0, SHUFFLE_FAIL_SOURCE_LOST, why.text);
+    }
+}
+
+void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    send_failure(st, sink, sink->program.client);
+}
+
+void shuffle_job_repeat_status(
+        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+
+    if (job->listed == NULL || job->may_lack_sources) {
         return;
     }
-    shuffle_notify_fail(st, sink->program.client, 0, SHUFFLE_FAIL_SOURCE_LOST, why.text);
+    send_listed(st, job, client);
+    if (sink->state == SHUFFLE_SINK_END_SENT) {
+        send_failure(st, sink, client);
+    }
 }

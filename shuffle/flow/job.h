@@ -1,6 +1,13 @@
-/* Termination detection for jobs: a job succeeds only if every source that began in it has finished.
+/* Termination detection for jobs. A job is the run of an exactly-once sink that ends. The sink either
+ * lists the names of its sources, or states only their number.
  *
- * A job is the run of an exactly-once sink that waits for a number of sources. A source has begun
+ * A listed job ends when the decided table of names shows that every listed source has ended. That
+ * table outlasts any sink or node, and is current once an epoch has given the sink its keys. A name
+ * that has left the table keeps its last state, which a sink also brings along when it attaches.
+ * Other sources have no effect, and resend their uncommitted records to the next sink.
+ *
+ * A counted job ends when enough sources have ended, and succeeds only if every source that began in
+ * it has finished. A source has begun
  * in it once it has a stream to one of its sinks. The next cut records that in the decided state
  * (shuffle/state/unfinished.h), so it outlasts any sink or node. A source may be lost before that
  * cut, so each node also keeps a table of the losses that its own sinks have seen.
@@ -13,7 +20,7 @@
  *   without a name         The job fails. The source counts as ended only if it began during the
  *                          present run of the sink, because a resumed sink expects another source.
  *
- * A source that has finished with the position SHUFFLE_INCOMPLETE_POSITION also fails the job. */
+ * A source that has finished with the position SHUFFLE_INCOMPLETE_POSITION fails both kinds of job. */
 #pragma once
 
 #include "shuffle/flow/sink_state.h"
@@ -28,6 +35,8 @@ enum {
 enum shuffle_job_obstacle {
     SHUFFLE_JOB_NO_OBSTACLE,
     SHUFFLE_JOB_LEFT_UNFINISHED, /* The sink fails instead, and resumes the job later. */
+    SHUFFLE_JOB_MISSING_NAMES, /* A listed source has not ended. */
+    SHUFFLE_JOB_OTHER_SOURCES, /* A listed job is complete, but has the streams of other sources. */
     SHUFFLE_JOB_OPEN_STREAM,
     SHUFFLE_JOB_ENDLESS, /* The sink waits for no particular sources. */
     SHUFFLE_JOB_UNFINISHED_NAME, /* A named source has begun, but is not running. */
@@ -53,16 +62,24 @@ bool shuffle_job_awaits_commit(const struct shuffle_sink *sink);
  * turn of the sink, before asking for the obstacle. */
 void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* If the job waits for a source, fills in `why` and returns true. */
+/* Describes the sources that the job still needs, if it can. Returns false otherwise. */
+bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why);
+
+/* If the job waits for a source that is not running, fills in `why` and returns true. The code is
+ * SHUFFLE_WAIT_UNFINISHED_SOURCE if that source has begun, and otherwise SHUFFLE_WAIT_MORE_SOURCES. */
 bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         struct shuffle_reason *why);
 
 /* Tells the client if its job has failed. Call this just before the end of its input. */
 void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
+/* Tells a new worker what the other workers of a listed job have been told. */
+void shuffle_job_repeat_status(
+        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client);
+
 /* --- events of the sink --- */
 
-/* Begins the run of a new sink. A sink that attaches again after an eviction continues its run,
+/* Begins the run of a new sink, whose list of sources must be valid. A sink that attaches again after an eviction continues its run,
  * with the sources that had already ended. */
 void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach);
@@ -72,7 +89,12 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
 void shuffle_job_count_names_since(
         const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t epoch);
 
-void shuffle_job_on_worker_joined(struct shuffle_sink *sink);
+/* True if the attaching worker waits for the same sources as the sink. */
+bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach);
+
+void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach);
+
 void shuffle_job_on_placed(struct shuffle_sink *sink);
 
 /* Called before a sink whose node is shutting down is removed from its placement. */
@@ -87,7 +109,8 @@ void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *si
 void shuffle_job_on_commit(
         const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes);
 
-/* Notes that the sink needs no such commit, because no source can be running without it. */
+/* Notes that the sink needs no such commit, because no source can be running without it, or because
+ * it lists its sources and has been given its keys. */
 void shuffle_job_confirm(struct shuffle_sink *sink);
 
 /* Notes that the sink's programs, or only some of them, have been told of a lost source. */

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "shuffle/state/name_list.h"
+#include "shuffle/wire/job_names.h"
 
 /* The unfinished run of a partition's worker whose sink has ended. */
 struct shuffle_suspended_run {
@@ -21,6 +22,11 @@ struct shuffle_job {
     uint32_t want;
     /* The epoch of the sink's first placement, or 0. An eviction does not change it. */
     uint64_t first_epoch;
+
+    /* The sources that the sink has listed, or NULL if it counts its sources. */
+    struct shuffle_job_names *listed;
+    size_t missing_count; /* The listed sources that have not ended. */
+    bool is_list_reported; /* The sink's programs know the present states of `listed`. */
 
     /* The sources that have finished or failed, except those in `named_count`. */
     uint64_t ended_count;

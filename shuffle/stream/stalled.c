@@ -10,6 +10,7 @@
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/outstream.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/sink_state.h"
@@ -209,6 +210,9 @@ static void update_sink(
 
     if (sink->mode->is_exactly_once) {
         shuffle_sink_update(st, sink);
+        if (shuffle_job_why_waiting(st, sink, &why) && why.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
+            stage_reasons_add(found, bytes_text(sink->stage->name), &why);
+        }
     } else if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)shuffle_workers_why_waiting(st, sink, &why);
         stage_reasons_add(found, bytes_text(sink->stage->name), &why);

@@ -9,6 +9,7 @@
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/endpoint/workers.h"
+#include "shuffle/flow/compat.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/programs.h"
 #include "shuffle/flow/route.h"
@@ -17,6 +18,7 @@
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/stream/streams.h"
+#include "shuffle/wire/job_names.h"
 #include "shuffle/wire/record.h"
 
 static size_t count_exactly_once_sinks(const struct shuffle_streams *st)
@@ -70,12 +72,26 @@ static const char *find_attach_error(const struct shuffle_wire_attach *attach)
     return NULL;
 }
 
+static int check_listed_sources(const struct shuffle_wire_attach *attach, struct error *err)
+{
+    struct shuffle_job_names names;
+
+    if (!shuffle_role_commits(attach->role)) {
+        return error_set(err, ERR_INVALID,
+                "only an exactly-once sink can list its sources; give an at-most-once sink their "
+                "number");
+    }
+    return shuffle_job_names_parse(&names, attach->options.sources, true, err);
+}
+
 /* If the client may not attach, fills in `why` and returns true. */
 static bool why_refused(const struct shuffle_streams *st, const struct shuffle_wire_attach *attach,
         struct shuffle_reason *why)
 {
     const char *error = find_attach_error(attach);
     bool is_source = attach->role == SHUFFLE_ROLE_SOURCE;
+    uint64_t older = shuffle_compat_find_node_without_reruns(st);
+    struct error err;
 
     if (st->drain_at_ms != 0) {
         return shuffle_reason_set(
@@ -91,6 +107,16 @@ static bool why_refused(const struct shuffle_streams *st, const struct shuffle_w
     }
     if (error != NULL) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0, "%s", error);
+    }
+    if (attach->options.has_sources && check_listed_sources(attach, &err) != 0) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0, "%s", err.text);
+    }
+    if (attach->options.has_sources && older != 0) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OLDER_NODE, older,
+                "node %llu runs a release before 0.8, so a job cannot list its sources; upgrade "
+                "that "
+                "node, or state the number of sources",
+                (unsigned long long)older);
     }
     if (is_source && attach->name.size > 0 && !st->options.can_commit) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_NO_DATA_DIR, 0,

@@ -23,6 +23,8 @@ enum shuffle_reason_code {
     SHUFFLE_REFUSED_PARTITION_COUNT = 7, /* The stage has a different number of partitions. */
     SHUFFLE_REFUSED_PARTITIONS_FULL = 8, /* The cluster has no room for more partitions. */
     SHUFFLE_REFUSED_UNPARTITIONED_SINK = 9, /* The stage has a sink without a partition. */
+    SHUFFLE_REFUSED_OLDER_NODE =
+            10, /* A node of an earlier release lacks what the program needs. */
 
     /* A program that cannot start. */
     SHUFFLE_WAIT_OTHER = 32, /* An earlier release has reported a wait without a code. */
@@ -36,7 +38,8 @@ enum shuffle_reason_code {
     SHUFFLE_WAIT_MORE_WORKERS = 40,
     SHUFFLE_WAIT_EARLIER_SOURCES = 41, /* The running sources do not send to this sink. */
     SHUFFLE_WAIT_DESTINATION = 42, /* The stage belongs to PostgreSQL workers of other tables. */
-    SHUFFLE_WAIT_UNFINISHED_SOURCE = 43, /* The sink's job cannot end without a named source. */
+    SHUFFLE_WAIT_UNFINISHED_SOURCE = 43, /* A source of the sink's job was interrupted. */
+    SHUFFLE_WAIT_MORE_SOURCES = 44, /* The sink's job waits for sources that have not begun. */
 
     /* An exactly-once stage that cannot commit. */
     SHUFFLE_WAIT_CLUSTER = 48, /* The cluster cannot commit or has not decided yet. */
@@ -80,5 +83,5 @@ static inline bool shuffle_reason_is_refusal(uint8_t code)
 static inline bool shuffle_reason_is_permanent(unsigned code)
 {
     return code == SHUFFLE_REFUSED_PARTITION_COUNT || code == SHUFFLE_REFUSED_PARTITIONS_FULL ||
-           code == SHUFFLE_REFUSED_UNPARTITIONED_SINK;
+           code == SHUFFLE_REFUSED_UNPARTITIONED_SINK || code == SHUFFLE_REFUSED_OLDER_NODE;
 }

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "shuffle/wire/wire.h"
 
@@ -59,10 +60,26 @@ static void parse_worker(struct shuffle_sink_options *options, struct bytes rest
     (void)parse_number(options, rest, rest.size == size ? &options->number : &options->ended);
 }
 
+/* Parses the suffix after the =, and returns the rest of the name. */
+static struct bytes parse_sources(struct shuffle_sink_options *options, struct bytes name)
+{
+    const uint8_t *sign = name.size == 0 ? NULL : memchr(name.data, '=', name.size);
+    size_t size = sign == NULL ? name.size : (size_t)(sign - name.data);
+
+    if (sign != NULL) {
+        options->has_sources = true;
+        options->sources = bytes_skip(name, size + 1);
+    }
+    return bytes_of(name.data, size);
+}
+
 struct shuffle_sink_options shuffle_sink_options_parse(uint8_t role, struct bytes name)
 {
     struct shuffle_sink_options options = {.is_malformed = false};
 
+    if (role != SHUFFLE_ROLE_SOURCE) {
+        name = parse_sources(&options, name);
+    }
     switch ((enum shuffle_role)role) {
     case SHUFFLE_ROLE_SOURCE:
         break;
@@ -114,6 +131,10 @@ struct bytes shuffle_sink_options_format(uint8_t role, const struct shuffle_sink
     if (options->destination != 0) {
         put_number(&w, "@", options->location, "/");
         put_number(&w, "", options->destination, "");
+    }
+    if (options->has_sources) {
+        writer_put(&w, bytes_text("="));
+        writer_put(&w, options->sources);
     }
     return writer_bytes(&w);
 }

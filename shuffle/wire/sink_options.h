@@ -7,13 +7,18 @@
  *   SHUFFLE_ROLE_WORKER            [SINCE.][NUMBER][+ENDED][@[LOCATION/]DESTINATION]
  *   SHUFFLE_ROLE_PARTITION         PARTITION/PARTITIONS:[SINCE.][NUMBER][+ENDED]
  *
+ * The options of any role may end with =LIST, the sources of a job (shuffle/wire/job_names.h).
+ *
  * Only this module knows the syntax. shuffle_wire_decode parses the options of each ATTACH. */
 #pragma once
 
 #include "base/bytes.h"
 
 enum {
-    SHUFFLE_SINK_OPTIONS_BYTES = 128, /* Enough for the longest options. */
+    SHUFFLE_JOB_NAMES_MAX = 256,
+    SHUFFLE_JOB_NAMES_BYTES = SHUFFLE_JOB_NAMES_MAX * (64 + 2), /* The longest LIST. */
+    SHUFFLE_SINK_OPTIONS_BYTES =
+            128 + SHUFFLE_JOB_NAMES_BYTES, /* Enough for the longest options. */
 };
 
 /* An option that is absent, or does not apply to the role, is 0. */
@@ -29,6 +34,8 @@ struct shuffle_sink_options {
     uint64_t ended; /* How many other sources had ended when the worker detached. */
     uint64_t destination; /* The id of a PostgreSQL worker's tables. */
     uint64_t location; /* A hash of the host, port, database and schema of those tables. */
+    bool has_sources;
+    struct bytes sources; /* The text of LIST, which parsing borrows and does not validate. */
     /* Parsing has found a destination, or the options of a PostgreSQL worker that has no id. */
     bool may_use_database;
     /* Parsing leaves both 0 unless partition < partitions <= SHUFFLE_PARTITIONS_MAX. */

@@ -18,7 +18,7 @@ static bool is_weft(uint8_t tag)
     return (tag >= SHUFFLE_TAG_GREET && tag <= SHUFFLE_TAG_WELCOME) ||
            (tag >= SHUFFLE_TAG_CONTROL && tag <= SHUFFLE_TAG_PONG) ||
            (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_NEED) ||
-           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_REASON) || tag == SHUFFLE_TAG_CLOSE;
+           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_SOURCES) || tag == SHUFFLE_TAG_CLOSE;
 }
 
 size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes)
@@ -285,6 +285,7 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_WORKER] = {AT(U32, worker, number), AT(OPTIONAL_U64, worker, epoch), REST},
         [SHUFFLE_TAG_POSITION] = {AT(U64, position, records), AT(BYTES, position, position)},
         [SHUFFLE_TAG_REASON] = {AT(U8, reason, code), AT(U64, reason, node), REST},
+        [SHUFFLE_TAG_SOURCES] = {AT(BYTES, sources, text)},
 };
 
 /* Returns true if the item is an OPTIONAL_U32 that must be written, because it or a later one is

@@ -47,6 +47,7 @@ enum shuffle_tag {
     SHUFFLE_TAG_WORKER = 0x46,
     SHUFFLE_TAG_POSITION = 0x47,
     SHUFFLE_TAG_REASON = 0x48,
+    SHUFFLE_TAG_SOURCES = 0x49,
     SHUFFLE_TAG_CLOSE = 0xFF,
 };
 
@@ -88,7 +89,7 @@ enum {
     SHUFFLE_FAIL_HEAD_BYTES = 13,
     SHUFFLE_RESULT_HEAD_BYTES = 6,
     SHUFFLE_POSITION_HEAD_BYTES = 8,
-    SHUFFLE_ATTACH_MAX = 6 + 1 + 255 + SHUFFLE_STAGE_MAX,
+    SHUFFLE_ATTACH_MAX = 6 + 1 + 255 + SHUFFLE_SINK_OPTIONS_BYTES,
 };
 
 /* Returns the largest payload allowed for a tag, or 0 for an unknown tag that must not be
@@ -429,6 +430,11 @@ struct shuffle_wire_outcome {
 const char *shuffle_outcome_name(enum shuffle_outcome_code outcome);
 
 struct shuffle_wire_header {
+    struct bytes text;
+};
+
+/* SOURCES tells a sink which of its listed sources have ended (shuffle/wire/job_names.h). */
+struct shuffle_wire_sources {
     struct bytes text;
 };
 

@@ -126,8 +126,9 @@ enum pipeline_fault pipeline_fault_of(
 static struct finding find_fault(const struct pipeline_stage *stage)
 {
     bool awaits_commit = stage->is_exactly_once && stage->total.sources > 0;
+    bool is_urgent = awaits_commit || stage->wait.reason.code == SHUFFLE_WAIT_UNFINISHED_SOURCE;
     struct finding found = {
-            has_waited(stage, awaits_commit ? PIPELINE_COMMIT_WAIT_MS : PIPELINE_LONG_WAIT_MS)
+            has_waited(stage, is_urgent ? PIPELINE_COMMIT_WAIT_MS : PIPELINE_LONG_WAIT_MS)
                     ? FAULT_WAIT
                     : FAULT_NONE,
             NULL};
@@ -564,6 +565,9 @@ void pipeline_diagnose(const struct node *n, const struct pipeline_view *view,
         say_node(result, n, result->cause[0] == '\0' ? "a sink on " : "; a sink on ",
                 stage->kept_out_node);
         say(result, " " PIPELINE_KEPT_OUT);
+    }
+    if (stage->job[0] != '\0') {
+        say(result, "%sthe job is %s", result->cause[0] == '\0' ? "" : "; ", stage->job);
     }
     if (pipeline_describe_failing_keys(stage, keys)) {
         say(result, "%s%s", result->cause[0] == '\0' ? "" : "; ", keys);

@@ -292,6 +292,8 @@ static void add_wait(struct listing *l, uint64_t node)
 
     if (pipeline_presence_of(l->n, l->view, node) != PIPELINE_ANSWERED) {
         remedy = "That node is down or does not answer. Start it, or repair its network.";
+    } else if (wait->reason.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
+        remedy = "The job ends only after that source has finished.";
     } else if (l->stage->total.sinks == 0 && l->stage->kept_out_node == 0) {
         remedy = "Check that a worker or another sink of the stage is running.";
     }
@@ -402,6 +404,9 @@ void pipeline_faults_add(struct json_object *faults, const struct node *n,
     add_failed_records(&l);
     if (diagnosis->fault == FAULT_NONE || diagnosis->fault == FAULT_WAIT) {
         add_slow_disks(&l);
+    }
+    if (l.has_fault && stage->job[0] != '\0') {
+        add(&l, 0, "", "the job is %s", stage->job);
     }
     if (!l.has_fault && diagnosis->cause[0] != '\0') {
         /* This is only a remark, for example that the backlog is unknown. */

@@ -8,6 +8,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/programs/sink_reports.h"
+#include "shuffle/flow/job.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/wire/released_texts.h"
@@ -35,6 +36,7 @@ static void add_stage(
 {
     const struct stage_reason *wait = stage_reasons_find(&n->streams.waits, stage->name);
     struct shuffle_stage_info counters = *stage;
+    struct shuffle_reason job;
 
     counters.sources = count_attached_sources(stage);
     json_add_bytes(row, "name", stage->name);
@@ -49,6 +51,9 @@ static void add_stage(
     }
     if (stage->has_slow_sink) {
         json_add_flag(row, "slow_sink", true);
+    }
+    if (stage->stage->sink != NULL && shuffle_job_describe_progress(stage->stage->sink, &job)) {
+        json_add_text(row, "job", job.text);
     }
     if (wait != NULL) {
         json_add_bytes(row, "obstacle", wait->text);
@@ -234,6 +239,16 @@ static void read_wait(struct pipeline_stage *stage, uint64_t node, struct json_o
     }
 }
 
+static void read_job(struct pipeline_stage *stage, struct json_object *row)
+{
+    struct bytes text = json_text(row, "job");
+
+    if (text.size > 0 && text.size < sizeof(stage->job)) {
+        (void)snprintf(
+                stage->job, sizeof(stage->job), "%.*s", (int)text.size, (const char *)text.data);
+    }
+}
+
 /* Adds a row for each attached sink of the node that has sent no report. The node's reports are the
  * last rows of the stage, because they were added just before. */
 static void add_unreported(struct pipeline_view *view, struct pipeline_stage *stage,
@@ -268,6 +283,7 @@ static void read_stage(struct pipeline_view *view, struct pipeline_node node,
     stage->is_exactly_once |= bytes_equal_text(json_text(row, "mode"), "exactly-once");
     read_partitions(stage, row);
     read_wait(stage, node.id, row);
+    read_job(stage, row);
     if (json_flag(row, "slow_sink")) {
         stage->slow_sink_node = node.id;
     }

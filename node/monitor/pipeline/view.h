@@ -27,7 +27,7 @@ enum {
     PIPELINE_SOURCE_ROWS_MAX = 8192,
     PIPELINE_TEXT_BYTES = 1024, /* Longer directories, errors and obstacles are cut. */
     PIPELINE_CAUSE_BYTES = 2048,
-    PIPELINE_COMMIT_WAIT_MS = 2000, /* Such a wait is a fault if sources need a commit. */
+    PIPELINE_COMMIT_WAIT_MS = 2000, /* Such a wait is a fault for a commit or a job. */
     PIPELINE_LONG_WAIT_MS = 5000, /* A wait of this length is a fault, whatever its reason. */
 };
 
@@ -92,6 +92,7 @@ struct pipeline_stage {
     uint64_t full_node; /* A node whose sink has detached at the limit of its size, or 0. */
     char full_status[PIPELINE_TEXT_BYTES]; /* That sink's status, with its directory and limit. */
     struct pipeline_wait wait; /* The longest wait. */
+    char job[SHUFFLE_REASON_BYTES]; /* The sources that a sink's job still needs, if it knows any. */
     struct pipeline_node *nodes;
     size_t nodes_count;
     struct pipeline_sink *sinks;
