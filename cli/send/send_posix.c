@@ -124,9 +124,13 @@ static void skip_committed(struct send *s)
         return;
     }
     rc = send_input_skip_committed(&s->files, committed, &s->failure);
-    if (rc < 0 || (rc == 1 && weft_source_has_ended(s->source))) {
-        s->exit = rc < 0 ? CLI_EXIT_FAILURE : CLI_EXIT_DONE;
+    if (rc < 0) {
+        s->exit = CLI_EXIT_FAILURE;
         s->state = ENDED;
+    } else if (rc == 1 && weft_source_has_ended(s->source)) {
+        s->state = DRAINING;
+        s->deadline_ms = UINT64_MAX;
+        (void)weft_source_finish(s->source);
     }
 }
 

@@ -71,6 +71,7 @@ struct weft_source {
     bool awaits_answer; /* The source is named, and has received nothing from the node yet. */
     bool has_grant; /* GRANT has arrived, so `committed` is known and the node accepts HEADER. */
     bool has_ended; /* An earlier source with this name ended after the committed records. */
+    bool must_report_end; /* The name is unfinished again until this source reports its end. */
     /* The node's limit for a record and its header, or 0 for the common limit. */
     size_t record_max;
     enum source_input input;
@@ -256,6 +257,15 @@ static void on_position(struct weft_source *s, struct bytes payload)
     }
 }
 
+/* The promise is sent at once, because the program may fail before it calls the source again. */
+static void promise_end(struct weft_source *s)
+{
+    s->must_report_end = true;
+    stream_queue(&s->stream, SHUFFLE_TAG_GRANT,
+            &(struct shuffle_wire_grant){.flags = s->sent_flags | SHUFFLE_GRANT_REPORTS_END});
+    client_flush(&s->stream.client);
+}
+
 /* The node sends GRANT before the source starts. */
 static void on_grant(struct weft_source *s, struct bytes payload)
 {
@@ -268,6 +278,9 @@ static void on_grant(struct weft_source *s, struct bytes payload)
         s->has_ended |= grant.has_ended != 0;
         s->has_grant = true;
         s->node_flags = grant.flags;
+        if ((grant.flags & SHUFFLE_GRANT_REPORTS_END) != 0 && s->input == SOURCE_INPUT_OPEN) {
+            promise_end(s);
+        }
         source_status_running(&s->status);
     }
 }
@@ -745,12 +758,14 @@ static int finish_source(struct weft_source *s)
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
     int rc = stream_result(&s->stream);
 
-    if (rc == WEFT_OK && s->stream.state == STREAM_ATTACHING && s->has_ended) {
+    if (rc == WEFT_OK && s->stream.state == STREAM_ATTACHING && s->has_ended &&
+            !s->must_report_end) {
         s->stream.state = STREAM_ENDED; /* No further record was sent. */
         return WEFT_OK;
     }
     while (rc == WEFT_OK) {
-        if (s->stream.state == STREAM_RUNNING && s->input == SOURCE_INPUT_OPEN) {
+        if ((s->stream.state == STREAM_RUNNING || s->must_report_end) &&
+                s->input == SOURCE_INPUT_OPEN) {
             queue_drain(s);
         }
         rc = exchange_frames(s, deadline_ms);

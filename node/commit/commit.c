@@ -281,6 +281,13 @@ void commit_request_source_name(struct commit *c, uint64_t now_ms,
     commit_tick(c, now_ms);
 }
 
+void commit_report_rerun(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
+{
+    commit_messenger_ask_leader(
+            c, now_ms, &(struct epoch_message){EPOCH_WANT_NAMES, .want_names = {wanted, 1}});
+    commit_tick(c, now_ms);
+}
+
 /* --- the disk and the cut --- */
 
 void commit_on_stored(struct commit *c, uint64_t now_ms, const char *error)

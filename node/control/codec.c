@@ -47,6 +47,7 @@ static const struct field NAME_FIELDS[] = {
         {"position_at", DIGITS, N(position_at), 0, OPTIONAL},
         {"began", DIGITS, N(began), 0, OPTIONAL},
         {"removed", BOOLEAN, N(is_removed), 0, OPTIONAL},
+        {"reopened", BOOLEAN, N(is_reopened), 0, OPTIONAL},
 };
 
 /* --- memory --- */

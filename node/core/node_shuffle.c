@@ -266,6 +266,15 @@ static void report_lost_sink(struct node *n, const struct shuffle_streams_action
     commit_report_lost_sink(&n->commit, n->now_ms, action->stage, &lost);
 }
 
+static void report_rerun(struct node *n, uint32_t source)
+{
+    struct shuffle_name wanted;
+
+    if (shuffle_named_rerun_request(&n->streams, source, &wanted)) {
+        commit_report_rerun(&n->commit, n->now_ms, &wanted);
+    }
+}
+
 static void request_source_name(struct node *n, const struct shuffle_streams_action *action)
 {
     const struct shuffle_name wanted = {.stage = action->stage,
@@ -379,6 +388,9 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         break;
     case SHUFFLE_STREAMS_NAME_WANTED:
         request_source_name(n, action);
+        break;
+    case SHUFFLE_STREAMS_RERUN:
+        report_rerun(n, action->number);
         break;
     case SHUFFLE_STREAMS_COMMIT_WANTED:
         commit_request_stage(&n->commit, n->now_ms, action->stage, action->interval_ms);

@@ -421,6 +421,8 @@ static void end_cut(struct shuffle_streams *st, const struct shuffle_cut_outcome
 static void start_next_epoch(
         struct shuffle_streams *st, const struct shuffle_cut_placement *placements, size_t count)
 {
+    struct shuffle_source *next;
+
     /* A new placement may unblock a stage, so the list of stages that the leader skipped is out of
      * date. */
     if (count > 0) {
@@ -432,6 +434,10 @@ static void start_next_epoch(
     }
     shuffle_cut_release_sources(st, &st->commit->cut);
     shuffle_job_on_epoch(st);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        next = s->next;
+        (void)shuffle_named_review(st, s);
+    }
 }
 
 void shuffle_streams_apply_commit_outcome(

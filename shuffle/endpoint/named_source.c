@@ -7,9 +7,11 @@
 
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/source.h"
+#include "shuffle/flow/compat.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/job.h"
+#include "shuffle/flow/route.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
@@ -28,6 +30,14 @@ void shuffle_named_init(struct shuffle_source *source, struct bytes name)
     memcpy(source->name.text, name.data, name.size);
 }
 
+/* True for a rerun that has succeeded without a record before it had a sink. */
+static bool is_finishing(const struct shuffle_source *source)
+{
+    return source->name.rerun == SHUFFLE_RERUN_REPORTED &&
+           source->state == SHUFFLE_SOURCE_WAITING &&
+           source->input.state == SHUFFLE_INPUT_COMPLETE && source->input.records == 0;
+}
+
 bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_NAME_WANTED,
@@ -36,7 +46,7 @@ bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *s
     char text[2 * (SHUFFLE_STAGE_MAX + 1)];
 
     if (source->name.text[0] == '\0' || source->name.is_granted) {
-        return true;
+        return !is_finishing(source);
     }
     if (source->name.waiting_ms == 0) {
         source->name.waiting_ms = st->now_ms + 1;
@@ -59,6 +69,42 @@ static struct shuffle_name name_of(
             .node = st->options.id,
             .generation = st->options.generation,
             .number = source->number};
+}
+
+void shuffle_named_on_grant(
+        struct shuffle_streams *st, struct shuffle_source *source, uint32_t flags)
+{
+    if (source->name.rerun == SHUFFLE_RERUN_OFFERED && (flags & SHUFFLE_GRANT_REPORTS_END) != 0) {
+        source->name.rerun = SHUFFLE_RERUN_REPORTED;
+        (void)shuffle_named_review(st, source);
+    }
+}
+
+bool shuffle_named_review(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_name own = name_of(st, source);
+    const struct shuffle_name *entry;
+
+    if (source->name.rerun != SHUFFLE_RERUN_REPORTED) {
+        return false;
+    }
+    entry = shuffle_names_find(st->options.names, own.stage, own.name);
+    if (entry == NULL || (!is_finishing(source) && entry->ended != source->name.base_ended)) {
+        return false;
+    }
+    if (is_finishing(source) && entry->ended > source->name.base_ended) {
+        shuffle_source_end_unopened(st, source);
+        return true;
+    }
+    if (st->now_ms >= source->name.request_ms ||
+            is_finishing(source) != source->name.has_requested_end) {
+        source->name.request_ms = st->now_ms + REPEAT_MS;
+        source->name.has_requested_end = is_finishing(source);
+        shuffle_streams_emit(st, &(struct shuffle_streams_action){
+                                         .type = SHUFFLE_STREAMS_RERUN, .number = source->number});
+    }
+    shuffle_streams_arm(st, source->name.request_ms);
+    return false;
 }
 
 bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
@@ -120,6 +166,21 @@ void shuffle_named_fail(struct shuffle_streams *st)
 
 /* --- for the node --- */
 
+bool shuffle_named_rerun_request(
+        const struct shuffle_streams *st, uint32_t number, struct shuffle_name *wanted)
+{
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->number == number) {
+            *wanted = name_of(st, s);
+            wanted->records = s->name.base_records;
+            wanted->ended = s->name.base_ended;
+            wanted->is_reopened = !is_finishing(s);
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Grants the source its name, tells its program where to resume, and starts opening its streams. */
 static void grant_name(
         struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
@@ -128,13 +189,22 @@ static void grant_name(
         source->name.is_granted = true;
         source->name.is_standby = false;
         source->name.base_records = name->records;
+        source->name.base_ended = name->ended;
+        source->name.request_ms = 0;
+        if (name->ended != 0 && shuffle_compat_find_node_without_reruns(st) == 0) {
+            source->name.rerun = SHUFFLE_RERUN_OFFERED;
+            shuffle_route_resume(st, source);
+        }
         shuffle_open_send_reset_status(st, source);
         shuffle_notify(st, source->program.client, SHUFFLE_TAG_POSITION,
                 &(struct shuffle_wire_position){
                         .records = name->position_at, .position = name->position});
         shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT,
-                &(struct shuffle_wire_grant){
-                        .taken = name->records, .has_ended = name->ended != 0});
+                &(struct shuffle_wire_grant){.taken = name->records,
+                        .has_ended = name->ended != 0,
+                        .flags = source->name.rerun == SHUFFLE_RERUN_OFFERED
+                                         ? SHUFFLE_GRANT_REPORTS_END
+                                         : 0});
         shuffle_open_send_try(st, source);
     }
 }

@@ -8,7 +8,13 @@
  *
  * A name passes to another source, or is removed, only if its previous source has ended or its
  * node is considered dead. If that node returns, the previous source fails, and the sinks drop
- * its uncommitted records. */
+ * its uncommitted records.
+ *
+ * Reruns. A source may be granted a name that has finished. Clients up to release 0.7 just disconnect
+ * if they have nothing to add, so such a name stays finished until it gets new records. A later
+ * client promises to report its end instead. The name is then reopened, and stays unfinished if that
+ * program fails. If it succeeds without a record and without a sink, an epoch without a cut finishes
+ * the name again. */
 #pragma once
 
 #include "shuffle/endpoint/source.h"
@@ -20,6 +26,14 @@ void shuffle_named_init(struct shuffle_source *source, struct bytes name);
 /* Returns true if the source has no name, or has been granted its name. Otherwise requests the
  * name. */
 bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Handles the flags of a GRANT from the source's program. */
+void shuffle_named_on_grant(
+        struct shuffle_streams *st, struct shuffle_source *source, uint32_t flags);
+
+/* Requests what a rerun needs next, and ends the source if its name has been finished without a
+ * sink. Returns true if the source was freed. */
+bool shuffle_named_review(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Handles a POSITION frame from the source's program. Returns false if the frame is invalid. */
 bool shuffle_named_position(struct shuffle_source *source, struct bytes payload);
@@ -34,6 +48,10 @@ struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
 void shuffle_named_fail(struct shuffle_streams *st);
 
 /* --- for the node --- */
+
+/* Returns the request for SHUFFLE_STREAMS_RERUN, or false if the source has ended since. */
+bool shuffle_named_rerun_request(
+        const struct shuffle_streams *st, uint32_t number, struct shuffle_name *wanted);
 
 /* Reports that the name now belongs to the source in `name`. `former` is its previous entry. */
 void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms,

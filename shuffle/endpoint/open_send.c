@@ -115,6 +115,13 @@ static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_sour
                 "waiting for %u sinks of stage %s: only %zu %s running, on %s", source->want, stage,
                 count, count == 1 ? "is" : "are", shuffle_nodes_text(live, nodes));
     }
+    if (source->name.base_ended != 0) {
+        const struct shuffle_reason plain = why;
+
+        (void)shuffle_reason_set(&why, plain.code, plain.node,
+                "%s; the name \"%s\" had already finished, so the sinks of its job may have exited",
+                plain.text, source->name.text);
+    }
     shuffle_open_send_notify(st, source, &why);
 }
 

@@ -171,6 +171,12 @@ static void end_source(
     st->must_recheck = true;
 }
 
+void shuffle_source_end_unopened(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    assert(source->state == SHUFFLE_SOURCE_WAITING && source->input.records == 0);
+    end_source(st, source, NULL);
+}
+
 /* Ends a source whose program has exited or failed before the end of its input. */
 static void end_abandoned(
         struct shuffle_streams *st, struct shuffle_source *source, const char *why)
@@ -515,6 +521,9 @@ bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_sourc
     if (shuffle_source_is_lingering(source) &&
             (has_ended(source) || st->now_ms >= source->linger_until_ms)) {
         end_source(st, source, NULL);
+        return true;
+    }
+    if (shuffle_named_review(st, source)) {
         return true;
     }
     if (waits_in_vain(source)) {

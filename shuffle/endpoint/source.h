@@ -79,3 +79,6 @@ void shuffle_source_drain(
 void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *source);
 
 void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle_source *source);
+
+/* Ends a source successfully that has had neither a record nor a stream. */
+void shuffle_source_end_unopened(struct shuffle_streams *st, struct shuffle_source *source);

@@ -241,12 +241,17 @@ static bool can_route(const struct shuffle_source *source)
 }
 
 /* Backpressure: the client's socket is read only while more input is expected, that input could be
- * routed, and no full frame is waiting for credit or memory. */
+ * routed, and no full frame is waiting for credit or memory. The rerun of a finished name is also read
+ * before it has sinks, because it may end without them. */
 static void update_reading(struct shuffle_streams *st, struct shuffle_source *source)
 {
     bool expects_input =
             source->state == SHUFFLE_SOURCE_RUNNING && !shuffle_source_has_read_all(source);
-    bool on = expects_input && can_route(source) && !shuffle_route_is_stuck(source);
+    bool expects_end = source->name.rerun != SHUFFLE_RERUN_NONE &&
+                       !shuffle_source_is_established(source) && source->input.records == 0 &&
+                       !shuffle_source_has_read_all(source);
+    bool on =
+            expects_end || (expects_input && can_route(source) && !shuffle_route_is_stuck(source));
 
     if (on != source->input.is_reading) {
         source->input.is_reading = on;
@@ -407,6 +412,7 @@ static void route_replay(struct shuffle_streams *st, struct shuffle_source *sour
 void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (!shuffle_source_is_established(source)) {
+        update_reading(st, source);
         return;
     }
     if (source->spill.replay.head != NULL) {

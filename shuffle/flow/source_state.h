@@ -80,12 +80,22 @@ struct shuffle_source_opening {
     uint64_t next_status_ms; /* when the client is sent that reason again */
 };
 
+/* Whether the program that runs a finished name again reports its end (named_source.h). */
+enum shuffle_rerun {
+    SHUFFLE_RERUN_NONE,
+    SHUFFLE_RERUN_OFFERED,
+    SHUFFLE_RERUN_REPORTED,
+};
+
 /* The name under which a source resumes after a restart. */
 struct shuffle_source_name {
     char text[SHUFFLE_STAGE_MAX + 1]; /* empty if the source has no name */
     bool is_granted; /* the nodes have agreed that this source holds the name */
     bool is_standby; /* the source is waiting because another source holds the name */
     uint64_t base_records; /* committed under the name by earlier sources */
+    uint64_t base_ended; /* The epoch in which the name had finished before, or 0. */
+    enum shuffle_rerun rerun;
+    bool has_requested_end; /* The latest request of the rerun was to finish the name. */
     /* Input positions that the client has reported. Their counts exclude `base_records`. */
     struct shuffle_positions positions;
     uint64_t reported_positions; /* how many positions the client has reported in total */

@@ -56,6 +56,9 @@ enum shuffle_streams_action_type {
     /* Request `name` in `stage` for the source whose number is `count`, and answer with
      * shuffle_streams_on_name_granted or shuffle_streams_set_name_wait_reason. */
     SHUFFLE_STREAMS_NAME_WANTED,
+    /* Ask the leader to reopen the name of the source whose number is `count`, or to finish it if that
+     * source's input has ended. shuffle_named_rerun_request returns the request. */
+    SHUFFLE_STREAMS_RERUN,
     /* Report the list of blocked stages, which has changed or is due to be repeated. */
     SHUFFLE_STREAMS_COMMIT_BLOCKED,
     /* Handle the `event` of the checkpoint in `barrier`. After a failure, `text` is the reason and

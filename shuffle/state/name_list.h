@@ -24,6 +24,8 @@ struct shuffle_name {
     uint64_t began;
     /* In a request or an epoch: the name is to be removed from the table. */
     bool is_removed;
+    /* In a request or an epoch: a source is running again, so the name is no longer finished. */
+    bool is_reopened;
 };
 
 /* A list in which each pair of stage and name appears at most once. A zeroed struct is empty. */

@@ -163,10 +163,12 @@ static bool from_source(struct shuffle_streams *st, struct shuffle_source *sourc
     case SHUFFLE_TAG_DATA:
         return shuffle_route_data(st, source, &frame->data, own);
     case SHUFFLE_TAG_MARK:
+        st->must_recheck |= source->name.rerun != SHUFFLE_RERUN_NONE;
         return shuffle_route_mark(st, source, &frame->mark);
     case SHUFFLE_TAG_GRANT:
         shuffle_cut_on_source_grant(source, &frame->grant);
-        return source->mode->is_exactly_once;
+        shuffle_named_on_grant(st, source, frame->grant.flags);
+        return source->mode->is_exactly_once || source->name.is_granted;
     case SHUFFLE_TAG_FAIL:
         shuffle_source_cancel(st, source);
         return true;

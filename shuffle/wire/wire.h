@@ -260,6 +260,9 @@ enum shuffle_grant_flag {
     /* To a source's program: it may set this flag. From that program: its records and positions
      * should be committed at once. */
     SHUFFLE_GRANT_HURRY = 4,
+    /* To the program of a source whose name had finished: it may set this flag. From that program: it
+     * reports its success with MARK DRAIN, even if it has no new record and no sink. */
+    SHUFFLE_GRANT_REPORTS_END = 8,
 };
 
 /* GRANT acknowledges records and extends the flow-control credit of a stream. Its counts and

@@ -130,6 +130,15 @@ void commit_leader_on_want_voter_removal(struct commit *c, uint64_t now_ms, uint
     commit_agenda_add(c, COMMIT_DUE_ROSTER);
 }
 
+static bool is_name_unavailable(
+        const struct commit *c, const struct shuffle_name *wanted, const struct shuffle_name *known)
+{
+    if (known == NULL) {
+        return !commit_name_plan_has_room(c);
+    }
+    return !commit_name_plan_is_for_rerun(wanted) && commit_participants_hold_name(c, known);
+}
+
 void commit_leader_on_want_names(
         struct commit *c, uint64_t from, const struct epoch_want_names *want)
 {
@@ -141,8 +150,7 @@ void commit_leader_on_want_names(
 
         if (commit_name_plan_is_outdated(wanted, known)) {
             commit_messenger_send_state(c, from, EPOCH_STATE);
-        } else if (known == NULL ? !commit_name_plan_has_room(c)
-                                 : commit_participants_hold_name(c, known)) {
+        } else if (is_name_unavailable(c, wanted, known)) {
             /* A source may have ended since the latest cut, which only another cut can reveal. */
             commit_schedule_mark_due(c, wanted->stage);
             commit_agenda_add(c, COMMIT_DUE_NAME_COUNTS);

@@ -92,6 +92,14 @@ bool commit_name_plan_is_outdated(
     if (wanted->is_removed) {
         return known == NULL || !is_same_entry(known, wanted);
     }
+    if (wanted->is_reopened) {
+        /* The source may have failed and released the name while its request was under way. */
+        return known == NULL || !is_same_entry(known, wanted) || known->ended != wanted->ended;
+    }
+    if (commit_name_plan_is_for_rerun(wanted)) {
+        return known == NULL || !shuffle_name_has_same_source(known, wanted) ||
+               !is_same_entry(known, wanted);
+    }
     return known != NULL && shuffle_name_has_same_source(known, wanted);
 }
 
@@ -120,6 +128,22 @@ static void plan_new_name(const struct commit *c, struct shuffle_names *changes,
     occupy(o, name);
 }
 
+/* Reopens a finished name, or finishes and releases it in the epoch that is being planned. */
+static void plan_rerun(const struct commit *c, struct shuffle_names *changes,
+        struct shuffle_name name, bool is_reopened)
+{
+    if (is_reopened) {
+        name.ended = 0;
+        name.is_reopened = true;
+    } else {
+        name.ended = commit_head(c) + 1;
+        name.node = 0;
+    }
+    if (!is_reopened || commit_participants_find_without_feature(c, compat_reopens_names) == 0) {
+        shuffle_names_set(changes, &name);
+    }
+}
+
 /* The table may have changed since the request arrived, so its conditions are checked again. */
 static void plan_request(const struct commit *c, struct shuffle_names *changes, struct occupancy *o,
         const struct shuffle_name *wanted)
@@ -127,8 +151,14 @@ static void plan_request(const struct commit *c, struct shuffle_names *changes, 
     const struct shuffle_name *known = commit_find_name(c, wanted);
     struct shuffle_name name = {.stage = wanted->stage, .name = wanted->name};
 
-    if (commit_name_plan_is_outdated(wanted, known) ||
-            (known != NULL && commit_participants_hold_name(c, known))) {
+    if (commit_name_plan_is_outdated(wanted, known)) {
+        return;
+    }
+    if (known != NULL && commit_name_plan_is_for_rerun(wanted)) {
+        plan_rerun(c, changes, *known, wanted->is_reopened);
+        return;
+    }
+    if (known != NULL && commit_participants_hold_name(c, known)) {
         return;
     }
     if (wanted->is_removed) {

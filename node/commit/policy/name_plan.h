@@ -21,3 +21,10 @@ bool commit_name_plan_is_outdated(
 
 /* Turns the noted requests into the changes of the next epoch. The caller frees the list. */
 struct shuffle_names commit_name_plan_make(struct commit *c);
+
+/* True for a request from the source that was granted a finished name. The request has the epoch of
+ * that earlier end, and either reopens the name or finishes it again. */
+static inline bool commit_name_plan_is_for_rerun(const struct shuffle_name *wanted)
+{
+    return !wanted->is_removed && wanted->ended != 0;
+}

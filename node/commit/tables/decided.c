@@ -173,8 +173,14 @@ static void set_name(
     if (name->node != 0) {
         report_holder(d, changes, name);
     }
-    /* A finished source that is started again counts as ended until it adds records. */
-    if (known != NULL && name->ended == 0 && name->records == known->records) {
+    /* A finished source that is started again counts as ended until it adds records or reopens its
+     * name. A reopened name has begun in every job that is running. */
+    if (name->is_reopened) {
+        next.is_reopened = false;
+        shuffle_unfinished_add(&d->unfinished, &(struct shuffle_name){.stage = name->stage,
+                                                       .name = name->name,
+                                                       .began = commit_log_head(&d->log)});
+    } else if (known != NULL && name->ended == 0 && name->records == known->records) {
         next.ended = known->ended;
     }
     /* A grant repeats the name's old position, which must not undo `weft forget partition`. */
