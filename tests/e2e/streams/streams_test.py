@@ -279,7 +279,7 @@ class Waiting(Shared):
         self.assertEqual(result.returncode, TIMED_OUT)
         self.assertRegex(result.stderr.decode(),
                          r"3 sinks of stage \S+: only 2 are running, "
-                         r"on nodes 1 \(n1\) and 2 \(n2\)")
+                         r"on nodes 1 and 2")
         source = self.source(self.nodes[0], "--sinks", "3")
         source.write([b"a", b"b"])
         source.stdin.close()
