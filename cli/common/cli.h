@@ -134,7 +134,7 @@ enum cli_kind {
     CLI_NOTHING, /* the flag has no value */
     CLI_TEXT,
     CLI_NUMBER, /* decimal, between the bounds */
-    CLI_FIELD, /* the number of a field or a node; for a name or a list, the number is 0 */
+    CLI_FIELD, /* a number between the bounds; for a name or a list, the number is 0 */
     CLI_DURATION, /* `250ms`, `5s`; the number is in ms */
     CLI_SIZE, /* `64MiB`, `2G`; the number is in bytes */
     CLI_BYTE, /* a single-byte character, or `\t` */
@@ -203,6 +203,9 @@ uint64_t cli_timeout_ms(const struct cli *cli);
 
 /* Returns the number of sources after which the input ends, or 0 if it never ends. */
 uint32_t cli_sources(const struct cli *cli);
+
+/* Returns the value of --sources if that is a list of names, and otherwise NULL. */
+const char *cli_source_names(const struct cli *cli);
 
 bool cli_is_json(const struct cli *cli);
 

@@ -62,7 +62,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "with --csv and a numeric --key-field, treat the first line as a header"},
     [CLI_SKIP_LINES] = {0, "skip-lines", "N", CLI_NUMBER, 1, UINT32_MAX, "skip the first N lines of each file"},
     [CLI_JSON] = {0, "json", "FIELD", CLI_TEXT, 0, 0, "parse each line as a JSON object whose FIELD is the key"},
-    [CLI_SOURCES] = {0, "sources", "N", CLI_NUMBER, 1, UINT32_MAX, "exit when N sources have finished (default: 1)"},
+    [CLI_SOURCES] = {0, "sources", "NAME,…|N", CLI_FIELD, 1, UINT32_MAX, "exit when the named sources, or any N, have finished (default: 1)"},
     [CLI_FOLLOW] = {0, "follow", NULL, CLI_NOTHING, 0, 0, "keep waiting for more sources, more lines of FILE, or files of --from"},
     [CLI_WORKERS] = {0, "workers", "N", CLI_NUMBER, 1, 256,
         "share this node's keys among exactly N sinks, so that no key moves between them"},
@@ -231,6 +231,9 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "--commit-to it is exactly-once: each record appears in exactly one file. Files are "
         "named DIR/STAGE-EPOCH-NODE, where EPOCH is the number of the commit. After a crash, "
         "run the command again with the same DIR.\n\n"
+        "For a job with several sources, give each one a new name with weft send --name, and "
+        "list the names: --commit-to out --sources east-0412,west-0412. The exit code is then 0 "
+        "only when all of them have finished. A single name of digits needs a trailing comma.\n\n"
         "Keys move to other sinks whenever a sink starts or stops. To prevent that, add "
         "--partition to --commit-to: a worker started with --partition 2/3 always receives the "
         "same third of the keys, on whichever node it runs, and the stage waits while it is "

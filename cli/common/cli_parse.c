@@ -7,6 +7,7 @@
 #include "base/macros.h"
 #include "conf/text.h"
 #include "node/api/request.h"
+#include "shuffle/wire/job_names.h"
 #include "shuffle/wire/wire.h"
 
 enum {
@@ -412,6 +413,26 @@ static int check_name(const char *name, const char *kind, struct error *err)
     return 0;
 }
 
+static int check_source_names(const struct cli *cli, struct error *err)
+{
+    const char *text = cli_source_names(cli);
+    struct shuffle_job_names names;
+
+    if (text == NULL) {
+        return 0;
+    }
+    if (cli->verb == CLI_RECV && !cli->flag[CLI_COMMIT_TO].given) {
+        return error_set(err, ERR_INVALID,
+                "--sources must be a number, but is \"%.100s\"; only an exactly-once sink can list "
+                "the names of its sources, so add --commit-to",
+                text);
+    }
+    if (shuffle_job_names_parse(&names, bytes_text(text), false, err) != 0) {
+        return error_prefix(err, ERR_INVALID, "--sources is invalid: ");
+    }
+    return 0;
+}
+
 /* The stage laminar carries LaminarDB's binary records, and other stages carry lines. */
 static int check_names(const struct cli *cli, struct error *err)
 {
@@ -438,7 +459,7 @@ static int check_names(const struct cli *cli, struct error *err)
         return error_set(err, ERR_INVALID,
                 "--raw can only be used with the stage laminar, not with \"%s\"", stage);
     }
-    return 0;
+    return check_source_names(cli, err);
 }
 
 /* Marks each code of a comma-separated list. Returns false if the list is malformed. */
@@ -682,10 +703,22 @@ bool cli_is_ok_exit(const struct cli *cli, uint8_t code)
     return is_listed[code];
 }
 
-uint32_t cli_sources(const struct cli *cli)
+const char *cli_source_names(const struct cli *cli)
 {
     const struct cli_value *sources = &cli->flag[CLI_SOURCES];
 
+    return sources->given && sources->number == 0 ? sources->text : NULL;
+}
+
+uint32_t cli_sources(const struct cli *cli)
+{
+    const struct cli_value *sources = &cli->flag[CLI_SOURCES];
+    struct shuffle_job_names names;
+
+    if (cli_source_names(cli) != NULL) {
+        (void)shuffle_job_names_parse(&names, bytes_text(sources->text), false, NULL);
+        return (uint32_t)names.count;
+    }
     return cli->flag[CLI_FOLLOW].given ? 0 : sources->given ? (uint32_t)sources->number : 1;
 }
 

@@ -194,13 +194,20 @@ static struct runner runner_of(struct pipe *p)
             .signal_fd = p->signal_fd};
 }
 
+static void warn(void *context, const char *message)
+{
+    (void)context;
+    cmd_notice("%s", message);
+}
+
 static void open_batches(struct pipe *p)
 {
     uint32_t interval_ms = (uint32_t)p->cli->flag[CLI_COMMIT_INTERVAL].number;
     struct status_subject subject = subject_of(p);
 
-    p->dir.batches = batches_open_for_pipe(
-            &subject, cli_sources(p->cli), interval_ms != 0 ? interval_ms : INTERVAL_MS);
+    p->dir.batches = batches_open_for_pipe(&subject, cli_sources(p->cli),
+            (struct job_list){.names = cli_source_names(p->cli), .warn = warn},
+            interval_ms != 0 ? interval_ms : INTERVAL_MS);
     weft_batches_set_timeout(p->dir.batches, 0);
     weft_batches_set_max_bytes(p->dir.batches, p->part_bytes);
 }

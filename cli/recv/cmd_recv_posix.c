@@ -185,7 +185,7 @@ static int run_lifecycle(struct driver *d)
     if (rc > 0) {
         return rc; /* This is an exit code, whose reason has been printed. */
     }
-    if (rc == 0 && run_file_end(&c->run, &err) == 0) {
+    if (rc == 0 && committer_end_run(c, &err) == 0) {
         return d->deferred_exit;
     }
     progress_clear(&d->progress);
@@ -232,6 +232,7 @@ static int commit_to(const struct cli *cli, const struct recv_options *options)
                                               .directory = dir.path,
                                               .partition = life.partition});
     committer_init(&d.committer, life, socket, &files, &d.reporter);
+    committer_set_list(&d.committer, (struct job_list){.names = cli_source_names(cli)});
     d.options.committer = &d.committer;
     code = sink_dir_open(&dir, &err) == 0 ? leave_directory(&dir, run_lifecycle(&d))
                                           : fail_with(&d, &err);

@@ -90,6 +90,14 @@ static void report_loss(struct recv *r, const char *text)
     }
 }
 
+static void warn(void *context, const char *message)
+{
+    struct recv *r = context;
+
+    progress_clear(&r->progress);
+    cmd_notice("%s", message);
+}
+
 /* --- output into files --- */
 
 static struct settle *settle_of(const struct recv *r)
@@ -284,10 +292,8 @@ static void on_waiting(struct recv *r, const char *text)
     if (r->files != NULL && sink_is_standby(r->sink)) {
         status_reporter_stand_by(r->options->committer->reporter);
     }
+    (void)error_set(&r->waiting, ERR_NOT_FOUND, "%s", text);
     if (r->state == RUNNING && *text != '\0') {
-        if (sink_needs_operator(r->sink)) {
-            progress_clear(&r->progress); /* The progress line does not show this reason. */
-        }
         progress_stall(&r->progress, text);
         return;
     }
@@ -295,7 +301,6 @@ static void on_waiting(struct recv *r, const char *text)
         progress_report_resumed(&r->progress, r->options->stage);
         return;
     }
-    (void)error_set(&r->waiting, ERR_NOT_FOUND, "%s", text);
     progress_wait(&r->progress, client_now_ms(), bytes_text(text));
 }
 
@@ -617,6 +622,17 @@ static void check_reader(struct recv *r, uint64_t now_ms)
     }
 }
 
+static const char *explain_stall(const struct recv *r)
+{
+    if (!progress_is_stalled(&r->progress)) {
+        return "";
+    }
+    if (pending(r).size > 0) {
+        return "waiting for the program that reads standard output";
+    }
+    return sink_needs_operator(r->sink) ? r->waiting.text : "waiting for records";
+}
+
 static void show_progress(struct recv *r)
 {
     uint64_t now_ms = client_now_ms();
@@ -627,10 +643,7 @@ static void show_progress(struct recv *r)
     check_reader(r, now_ms);
     if (r->state != WAITING && r->options->shows_count &&
             progress_is_due(&r->progress, now_ms, o->written_records)) {
-        progress_count(&r->progress, o->written_bytes - heads,
-                !progress_is_stalled(&r->progress) ? ""
-                : pending(r).size > 0 ? "waiting for the program that reads standard output"
-                                      : "waiting for records");
+        progress_count(&r->progress, o->written_bytes - heads, explain_stall(r));
     }
 }
 
@@ -688,7 +701,7 @@ static void print_messages(const struct recv *r)
 
 static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 {
-    const struct committer *c = options->committer;
+    struct committer *c = options->committer;
     struct sink_options sink = {
             .stage = options->stage,
             .sources = options->sources,
@@ -700,6 +713,7 @@ static struct weft_sink *attach_sink(int fd, const struct recv_options *options)
 
     if (c != NULL && c->lifecycle.node.can_share) {
         sink.kind = SINK_SHARED;
+        sink.list = committer_list(c);
         sink.interval_ms = settle_interval_ms(&c->lifecycle.settle, options->interval_ms);
         sink.partition = c->lifecycle.options.partition;
     } else if (options->workers > 1) {
@@ -731,6 +745,8 @@ int recv_run(int fd, const struct recv_options *options)
     weft_sink_set_timeout(r.sink, 0);
     weft_sink_on_event(r.sink, on_sink_event, &r);
     if (r.files != NULL) {
+        options->committer->list.warn = warn;
+        options->committer->list.context = &r;
         report_lost_file(&r);
     }
     receive_all(&r);

@@ -22,6 +22,18 @@ void committer_init(struct committer *c, struct lifecycle_options options, const
     run_file_init(&c->run, own_files->dir);
 }
 
+void committer_set_list(struct committer *c, struct job_list list)
+{
+    c->list = list;
+    c->list.dir = c->own_files->dir;
+    c->lifecycle.options.lists_sources = list.names != NULL;
+}
+
+struct job_list *committer_list(struct committer *c)
+{
+    return c->list.names != NULL ? &c->list : NULL;
+}
+
 /* Requests the outcome of the file's checkpoint on a new connection. The result is OUTCOME_PENDING
  * if the node does not answer in time. */
 static enum outcome ask_outcome(
@@ -84,6 +96,11 @@ int committer_begin_run(struct committer *c, struct client *client, struct error
     bool is_exclusive = l->options.is_single_reader || l->options.partition.count != 0;
     int rc = run_file_begin(&c->run, is_exclusive, client, &l->node, err);
 
+    /* A complete marker may belong to an earlier job. Only the node can end a listed job. */
+    if (rc == 0 && l->options.lists_sources && c->run.end != RUN_OPEN) {
+        c->run.end = RUN_OPEN;
+        rc = run_file_complete(&c->run, RUN_OPEN, err);
+    }
     if (rc < 0) {
         return rc;
     }
@@ -362,6 +379,16 @@ void committer_report_full_disk(struct committer *c)
 
 /* --- stopping --- */
 
+int committer_end_run(struct committer *c, struct error *err)
+{
+    int rc = run_file_end(&c->run, err);
+
+    if (rc == 0) {
+        job_list_forget(c->own_files->dir);
+    }
+    return rc;
+}
+
 void committer_give_up_directory(struct committer *c)
 {
     struct sink_dir *dir = c->own_files->dir;
@@ -376,7 +403,7 @@ void committer_abandon_claim(struct committer *c)
 {
     if (!c->lifecycle.has_held_partition && sink_dir_unclaim_unused(c->own_files->dir)) {
         if (!c->run.is_resumed) {
-            (void)run_file_end(&c->run, NULL);
+            (void)committer_end_run(c, NULL);
         }
         sink_dir_remove_lock(c->own_files->dir);
     }

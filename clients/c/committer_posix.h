@@ -6,6 +6,7 @@
 #pragma once
 
 #include "clients/c/files/commit_files_posix.h"
+#include "clients/c/job_list_posix.h"
 #include "clients/c/lifecycle/lifecycle.h"
 #include "clients/c/run_file_posix.h"
 #include "clients/c/status_posix.h"
@@ -17,6 +18,7 @@ struct committer {
     struct commit_directory *own_files; /* The files that the sink is writing; borrowed. */
     struct commit_directory earlier_files; /* Settles the files of earlier runs, one at a time. */
     struct run_file run;
+    struct job_list list;
     struct status_reporter *reporter; /* borrowed */
     uint64_t committed_records; /* The records of the current attachment that were committed. */
     /* The latest mark, and the records that its commit adds. A sink that detaches before the
@@ -32,6 +34,9 @@ struct committer {
  * step. The committer counts records for the reporter, and starts it when a partition is granted. */
 void committer_init(struct committer *c, struct lifecycle_options options, const char *socket,
         struct commit_directory *own_files, struct status_reporter *reporter);
+
+/* Makes the sink's job wait for `list.names`, unless that is NULL. Call this before the first step. */
+void committer_set_list(struct committer *c, struct job_list list);
 
 /* The steps that the caller of committer_run performs. Each function returns 0 to continue. Any
  * other value stops the life cycle, and becomes the result of committer_run. */
@@ -63,6 +68,9 @@ bool committer_accept_node(struct committer *c, const struct client_answer *answ
 /* Performs LIFECYCLE_BEGIN_RUN. `client` is the connection on which the node has answered. */
 int committer_begin_run(struct committer *c, struct client *client, struct error *err);
 
+/* Returns the value for `list` in struct sink_options. */
+struct job_list *committer_list(struct committer *c);
+
 /* Performs a pass over the files of earlier runs, if one is due. */
 int committer_settle(struct committer *c, struct error *err);
 
@@ -77,6 +85,9 @@ int committer_on_event(struct committer *c, const struct weft_event *event, stru
 void committer_report_full_disk(struct committer *c);
 
 /* --- stopping --- */
+
+/* Removes the run marker and the remembered sources, once all records have been processed. */
+int committer_end_run(struct committer *c, struct error *err);
 
 /* Leaves the directory and its unfinished run to another worker. */
 void committer_give_up_directory(struct committer *c);

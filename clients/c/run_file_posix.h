@@ -11,6 +11,7 @@
  *
  * Batches may still be unprocessed when the sources have ended. The marker's size is then set to a
  * value of enum run_end, and the next program attaches no sink, even if the sources had no names.
+ * A program that lists its sources opens such a run again.
  *
  * A marker is locked while its program is running, because several programs of a node may share the
  * directory, each with its own marker. A node of release 0.2 does not count ended sources, so its

@@ -14,6 +14,7 @@
 #include <poll.h>
 #include <stdlib.h>
 
+#include "clients/c/job_list_posix.h"
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/reason.h"
@@ -26,6 +27,7 @@ enum {
 struct weft_sink {
     struct stream stream;
     enum weft_format format;
+    struct job_list *list; /* NULL unless the sink's job lists its sources. */
     bool is_committing;
     bool is_left_out;
     uint32_t interval_ms; /* The commit interval that each GRANT states. */
@@ -131,6 +133,17 @@ static struct shuffle_records batch_of(const struct weft_sink *s, struct bytes r
             records, (uint8_t)s->format, s->format == WEFT_LAMINAR ? SIZE_MAX : SHUFFLE_RECORD_MAX);
 }
 
+static struct bytes recall_sources(
+        const struct job_list *list, char text[static SHUFFLE_JOB_NAMES_BYTES])
+{
+    struct writer w = writer_of(text, SHUFFLE_JOB_NAMES_BYTES);
+    struct shuffle_job_names names;
+
+    job_list_recall(list, &names);
+    shuffle_job_names_format(&names, &w);
+    return writer_bytes(&w);
+}
+
 /* The result borrows `name`, into which the sink's options are encoded. */
 static struct shuffle_wire_attach attach_of(
         const struct sink_options *o, char name[static SHUFFLE_SINK_OPTIONS_BYTES])
@@ -138,7 +151,12 @@ static struct shuffle_wire_attach attach_of(
     struct shuffle_wire_attach attach = {
             .role = SHUFFLE_ROLE_SINK, .format = (uint8_t)o->format, .want = o->sources};
     struct shuffle_sink_options options = {.since = o->since};
+    char sources[SHUFFLE_JOB_NAMES_BYTES];
 
+    if (o->list != NULL) {
+        options.has_sources = true;
+        options.sources = recall_sources(o->list, sources);
+    }
     switch (o->kind) {
     case SINK_AT_MOST_ONCE:
         break;
@@ -175,6 +193,7 @@ struct weft_sink *sink_open(const char *path, int fd, const struct sink_options 
         return NULL;
     }
     s->format = (enum weft_format)attach.format;
+    s->list = options->list;
     s->is_committing = shuffle_role_commits(attach.role);
     s->interval_ms = options->interval_ms;
     s->batch = batch_of(s, bytes_of(NULL, 0));
@@ -300,7 +319,8 @@ bool sink_needs_operator(const struct weft_sink *s)
 {
     return s->stream.has_reported_wait &&
            (s->stream.reason_code == SHUFFLE_WAIT_DESTINATION ||
-                   s->stream.reason_code == SHUFFLE_WAIT_UNFINISHED_SOURCE);
+                   s->stream.reason_code == SHUFFLE_WAIT_UNFINISHED_SOURCE ||
+                   s->stream.reason_code == SHUFFLE_WAIT_MORE_SOURCES);
 }
 
 enum lifecycle_loss sink_loss(const struct weft_sink *s)
@@ -416,6 +436,15 @@ static void on_number(struct weft_sink *s, struct bytes payload)
     }
 }
 
+static void on_sources(struct weft_sink *s, struct bytes payload)
+{
+    struct shuffle_wire_sources sources;
+
+    if (s->list != NULL && shuffle_wire_decode(SHUFFLE_TAG_SOURCES, payload, &sources)) {
+        job_list_update(s->list, sources.text);
+    }
+}
+
 /* Returns true for a frame of records, and stores it in `data`. */
 static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuffle_wire_data *data)
 {
@@ -443,6 +472,9 @@ static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuf
         break;
     case SHUFFLE_TAG_WORKER:
         on_number(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_SOURCES:
+        on_sources(s, frame->payload);
         break;
     default: /* Ignore frames that this version does not know. */
         break;

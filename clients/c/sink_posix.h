@@ -9,6 +9,8 @@
 #include "clients/c/lifecycle/lifecycle.h"
 #include "clients/c/weft.h"
 
+struct job_list;
+
 enum sink_kind {
     SINK_AT_MOST_ONCE,
     SINK_FIXED_WORKER, /* At-most-once, as one of a fixed number of sinks on its node. */
@@ -21,6 +23,8 @@ struct sink_options {
     const char *stage;
     /* The input ends after so many sources have ended, or never if this is 0. */
     uint32_t sources;
+    /* SINK_SHARED: the names of those sources, or NULL. The list must outlive the sink. */
+    struct job_list *list;
     enum weft_format format;
     /* SINK_FIXED_WORKER: the number of sinks that must attach. */
     uint32_t workers;
@@ -48,7 +52,7 @@ void sink_set_interval(struct weft_sink *s, uint32_t interval_ms);
 bool sink_is_standby(const struct weft_sink *s);
 
 /* True if that event reports a wait that does not end by itself: the stage belongs to PostgreSQL
- * workers, or the job lacks a named source. */
+ * workers, or the job lacks a source. */
 bool sink_needs_operator(const struct weft_sink *s);
 
 /* Returns why a committing sink has failed. */

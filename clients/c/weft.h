@@ -307,6 +307,25 @@ struct weft_batches *weft_batches_open_partition_every(const char *path, const c
         uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
         weft_after_function *read_after, void *context, uint32_t interval_ms);
 
+/* These fields have the meanings of the arguments above. Set those that you do not need to 0. */
+struct weft_job_options {
+    uint64_t after; /* Used only without partitions. */
+    uint32_t partition;
+    uint32_t partitions; /* 0 if the stage has no partitions. */
+    weft_after_function *read_after; /* Used only with partitions. */
+    void *context;
+    uint32_t interval_ms;
+};
+
+/* Opens the batches of a job that names its sources. `sources` lists up to 256 names of
+ * weft_source_open_named, separated by commas, such as "east-0412,west-0412". The input ends when
+ * all of them have finished, even if that was before this call, so every job needs new names. Other
+ * sources neither count nor delay the end. weft_batches_next fails if the list is invalid, if a node
+ * runs a release before 0.8, or, after the last batch, if a listed source has ended incomplete.
+ * `options` may be NULL. */
+struct weft_batches *weft_batches_open_job(const char *path, const char *stage, const char *sources,
+        const char *directory, const struct weft_job_options *options);
+
 /* Stops the thread. The latest batch stays in the directory. */
 void weft_batches_close(struct weft_batches *batches);
 

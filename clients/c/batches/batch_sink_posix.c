@@ -153,7 +153,7 @@ static void explain_attached(struct batch_sink *s)
     static const char after_detach[] = "waiting for a source; if an unnamed source finished while "
                                        "the sink was detached, the sink will not notice";
 
-    if (s->was_detached && s->sources > 0) {
+    if (s->was_detached && s->sources > 0 && s->names == NULL) {
         batch_sink_set_reason(s, after_detach);
         status_report(&s->status, s->socket, s->stage, after_detach);
     } else {
@@ -482,7 +482,7 @@ static int ask_node(void *context, struct client *client)
     return 0;
 }
 
-static struct weft_sink *open_sink(const struct batch_sink *s)
+static struct weft_sink *open_sink(struct batch_sink *s)
 {
     bool can_share = s->committer.lifecycle.node.can_share;
 
@@ -490,6 +490,7 @@ static struct weft_sink *open_sink(const struct batch_sink *s)
             &(struct sink_options){.kind = can_share ? SINK_SHARED : SINK_COMMITTING,
                     .stage = s->stage,
                     .sources = s->sources,
+                    .list = committer_list(&s->committer),
                     .format = WEFT_WHOLE,
                     .since = can_share ? run_file_epoch(&s->committer.run) : WEFT_NO_EPOCH,
                     .ended = s->ended_sources,
@@ -596,6 +597,7 @@ static void free_sink(struct batch_sink *s)
     free(s->socket);
     free(s->stage);
     free(s->path);
+    free(s->names);
     free(s);
 }
 
@@ -611,7 +613,7 @@ static void init_reporter(struct batch_sink *s, struct status_subject subject)
 }
 
 struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_t sources,
-        uint64_t after, uint32_t interval_ms)
+        struct job_list list, uint64_t after, uint32_t interval_ms)
 {
     struct lifecycle_options options = lifecycle_batch_options(sources);
     struct batch_sink *s = calloc(1, sizeof(*s));
@@ -623,6 +625,7 @@ struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_
     s->socket = copy(subject->socket, &is_copied);
     s->stage = copy(subject->stage, &is_copied);
     s->path = copy(subject->batches, &is_copied);
+    s->names = copy(list.names, &is_copied);
     s->sources = sources;
     s->after = after;
     s->progress.ready = after;
@@ -641,6 +644,8 @@ struct batch_sink *batch_sink_open(const struct status_subject *subject, uint32_
     options.partition = subject->partition;
     init_reporter(s, *subject);
     committer_init(&s->committer, options, s->socket, &s->files, &s->reporter);
+    list.names = s->names;
+    committer_set_list(&s->committer, list);
     (void)error_set(&s->progress.reason, 0, "%s", READING);
     (void)pthread_mutex_init(&s->mutex, NULL);
     if (!is_copied || s->progress_fd < 0 || s->close_fd < 0 || s->resume_fd < 0 ||

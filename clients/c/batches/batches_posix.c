@@ -28,8 +28,9 @@ struct weft_batches {
 /* --- life cycle --- */
 
 static struct weft_batches *open_batches(const struct status_subject *subject, bool has_partition,
-        uint32_t sources, uint64_t after, uint32_t interval_ms)
+        uint32_t sources, struct job_list list, uint64_t after, uint32_t interval_ms)
 {
+    struct shuffle_job_names names;
     const struct commit_partition *partition = &subject->partition;
     const char *stage = subject->stage;
     struct weft_batches *b = calloc(1, sizeof(*b));
@@ -61,7 +62,13 @@ static struct weft_batches *open_batches(const struct status_subject *subject, b
                 "the commit interval is %" PRIu32 " ms, but must be at most one hour", interval_ms);
         return b;
     }
-    b->sink = batch_sink_open(subject, sources, after, interval_ms);
+    if (list.names != NULL) {
+        if (shuffle_job_names_parse(&names, bytes_text(list.names), false, &b->error) != 0) {
+            return b;
+        }
+        sources = (uint32_t)names.count;
+    }
+    b->sink = batch_sink_open(subject, sources, list, after, interval_ms);
     if (b->sink == NULL) {
         (void)error_set(
                 &b->error, 0, "cannot start the sink: out of memory, file descriptors or threads");
@@ -81,7 +88,8 @@ struct weft_batches *weft_batches_open_every(const char *path, const char *stage
     struct status_subject subject = {
             .socket = path, .stage = stage, .kind = "batches", .batches = directory};
 
-    return open_batches(&subject, false, sources, after, interval_ms);
+    return open_batches(
+            &subject, false, sources, (struct job_list){.names = NULL}, after, interval_ms);
 }
 
 struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
@@ -101,11 +109,33 @@ struct weft_batches *weft_batches_open_partition_every(const char *path, const c
             .kind = "batches",
             .batches = directory,
             .partition = {partition, partitions}};
-    struct weft_batches *b = open_batches(&subject, true, sources, 0, interval_ms);
+    struct weft_batches *b =
+            open_batches(&subject, true, sources, (struct job_list){.names = NULL}, 0, interval_ms);
 
     if (b != NULL) {
         b->read_after = read_after;
         b->context = context;
+    }
+    return b;
+}
+
+struct weft_batches *weft_batches_open_job(const char *path, const char *stage, const char *sources,
+        const char *directory, const struct weft_job_options *options)
+{
+    const struct weft_job_options o = options != NULL ? *options : (struct weft_job_options){0};
+    const struct job_list list = {.names = sources != NULL ? sources : ""};
+    bool has_partition = o.partition != 0 || o.partitions != 0;
+    struct status_subject subject = {.socket = path,
+            .stage = stage,
+            .kind = "batches",
+            .batches = directory,
+            .partition = {o.partition, o.partitions}};
+    struct weft_batches *b = open_batches(
+            &subject, has_partition, 0, list, has_partition ? 0 : o.after, o.interval_ms);
+
+    if (b != NULL) {
+        b->read_after = o.read_after;
+        b->context = o.context;
     }
     return b;
 }
@@ -145,10 +175,10 @@ uint64_t weft_batches_lost(const struct weft_batches *b)
     return b == NULL ? 0 : b->lost;
 }
 
-struct weft_batches *batches_open_for_pipe(
-        const struct status_subject *subject, uint32_t sources, uint32_t interval_ms)
+struct weft_batches *batches_open_for_pipe(const struct status_subject *subject, uint32_t sources,
+        struct job_list list, uint32_t interval_ms)
 {
-    return open_batches(subject, subject->partition.count != 0, sources, 0, interval_ms);
+    return open_batches(subject, subject->partition.count != 0, sources, list, 0, interval_ms);
 }
 
 struct status_reporter *batches_reporter(const struct weft_batches *b)
@@ -250,7 +280,7 @@ static int report_no_batch(struct weft_batches *b, const struct batch_progress *
     }
     if (!b->sink->is_pipe) {
         /* The last batch is processed, so the next program with this directory begins a new run. */
-        if (run_file_end(&b->sink->committer.run, &b->error) != 0) {
+        if (committer_end_run(&b->sink->committer, &b->error) != 0) {
             return WEFT_ERROR;
         }
         /* The program may exit without closing the batches, so the last report is sent now. */

@@ -3,14 +3,15 @@
 
 #include <stdbool.h>
 
+#include "clients/c/job_list_posix.h"
 #include "clients/c/status_posix.h"
 #include "clients/c/weft.h"
 
 /* Opens the batches of a pipe, whose strings must outlive them. At the end of the input, these
- * batches keep their run marker (run_file_posix.h), which the caller removes, and keep reporting.
- * Returns NULL if there is no memory. */
-struct weft_batches *batches_open_for_pipe(
-        const struct status_subject *subject, uint32_t sources, uint32_t interval_ms);
+ * batches keep their run marker (run_file_posix.h) and their remembered sources, which the caller
+ * removes, and keep reporting. Returns NULL if there is no memory. */
+struct weft_batches *batches_open_for_pipe(const struct status_subject *subject, uint32_t sources,
+        struct job_list list, uint32_t interval_ms);
 
 /* Returns NULL if the batches could not be opened. */
 struct status_reporter *batches_reporter(const struct weft_batches *b);

@@ -59,6 +59,47 @@ int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct e
     return 0;
 }
 
+/* --- the sources of a job --- */
+
+struct bytes sink_dir_read_sources(const struct sink_dir *dir, char *text, size_t size)
+{
+    char name[SINK_DIR_NAME_BYTES];
+    int fd = openat(marker_directory(dir), sink_dir_name_sources(dir, name),
+            O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    ssize_t count = fd < 0 ? 0 : read(fd, text, size);
+
+    descriptor_close(&fd);
+    return bytes_of(text, count < 0 ? 0 : (size_t)count);
+}
+
+void sink_dir_store_sources(struct sink_dir *dir, struct bytes text)
+{
+    char name[SINK_DIR_NAME_BYTES];
+    struct sink_file file = {.fd = -1};
+
+    if (sink_dir_create_temporary(dir, &file, NULL) != 0) {
+        sink_dir_remove_sources(dir);
+        return;
+    }
+    if (write(file.fd, text.data, text.size) != (ssize_t)text.size || fsync(file.fd) != 0 ||
+            renameat(marker_directory(dir), file.name, marker_directory(dir),
+                    sink_dir_name_sources(dir, name)) != 0 ||
+            sync_directory(marker_directory(dir)) != 0) {
+        (void)sink_dir_remove(dir, &file, NULL);
+        sink_dir_remove_sources(dir);
+    }
+    sink_dir_release(&file);
+}
+
+void sink_dir_remove_sources(const struct sink_dir *dir)
+{
+    char name[SINK_DIR_NAME_BYTES];
+
+    if (unlinkat(marker_directory(dir), sink_dir_name_sources(dir, name), 0) == 0) {
+        (void)sync_directory(marker_directory(dir));
+    }
+}
+
 /* --- committed files --- */
 
 /* The existing file belongs to another cluster, or to one that has lost its `data_dir` and

@@ -79,5 +79,13 @@ bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *mar
 /* Recreates the lock and the markers of a claimed partition in a subdirectory that has been replaced. */
 int sink_dir_restore_partition(struct sink_dir *dir, struct error *err);
 
+/* Returns the name of the file that remembers the sources of a job. */
+const char *sink_dir_name_sources(
+        const struct sink_dir *dir, char name[static SINK_DIR_NAME_BYTES]);
+
+/* Creates and locks a file that is named like one that was never marked, so that it is removed after
+ * a crash. */
+int sink_dir_create_temporary(struct sink_dir *dir, struct sink_file *file, struct error *err);
+
 /* Follows a rotation, and restores the file if it has been deleted. */
 int sink_dir_refresh(struct sink_dir *dir, struct sink_file *file, struct error *err);

@@ -137,6 +137,19 @@ int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct e
 /* Closes the file, if it is open, and thereby unlocks it. */
 void sink_dir_release(struct sink_file *file);
 
+/* --- the sources of a job ---
+ *
+ * The file .STAGE.sources (job_list_posix.h) lies beside the run markers, and moves with them in a
+ * rotation. These functions report no errors, and do not follow a rotation themselves. */
+
+/* Reads the file into `text`. The result is empty if that fails. */
+struct bytes sink_dir_read_sources(const struct sink_dir *dir, char *text, size_t size);
+
+/* Replaces the file durably, or removes it if that fails. */
+void sink_dir_store_sources(struct sink_dir *dir, struct bytes text);
+
+void sink_dir_remove_sources(const struct sink_dir *dir);
+
 /* --- partitions --- */
 
 /* Returns ERR_INVALID if the directory is marked for a partition other than `dir->partition`, or if

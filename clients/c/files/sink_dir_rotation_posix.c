@@ -17,8 +17,7 @@ enum {
 
 /* --- moving files into the subdirectory --- */
 
-/* The copy is named like a file that was never marked, so that it is removed after a crash. */
-static int create_copy(struct sink_dir *dir, struct sink_file *copy, struct error *err)
+int sink_dir_create_temporary(struct sink_dir *dir, struct sink_file *file, struct error *err)
 {
     struct commit_file unmarked = {.epoch = 0};
     int rc = SINK_GONE;
@@ -28,13 +27,13 @@ static int create_copy(struct sink_dir *dir, struct sink_file *copy, struct erro
         if (getrandom(&unmarked.cut_id, sizeof(uint64_t), 0) < 0) {
             return sink_dir_fail(dir, "name a file in", "", err);
         }
-        commit_files_unfinished_name(&unmarked, copy->name);
-        rc = sink_dir_open_locked(dir, copy, O_CREAT | O_EXCL, true, err);
-        if (rc == SINK_GONE && sink_dir_open_hidden(dir, err) != 0) {
+        commit_files_unfinished_name(&unmarked, file->name);
+        rc = sink_dir_open_locked(dir, file, O_CREAT | O_EXCL, true, err);
+        if (rc == SINK_GONE && is_output(dir) && sink_dir_open_hidden(dir, err) != 0) {
             return ERR_IO;
         }
     }
-    return rc == SINK_GONE ? sink_dir_fail_file(dir, "create", copy, err) : rc;
+    return rc == SINK_GONE ? sink_dir_fail_file(dir, "create", file, err) : rc;
 }
 
 /* Stores a durable copy of the file in the subdirectory, under the same name. */
@@ -44,7 +43,7 @@ static int store_copy(struct sink_dir *dir, const struct sink_file *file, struct
     off_t offset = 0;
     ssize_t copied;
 
-    if (create_copy(dir, copy, err) != 0) {
+    if (sink_dir_create_temporary(dir, copy, err) != 0) {
         return ERR_IO;
     }
     do {
@@ -116,16 +115,19 @@ struct rotation {
     struct error *err;
 };
 
-/* Moves a file that waits to be settled, or the run marker of a process that has exited. */
+/* Moves a file that waits to be settled, the run marker of a process that has exited, or the
+ * remembered sources of a job. */
 static int move_unlocked(void *context, const char *name, bool is_legacy)
 {
     const struct rotation *r = context;
     struct sink_file file = {.fd = -1};
+    char sources[SINK_DIR_NAME_BYTES];
     struct commit_file parsed;
     int rc;
 
     if (!commit_files_parse(&parsed, r->dir->stage, name) &&
-            !commit_files_parse_marker(&parsed, r->dir->stage, name)) {
+            !commit_files_parse_marker(&parsed, r->dir->stage, name) &&
+            strcmp(name, sink_dir_name_sources(r->dir, sources)) != 0) {
         return 0;
     }
     sink_dir_name_file(&file, name, is_legacy);

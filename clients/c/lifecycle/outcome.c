@@ -23,6 +23,7 @@ bool outcome_read_node(struct bytes json, struct outcome_node *node)
             .can_share = bytes_equal_text(fields_find(json, "sinks"), "\"shared\""),
             .has_partitions = bytes_equal_text(fields_find(json, "partitions"), "true"),
     };
+    (void)fields_digits(json, "level", &node->level);
     node->has_decided = fields_digits(json, "decided", &node->decided);
     return fields_digits(json, "node", &node->id);
 }

@@ -27,6 +27,8 @@ struct outcome_node {
     bool can_share;
     /* The node accepts sinks that claim a partition. */
     bool has_partitions;
+    /* The protocol level of the node, which is 0 before release 0.8. */
+    uint64_t level;
 };
 
 /* Reads the answer to a request about `epoch`. Malformed JSON yields OUTCOME_PENDING. */
