@@ -20,6 +20,7 @@
 #include "cli/send/replay_posix.h"
 #include "clients/c/files/batch_files_posix.h"
 #include "clients/c/files/directory_lock_posix.h"
+#include "clients/c/job_list_posix.h"
 #include "clients/c/run_file_posix.h"
 #include "clients/c/status_posix.h"
 
@@ -95,7 +96,7 @@ int pipe_directory_commit_output(struct pipe_directory *d, uint64_t epoch)
     return pipe_directory_exit_code(rc, &err);
 }
 
-int pipe_directory_report_failed(struct pipe_directory *d)
+static int report_failed(struct pipe_directory *d)
 {
     uint64_t files = pipe_files_measure_failed(&d->files).files;
     uint64_t records = d->records_set_aside;
@@ -113,7 +114,64 @@ int pipe_directory_report_failed(struct pipe_directory *d)
         return cmd_fail(CLI_EXIT_FAILURE, "the output is incomplete, because %s record%s set aside",
                 format_count(records, count), records == 1 ? " was" : "s were");
     }
+    if (d->files.has_job && pipe_files_is_incomplete(&d->files)) {
+        return cmd_fail(CLI_EXIT_FAILURE, "the output is incomplete, because an earlier run of "
+                                          "this job set records aside or lost a source");
+    }
     return CLI_EXIT_DONE;
+}
+
+static int open_input(const struct pipe_directory *d, struct sink_dir *dir, struct error *err)
+{
+    sink_dir_init(dir, d->in, bytes_text(d->cli->arguments[0]), NULL);
+    dir->partition = standby_partition(d->cli);
+    return sink_dir_open(dir, err);
+}
+
+int pipe_directory_finish_job(struct pipe_directory *d, int *exit)
+{
+    struct sink_dir in;
+    struct error err;
+    int rc;
+
+    if (report_failed(d) != CLI_EXIT_DONE) {
+        *exit = CLI_EXIT_FAILURE;
+    }
+    rc = pipe_files_finish_job(&d->files, &err);
+    if (rc == 0) {
+        rc = open_input(d, &in, &err);
+        if (rc == 0) {
+            job_list_forget(&in);
+        }
+        sink_dir_close(&in);
+    }
+    return pipe_directory_exit_code(rc, &err);
+}
+
+/* True if the pipe lists a source whose end its directory has not seen. */
+static bool lacks_listed_source(const struct pipe_directory *d)
+{
+    struct sink_dir in;
+    const struct job_list list = {.names = cli_source_names(d->cli), .dir = &in};
+    struct shuffle_job_names names;
+
+    if (list.names == NULL) {
+        return false;
+    }
+    (void)open_input(d, &in, NULL); /* An unreadable directory remembers nothing. */
+    job_list_recall(&list, &names);
+    sink_dir_close(&in);
+    return shuffle_job_names_count(&names, SHUFFLE_NAME_MISSING) > 0;
+}
+
+/* The input of an earlier job has ended, but its output has not. Ending that output now would end
+ * the jobs downstream too early, so it becomes part of the output of the present job. */
+static int continue_earlier_job(struct pipe_directory *d, const struct pipe_job *job)
+{
+    struct error err;
+    int rc = job->end == RUN_ENDED_WITH_LOSS ? pipe_files_mark_incomplete(&d->files, &err) : 0;
+
+    return pipe_directory_exit_code(rc == 0 ? pipe_files_reopen_input(&d->files, &err) : rc, &err);
 }
 
 int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
@@ -123,7 +181,7 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
 
     if (d->cli->flag[CLI_FOLLOW].given) {
         /* This pipe never reaches the end of its input, so it reports earlier files now. */
-        (void)pipe_directory_report_failed(d);
+        (void)report_failed(d);
         return pipe_directory_exit_code(pipe_files_finish_job(&d->files, &err), &err);
     }
     if (pipe_files_find_job(&d->files, &job, &err) != 0) {
@@ -131,6 +189,9 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
     }
     if (job.is_unfinished) {
         cmd_notice(RUN_FILE_RESUMING, d->path);
+    }
+    if (job.has_ended && lacks_listed_source(d)) {
+        return continue_earlier_job(d, &job);
     }
     d->has_ended = job.has_ended;
     *exit = job.end == RUN_ENDED_WITH_LOSS ? cmd_fail(CLI_EXIT_FAILURE, RUN_FILE_LOSS)
@@ -216,11 +277,8 @@ static int check_partition(const struct pipe_directory *d)
 {
     struct sink_dir dir;
     struct error err;
-    int rc;
+    int rc = open_input(d, &dir, &err);
 
-    sink_dir_init(&dir, d->in, bytes_text(d->cli->arguments[0]), NULL);
-    dir.partition = standby_partition(d->cli);
-    rc = sink_dir_open(&dir, &err);
     if (rc == 0) {
         rc = sink_dir_check_partition(&dir, &err);
     }
@@ -266,6 +324,7 @@ static int take_over(struct pipe_directory *d, struct error *err)
     d->files = (struct pipe_files){.directory = directory,
             .fence = &d->fence,
             .stage = d->cli->arguments[0],
+            .has_job = !d->cli->flag[CLI_FOLLOW].given,
             .remove_batches = remove_batches,
             .on_set_aside = on_set_aside,
             .context = d};

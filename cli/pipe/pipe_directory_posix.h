@@ -43,8 +43,9 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit);
 /* Commits the output of the run on the batches up to `epoch`, and wakes the sender. */
 int pipe_directory_commit_output(struct pipe_directory *d, uint64_t epoch);
 
-/* Reports the input that has been set aside, also by earlier pipes, and fails if there is any. */
-int pipe_directory_report_failed(struct pipe_directory *d);
+/* Removes the state of a job whose output is committed. Sets `exit` to a failure if the job has set
+ * input aside, or if DIR/failed still holds the input of earlier jobs. */
+int pipe_directory_finish_job(struct pipe_directory *d, int *exit);
 
 /* Converts the result of a core to an exit code, and prints the message of a failure. */
 int pipe_directory_exit_code(int rc, const struct error *err);

@@ -194,6 +194,9 @@ static int publish_input(struct pipe_files *p, const char *name, uint64_t epoch,
     char published[PIPE_NAME_BYTES];
     int rc = pipe_files_prepare_failed(p, err);
 
+    if (rc == 0 && p->has_job) {
+        rc = pipe_files_mark_incomplete(p, err);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -356,7 +359,24 @@ int pipe_files_end_input(struct pipe_files *p, struct error *err)
                    : fail(p, "create", PIPE_ENDED, err);
 }
 
-int pipe_files_finish_job(struct pipe_files *p, struct error *err)
+int pipe_files_mark_incomplete(struct pipe_files *p, struct error *err)
+{
+    struct directory *d = &p->directory;
+
+    return d->ops->create(d, PIPE_INCOMPLETE) == 0 && d->ops->sync(d, ".") == 0
+                   ? 0
+                   : fail(p, "create", PIPE_INCOMPLETE, err);
+}
+
+bool pipe_files_is_incomplete(struct pipe_files *p)
+{
+    struct directory *d = &p->directory;
+    struct file_status file;
+
+    return d->ops->stat(d, PIPE_INCOMPLETE, &file) != ERR_NOT_FOUND;
+}
+
+static int remove_marker(struct pipe_files *p, const char *name, struct error *err)
 {
     struct directory *d = &p->directory;
     int rc = fence_check(p->fence, err);
@@ -364,8 +384,21 @@ int pipe_files_finish_job(struct pipe_files *p, struct error *err)
     if (rc != 0) {
         return rc;
     }
-    rc = d->ops->remove(d, PIPE_ENDED);
+    rc = d->ops->remove(d, name);
     return rc == ERR_NOT_FOUND || (rc == 0 && d->ops->sync(d, ".") == 0)
                    ? 0
-                   : fail(p, "remove", PIPE_ENDED, err);
+                   : fail(p, "remove", name, err);
+}
+
+int pipe_files_reopen_input(struct pipe_files *p, struct error *err)
+{
+    return remove_marker(p, PIPE_ENDED, err);
+}
+
+/* The cluster has stored how the output ended. In this order, a crash cannot fail the next job. */
+int pipe_files_finish_job(struct pipe_files *p, struct error *err)
+{
+    int rc = remove_marker(p, PIPE_INCOMPLETE, err);
+
+    return rc == 0 ? remove_marker(p, PIPE_ENDED, err) : rc;
 }

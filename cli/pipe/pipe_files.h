@@ -13,6 +13,7 @@
  *
  * After the last batch, the run marker in DIR/in (run_file_posix.h) becomes DIR/ended. That file is
  * removed when all output has been committed. Until then, a restarted pipe only sends the output.
+ * The empty file DIR/incomplete exists from the time a job sets input aside until that job ends.
  *
  * This is a core, which reaches its files only through `directory`. One thread at a time may use
  * it. Functions return 0, or a negative code with a message, unless they say otherwise. */
@@ -24,6 +25,7 @@
 #define PIPE_OUT "out"
 #define PIPE_FAILED "failed"
 #define PIPE_ENDED "ended"
+#define PIPE_INCOMPLETE "incomplete"
 
 enum {
     PIPE_NAME_BYTES = 16 + DIRECTORY_NAME_BYTES, /* The size of a path relative to DIR. */
@@ -35,6 +37,7 @@ struct pipe_files {
     struct directory directory; /* It must be guarded by the fence. */
     const struct fence *fence;
     const char *stage; /* The stage of the input. */
+    bool has_job; /* The input will end. */
     /* Durably removes the batches up to `epoch`, in which the batch reader keeps state of its own. */
     int (*remove_batches)(void *context, uint64_t epoch, struct error *err);
     /* Reports that `records` records have been set aside in the file `name`. */
@@ -93,5 +96,12 @@ int pipe_files_find_job(struct pipe_files *p, struct pipe_job *job, struct error
 /* Records the end of the input. All runs must be complete. */
 int pipe_files_end_input(struct pipe_files *p, struct error *err);
 
-/* Removes DIR/ended, so that the next pipe with this directory starts a new job. */
+/* Durably records that the job's output lacks records, which fails the jobs downstream. */
+int pipe_files_mark_incomplete(struct pipe_files *p, struct error *err);
+bool pipe_files_is_incomplete(struct pipe_files *p);
+
+/* Removes DIR/ended, so that the job receives further input. */
+int pipe_files_reopen_input(struct pipe_files *p, struct error *err);
+
+/* Also removes DIR/incomplete, so that the next pipe with this directory starts a new job. */
 int pipe_files_finish_job(struct pipe_files *p, struct error *err);

@@ -123,7 +123,8 @@ static int next_batches(const struct pipe *p, uint64_t *epoch)
         struct weft_poll batches = weft_batches_poll(p->dir.batches);
         struct pollfd fds[] = {{batches.fd, batches.events, 0}, {p->stop_fd, POLLIN, 0}};
 
-        if (needs_operator && batches_need_operator(p->dir.batches) &&
+        if (needs_operator && !p->cli->flag[CLI_QUIET].given &&
+                batches_need_operator(p->dir.batches) &&
                 strcmp(explained.text, weft_batches_error(p->dir.batches)) != 0) {
             (void)error_set(&explained, 0, "%s", weft_batches_error(p->dir.batches));
             cmd_notice("%s", explained.text);
@@ -161,6 +162,7 @@ static void *run_batches(void *context)
 {
     struct pipe *p = context;
     uint64_t epoch;
+    bool must_drain;
     bool may_end;
     int rc = WEFT_OK;
 
@@ -170,9 +172,10 @@ static void *run_batches(void *context)
     if (rc == WEFT_ERROR) {
         p->exit = cmd_fail(CLI_EXIT_FAILURE, "%s", weft_batches_error(p->dir.batches));
     }
-    /* An error of the batches, such as a lost history, may recur at every start. After a lost
-     * source, the position of the last output must be committed before on_finish replaces it. */
-    may_end = (rc != WEFT_ERROR || drain_output(p)) && batches_are_over(p->dir.batches);
+    /* An error of the batches, such as a lost history, may recur at every start. In an
+     * incomplete job, the position of the last output must be committed before on_finish replaces it. */
+    must_drain = rc == WEFT_ERROR || (rc == WEFT_END && pipe_files_is_incomplete(&p->dir.files));
+    may_end = (!must_drain || drain_output(p)) && batches_are_over(p->dir.batches);
     runner_report_unread(&p->runner);
     if (!runner_is_interrupted(&p->runner)) {
         spool_finish(&p->dir.spool, may_end && end_input(p));
@@ -332,12 +335,13 @@ static void on_send(void *context, struct weft_source *source, const char *path)
     }
 }
 
-/* The input has ended, so an exit code other than 0 means that it has lost a source. */
+/* The input has ended, so an exit code other than 0 means that it has lost a source. The
+ * thread no longer uses the files. */
 static void on_finish(void *context, struct weft_source *source)
 {
-    const struct pipe *p = context;
+    struct pipe *p = context;
 
-    if (p->exit != CLI_EXIT_DONE) {
+    if (p->exit != CLI_EXIT_DONE || pipe_files_is_incomplete(&p->dir.files)) {
         source_put_position(source, bytes_text(SHUFFLE_INCOMPLETE_POSITION));
     }
 }
@@ -349,7 +353,6 @@ static int send_output(struct pipe *p)
     const struct send_input_hooks hooks = {on_named, on_take, on_send, on_finish, p};
     struct send_options options = send_options_of(p->cli);
     struct client client;
-    struct error err;
     int code;
 
     options.files.stage = p->cli->arguments[1];
@@ -379,14 +382,14 @@ static int send_output(struct pipe *p)
     p->dir.batches = NULL;
     runner_close(&p->runner);
     if (code == CLI_EXIT_DONE) {
-        code = pipe_directory_exit_code(pipe_files_finish_job(&p->dir.files, &err), &err);
+        code = pipe_directory_finish_job(&p->dir, &p->exit);
     }
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     spool_end_source(&p->dir.spool);
     p->is_finished = true;
-    return pipe_directory_report_failed(&p->dir) == CLI_EXIT_DONE ? p->exit : CLI_EXIT_FAILURE;
+    return p->exit;
 }
 
 static char **command_of(const struct cli *cli)
