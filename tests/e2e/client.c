@@ -423,12 +423,19 @@ static int run_batches(char **arguments)
     int rc;
 
     open_results(&results, arguments[4]);
-    batches = interval_ms == NULL
-                      ? weft_batches_open(arguments[0], arguments[1], (uint32_t)atoi(arguments[2]),
-                                arguments[3], results.number)
-                      : weft_batches_open_every(arguments[0], arguments[1],
-                                (uint32_t)atoi(arguments[2]), arguments[3], results.number,
-                                (uint32_t)atoi(interval_ms));
+    if (strchr(arguments[2], ',') != NULL) {
+        const struct weft_job_options options = {
+                .after = results.number, .partitions = getenv("PARTITIONED") != NULL};
+
+        batches = weft_batches_open_job(
+                arguments[0], arguments[1], arguments[2], arguments[3], &options);
+    } else if (interval_ms == NULL) {
+        batches = weft_batches_open(arguments[0], arguments[1], (uint32_t)atoi(arguments[2]),
+                arguments[3], results.number);
+    } else {
+        batches = weft_batches_open_every(arguments[0], arguments[1], (uint32_t)atoi(arguments[2]),
+                arguments[3], results.number, (uint32_t)atoi(interval_ms));
+    }
     if (max_bytes != NULL) {
         weft_batches_set_max_bytes(batches, strtoull(max_bytes, NULL, 10));
     }
