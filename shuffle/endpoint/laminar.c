@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/array.h"
 #include "base/error.h"
@@ -42,7 +43,7 @@ void shuffle_laminar_close(struct shuffle_streams *st)
     }
     block_list_free(&laminar->waiting);
     block_list_free(&laminar->after_cut);
-    *laminar = (struct shuffle_laminar){0};
+    memset(laminar, 0, sizeof(*laminar));
 }
 
 struct shuffle_laminar_source *shuffle_laminar_find(

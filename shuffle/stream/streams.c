@@ -99,7 +99,7 @@ void shuffle_streams_init(
             .commit = xcalloc(1, sizeof(*st->commit))};
     st->barriers->cut.mode = &shuffle_at_most_once;
     st->commit->cut.mode = &shuffle_exactly_once;
-    st->laminar->stage = (struct shuffle_stage){.name = "laminar"};
+    strcpy(st->laminar->stage.name, "laminar");
     st->stages = &st->laminar->stage;
     shuffle_stage_add(st, &st->laminar->stage);
     prng_init(&st->prng, options->seed);
