@@ -18,7 +18,7 @@ import sys
 import threading
 import time
 import weakref
-from typing import Callable, Optional, Union
+from typing import Callable, Iterable, Optional, Union
 
 from . import _crashes, _partition
 from ._arguments import check_number, interval_ms_of
@@ -32,6 +32,7 @@ from ._partition_sink import PartitionSink
 from ._protocol import SinkStream, StreamError, WeftError
 from ._reporter import Reporter, describe, directory_subject
 from ._shared import Result, Shared
+from ._source_list import check_names
 from ._steps import summarize_losses
 from ._threads import Wakeup
 
@@ -53,11 +54,16 @@ class BatchReader:
     After an unrecoverable error, the program receives the existing batches before the error."""
 
     def __init__(self, path: str, stage: str, directory: Union[str, os.PathLike[str]],
-                 after: Union[int, Callable[[], object], None], sources: int, max_bytes: int,
-                 partition: Optional[tuple[int, int]], commit_interval: float) -> None:
+                 after: Union[int, Callable[[], object], None], sources: Union[int, Iterable[str]],
+                 max_bytes: int, partition: Optional[tuple[int, int]],
+                 commit_interval: float) -> None:
+        names: tuple[str, ...] = ()
+        if isinstance(sources, Iterable):
+            names = check_names(sources)
+            sources = len(names)
         SinkStream(stage, sources, None, None)  # This only validates the arguments.
         self._partition = _partition.parse(partition)
-        options = Options(path, stage, sources, interval_ms_of(commit_interval))
+        options = Options(path, stage, sources, interval_ms_of(commit_interval), names)
         self.shared = shared = Shared(_first_number(after, self._partition is not None))
         self.has_ended = False  # The program has read all batches.
         self._read_after = after if callable(after) else None

@@ -118,7 +118,8 @@ class Node:
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
         """Returns an iterator that yields the current KV entries of all nodes, and then every
         change. Only entries whose names begin with `prefix` are included. The value is None when an
-        entry has been deleted or its node has stopped. `timeout` limits the wait for each change.
+        entry was deleted or has expired, or its node has stopped. `timeout` limits the wait for
+        each change.
 
             with node.watch("service/") as changes:
                 for entry in changes:
@@ -148,7 +149,8 @@ class Node:
           through the source, and `on_outcome` is called with its [`Outcome`](#weftoutcome).
 
         A named source needs a stage with exactly-once sinks. Your program must [skip its committed
-        records](own-sources.md), and use a new name for each input.
+        records](own-sources.md), and use a new name for each input. Opening a finished name makes
+        it unfinished again, so close the source even if you have nothing to add.
 
         Hashing the results of `key` is slow unless the package `xxhash` or the system's libxxhash
         is installed."""
@@ -177,9 +179,9 @@ class Node:
                     timeout)
 
     def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
-                after: Union[int, Callable[[], int], None], sources: int = 1,
-                timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
-                partition: Optional[tuple[int, int]] = None,
+                after: Union[int, Callable[[], int], None],
+                sources: Union[int, Iterable[str]] = 1, timeout: Optional[float] = None,
+                max_bytes: int = MAX_BYTES, partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
         """Returns [`Batches`](#weftbatches), which receives the records of a stage exactly once, in
         numbered batches. Store each batch's number in the same transaction as your results.
@@ -194,9 +196,10 @@ class Node:
         - `after` is a function that returns the stored number of the last batch that you processed,
           or 0 if there is none. You receive only later batches. The function is called in your own
           thread once the directory is locked.
-        - `sources` is the number of sources to wait for. The loop ends when that many have
-          finished, no other source is still sending, and you have received the last batch. With 0,
-          the loop runs forever, even while its node is stopped and started again.
+        - `sources` lists the names of the [job's sources](delivery.md#jobs), such as
+          `[f"east-{day}", f"west-{day}"]`. The loop ends when all of them have finished and you
+          have received the last batch. With 0, the loop runs forever, even while its node is
+          stopped and started again. Any other number [counts sources](delivery.md#counted-jobs).
         - `timeout` limits the wait for each batch.
         - `max_bytes` limits the size of the directory, by default to 4 GiB.
         - `partition=(2, 3)` selects a [fixed partition](partitions.md). The program

@@ -14,7 +14,7 @@ import math
 import time
 from typing import Any, NamedTuple, Optional
 
-from . import _steps
+from . import _source_list, _steps
 from ._blocking import run
 from ._encoded import EncodedSinkStream
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
@@ -63,6 +63,7 @@ class Options(NamedTuple):
     stage: str
     sources: int
     interval_ms: int
+    names: tuple[str, ...] = ()  # The names of the sources, if the job lists them.
 
 
 def poll_pause(waited_s: float) -> float:
@@ -148,6 +149,7 @@ class CommittingSink:
         self._may_be_over = False
         self._since: Optional[int] = None  # The epoch after which the run began.
         self._ended = 0  # The number of unnamed sources that had ended when the sink last detached.
+        self._listed: Optional[str] = None  # The node's latest text of the listed sources.
         self._records = 0  # The records that earlier attachments have acknowledged.
         self._committed_records = 0  # The records of the current attachment that were committed.
         # The latest mark, and the records that its commit adds. A sink that detaches before the
@@ -258,7 +260,8 @@ class CommittingSink:
         self._settle()
         storage.measure()
         job = None if runs is None else runs.find_run()
-        if job is not None and job.has_ended:
+        # A complete run may belong to an earlier job, so a listed job always asks the node.
+        if job is not None and job.has_ended and not self._options.names:
             if job.has_lost_source:
                 lost.append("an earlier run of this job lost a source, so the output is incomplete")
             return True
@@ -285,6 +288,9 @@ class CommittingSink:
         """Checks the commit history, and begins a run. A node without a data directory reports no
         epoch, and explains the problem when the sink attaches."""
         node, decided = int(answer["node"]), answer["decided"]
+        if self._options.names and int(answer.get("level", 0)) < _source_list.LEVEL:
+            raise Rejected(f"node {node} runs a release before 0.8, so a job cannot list its "
+                           "sources; upgrade that node, or state the number of sources")
         if decided is not None:
             self._history.check(int(decided))
         self._storage.begin(node)
@@ -317,9 +323,36 @@ class CommittingSink:
             self._options.stage, self._options.sources, self._on_mark, self._on_outcome,
             self._storage.set_header, is_committing=True, since=self._since, ended=self._ended,
             interval_ms=self._interval_ms(is_waiting=self._storage.must_settle),
-            on_state=self._on_state, **options)
+            on_state=self._on_state, on_sources=self._on_sources,
+            listed=_source_list.text_of(self._options.names, self._ended_names()), **options)
+
+    def _ended_names(self) -> dict[str, str]:
+        """Returns the signs of the listed sources that are known to have ended."""
+        if self._runs is None or not self._options.names:
+            return {}
+        return _source_list.ended_in(self._runs.read_sources() or self._listed or "")
+
+    def _on_sources(self, text: str) -> None:
+        assert self._runs is not None
+        if self._listed is None:
+            early = _source_list.ended_in(text).keys() - self._ended_names().keys()
+            if early:
+                logging.getLogger("weft").warning(
+                    "these sources of stage %s had finished before this reader started: %s; every "
+                    "job needs new names", self._options.stage, ", ".join(sorted(early)))
+        self._listed = text
+        self._runs.remember_sources(text)
+
+    def _note_wait(self, stream: EncodedSinkStream) -> None:
+        if not stream.is_attached:
+            self._shared.waits_for = stream.waits_for
+        elif stream.lacks_source:
+            self._shared.waits_for = f"no batch is complete yet; the job is {stream.waits_for}"
+        else:
+            self._shared.waits_for = "no batch is complete yet"
 
     def _on_state(self, stream: EncodedSinkStream) -> None:
+        self._note_wait(stream)
         if stream.is_attached:
             self._reporter.activate()
         elif stream.is_standby:
@@ -406,7 +439,7 @@ class CommittingSink:
 
     def _receive(self, steps: _steps.SinkSteps, stream: EncodedSinkStream) -> None:
         """Passes records to the storage until the input ends."""
-        storage, shared = self._storage, self._shared
+        storage = self._storage
         kept_up_at = time.monotonic()
         settle_at = kept_up_at + SETTLE_S
         count_at = math.inf
@@ -419,8 +452,7 @@ class CommittingSink:
             else:
                 kept_up_at = now
             stream.set_interval(self._interval_ms(is_waiting=is_slowed or storage.must_settle))
-            shared.waits_for = ("no batch is complete yet" if stream.is_attached
-                                else stream.waits_for)
+            self._note_wait(stream)
             try:
                 if not self._wait_for_records(steps, wake_at):
                     return

@@ -172,6 +172,12 @@ class DirectoryStorage:
     def complete_run(self, has_lost_source: bool) -> None:
         self.directory.complete_run(has_lost_source)
 
+    def read_sources(self) -> str:
+        return self.directory.read_sources()
+
+    def remember_sources(self, text: str) -> None:
+        self.directory.remember_sources(text)
+
     # --- the backlog ---
 
     @property

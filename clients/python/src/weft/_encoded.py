@@ -16,7 +16,7 @@ _LENGTH = struct.Struct("<I")
 _PLACE = struct.Struct("<IQ")  # DATA and MARK begin with a stream and a count of earlier records.
 _PARTITION_HELD = 39  # The reason code of a sink whose partition another worker holds.
 _OTHER_DESTINATION = 42  # The reason code of a sink whose stage has another destination.
-_UNFINISHED_SOURCE = 43  # The reason code of a sink whose job lacks a named source.
+_JOB_WAITS = (43, 44)  # The reason codes of a sink whose job lacks a source.
 _COUNTED_BYTES = 2048  # The records of a frame of up to this size are counted at once.
 
 
@@ -72,12 +72,16 @@ class EncodedSinkStream(SinkStream):
         return not self.is_attached and self._reason_code == _PARTITION_HELD
 
     @property
+    def lacks_source(self) -> bool:
+        """True while the sink's job is waiting for a source that is not running."""
+        return self._reason_code in _JOB_WAITS and self.waits_for != self.default_waits_for
+
+    @property
     def needs_operator(self) -> bool:
         """True while the sink is waiting because the stage has another destination, or because
-        its job lacks a named source."""
-        if self._reason_code == _UNFINISHED_SOURCE:
-            return self.waits_for != self.default_waits_for
-        return not self.is_attached and self._reason_code == _OTHER_DESTINATION
+        its job lacks a source."""
+        has_other_destination = not self.is_attached and self._reason_code == _OTHER_DESTINATION
+        return has_other_destination or self.lacks_source
 
     def _handle_state(self, payload: bytes) -> None:
         super()._handle_state(payload)

@@ -10,6 +10,7 @@ the file's name, and syncs it. Once that epoch has committed, the file gets its 
     .STAGE-EPOCH-NODE.RUN.since     the run began after this epoch
     .STAGE-EPOCH-NODE.CUT.latest    the latest commit that added a batch
     .STAGE-EPOCH-NODE.0.removed     the latest batch that was processed and removed
+    .STAGE.sources                  the listed sources that have ended (_source_list.py)
     .STAGE.I-of-N.partition         the directory belongs to this partition (_partition.py)
     .lock                           the file that the program locks
 
@@ -82,6 +83,7 @@ class Directory:
     def __init__(self, path: str, stage: str) -> None:
         self.path = path
         self.stage = stage
+        self._sources_path = f"{path}/.{stage}.sources"
         self.fd = self._lock_fd = -1
         self._advanced: dict[str, File] = {}  # The markers that `advance` has set, by suffix.
         try:
@@ -247,10 +249,43 @@ class Directory:
     def end_run(self) -> None:
         """Removes the run marker, so that the next program begins a new run. Does nothing once the
         directory is unlocked, because the marker may then belong to another program."""
-        for _, path in self._markers(SINCE) if self.fd >= 0 else ():
+        if self.fd < 0:
+            return
+        self._forget_sources()
+        for _, path in self._markers(SINCE):
             self.sync()  # The next run must not find batches of this one.
             os.unlink(path)
             self.sync()
+
+    def read_sources(self) -> str:
+        try:
+            with open(self._sources_path, encoding="ascii", errors="replace") as file:
+                return file.read()
+        except OSError:
+            return ""
+
+    def remember_sources(self, text: str) -> None:
+        """Replaces the stored list. If that fails, the list is removed, because it could show a
+        reopened name as finished. The job then relies on the cluster's table of names alone."""
+        temporary = self._sources_path + ".new"
+        try:
+            with contextlib.suppress(FileNotFoundError):
+                os.unlink(temporary)
+            with open(temporary, "xb") as file:
+                self.set_owner(file.fileno())
+                file.write(text.encode())
+                file.flush()
+                os.fsync(file.fileno())
+            os.rename(temporary, self._sources_path)
+            self.sync()
+        except OSError:
+            self._forget_sources()
+
+    def _forget_sources(self) -> None:
+        for path in (self._sources_path, self._sources_path + ".new"):
+            with contextlib.suppress(OSError):
+                os.unlink(path)
+                self.sync()
 
     def set_owner(self, fd: int) -> None:
         """If this process runs as root, gives the file to the owner of the directory."""

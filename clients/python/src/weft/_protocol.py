@@ -9,11 +9,12 @@ import json
 import struct
 from collections import deque
 from functools import partial
-from typing import Any, Callable, Iterator, Optional, Sequence, TypeVar, Union
+from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVar, Union
 
 from ._atomic import Transactions, at_once, commit
 from ._released_texts import (
     FORMAT,
+    OLDER_NODE,
     PARTITION_COUNT,
     PARTITIONS_FULL,
     SHUTTING_DOWN,
@@ -28,7 +29,7 @@ _Event = TypeVar("_Event")
 
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
-WORKER, POSITION, REASON = 0x46, 0x47, 0x48
+WORKER, POSITION, REASON, SOURCES = 0x46, 0x47, 0x48, 0x49
 ATTACHED, WAITING, REFUSED = 0, 1, 2
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK, PARTITION_SINK = 1, 2, 3, 4, 5
 FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
@@ -51,6 +52,7 @@ _DATA = struct.Struct("<IQ")
 _GRANT = struct.Struct("<IQQBI")
 _SOURCE_GRANT = struct.Struct("<IQQBIII")
 _OWN_MARKS = 2  # With this flag, a source hears only of the epochs that commit something of it.
+_REPORTS_END = 8  # With this flag, the rerun of a finished name promises to report its end.
 _MARK = struct.Struct("<IQQQQ")
 _FAIL = struct.Struct("<IQB")
 _RESULT = struct.Struct("<IBB")
@@ -62,7 +64,7 @@ _KEYED = struct.Struct("<III")
 _HASHED = struct.Struct("<QI")
 _ATTACH = struct.Struct("<BBIB")
 
-_PERMANENT_REFUSALS = (PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK)
+_PERMANENT_REFUSALS = (PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK, OLDER_NODE)
 _AFTER_END = "a record cannot be sent after the end of the input"
 
 
@@ -355,6 +357,7 @@ class SourceStream(Stream):
         self.sent = 0
         self.committed = 0  # The records that earlier sources with this name have committed.
         self.has_ended = False  # An earlier source with this name reached the end of its input.
+        self._sent_flags = 0  # The flags of the latest GRANT to the node.
         self.position: Optional[bytes] = None  # The last committed position.
         self._position_records = 0  # The number of committed records before `position`.
         # The newest position that has not been sent, preceded by the number of records before it.
@@ -373,6 +376,11 @@ class SourceStream(Stream):
     @property
     def is_exactly_once(self) -> bool:
         return bool(self.name) or self._mode == EXACTLY_ONCE
+
+    @property
+    def must_report_end(self) -> bool:
+        """True if the source's name had finished, but is unfinished until this source has ended."""
+        return bool(self._sent_flags & _REPORTS_END)
 
     @property
     def is_node_stopping(self) -> bool:
@@ -546,8 +554,10 @@ class SourceStream(Stream):
         _, self.committed, self._mode, has_ended, longest, _, flags = _SOURCE_GRANT.unpack(
             payload[:_SOURCE_GRANT.size].ljust(_SOURCE_GRANT.size, b"\0"))
         has_callbacks = self._on_mark is not None or self._on_outcome is not None
-        if flags & _OWN_MARKS and not (has_callbacks or self.is_attached or self.is_ending):
-            self.output.extend(frame(GRANT, _SOURCE_GRANT.pack(0, 0, 0, 0, 0, 0, _OWN_MARKS)))
+        flags &= _REPORTS_END if has_callbacks else _REPORTS_END | _OWN_MARKS
+        if flags and not (self.is_attached or self.is_ending):
+            self._sent_flags |= flags
+            self.output.extend(frame(GRANT, _SOURCE_GRANT.pack(0, 0, 0, 0, 0, 0, self._sent_flags)))
         self.has_ended = self.has_ended or bool(has_ended)
         self.record_bytes = min(max(longest, SAFE_RECORD_BYTES) - _KEYED.size, RECORD_BYTES)
 
@@ -648,14 +658,21 @@ class SinkStream(Stream):
                  workers: int = 1, is_shared: bool = False, ended: int = 0,
                  partition: Optional[tuple[int, int]] = None,
                  on_claim: Optional[Callable[[int], None]] = None, interval_ms: int = 0,
-                 destination: Optional[str] = None) -> None:
+                 destination: Optional[str] = None, listed: str = "",
+                 on_sources: Optional[Callable[[str], None]] = None) -> None:
         """With `is_shared`, several programs of a node may each have a committing sink. `ended` is
         then the number of sources that had ended when this sink last detached, and
         `interval_ms` is the commit interval that the sink wants, or 0 for the node's default.
         Only a PostgreSQL worker has a `destination`, which identifies its tables or is empty.
 
         A sink with a `partition` calls `on_claim` before its first record, with the last epoch that
-        committed records to the partition."""
+        committed records to the partition.
+
+        `listed` is the text of a job's list of sources (_source_list.py), and `on_sources` receives
+        that text whenever the node reports it."""
+        if isinstance(sources, Iterable):
+            raise TypeError(f"sources is {sources!r}, but this sink needs their number; only "
+                            "batches() accepts a list of names")
         number = since if workers == 1 else workers
         role = COMMITTING_SINK if is_committing else SINK
         name = "" if number is None else str(number)
@@ -666,7 +683,10 @@ class SinkStream(Stream):
             name = f"@{destination}" if destination else ".+0"
         if partition is not None:
             role, name = PARTITION_SINK, f"{partition[0]}/{partition[1]}:{name}"
+        if listed:
+            name += f"={listed}"
         super().__init__(role, stage, WHOLE, sources, on_mark, on_outcome, name)
+        self._on_sources = on_sources
         self._on_claim = None if partition is None else on_claim
         self._frames = Frames()
         # Frames that have been received but not yet handled.
@@ -749,6 +769,8 @@ class SinkStream(Stream):
             self.output += frame(MARK, payload)
         elif tag == HEADER:
             self._report(self._on_header, payload.decode(errors="surrogateescape"))
+        elif tag == SOURCES:
+            self._report(self._on_sources, payload.decode())
         elif tag == WORKER and self._on_claim is not None:
             # The node omits an epoch of 0.
             self._report(self._on_claim, _WORKER.unpack_from(payload.ljust(_WORKER.size, b"\0"))[1])

@@ -377,6 +377,7 @@ class SourceSteps(Attached):
         yield from self.begin()
         if self.stream.is_attached or self.stream.count > 0:
             yield from self.attach()
+        if self.stream.is_attached or self.stream.must_report_end:
             self.stream.end()
             yield from self._until(lambda: self.stream.is_over)
         self.stream.is_ending = self.stream.is_over = True

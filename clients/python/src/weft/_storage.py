@@ -118,3 +118,9 @@ class Runs(Protocol):
 
     def complete_run(self, has_lost_source: bool) -> None:
         """Durably records that the sources have ended."""
+
+    def read_sources(self) -> str:
+        """Returns the text that was last passed to `remember_sources` in this run, or ""."""
+
+    def remember_sources(self, text: str) -> None:
+        """Stores the node's latest text of the listed sources, if that is possible."""

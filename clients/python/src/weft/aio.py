@@ -232,8 +232,8 @@ class Node:
 
     def batches(self, stage: str, directory: Union[str, os.PathLike[str]],
                 after: Union[int, Callable[[], Union[int, Awaitable[int]]], None],
-                sources: int = 1, timeout: Optional[float] = None, max_bytes: int = MAX_BYTES,
-                partition: Optional[tuple[int, int]] = None,
+                sources: Union[int, Iterable[str]] = 1, timeout: Optional[float] = None,
+                max_bytes: int = MAX_BYTES, partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
         """The asyncio version of [`weft.Node.batches`](#weftnodebatches). `after` may also be a
         coroutine function."""

@@ -1,0 +1,158 @@
+"""Jobs of the Python library that list the names of their sources, and reruns of such names."""
+
+import asyncio
+import os
+import pathlib
+import threading
+
+import weft
+import weft.aio
+from support.cluster import LIMIT_S, ClusterTest, wait_until
+from support.files import FAST
+from support.machine import needs
+from support.released import RELEASES, released_weft
+
+
+def records_of(batches):
+    return sorted(record for batch in batches for record in batch)
+
+
+class ListedSources(ClusterTest):
+    def setUp(self):
+        super().setUp()
+        self.daemon = self.start_node(1, **FAST)
+        self.node = weft.connect(self.daemon.socket)
+        self.directory = self.path("batches")
+        self.stored = pathlib.Path(self.directory, ".s.sources")
+
+    def reader(self, sources):
+        batches = self.node.batches("s", self.directory, 0, sources, LIMIT_S)
+        self.addCleanup(batches.close)
+        return batches
+
+    def send(self, name, *records):
+        with self.node.source("s", name=name, timeout=LIMIT_S) as source:
+            source.timeout = LIMIT_S
+            source.send_many(records[source.committed:])
+
+    def await_stored(self, text):
+        wait_until(f"the directory remembers {text}",
+                   lambda: self.stored.exists() and self.stored.read_text() == text)
+
+    def finish_job(self, name):
+        batches = self.reader([name])
+        self.send(name, b"old")
+        self.assertEqual(records_of(batches), [b"old"])
+
+    def test_job_waits_for_its_names_and_not_for_other_sources(self):
+        with self.assertLogs("weft") as logs:
+            batches = self.reader(["west", "east"])
+            self.send("east", b"a")
+            self.send("other", b"b")
+            self.await_stored("east+,west")
+            wait_until("the reader names the missing source",
+                       lambda: any("listed sources: west" in line for line in logs.output))
+        with self.node.source("s", name="idle", timeout=LIMIT_S) as idle:
+            self.send("west", b"c")
+            self.assertEqual(records_of(batches), [b"a", b"b", b"c"])
+            self.assertFalse(self.stored.exists())
+            self.reader(["idle"])
+            idle.timeout = LIMIT_S
+
+    def test_asyncio_job_with_a_partition_lists_its_sources(self):
+        async def run():
+            node = await weft.aio.connect(self.daemon.socket)
+            async with node.batches("s", self.directory, None, ("1",), LIMIT_S,
+                                    partition=(0, 1)) as batches:
+                sender = threading.Thread(target=self.send, args=("1", b"a"))
+                sender.start()
+                self.addCleanup(sender.join)
+                return [record async for batch in batches for record in batch]
+
+        self.assertEqual(asyncio.run(run()), [b"a"])
+
+    def test_directory_remembers_a_name_that_has_left_the_table(self):
+        with self.reader(["east", "west"]):
+            self.send("east", b"a")
+            self.await_stored("east+,west")
+        self.assertEqual(self.daemon.run("forget", "source", "s", "east").returncode, 0)
+        batches = self.reader(["east", "west"])
+        self.send("west", b"b")
+        self.assertEqual(records_of(batches), [b"a", b"b"])
+
+    def test_job_ends_although_its_list_cannot_be_stored(self):
+        os.makedirs(f"{self.stored}.new")
+        self.finish_job("east")
+
+    def test_complete_run_of_an_earlier_job_does_not_end_the_next(self):
+        with self.reader(["monday"]):
+            self.send("monday", b"a")
+            wait_until("the run is complete", lambda: any(
+                path.stat().st_size for path in self.stored.parent.glob(".*.since")))
+        batches = self.reader(["tuesday"])
+        self.send("tuesday", b"b")
+        self.assertEqual(records_of(batches), [b"a", b"b"])
+
+    def test_reader_logs_the_names_that_had_finished_before_it(self):
+        self.finish_job("east")
+        with self.assertLogs("weft") as logs:
+            self.assertEqual(records_of(self.reader(["east"])), [])
+        self.assertEqual(len(logs.output), 1)
+        self.assertIn("had finished before this reader started: east", logs.output[0])
+
+    def check_rerun(self, rerun):
+        """`rerun` opens the name east, and calls its argument before it closes the source."""
+        def fail():
+            self.await_stored("east,west")
+            raise KeyError
+
+        self.finish_job("east")
+        wait_until("the sink has left",
+                   lambda: not any(stage["sinks"] for stage in self.daemon.info()["stages"]))
+        rerun(lambda: None)
+        batches = self.reader(["east", "west"])
+        self.await_stored("east+,west")
+        self.assertRaises(KeyError, rerun, fail)
+        self.send("west", b"a")
+        self.await_stored("east,west+")
+        rerun(lambda: None)
+        self.assertEqual(records_of(batches), [b"a"])
+
+    def test_name_is_unfinished_until_its_rerun_has_succeeded(self):
+        def rerun(work):
+            with self.node.source("s", name="east", timeout=LIMIT_S) as source:
+                source.timeout = LIMIT_S
+                work()
+
+        self.check_rerun(rerun)
+
+    def test_name_is_unfinished_until_its_asyncio_rerun_has_succeeded(self):
+        async def rerun(work):
+            node = await weft.aio.connect(self.daemon.socket)
+            async with node.source("s", name="east", timeout=LIMIT_S) as source:
+                source.timeout = LIMIT_S
+                work()
+
+        self.check_rerun(lambda work: asyncio.run(rerun(work)))
+
+    def test_invalid_lists_are_rejected(self):
+        for sources, kind, words in (("east,west", TypeError, "a list of names"),
+                                     ([1], TypeError, "must be a str"),
+                                     ([], ValueError, "empty"),
+                                     (["east+"], ValueError, "not the name"),
+                                     (["a", "a"], ValueError, "twice"),
+                                     (map(str, range(257)), ValueError, "at most 256")):
+            self.assertRaisesRegex(kind, words, self.reader, sources)
+        self.assertRaisesRegex(TypeError, "only batches", self.node.sink, "s", ["east"])
+
+
+@needs("releases")
+class OlderNodes(ClusterTest):
+    def test_cluster_with_an_older_node_refuses_a_list(self):
+        nodes = [self.start_node(1, **FAST),
+                 self.start_node(2, weft=released_weft(RELEASES[-1]), **FAST)]
+        weft.connect(nodes[0].socket).members(wait=2)
+        for number, node in enumerate(nodes):
+            with weft.connect(node.socket).batches("s", self.path(str(number)), 0, ["east"],
+                                                   LIMIT_S) as batches:
+                self.assertRaisesRegex(weft.StreamError, "release before 0.8", next, batches)
