@@ -80,6 +80,15 @@ class ListedSources(ClusterTest):
         self.send("west", b"b")
         self.assertEqual(records_of(batches), [b"a", b"b"])
 
+    def test_reader_resumes_its_job_after_its_node_has_stopped(self):
+        batches = self.reader(["east", "west"])
+        self.send("east", b"a")
+        self.assertEqual(list(next(batches)), [b"a"])
+        self.daemon.stop()
+        self.daemon.start()
+        self.send("west", b"b")
+        self.assertEqual(records_of(batches), [b"b"])
+
     def test_job_ends_although_its_list_cannot_be_stored(self):
         os.makedirs(f"{self.stored}.new")
         self.finish_job("east")
