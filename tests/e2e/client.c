@@ -13,7 +13,9 @@
  *   client committing STAGE                      records that count when they are committed
  *   client batches SOCKET STAGE SOURCES DIRECTORY FILE
  *                                                records into FILE, each once, whenever the
- *                                                program or its node is killed; $MAX_BYTES
+ *                                                program or its node is killed; $MAX_BYTES;
+ *                                                SOURCES with a comma are names, and then
+ *                                                $PARTITIONED selects partition 0/1
  *   client partition SOCKET STAGE DIRECTORY I N  records of a partition, and for each of them
  *                                                the partition and node that own it
  *   client worker SOCKET STAGE DIRECTORY FILE MAX  partition 0/1 after the number in FILE;

@@ -79,7 +79,7 @@ class SettingAside(OneNode):
             pipe = self.pipe(1, *PICKY, flags=flags)
             self.feed(data)
             self.assertEqual(pipe.wait(), code, pipe.said())
-            self.end_well(sink)
+            self.assertEqual(sink.wait(), NO if "--max-failures" in flags else DONE, sink.said())
             wait_until("the sink has detached", lambda: self.stage() not in
                        (self.nodes[0].get("weft:commits", 1) or ""))
             return pipe.said()
@@ -108,7 +108,7 @@ class SettingAside(OneNode):
         self.path(f"pipe1/failed/{self.stage()}-{epoch:012}", "older\n")
         pipe = self.pipe(1, "cat")
         self.assertEqual(pipe.wait(), NO)
-        self.end_well(sink)
+        self.fails_with(sink, "the output is incomplete")
         self.assertIn("set aside 1 unprocessed record in", pipe.said())
         self.assertEqual((self.lines(), self.failed()), ([], [b"older\n", b"a\n"]))
 
@@ -122,7 +122,7 @@ class SettingAside(OneNode):
         self.says(pipe, "awk has exited with 2")
         pipe.stop()
         self.assertEqual(self.pipe(1, *PICKY, flags=["--max-failures", "1"]).wait(), NO)
-        self.end_well(sink)
+        self.fails_with(sink, "the output is incomplete")
         self.assertEqual(self.failed(), [b"bad\n"])
 
     def test_files_are_limited_by_max_bytes(self):
