@@ -186,8 +186,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         BIT(CLI_COUNT),
         "print KV entries as they change",
         "Prints the current entries whose names begin with PREFIX, and then every change, as "
-        "one JSON object per line. The value is null if an entry was deleted or its node has "
-        "gone.",
+        "one JSON object per line. The value is null if an entry was deleted or has expired, or "
+        "if its node has gone.",
         "weft kv watch shuffle: --count 1"},
     [CLI_SEND] = {"send", "STAGE [FILE…]", 1, MANY, CLI_NO_TIMEOUT,
         BIT(CLI_SINKS) | BIT(CLI_KEY_FIELD) | BIT(CLI_DELIMITER) |
