@@ -133,6 +133,7 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.names = &n->commit.decided.named_sources;
     streams.unfinished = &n->commit.decided.unfinished;
     shuffle_streams_init(&n->streams, &streams, now_ms);
+    shuffle_groups_init(&n->groups, &n->streams, n->options.seed + NODE_SEED_OFFSET_GROUPS);
 }
 
 /* Clears everything except the checkpoint core. That core is large, and checkpoint_init clears only
@@ -201,6 +202,7 @@ void node_close(struct node *n)
     placement_close(&n->placement);
     node_checkpoint_close(n);
     shuffle_pool_close(&n->pool); /* Its queues hold blocks of the streams, so it closes first. */
+    shuffle_groups_close(&n->groups);
     shuffle_streams_close(&n->streams);
     block_pool_close(&n->blocks);
     node_values_close(n);
@@ -328,6 +330,7 @@ void node_begin_draining(struct node *n)
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, true);
     node_attach_waiting(n); /* This rejects the waiting programs with a message. */
     shuffle_streams_drain(&n->streams, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
+    shuffle_groups_drain(&n->groups, n->now_ms, n->stop_ms + SHUFFLE_DRAIN_MS);
 }
 
 /* --- state --- */
@@ -415,7 +418,8 @@ bool node_advance(struct node *n)
     case NODE_DRAINING:
         /* Leaving closes the connections. The remaining streams fail in a tick, which must come
          * first, or their peers would never be told. */
-        if ((shuffle_streams_is_idle(&n->streams) && !commit_delays_shutdown(&n->commit)) ||
+        if ((shuffle_streams_is_idle(&n->streams) && n->groups.first == NULL &&
+                    !commit_delays_shutdown(&n->commit)) ||
                 n->life.ticked_ms >= n->stop_ms + SHUFFLE_DRAIN_MS) {
             publish_left(n);
         }
@@ -465,6 +469,8 @@ void node_tick(struct node *n, uint64_t now_ms)
     shuffle_pool_tick(&n->pool, now_ms);
     node_report_silence(n);
     shuffle_streams_tick(&n->streams, now_ms);
+    shuffle_groups_tick(&n->groups, now_ms);
+    node_review_groups(n);
     checkpoint_tick(&n->checkpoint, node_now_us(n));
     placement_tick(&n->placement, now_ms);
     node_commit_tick(n);
@@ -500,6 +506,7 @@ uint64_t node_deadline_ms(const struct node *n)
             deadline_earlier(gossip_deadline_ms(&n->gossip), checkpoint_deadline_ms(n)),
             deadline_earlier(n->pool.deadline_ms, shuffle_streams_deadline_ms(&n->streams)));
 
+    cores = deadline_earlier(cores, n->groups.deadline_ms);
     cores = deadline_earlier(cores, placement_deadline_ms(&n->placement));
     cores = deadline_earlier(cores, node_commit_deadline_ms(n));
     cores = deadline_earlier(cores, node_gathering_deadline_ms(n));

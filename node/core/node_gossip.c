@@ -120,6 +120,7 @@ bool node_flush_member_changes(struct node *n)
     if (id != 0) {
         node_update_member(n, id);
         node_answer_members(n);
+        node_review_groups(n);
     }
     return id != 0;
 }
@@ -361,6 +362,7 @@ static bool is_urgent(const struct node *n, const struct gossip_member *m, struc
     return m->is_self &&
            (bytes_equal_text(key, "weft:protocol") || bytes_equal_text(key, NODE_COMMITS_KEY) ||
                    bytes_starts_with(key, bytes_text("weft:sinks")) ||
+                   bytes_starts_with(key, bytes_text(NODE_GROUP_PREFIX)) ||
                    node_destination_stage_of(key).size > 0);
 }
 

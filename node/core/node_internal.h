@@ -15,6 +15,7 @@ enum {
     NODE_SEED_OFFSET_STREAMS = 2,
     NODE_SEED_OFFSET_COMMIT = 3,
     NODE_SEED_OFFSET_PLACEMENT = 3,
+    NODE_SEED_OFFSET_GROUPS = 4,
 };
 
 /* --- node.c: the life cycle --- */
@@ -195,3 +196,11 @@ void node_publish_detours(struct node *n);
 
 /* Acts on the results of the latest round of probes, once. */
 void node_review_detours(struct node *n);
+
+/* --- node_groups.c --- */
+
+/* Publishes the KV entry of a waiting member, or deletes it if `value` is empty. */
+void node_publish_group(struct node *n, struct bytes group, struct bytes value);
+
+/* Shows each waiting member the KV entries of the others. */
+void node_review_groups(struct node *n);

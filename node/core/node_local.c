@@ -77,6 +77,9 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
         wait_until_active(n, client, frame, "this node is still joining its cluster");
     } else if (n->state != NODE_ACTIVE) {
         refuse_program(n, client, SHUFFLE_REFUSED_SHUTTING_DOWN, "this node is shutting down");
+    } else if (attach.role == SHUFFLE_ROLE_MEMBER) {
+        shuffle_groups_attach(&n->groups, n->now_ms, node_program_of(client), &attach);
+        node_review_groups(n);
     } else if (n->checkpoint.is_fenced) {
         /* Attaching now would be premature: if the other nodes have declared this node dead during
          * its pause, all its streams are about to fail. */
@@ -112,6 +115,9 @@ static void handle_client_frame(
         handle_call(n, client, frame->payload);
     } else if (frame->tag == SHUFFLE_TAG_ATTACH) {
         attach_client(n, client, frame);
+    } else if (n->local.clients[client].role == LOCAL_MEMBER) {
+        shuffle_groups_on_client_frame(
+                &n->groups, n->now_ms, node_program_of(client), frame->tag, frame->payload);
     } else {
         is_valid = shuffle_streams_on_client_frame(
                 &n->streams, n->now_ms, node_program_of(client), frame->tag, frame->payload, block);
@@ -150,6 +156,7 @@ void node_remove_client(struct node *n, uint32_t client)
     checkpoint_cancel_request(&n->checkpoint, client);
     node_release_reports(n, client);
     shuffle_streams_on_client_closed(&n->streams, n->now_ms, node_program_of(client));
+    shuffle_groups_on_client_closed(&n->groups, n->now_ms, node_program_of(client));
     node_dismiss_program(n, client);
 }
 
@@ -167,7 +174,12 @@ size_t node_client_output(struct node *n, uint32_t client, struct bytes pieces[]
 
 void node_client_written(struct node *n, uint32_t client, size_t bytes)
 {
+    const struct local_client *c = &n->local.clients[client];
+
     local_written(&n->local, client, bytes);
+    if (c->role == LOCAL_MEMBER && outbox_is_empty(&c->out)) {
+        shuffle_groups_on_client_flushed(&n->groups, node_program_of(client));
+    }
 }
 
 /* Handles the stored frames, starting with ATTACH. */
@@ -211,5 +223,6 @@ void node_turn(struct node *n, uint64_t now_ms)
 {
     node_set_time(n, now_ms);
     n->has_input = false;
+    shuffle_groups_flush(&n->groups, now_ms);
     shuffle_streams_flush(&n->streams, now_ms);
 }

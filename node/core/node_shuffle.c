@@ -35,13 +35,21 @@ static void evict_lost_sinks(struct node *n)
 
 static void on_peer_frame(struct node *n, const struct shuffle_pool_action *action)
 {
+    bool is_valid;
+
     if (action->tag == SHUFFLE_TAG_CONTROL) {
         node_receive_control(n, action);
         evict_lost_sinks(n);
         return;
     }
-    if (!shuffle_streams_receive(
-                &n->streams, n->now_ms, action->link, action->peer, action->tag, action->payload)) {
+    if (shuffle_groups_has_tag(action->tag)) {
+        is_valid = shuffle_groups_receive(
+                &n->groups, n->now_ms, action->peer, action->tag, action->payload);
+    } else {
+        is_valid = shuffle_streams_receive(
+                &n->streams, n->now_ms, action->link, action->peer, action->tag, action->payload);
+    }
+    if (!is_valid) {
         shuffle_pool_reject(&n->pool, n->now_ms, action->link);
     }
 }
@@ -102,6 +110,7 @@ static void on_link_down(struct node *n, const struct shuffle_pool_action *actio
         const struct shuffle_laminar_loss loss = {action->unsent_frames, action->unacked_frames};
 
         shuffle_streams_on_laminar_lost(&n->streams, n->now_ms, action->peer, &loss, action->text);
+        shuffle_groups_on_link_changed(&n->groups, n->now_ms, action->peer);
         checkpoint_on_disconnected(&n->checkpoint, action->peer);
     }
 }
@@ -170,6 +179,7 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
             shuffle_streams_on_link_up(
                     &n->streams, n->now_ms, action->link, action->peer, action->outgoing);
             if (action->outgoing) {
+                shuffle_groups_on_link_changed(&n->groups, n->now_ms, action->peer);
                 checkpoint_on_connected(&n->checkpoint, node_now_us(n), action->peer);
             }
         }
@@ -351,6 +361,9 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
     case SHUFFLE_STREAMS_PUBLISH_PLACEMENT:
         node_publish_placement(n, action);
         node_note_placement_changed(n);
+        break;
+    case SHUFFLE_STREAMS_PUBLISH_GROUP:
+        node_publish_group(n, action->stage, action->name);
         break;
     case SHUFFLE_STREAMS_PLACE:
         placement_request(&n->placement, n->now_ms, action->stage, action->count);

@@ -91,7 +91,7 @@ static void wipe_request(const struct local_uv_client *client, size_t size)
     struct local_uv *self = client->owner;
     enum local_role role = self->node->local.clients[client->number].role;
 
-    if (role != LOCAL_SOURCE && role != LOCAL_SINK) {
+    if (!local_is_attached(role)) {
         keyring_wipe(self->buffer, size);
     }
 }

@@ -94,7 +94,7 @@ bool local_wait_is_long_lived(enum local_wait wait)
 static bool is_long_lived(const struct local_client *c)
 {
     return !c->is_closing &&
-           (c->role == LOCAL_SOURCE || c->role == LOCAL_SINK ||
+           (local_is_attached(c->role) ||
                    (c->role == LOCAL_CALLER && local_wait_is_long_lived(c->wait)));
 }
 
@@ -245,6 +245,10 @@ static bool assign_role(struct local_client *c, const struct frame *frame)
             !shuffle_wire_decode(SHUFFLE_TAG_ATTACH, frame->payload, &attach)) {
         return false;
     }
+    if (attach.role == SHUFFLE_ROLE_MEMBER) {
+        c->role = LOCAL_MEMBER;
+        return true;
+    }
     c->role = attach.role == SHUFFLE_ROLE_SOURCE ? LOCAL_SOURCE : LOCAL_SINK;
     c->is_laminar = attach.format == SHUFFLE_FORMAT_LAMINAR;
     return true;
@@ -261,6 +265,8 @@ static bool role_allows(enum local_role role, uint8_t tag)
     case LOCAL_SINK:
         return tag == SHUFFLE_TAG_GRANT || tag == SHUFFLE_TAG_MARK || tag == SHUFFLE_TAG_DONE ||
                tag == SHUFFLE_TAG_FAIL;
+    case LOCAL_MEMBER:
+        return tag == SHUFFLE_TAG_RECORDS || tag == SHUFFLE_TAG_MEET;
     case LOCAL_FREE:
     case LOCAL_NEW:
         break;
@@ -286,8 +292,8 @@ static enum local_input reject_input(struct local *l, uint32_t client)
  * reading from the client stops until local_retry_reservation succeeds. */
 static bool reserve_long_frame(struct local *l, struct local_client *c)
 {
-    bool is_record =
-            c->role == LOCAL_SOURCE && !c->is_laminar && c->in.long_bytes <= RECORD_FRAME_BYTES;
+    bool is_record = (c->role == LOCAL_SOURCE || c->role == LOCAL_MEMBER) && !c->is_laminar &&
+                     c->in.long_bytes <= RECORD_FRAME_BYTES;
 
     c->in.spare_bytes = is_record ? 0 : SHUFFLE_CLIENT_READ_MAX;
     c->waits_for_memory = !inbox_reserve(&c->in, l->blocks) &&

@@ -6,7 +6,8 @@
  *
  *   NEW ──CALL──► CALLER         CALL, any number of them
  *    └──ATTACH──► SOURCE         DATA, MARK, FAIL, HEADER, POSITION, GRANT
- *             └─► SINK           GRANT, MARK, DONE, FAIL
+ *             ├─► SINK           GRANT, MARK, DONE, FAIL
+ *             └─► MEMBER         RECORDS, MEET
  *
  * A frame that is malformed, or that the role must not send, disconnects the client. The node
  * interprets the frames; this module only splits the input into frames and queues the answers.
@@ -77,7 +78,14 @@ enum local_role {
     LOCAL_CALLER,
     LOCAL_SOURCE,
     LOCAL_SINK,
+    LOCAL_MEMBER, /* A member of a group. */
 };
+
+/* True for the roles that ATTACH gives. */
+static inline bool local_is_attached(enum local_role role)
+{
+    return role >= LOCAL_SOURCE;
+}
 
 /* What a client waits for. The comments refer to fields of struct local_client. */
 enum local_wait {

@@ -151,6 +151,7 @@ static void check_cores(const struct world *w, struct world_node *n)
     }
     if (is_due || is_small) {
         shuffle_streams_check(&n->core.streams);
+        shuffle_groups_check(&n->core.groups);
         checkpoint_check(&n->core.checkpoint);
         commit_check(&n->core.commit);
     }

@@ -29,6 +29,9 @@ enum shuffle_streams_action_type {
     /* Publish `sinks` as the placement of `stage`, or delete the published placement if
      * `has_placement` is false. */
     SHUFFLE_STREAMS_PUBLISH_PLACEMENT,
+    /* Publish `name` as the gossip entry of the group `stage`, or delete that entry if `name` is
+     * empty. */
+    SHUFFLE_STREAMS_PUBLISH_GROUP,
     /* Find a placement of `stage` for a source that waits for `count` sinks, and answer with
      * shuffle_streams_on_placement_chosen. */
     SHUFFLE_STREAMS_PLACE,

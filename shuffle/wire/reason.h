@@ -40,6 +40,9 @@ enum shuffle_reason_code {
     SHUFFLE_WAIT_DESTINATION = 42, /* The stage belongs to PostgreSQL workers of other tables. */
     SHUFFLE_WAIT_UNFINISHED_SOURCE = 43, /* A source of the sink's job was interrupted. */
     SHUFFLE_WAIT_MORE_SOURCES = 44, /* The sink's job waits for sources that have not begun. */
+    SHUFFLE_WAIT_GROUP_FORMING = 45, /* The group lacks members, or has the wrong ones. */
+    SHUFFLE_WAIT_GROUP_MEMBER =
+            46, /* Another member has not reached the barrier, or is not receiving. */
 
     /* An exactly-once stage that cannot commit. */
     SHUFFLE_WAIT_CLUSTER = 48, /* The cluster cannot commit or has not decided yet. */

@@ -82,6 +82,7 @@ struct shuffle_sink_options shuffle_sink_options_parse(uint8_t role, struct byte
     }
     switch ((enum shuffle_role)role) {
     case SHUFFLE_ROLE_SOURCE:
+    case SHUFFLE_ROLE_MEMBER:
         break;
     case SHUFFLE_ROLE_SINK:
         options.has_workers = parse_number(&options, name, &options.workers);

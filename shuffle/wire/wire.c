@@ -17,8 +17,8 @@ static bool is_weft(uint8_t tag)
 {
     return (tag >= SHUFFLE_TAG_GREET && tag <= SHUFFLE_TAG_WELCOME) ||
            (tag >= SHUFFLE_TAG_CONTROL && tag <= SHUFFLE_TAG_PONG) ||
-           (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_NEED) ||
-           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_SOURCES) || tag == SHUFFLE_TAG_CLOSE;
+           (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_GROUP_FAIL) ||
+           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_MEET) || tag == SHUFFLE_TAG_CLOSE;
 }
 
 size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes)
@@ -273,7 +273,7 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_CALL] = {AT(U32, call, id), AT(BYTES, call, json)},
         [SHUFFLE_TAG_RESULT] = {AT(U32, result, id), AT(U8, result, exit),
                 CODE_AT(result, last, false, true), AT(BYTES, result, json)},
-        [SHUFFLE_TAG_ATTACH] = {CODE_AT(attach, role, SHUFFLE_ROLE_SOURCE, SHUFFLE_ROLE_PARTITION),
+        [SHUFFLE_TAG_ATTACH] = {CODE_AT(attach, role, SHUFFLE_ROLE_SOURCE, SHUFFLE_ROLE_MEMBER),
                 AT(U8, attach, format), AT(U32, attach, want), AT(STRING, attach, stage),
                 AT(BYTES, attach, name)},
         [SHUFFLE_TAG_STATE] = {CODE_AT(state, code, SHUFFLE_STATE_ATTACHED, SHUFFLE_STATE_REFUSED),
@@ -286,6 +286,18 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_POSITION] = {AT(U64, position, records), AT(BYTES, position, position)},
         [SHUFFLE_TAG_REASON] = {AT(U8, reason, code), AT(U64, reason, node), REST},
         [SHUFFLE_TAG_SOURCES] = {AT(BYTES, sources, text)},
+        [SHUFFLE_TAG_MEMBERS] = {AT(U32, members, rank), AT(BYTES, members, nodes)},
+        [SHUFFLE_TAG_RECORDS] = {AT(U32, records, rank), AT(BYTES, records, records)},
+        [SHUFFLE_TAG_MEET] = {AT(U64, meet, id),
+                CODE_AT(meet, kind, SHUFFLE_MEET_BARRIER, SHUFFLE_MEET_FINAL), REST},
+        [SHUFFLE_TAG_GROUP_DATA] = {AT(U64, group_data, run), AT(U64, group_data, number),
+                AT(BYTES, group_data, records)},
+        [SHUFFLE_TAG_GROUP_MARK] = {AT(U64, group_mark, run), AT(U64, group_mark, number),
+                AT(U64, group_mark, meet.id),
+                CODE_AT(group_mark, meet.kind, SHUFFLE_MEET_BARRIER, SHUFFLE_MEET_FINAL), REST},
+        [SHUFFLE_TAG_GROUP_GRANT] = {AT(U64, group_grant, run), AT(U64, group_grant, ticket),
+                AT(U64, group_grant, taken), AT(U32, group_grant, window), REST},
+        [SHUFFLE_TAG_GROUP_FAIL] = {AT(U64, group_fail, run), AT(TEXT, group_fail, text)},
 };
 
 /* Returns true if the item is an OPTIONAL_U32 that must be written, because it or a later one is

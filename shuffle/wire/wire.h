@@ -19,6 +19,7 @@
 #include "base/bytes.h"
 #include "base/reader.h"
 #include "base/writer.h"
+#include "shuffle/wire/group_frames.h"
 #include "shuffle/wire/sink_options.h"
 
 enum shuffle_tag {
@@ -38,6 +39,10 @@ enum shuffle_tag {
     SHUFFLE_TAG_DONE = 0x35,
     SHUFFLE_TAG_FAIL = 0x36,
     SHUFFLE_TAG_NEED = 0x37,
+    SHUFFLE_TAG_GROUP_DATA = 0x38,
+    SHUFFLE_TAG_GROUP_MARK = 0x39,
+    SHUFFLE_TAG_GROUP_GRANT = 0x3A,
+    SHUFFLE_TAG_GROUP_FAIL = 0x3B,
     SHUFFLE_TAG_CALL = 0x40,
     SHUFFLE_TAG_RESULT = 0x41,
     SHUFFLE_TAG_ATTACH = 0x42,
@@ -48,6 +53,9 @@ enum shuffle_tag {
     SHUFFLE_TAG_POSITION = 0x47,
     SHUFFLE_TAG_REASON = 0x48,
     SHUFFLE_TAG_SOURCES = 0x49,
+    SHUFFLE_TAG_MEMBERS = 0x4A,
+    SHUFFLE_TAG_RECORDS = 0x4B,
+    SHUFFLE_TAG_MEET = 0x4C,
     SHUFFLE_TAG_CLOSE = 0xFF,
 };
 
@@ -362,6 +370,7 @@ enum shuffle_role {
     SHUFFLE_ROLE_COMMITTING_SINK = 3, /* an exactly-once sink */
     SHUFFLE_ROLE_WORKER = 4, /* an exactly-once sink that may share its stage on the node */
     SHUFFLE_ROLE_PARTITION = 5, /* a worker that receives the keys of one fixed partition */
+    SHUFFLE_ROLE_MEMBER = 6, /* a member of a group, whose size is `want` */
 };
 
 /* True for the exactly-once sinks that may share their stage on the node. */

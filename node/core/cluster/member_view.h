@@ -43,6 +43,9 @@ bool node_member_has_left(const struct gossip_member *m);
 /* A node publishes this entry if it takes part in the placement of at-most-once stages. */
 #define NODE_PLACING_KEY "weft:placing"
 
+/* A member waits for the group whose name follows this prefix (shuffle/group/forming.h). */
+#define NODE_GROUP_PREFIX "weft:group:"
+
 /* The protocol level of the node, in decimal. */
 #define NODE_LEVEL_KEY "weft:level"
 

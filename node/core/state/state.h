@@ -17,6 +17,7 @@
 #include "node/core/state/parts.h"
 #include "node/local/local.h"
 #include "node/placement/placement.h"
+#include "shuffle/group/groups.h"
 #include "shuffle/link/pool.h"
 #include "shuffle/stream/streams.h"
 
@@ -121,6 +122,7 @@ struct node {
     struct keyring keys; /* The cluster keys. If there are none, nothing is encrypted. */
     struct shuffle_pool pool;
     struct shuffle_streams streams;
+    struct shuffle_groups groups;
     struct placement placement;
     struct commit commit;
     struct checkpoint checkpoint;

@@ -1,0 +1,63 @@
+/* Connects the groups (shuffle/group/groups.h) to gossip. */
+#include "node/core/node_internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/xmalloc.h"
+#include "node/core/cluster/member_view.h"
+#include "node/core/state/output.h"
+
+enum {
+    KEY_BYTES = sizeof(NODE_GROUP_PREFIX) + SHUFFLE_STAGE_MAX,
+};
+
+static const char *key_of(struct bytes group, char key[static KEY_BYTES])
+{
+    (void)snprintf(
+            key, KEY_BYTES, NODE_GROUP_PREFIX "%.*s", (int)group.size, (const char *)group.data);
+    return key;
+}
+
+void node_publish_group(struct node *n, struct bytes group, struct bytes value)
+{
+    char key[KEY_BYTES];
+    char text[SHUFFLE_GROUP_TEXT_BYTES];
+
+    if (value.size == 0) {
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key_of(group, key)), NULL);
+        return;
+    }
+    (void)snprintf(text, sizeof(text), "%.*s", (int)value.size, (const char *)value.data);
+    node_publish(n, key_of(group, key), text);
+}
+
+static void review_group(struct node *n, struct shuffle_group *g)
+{
+    const struct shuffle_members *members = &n->streams.members;
+    struct shuffle_group_entry *entries = xcalloc(members->count + 1, sizeof(*entries));
+    char key[KEY_BYTES];
+    size_t count = 0;
+
+    (void)key_of(bytes_text(g->name), key);
+    for (size_t i = 0; i < members->count; i++) {
+        const struct shuffle_member *node = &members->items[i].facts;
+
+        if (node->live && node->active) {
+            entries[count++] =
+                    (struct shuffle_group_entry){node->id, node_value_of(n, node->id, key)};
+        }
+    }
+    shuffle_forming_review(&n->groups, g, entries, count);
+    free(entries);
+}
+
+void node_review_groups(struct node *n)
+{
+    for (struct shuffle_group *g = n->groups.first; g != NULL; g = g->next) {
+        if (g->state == SHUFFLE_GROUP_WAITING) {
+            n->streams.now_ms = n->now_ms;
+            review_group(n, g);
+        }
+    }
+}

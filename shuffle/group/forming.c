@@ -1,0 +1,205 @@
+#include "shuffle/group/forming.h"
+
+#include <assert.h>
+#include <inttypes.h>
+
+#include "base/hash.h"
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "shuffle/flow/send.h"
+
+enum {
+    /* Members rarely start at the same moment, so a short wait is not reported. */
+    EXPLAIN_MS = 1000,
+};
+
+/* The members that wait for a group of one size. */
+struct view {
+    size_t count; /* This may exceed the size of the arrays. */
+    uint64_t nodes[SHUFFLE_GROUP_SIZE_MAX];
+    uint64_t tickets[SHUFFLE_GROUP_SIZE_MAX];
+    /* A member that waits for another size. The node is 0 if there is none. */
+    uint64_t other_node;
+    uint64_t other_size;
+};
+
+static void add_member(struct view *view, uint64_t node, uint64_t ticket)
+{
+    if (view->count < SHUFFLE_GROUP_SIZE_MAX) {
+        view->nodes[view->count] = node;
+        view->tickets[view->count] = ticket;
+    }
+    view->count++;
+}
+
+/* A malformed entry is ignored, and so are any fields that a later release appends. */
+static void add_entry(struct view *view, uint32_t own_size, struct shuffle_group_entry entry)
+{
+    uint64_t size;
+    uint64_t ticket;
+    struct bytes rest = entry.value;
+    struct bytes digits;
+
+    if (!bytes_to_u64(bytes_cut(&rest, ' '), &size)) {
+        return;
+    }
+    digits = bytes_cut(&rest, ' ');
+    if (!bytes_to_u64(digits.size > 0 ? digits : rest, &ticket)) {
+        return;
+    }
+    if (size == own_size) {
+        add_member(view, entry.node, ticket);
+    } else {
+        view->other_node = entry.node;
+        view->other_size = size;
+    }
+}
+
+static void begin_run(struct shuffle_groups *all, struct shuffle_group *g, const struct view *view)
+{
+    struct shuffle_streams *st = all->streams;
+
+    g->state = SHUFFLE_GROUP_FORMING;
+    g->run = 0;
+    for (uint32_t i = 0; i < g->size; i++) {
+        const uint64_t words[] = {g->run, view->nodes[i], view->tickets[i]};
+
+        g->run = hash_words(words, COUNT_OF(words));
+    }
+    g->peers = xcalloc(g->size, sizeof(*g->peers));
+    for (uint32_t i = 0; i < g->size; i++) {
+        struct shuffle_channel *ch = &g->peers[i].channel;
+
+        *ch = (struct shuffle_channel){.run = g->run,
+                .node = view->nodes[i],
+                .ticket = view->tickets[i],
+                .rank = i,
+                .own_window = g->window};
+        if (ch->node == st->options.id) {
+            g->rank = i;
+            ch->window = g->window;
+        } else {
+            shuffle_channel_connect(st, ch);
+        }
+    }
+    shuffle_forming_try_start(all, g);
+}
+
+/* Returns a live Weft node that is too old to have a member, or 0. */
+static uint64_t find_older_node(const struct shuffle_streams *st)
+{
+    for (size_t i = 0; i < st->members.count; i++) {
+        const struct shuffle_member *node = &st->members.items[i].facts;
+
+        if (node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_8) {
+            return node->id;
+        }
+    }
+    return 0;
+}
+
+static bool describe_wait(const struct shuffle_streams *st, const struct shuffle_group *g,
+        const struct view *view, struct shuffle_reason *why)
+{
+    uint64_t older = find_older_node(st);
+    struct error note = {.text = ""};
+
+    if (view->other_node != 0) {
+        return shuffle_reason_set(why, SHUFFLE_WAIT_GROUP_FORMING, view->other_node,
+                "waiting to form group %s of %" PRIu32 " members, but the member on node %" PRIu64
+                " expects %" PRIu64 "; give all members the same size",
+                g->name, g->size, view->other_node, view->other_size);
+    }
+    if (view->count > g->size) {
+        return shuffle_reason_set(why, SHUFFLE_WAIT_GROUP_FORMING, 0,
+                "waiting to form group %s of %" PRIu32 " members, but %zu want to join; stop the "
+                "others, or raise the size",
+                g->name, g->size, view->count);
+    }
+    if (older != 0) {
+        (void)error_set(&note, 0,
+                "; node %" PRIu64 " cannot have one, because it runs a release before 0.8", older);
+    }
+    return shuffle_reason_set(why, SHUFFLE_WAIT_GROUP_FORMING, older,
+            "waiting for %zu more of the %" PRIu32
+            " members of group %s, each on a node of its own%s",
+            g->size - view->count, g->size, g->name, note.text);
+}
+
+void shuffle_forming_review(struct shuffle_groups *all, struct shuffle_group *g,
+        const struct shuffle_group_entry *entries, size_t count)
+{
+    const struct shuffle_streams *st = all->streams;
+    struct view view = {.count = 0};
+    struct shuffle_reason why;
+    size_t i = 0;
+
+    assert(g->state == SHUFFLE_GROUP_WAITING);
+    for (; i < count && entries[i].node < st->options.id; i++) {
+        add_entry(&view, g->size, entries[i]);
+    }
+    add_member(&view, st->options.id, g->ticket);
+    for (; i < count; i++) {
+        add_entry(&view, g->size, entries[i]);
+    }
+    g->has_conflict = view.other_node != 0 || view.count > g->size;
+    if (view.count == g->size && !g->has_conflict) {
+        if (st->now_ms >= g->retry_ms) {
+            begin_run(all, g, &view);
+        }
+    } else if (st->now_ms >= g->waiting_ms + EXPLAIN_MS && describe_wait(st, g, &view, &why)) {
+        shuffle_group_explain(all, g, &why);
+    }
+}
+
+void shuffle_forming_try_start(struct shuffle_groups *all, struct shuffle_group *g)
+{
+    for (uint32_t i = 0; i < g->size; i++) {
+        if (g->peers[i].channel.window == 0) {
+            return;
+        }
+    }
+    shuffle_group_start(all, g);
+}
+
+static struct shuffle_group *find_waiting(const struct shuffle_groups *all, uint64_t ticket)
+{
+    for (struct shuffle_group *g = all->first; g != NULL; g = g->next) {
+        if (g->state == SHUFFLE_GROUP_WAITING && g->ticket == ticket) {
+            return g;
+        }
+    }
+    return NULL;
+}
+
+/* Returns the message with which the run has failed here, or an empty text. */
+static const char *find_failure(const struct shuffle_groups *all, uint64_t run)
+{
+    for (size_t i = 0; i < SHUFFLE_FAILED_RUNS_MAX; i++) {
+        if (all->failed[i].run == run) {
+            return all->failed[i].text;
+        }
+    }
+    return "";
+}
+
+/* A waiting member whose view merely lacks others stays silent, because it may still join the run.
+ * One that has seen a conflict makes its refusal final by taking a new ticket. */
+void shuffle_forming_on_unknown_run(
+        struct shuffle_groups *all, uint64_t peer, const struct shuffle_wire_group_grant *grant)
+{
+    struct shuffle_group *g = find_waiting(all, grant->ticket);
+    uint32_t link = shuffle_channel_find_link(all->streams, peer);
+
+    if (g != NULL && !g->has_conflict) {
+        return;
+    }
+    if (g != NULL) {
+        shuffle_group_wait(all, g);
+    }
+    if (link != 0) {
+        shuffle_send(all->streams, link, SHUFFLE_TAG_GROUP_FAIL,
+                &(struct shuffle_wire_group_fail){
+                        grant->run, bytes_text(find_failure(all, grant->run))});
+    }
+}

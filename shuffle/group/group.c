@@ -1,0 +1,177 @@
+/* The transitions of a group, and its failure. */
+#include "shuffle/group/group.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/list.h"
+#include "base/macros.h"
+#include "shuffle/flow/send.h"
+
+enum {
+    RETRY_MS = 200, /* Gossip needs some time to correct the view that has led to a failed start. */
+};
+
+struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g, uint64_t node)
+{
+    for (uint32_t i = 0; g->peers != NULL && i < g->size; i++) {
+        if (g->peers[i].channel.node == node) {
+            return &g->peers[i];
+        }
+    }
+    return NULL;
+}
+
+/* ---- joining ---- */
+
+/* Publishes the member's size and ticket, or withdraws them. */
+static void publish(struct shuffle_groups *all, const struct shuffle_group *g, bool is_listed)
+{
+    const struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_PUBLISH_GROUP, .stage = bytes_text(g->name)};
+    char text[SHUFFLE_GROUP_TEXT_BYTES];
+
+    (void)snprintf(text, sizeof(text), "%s%" PRIu32 " %" PRIu64, g->name, g->size, g->ticket);
+    shuffle_actions_push(
+            &all->streams->actions, &action, is_listed ? bytes_text(text) : action.stage);
+}
+
+void shuffle_group_wait(struct shuffle_groups *all, struct shuffle_group *g)
+{
+    const struct shuffle_streams_options *options = &all->streams->options;
+    const uint64_t words[] = {options->id, options->generation, prng_u64(&all->prng)};
+
+    g->state = SHUFFLE_GROUP_WAITING;
+    g->ticket = hash_words(words, COUNT_OF(words));
+    publish(all, g, true);
+}
+
+void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g)
+{
+    uint8_t nodes[SHUFFLE_GROUP_SIZE_MAX * sizeof(uint64_t)];
+    struct writer w = writer_of(nodes, sizeof(nodes));
+
+    for (uint32_t i = 0; i < g->size; i++) {
+        writer_u64le(&w, g->peers[i].channel.node);
+    }
+    g->state = SHUFFLE_GROUP_RUNNING;
+    g->wait.text[0] = '\0';
+    g->is_due = true;
+    publish(all, g, false);
+    shuffle_notify(all->streams, g->client, SHUFFLE_TAG_MEMBERS,
+            &(struct shuffle_wire_members){g->rank, writer_bytes(&w)});
+}
+
+void shuffle_group_explain(
+        struct shuffle_groups *all, struct shuffle_group *g, const struct shuffle_reason *why)
+{
+    if (why == NULL && g->wait.text[0] != '\0') {
+        g->wait.text[0] = '\0';
+        shuffle_notify_ready(all->streams, g->client, "");
+    } else if (why != NULL && strcmp(why->text, g->wait.text) != 0) {
+        g->wait = *why;
+        shuffle_notify_waiting(all->streams, g->client, why);
+    }
+}
+
+/* ---- the end ---- */
+
+static void close_run(struct shuffle_groups *all, struct shuffle_group *g)
+{
+    for (uint32_t i = 0; g->peers != NULL && i < g->size; i++) {
+        shuffle_channel_close(all->streams, &g->peers[i].channel);
+    }
+    free(g->peers);
+    g->peers = NULL;
+}
+
+void shuffle_group_free(struct shuffle_groups *all, struct shuffle_group *g)
+{
+    close_run(all, g);
+    budget_release(all->streams->options.budget, shuffle_group_bytes(g->size, g->window));
+    LIST_REMOVE(shuffle_group, &all->first, g, next);
+    free(g);
+}
+
+const char *shuffle_group_blame(const struct shuffle_group *g, uint32_t rank, const char *what,
+        char text[static SHUFFLE_GROUP_TEXT_BYTES])
+{
+    (void)snprintf(text, SHUFFLE_GROUP_TEXT_BYTES,
+            "member %" PRIu32 " (node %" PRIu64 ") of group %s %s", rank,
+            g->peers[rank].channel.node, g->name, what);
+    return text;
+}
+
+/* Every node that learns of a failure passes on the first message, because the node that found it may
+ * not reach all members. */
+static void announce_failure(struct shuffle_groups *all, struct shuffle_group *g, const char *text)
+{
+    struct shuffle_failed_run *failed = &all->failed[all->failed_count++ % SHUFFLE_FAILED_RUNS_MAX];
+
+    failed->run = g->run;
+    (void)snprintf(failed->text, sizeof(failed->text), "%s", text);
+    for (uint32_t i = 0; i < g->size; i++) {
+        if (g->peers[i].channel.link != 0) {
+            shuffle_send(all->streams, g->peers[i].channel.link, SHUFFLE_TAG_GROUP_FAIL,
+                    &(struct shuffle_wire_group_fail){g->run, bytes_text(text)});
+        }
+    }
+}
+
+/* The records that are held back are dropped, so the member gets its error ahead of them. */
+static void fail_member(struct shuffle_groups *all, struct shuffle_group *g,
+        enum shuffle_fail_code code, const char *text)
+{
+    if (g->state <= SHUFFLE_GROUP_FORMING) {
+        publish(all, g, false);
+    }
+    if (g->client != 0) {
+        shuffle_notify_fail(all->streams, g->client, 0, code, text);
+        shuffle_notify_close(all->streams, g->client);
+    }
+    shuffle_group_free(all, g);
+}
+
+bool shuffle_group_abort(struct shuffle_groups *all, struct shuffle_group *g, const char *text)
+{
+    announce_failure(all, g, text);
+    if (g->state != SHUFFLE_GROUP_FORMING) {
+        fail_member(all, g, SHUFFLE_FAIL_NODE_LOST, text);
+        return false;
+    }
+    close_run(all, g);
+    g->retry_ms = all->streams->now_ms + RETRY_MS;
+    shuffle_group_wait(all, g);
+    return true;
+}
+
+void shuffle_group_fail_own(struct shuffle_groups *all, struct shuffle_group *g, const char *what)
+{
+    char text[SHUFFLE_GROUP_TEXT_BYTES];
+
+    if (g->state == SHUFFLE_GROUP_WAITING) {
+        (void)snprintf(text, sizeof(text), "this member of group %s %s", g->name, what);
+    } else {
+        announce_failure(all, g, shuffle_group_blame(g, g->rank, what, text));
+    }
+    fail_member(
+            all, g, all->drain_at_ms != 0 ? SHUFFLE_FAIL_DRAINING : SHUFFLE_FAIL_NODE_LOST, text);
+}
+
+/* Rule: the loss of a member fails the group unless that member has reached the final barrier. There
+ * it has everything, and has sent everything. */
+bool shuffle_group_lose(struct shuffle_groups *all, struct shuffle_group *g,
+        struct shuffle_group_peer *peer, const char *text)
+{
+    if (!peer->channel.in.has_final_mark && g->state != SHUFFLE_GROUP_LINGERING) {
+        return shuffle_group_abort(all, g, text);
+    }
+    peer->is_gone = true;
+    shuffle_channel_set_link(all->streams, &peer->channel, 0);
+    shuffle_channel_discard_output(&peer->channel);
+    g->is_due = true;
+    return true;
+}

@@ -1,0 +1,128 @@
+/* One group, as the node of one of its members sees it. shuffle/group/groups.h has the protocol.
+ *
+ *   attach ─► WAITING ──`size` members wait──► FORMING ──all have greeted──► RUNNING
+ *                ▲                                │                           │    │
+ *                └───────── a member is lost ─────┘       a member is lost ◄──┘    │ final barrier
+ *                                                           (freed)                ▼
+ *                                     (freed) ◄── all frames are taken ──────── LINGERING
+ */
+#pragma once
+
+#include "shuffle/group/channel.h"
+
+enum {
+    SHUFFLE_GROUPS_MAX = 64, /* The most groups on one node. Further members are refused. */
+    /* The latest failed runs are remembered, so that a node that asks is told the first cause. */
+    SHUFFLE_FAILED_RUNS_MAX = 16,
+    SHUFFLE_GROUP_TEXT_BYTES = 256,
+};
+
+enum shuffle_group_state {
+    SHUFFLE_GROUP_WAITING,
+    SHUFFLE_GROUP_FORMING,
+    SHUFFLE_GROUP_RUNNING,
+    SHUFFLE_GROUP_LINGERING,
+};
+
+/* What this node knows of one member of a run, which may be its own. */
+struct shuffle_group_peer {
+    struct shuffle_channel channel;
+    /* The member has been lost or has left, after it had everything. */
+    bool is_gone;
+    /* How long nothing has arrived from its node, and how long there has been no link to that node.
+     * A pause of this node does not count. */
+    uint64_t silent_ms;
+    uint64_t unlinked_ms;
+};
+
+struct shuffle_group {
+    struct shuffle_group *next;
+    char name[SHUFFLE_STAGE_MAX + 1];
+    uint32_t size;
+    enum shuffle_group_state state;
+    uint32_t client; /* The member's program, or 0 while the group lingers. */
+    uint32_t window; /* The window of each channel. */
+
+    /* Identifies the member's present attempt to join. A ticket takes part in at most one run. */
+    uint64_t ticket;
+    /* The waiting members are too many, or disagree about the size. */
+    bool has_conflict;
+    uint64_t retry_ms; /* No run is formed before this time. */
+
+    /* These are valid unless the state is WAITING. `peers` is indexed by rank. */
+    uint64_t run;
+    uint32_t rank;
+    struct shuffle_group_peer *peers;
+
+    /* The member's latest barrier, and whether it is waiting there. */
+    struct shuffle_wire_meet meet;
+    bool is_at_barrier;
+    bool is_paused; /* The node does not read from the member. */
+    bool is_due; /* The next turn has work to do. */
+    size_t output_cost; /* What the member was sent since its queue was last empty. */
+    uint32_t turn; /* The rank whose records are delivered first. */
+    uint64_t sent_bytes;
+    uint64_t received_bytes;
+
+    /* Since when the member has been waiting without progress. */
+    uint64_t waiting_ms;
+    /* The reason that the member was last told. Its text is empty if there is none. */
+    struct shuffle_reason wait;
+};
+
+struct shuffle_failed_run {
+    uint64_t run;
+    char text[SHUFFLE_GROUP_TEXT_BYTES];
+};
+
+struct shuffle_groups {
+    /* Supplies the clock, the members of the cluster, the memory and the queue of actions. */
+    struct shuffle_streams *streams;
+    struct prng prng;
+    struct shuffle_group *first;
+    struct shuffle_failed_run failed[SHUFFLE_FAILED_RUNS_MAX];
+    size_t failed_count; /* The total, so the oldest entry is at this index modulo the limit. */
+    uint64_t ticked_ms;
+    uint64_t deadline_ms;
+    uint64_t drain_at_ms; /* When the remaining groups fail, or 0 unless the node is leaving. */
+};
+
+/* Returns the memory that the node reserves for a group: both windows of each channel, and the frames
+ * that exceed them. */
+static inline size_t shuffle_group_bytes(uint32_t size, uint32_t window)
+{
+    return (size_t)size * (2 * window + SHUFFLE_CHANNEL_WINDOW_MIN) + SHUFFLE_CHANNEL_WINDOW_MAX;
+}
+
+/* Returns the member on that node, or NULL. */
+struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g, uint64_t node);
+
+/* Takes a new ticket, and publishes it. */
+void shuffle_group_wait(struct shuffle_groups *all, struct shuffle_group *g);
+
+/* Withdraws the published ticket, and tells the member that its group has formed. */
+void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g);
+
+/* Tells the member why it is waiting, unless it knows. With NULL, it tells that the wait is over. */
+void shuffle_group_explain(
+        struct shuffle_groups *all, struct shuffle_group *g, const struct shuffle_reason *why);
+
+/* Ends the run, and tells all other members why. A group that is forming waits again. Any other
+ * group is freed, and false is returned. */
+bool shuffle_group_abort(struct shuffle_groups *all, struct shuffle_group *g, const char *text);
+
+/* Like shuffle_group_abort, but always fails the own member and frees the group. The message is
+ * "member 1 (node 7) of group ranks " followed by `what`. */
+void shuffle_group_fail_own(struct shuffle_groups *all, struct shuffle_group *g, const char *what);
+
+/* Handles the loss of another member. `text` is the whole message. Returns false if the group was
+ * freed. */
+bool shuffle_group_lose(struct shuffle_groups *all, struct shuffle_group *g,
+        struct shuffle_group_peer *peer, const char *text);
+
+/* Writes a message about the member with that rank, as for shuffle_group_fail_own. */
+const char *shuffle_group_blame(const struct shuffle_group *g, uint32_t rank, const char *what,
+        char text[static SHUFFLE_GROUP_TEXT_BYTES]);
+
+/* Frees the group without telling anyone. */
+void shuffle_group_free(struct shuffle_groups *all, struct shuffle_group *g);

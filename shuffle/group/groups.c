@@ -1,0 +1,419 @@
+/* Attaches members, dispatches frames to their groups, and detects lost nodes. */
+#include "shuffle/group/groups.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "shuffle/flow/send.h"
+#include "shuffle/group/exchange.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    HEARTBEAT_MS = 500,
+    EXPLAIN_MS = 1000, /* A shorter wait for another member is not reported. */
+    WINDOWS_BYTES =
+            8 << 20, /* The windows of one direction shrink to fit into this, if they can. */
+};
+
+void shuffle_groups_init(struct shuffle_groups *all, struct shuffle_streams *streams, uint64_t seed)
+{
+    *all = (struct shuffle_groups){.streams = streams, .deadline_ms = UINT64_MAX};
+    prng_init(&all->prng, seed);
+}
+
+void shuffle_groups_close(struct shuffle_groups *all)
+{
+    while (all->first != NULL) {
+        shuffle_group_free(all, all->first);
+    }
+}
+
+/* ---- local programs ---- */
+
+static struct shuffle_group *find_client(const struct shuffle_groups *all, uint32_t client)
+{
+    struct shuffle_group *g = all->first;
+
+    while (g != NULL && g->client != client) {
+        g = g->next;
+    }
+    return g;
+}
+
+/* Returns the largest useful window for which the budget has room, or 0. */
+static uint32_t choose_window(const struct budget *budget, uint32_t size)
+{
+    for (uint32_t window = SHUFFLE_CHANNEL_WINDOW_MAX; window >= SHUFFLE_CHANNEL_WINDOW_MIN;
+            window /= 2) {
+        if ((size_t)size * window <= WINDOWS_BYTES &&
+                budget_can_spare(budget, shuffle_group_bytes(size, window))) {
+            return window;
+        }
+    }
+    return 0;
+}
+
+/* If the program may not attach, fills in `why` and returns true. */
+static bool why_refused(const struct shuffle_groups *all, const struct shuffle_wire_attach *attach,
+        struct shuffle_reason *why)
+{
+    const struct shuffle_streams_options *options = &all->streams->options;
+    size_t count = 0;
+
+    if (!shuffle_wire_is_stage(attach->stage)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0,
+                "the name of a group must be 1 to 64 letters, digits, dots, dashes or underscores");
+    }
+    if (attach->want < 1 || attach->want > SHUFFLE_GROUP_SIZE_MAX) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0,
+                "the size of a group is %" PRIu32 ", and must be between 1 and %d", attach->want,
+                SHUFFLE_GROUP_SIZE_MAX);
+    }
+    if (attach->format != SHUFFLE_FORMAT_WHOLE) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_FORMAT, 0, "a group needs record format 1");
+    }
+    for (const struct shuffle_group *g = all->first; g != NULL; g = g->next) {
+        if (g->client != 0 && bytes_equal_text(attach->stage, g->name)) {
+            return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, options->id,
+                    "node %" PRIu64
+                    " already has a member of group %s; each member needs a node of "
+                    "its own",
+                    options->id, g->name);
+        }
+        count++;
+    }
+    if (count >= SHUFFLE_GROUPS_MAX) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_LIMIT, options->id,
+                "this node is at its limit of %d groups", SHUFFLE_GROUPS_MAX);
+    }
+    if (choose_window(options->budget, attach->want) == 0) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_LIMIT, options->id,
+                "this node lacks the %zu MiB that a group of %" PRIu32
+                " members needs; raise shuffle.memory_budget",
+                (shuffle_group_bytes(attach->want, SHUFFLE_CHANNEL_WINDOW_MIN) >> 20) + 1,
+                attach->want);
+    }
+    return false;
+}
+
+void shuffle_groups_attach(struct shuffle_groups *all, uint64_t now_ms, uint32_t client,
+        const struct shuffle_wire_attach *attach)
+{
+    struct budget *budget = all->streams->options.budget;
+    struct shuffle_reason why;
+    struct shuffle_group *g;
+
+    assert(client != 0 && all->drain_at_ms == 0);
+    all->streams->now_ms = now_ms;
+    if (why_refused(all, attach, &why)) {
+        shuffle_notify_refused(all->streams, client, &why);
+        return;
+    }
+    if (all->first == NULL) {
+        all->ticked_ms = now_ms;
+        all->deadline_ms = now_ms + HEARTBEAT_MS;
+    }
+    g = xmalloc(sizeof(*g));
+    *g = (struct shuffle_group){.next = all->first,
+            .size = attach->want,
+            .client = client,
+            .window = choose_window(budget, attach->want),
+            .waiting_ms = now_ms};
+    memcpy(g->name, attach->stage.data, attach->stage.size);
+    (void)budget_take(budget, shuffle_group_bytes(g->size, g->window));
+    all->first = g;
+    shuffle_group_wait(all, g);
+}
+
+void shuffle_groups_on_client_frame(struct shuffle_groups *all, uint64_t now_ms, uint32_t client,
+        uint8_t tag, struct bytes payload)
+{
+    struct shuffle_group *g = find_client(all, client);
+    const char *fault;
+
+    all->streams->now_ms = now_ms;
+    if (g == NULL) {
+        return; /* The group has failed, and its member does not know that yet. */
+    }
+    fault = shuffle_exchange_on_member_frame(all, g, tag, payload);
+    if (fault != NULL) {
+        shuffle_group_fail_own(all, g, fault);
+    }
+}
+
+/* Output is written after a turn, so another one must follow if frames are waiting. */
+void shuffle_groups_on_client_flushed(struct shuffle_groups *all, uint32_t client)
+{
+    struct shuffle_group *g = find_client(all, client);
+
+    if (g != NULL && shuffle_exchange_resume_output(g)) {
+        all->deadline_ms = all->streams->now_ms;
+    }
+}
+
+void shuffle_groups_on_client_closed(struct shuffle_groups *all, uint64_t now_ms, uint32_t client)
+{
+    struct shuffle_group *g = find_client(all, client);
+
+    all->streams->now_ms = now_ms;
+    if (g == NULL) {
+        return;
+    }
+    g->client = 0;
+    if (g->meet.kind == SHUFFLE_MEET_FINAL) {
+        shuffle_exchange_linger(g);
+    } else {
+        shuffle_group_fail_own(all, g, "was lost, because its program left before it had finished");
+    }
+}
+
+/* ---- other nodes ---- */
+
+static struct shuffle_group *find_run(const struct shuffle_groups *all, uint64_t run)
+{
+    struct shuffle_group *g = all->first;
+
+    while (g != NULL && (g->state == SHUFFLE_GROUP_WAITING || g->run != run)) {
+        g = g->next;
+    }
+    return g;
+}
+
+/* The first greeting is answered, because the other node has ignored any that came too early. */
+static bool on_grant(struct shuffle_groups *all, struct shuffle_group *g,
+        struct shuffle_channel *ch, const struct shuffle_wire_group_grant *grant)
+{
+    bool is_first = ch->window == 0;
+
+    if (!shuffle_channel_on_grant(ch, grant)) {
+        return false;
+    }
+    if (is_first) {
+        shuffle_channel_grant(all->streams, ch);
+        shuffle_forming_try_start(all, g);
+    }
+    return true;
+}
+
+static void on_fail(struct shuffle_groups *all, struct shuffle_group *g,
+        struct shuffle_group_peer *peer, struct bytes cause)
+{
+    char text[SHUFFLE_GROUP_TEXT_BYTES];
+
+    if (cause.size == 0) {
+        (void)shuffle_group_blame(
+                g, peer->channel.rank, "was lost, because its node has restarted", text);
+    } else {
+        cause = bytes_trim_partial_utf8(bytes_of(cause.data, MIN(cause.size, sizeof(text) - 1)));
+        (void)snprintf(text, sizeof(text), "%.*s", (int)cause.size, (const char *)cause.data);
+    }
+    (void)shuffle_group_lose(all, g, peer, text);
+}
+
+bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_t peer, uint8_t tag,
+        struct bytes payload)
+{
+    union {
+        uint64_t run; /* Every frame begins with this field. */
+        struct shuffle_wire_group_data data;
+        struct shuffle_wire_group_mark mark;
+        struct shuffle_wire_group_grant grant;
+        struct shuffle_wire_group_fail fail;
+    } frame;
+    struct shuffle_group_peer *from;
+    struct shuffle_group *g;
+
+    all->streams->now_ms = now_ms;
+    if (!shuffle_wire_decode(tag, payload, &frame)) {
+        return false;
+    }
+    g = find_run(all, frame.run);
+    if (g == NULL) {
+        if (tag == SHUFFLE_TAG_GROUP_GRANT) {
+            shuffle_forming_on_unknown_run(all, peer, &frame.grant);
+        }
+        return true;
+    }
+    from = shuffle_group_find_peer(g, peer);
+    if (from == NULL || from->channel.rank == g->rank) {
+        return false;
+    }
+    if (from->is_gone) {
+        return true;
+    }
+    from->silent_ms = 0;
+    g->is_due = true;
+    if (tag == SHUFFLE_TAG_GROUP_GRANT) {
+        return on_grant(all, g, &from->channel, &frame.grant);
+    }
+    if (tag == SHUFFLE_TAG_GROUP_FAIL) {
+        on_fail(all, g, from, frame.fail.text);
+        return true;
+    }
+    return shuffle_channel_receive(all->streams, &from->channel, tag, payload);
+}
+
+void shuffle_groups_on_link_changed(struct shuffle_groups *all, uint64_t now_ms, uint64_t peer)
+{
+    all->streams->now_ms = now_ms;
+    for (struct shuffle_group *g = all->first; g != NULL; g = g->next) {
+        struct shuffle_group_peer *other = shuffle_group_find_peer(g, peer);
+
+        if (other != NULL && !other->is_gone && other->channel.rank != g->rank) {
+            shuffle_channel_connect(all->streams, &other->channel);
+            g->is_due = true;
+        }
+    }
+}
+
+/* ---- turns and time ---- */
+
+void shuffle_groups_flush(struct shuffle_groups *all, uint64_t now_ms)
+{
+    struct shuffle_group *next;
+
+    for (struct shuffle_group *g = all->first; g != NULL; g = next) {
+        next = g->next;
+        if (g->is_due) {
+            all->streams->now_ms = now_ms;
+            shuffle_exchange_flush(all, g);
+        }
+    }
+}
+
+/* Returns why the member's node is given up, or NULL. A connection may need longer to recover from an
+ * outage than gossip does, so the silence of a live node is tolerated for longer. */
+static const char *find_loss(const struct shuffle_streams *st, const struct shuffle_group *g,
+        const struct shuffle_group_peer *peer)
+{
+    const struct shuffle_member_entry *entry =
+            shuffle_members_find(&st->members, peer->channel.node);
+    bool is_live = entry != NULL && entry->facts.live;
+    uint64_t limit_ms = shuffle_streams_reconnect_ms(st);
+
+    if (!is_live && (g->state == SHUFFLE_GROUP_FORMING || peer->silent_ms >= limit_ms)) {
+        return "was lost, because its node is dead";
+    }
+    if (peer->unlinked_ms >= limit_ms ||
+            peer->silent_ms >= limit_ms + st->options.peer_timeout_ms) {
+        return "was lost, because its node cannot be reached";
+    }
+    return NULL;
+}
+
+/* Sends the heartbeats, and gives up the nodes that are overdue. Returns false if the run has ended. */
+static bool check_peers(struct shuffle_groups *all, struct shuffle_group *g, uint64_t elapsed_ms)
+{
+    for (uint32_t i = 0; i < g->size; i++) {
+        struct shuffle_group_peer *peer = &g->peers[i];
+        char text[SHUFFLE_GROUP_TEXT_BYTES];
+        const char *loss;
+
+        if (i == g->rank || peer->is_gone) {
+            continue;
+        }
+        shuffle_channel_connect(all->streams, &peer->channel);
+        shuffle_channel_grant(all->streams, &peer->channel);
+        peer->silent_ms += elapsed_ms;
+        peer->unlinked_ms = peer->channel.link == 0 ? peer->unlinked_ms + elapsed_ms : 0;
+        loss = find_loss(all->streams, g, peer);
+        if (loss != NULL &&
+                (!shuffle_group_lose(all, g, peer, shuffle_group_blame(g, i, loss, text)) ||
+                        g->state == SHUFFLE_GROUP_WAITING)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A run that is forming waits for the first member that has not greeted. */
+static bool why_waiting(const struct shuffle_group *g, struct shuffle_reason *why)
+{
+    for (uint32_t i = 0; g->state == SHUFFLE_GROUP_FORMING && i < g->size; i++) {
+        const struct shuffle_channel *ch = &g->peers[i].channel;
+
+        if (ch->window == 0) {
+            return shuffle_reason_set(why, SHUFFLE_WAIT_GROUP_FORMING, ch->node,
+                    "waiting for the member of group %s on node %" PRIu64 " to respond", g->name,
+                    ch->node);
+        }
+    }
+    return g->state == SHUFFLE_GROUP_RUNNING && shuffle_exchange_why_waiting(g, why);
+}
+
+static void check_group(struct shuffle_groups *all, struct shuffle_group *g, uint64_t elapsed_ms)
+{
+    struct shuffle_reason why;
+
+    if (g->state == SHUFFLE_GROUP_WAITING || !check_peers(all, g, elapsed_ms)) {
+        return;
+    }
+    if (all->streams->now_ms >= g->waiting_ms + EXPLAIN_MS && why_waiting(g, &why)) {
+        shuffle_group_explain(all, g, &why);
+    }
+}
+
+/* A lingering group is given up silently, because its member has succeeded. */
+static void end_for_leaving(struct shuffle_groups *all, enum shuffle_group_state last)
+{
+    struct shuffle_group *next;
+
+    for (struct shuffle_group *g = all->first; g != NULL; g = next) {
+        next = g->next;
+        if (g->state > last) {
+            continue;
+        }
+        if (g->state == SHUFFLE_GROUP_LINGERING) {
+            shuffle_group_free(all, g);
+        } else {
+            shuffle_group_fail_own(all, g, "was lost, because its node is shutting down");
+        }
+    }
+}
+
+void shuffle_groups_tick(struct shuffle_groups *all, uint64_t now_ms)
+{
+    struct shuffle_group *next;
+
+    if (all->first == NULL) {
+        all->deadline_ms = UINT64_MAX;
+        return;
+    }
+    all->streams->now_ms = now_ms;
+    if (now_ms >= all->ticked_ms + HEARTBEAT_MS) {
+        uint64_t elapsed_ms = MIN(now_ms - all->ticked_ms, 2 * HEARTBEAT_MS);
+
+        all->ticked_ms = now_ms;
+        for (struct shuffle_group *g = all->first; g != NULL; g = next) {
+            next = g->next;
+            check_group(all, g, elapsed_ms);
+        }
+    }
+    shuffle_groups_flush(all, now_ms);
+    if (all->drain_at_ms != 0 && now_ms >= all->drain_at_ms) {
+        end_for_leaving(all, SHUFFLE_GROUP_LINGERING);
+    }
+    all->deadline_ms = all->ticked_ms + HEARTBEAT_MS;
+}
+
+void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t until_ms)
+{
+    all->streams->now_ms = now_ms;
+    all->drain_at_ms = until_ms;
+    end_for_leaving(all, SHUFFLE_GROUP_FORMING);
+}
+
+void shuffle_groups_check(const struct shuffle_groups *all)
+{
+    for (const struct shuffle_group *g = all->first; g != NULL; g = g->next) {
+        assert((g->peers == NULL) == (g->state == SHUFFLE_GROUP_WAITING));
+        assert((g->client == 0) == (g->state == SHUFFLE_GROUP_LINGERING));
+        for (uint32_t i = 0; g->peers != NULL && i < g->size; i++) {
+            shuffle_channel_check(&g->peers[i].channel);
+        }
+    }
+}
