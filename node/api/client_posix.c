@@ -16,6 +16,10 @@
 #include "node/api/socket_path_posix.h"
 #include "shuffle/wire/wire.h"
 
+enum {
+    DIRECT_SEND_BYTES = 32 << 10,
+};
+
 uint64_t client_now_ms(void)
 {
     struct timespec now;
@@ -225,6 +229,34 @@ void client_flush(struct client *c)
     }
     /* Whatever is still queued can never be sent. */
     buffer_consume(&c->out, client_queued_bytes(c));
+}
+
+void client_send_frames(struct client *c, struct bytes frames)
+{
+    uint8_t *to;
+
+    if (frames.size >= DIRECT_SEND_BYTES && client_queued_bytes(c) == 0 && !c->is_send_closed) {
+        ssize_t sent = send(c->fd, frames.data, frames.size, MSG_NOSIGNAL);
+
+        if (sent > 0) {
+            frames = bytes_skip(frames, (size_t)sent);
+        }
+    }
+    to = frames.size == 0 ? NULL : client_reserve(c, frames.size);
+    if (to != NULL) {
+        (void)append(to, frames);
+        client_queue_reserved(c, frames.size);
+    }
+}
+
+bool client_has_frame(const struct client *c)
+{
+    struct frame frame;
+    size_t size;
+
+    return c->in.end > c->in.start &&
+           frame_peek(bytes_of(c->in.data + c->in.start, c->in.end - c->in.start), &frame, &size) !=
+                   FRAME_PARTIAL;
 }
 
 int client_receive(struct client *c, struct error *err)

@@ -1,0 +1,645 @@
+/* The group functions of weft.h.
+ *
+ * The member keeps a buffer for each rank, which becomes one RECORDS frame. Its records for itself do
+ * not pass through the node, but are delivered when their buffer is flushed. One connection serves
+ * both directions, because the member sends no acknowledgements: the node writes as fast as the
+ * member reads.
+ *
+ *   JOINING ──MEMBERS──► PASSING ──the call returns──► SENDING ──barrier──► MEETING
+ *                           ▲                                                  │
+ *                           └────────────────────── MEET ──────────────────────┘
+ *
+ * Frames are handled only up to MEMBERS or MEET, so the program sees no record of the next round
+ * before the call that ends this round has returned. */
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "clients/c/packer.h"
+#include "clients/c/stream_posix.h"
+
+enum {
+    HEAD_BYTES = FRAME_HEADER_BYTES + SHUFFLE_RECORDS_HEAD_BYTES,
+    /* A whole frame fits into one block of the node. Only a single record may exceed this. */
+    FILLED_BYTES = 63 << 10,
+    QUEUE_BYTES = 128 << 10, /* A call waits while so much output is queued. */
+};
+
+static_assert(WEFT_GROUP_SIZE_MAX == SHUFFLE_GROUP_SIZE_MAX &&
+                      WEFT_GROUP_RECORD_MAX == SHUFFLE_GROUP_RECORD_MAX,
+        "weft.h has the limits of the protocol");
+
+enum phase {
+    JOINING,
+    SENDING,
+    MEETING,
+    PASSING,
+};
+
+struct buffer {
+    size_t size; /* The size of the records. */
+    uint8_t frame[HEAD_BYTES + SHUFFLE_GROUP_RECORDS_MAX];
+};
+
+struct weft_group {
+    struct stream stream;
+    enum phase phase;
+    bool is_delivering; /* The program's function is running. */
+    weft_record_function *on_record;
+    void *context;
+    uint32_t size;
+    uint32_t rank;
+    uint64_t nodes[SHUFFLE_GROUP_SIZE_MAX];
+    bool has_met; /* The member has arrived at a barrier before. */
+    struct shuffle_wire_meet meet; /* The latest barrier. */
+    struct buffer *buffers; /* Indexed by rank. */
+};
+
+/* --- receiving --- */
+
+/* The other members must learn of a failure now, because the program may not close the group soon. */
+static int result_of(struct weft_group *g)
+{
+    struct stream *st = &g->stream;
+
+    if (st->state == STREAM_FAILED && st->client.fd >= 0 && st->process == getpid()) {
+        (void)shutdown(st->client.fd, SHUT_RDWR);
+    }
+    return stream_result(st);
+}
+
+static void deliver(struct weft_group *g, uint32_t from, struct bytes frame)
+{
+    struct shuffle_records records =
+            shuffle_records_of(frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_GROUP_RECORDS_MAX);
+    struct shuffle_record next;
+    int rc = 0;
+
+    g->is_delivering = true;
+    while (rc == 0 && shuffle_records_next(&records, &next)) {
+        rc = g->on_record(g->context, from,
+                &(struct weft_record){(const char *)next.body.data, next.body.size});
+    }
+    g->is_delivering = false;
+    if (g->stream.state == STREAM_FAILED) {
+        return;
+    }
+    if (rc != 0) {
+        (void)stream_fail(&g->stream,
+                "the program's record function returned %d for a record of member %" PRIu32, rc,
+                from);
+    } else if (records.failed) {
+        (void)stream_fail(&g->stream, "member %" PRIu32 " has sent a truncated record", from);
+    }
+}
+
+static bool on_members(struct weft_group *g, struct bytes payload)
+{
+    struct shuffle_wire_members members;
+    struct reader r;
+
+    if (g->phase != JOINING || !shuffle_wire_decode(SHUFFLE_TAG_MEMBERS, payload, &members) ||
+            members.rank >= g->size || members.nodes.size != g->size * sizeof(uint64_t)) {
+        return false;
+    }
+    r = reader_of(members.nodes);
+    for (uint32_t i = 0; i < g->size; i++) {
+        g->nodes[i] = reader_u64le(&r);
+    }
+    g->rank = members.rank;
+    g->phase = PASSING;
+    stream_set_running(&g->stream, "waiting for the other members of the group");
+    return true;
+}
+
+static bool on_records(struct weft_group *g, struct bytes payload)
+{
+    struct shuffle_wire_records frame;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_RECORDS, payload, &frame) || frame.rank >= g->size) {
+        return false;
+    }
+    deliver(g, frame.rank, frame.records);
+    return true;
+}
+
+static bool on_fail(struct weft_group *g, struct bytes payload)
+{
+    struct shuffle_wire_fail fail;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_FAIL, payload, &fail)) {
+        return false;
+    }
+    (void)stream_fail(&g->stream, "%.*s", (int)fail.text.size, (const char *)fail.text.data);
+    return true;
+}
+
+/* Returns false if the frame is malformed or out of place. */
+static bool on_frame(struct weft_group *g, const struct frame *frame)
+{
+    switch (frame->tag) {
+    case SHUFFLE_TAG_RECORDS:
+        return on_records(g, frame->payload);
+    case SHUFFLE_TAG_MEET:
+        if (g->phase != MEETING) {
+            return false;
+        }
+        g->phase = PASSING;
+        return true;
+    case SHUFFLE_TAG_MEMBERS:
+        return on_members(g, frame->payload);
+    case SHUFFLE_TAG_FAIL:
+        return on_fail(g, frame->payload);
+    case SHUFFLE_TAG_REASON:
+        stream_on_reason(&g->stream, frame->payload);
+        return true;
+    case SHUFFLE_TAG_STATE:
+        g->is_delivering = true;
+        stream_on_state(&g->stream, frame->payload);
+        g->is_delivering = false;
+        return true;
+    default: /* Ignore frames that this version does not know. */
+        return true;
+    }
+}
+
+static void on_disconnect(struct weft_group *g)
+{
+    if (g->phase == JOINING && !g->stream.node_sends_codes) {
+        (void)stream_fail(&g->stream,
+                "the node closed the connection: it has stopped, or it runs a "
+                "release before 0.8, which has no groups");
+    } else if (g->phase == JOINING) {
+        (void)stream_fail(&g->stream, "the node closed the connection before the group had formed");
+    } else {
+        (void)stream_fail(&g->stream,
+                "member %" PRIu32 " (node %" PRIu64
+                ") was lost: this program's own node has stopped",
+                g->rank, g->nodes[g->rank]);
+    }
+}
+
+static bool may_receive(const struct weft_group *g)
+{
+    return g->phase != PASSING && stream_result(&g->stream) == WEFT_OK;
+}
+
+/* Handles the frames that have already been read. */
+static void handle_frames(struct weft_group *g)
+{
+    struct stream *st = &g->stream;
+    struct error err;
+    struct frame frame;
+    int rc = 0;
+
+    while (may_receive(g) && (rc = client_next_frame(&st->client, &frame, &err)) == 1) {
+        if (!on_frame(g, &frame)) {
+            (void)stream_fail(st, "the node sent an invalid frame with the tag 0x%02x", frame.tag);
+        }
+    }
+    if (rc < 0) {
+        (void)stream_fail(st, "%s", err.text);
+    } else if (may_receive(g) && st->client.ended) {
+        on_disconnect(g);
+    }
+}
+
+/* Sends and receives once, without waiting. */
+static void exchange(struct weft_group *g)
+{
+    struct error err;
+
+    client_flush(&g->stream.client);
+    handle_frames(g);
+    if (!may_receive(g)) {
+        return;
+    }
+    if (client_receive(&g->stream.client, &err) != 0) {
+        (void)stream_fail(&g->stream, "%s", err.text);
+    }
+    handle_frames(g);
+}
+
+static struct weft_poll poll_events(const struct weft_group *g)
+{
+    return (struct weft_poll){.fd = g->stream.client.fd,
+            .events = client_queued_bytes(&g->stream.client) > 0 ? POLLIN | POLLOUT : POLLIN};
+}
+
+/* Exchanges frames until the condition holds. Returns WEFT_OK, WEFT_AGAIN or WEFT_ERROR. */
+static int wait_until(
+        struct weft_group *g, bool (*is_done)(const struct weft_group *), uint64_t deadline_ms)
+{
+    client_flush(&g->stream.client);
+    handle_frames(g);
+    while (stream_result(&g->stream) == WEFT_OK && !is_done(g)) {
+        if (stream_wait(&g->stream, poll_events(g), deadline_ms) != WEFT_OK) {
+            return WEFT_AGAIN;
+        }
+        exchange(g);
+    }
+    return result_of(g);
+}
+
+/* --- sending --- */
+
+/* Sends the records for one rank, or delivers those for this member. */
+static void flush_buffer(struct weft_group *g, uint32_t rank)
+{
+    struct buffer *b = &g->buffers[rank];
+    size_t size = b->size;
+
+    b->size = 0;
+    if (size == 0 || stream_result(&g->stream) != WEFT_OK) {
+        return;
+    }
+    if (rank == g->rank) {
+        deliver(g, rank, bytes_of(b->frame + HEAD_BYTES, size));
+        return;
+    }
+    frame_put_header(b->frame, SHUFFLE_TAG_RECORDS, SHUFFLE_RECORDS_HEAD_BYTES + size);
+    (void)packer_u32(b->frame + FRAME_HEADER_BYTES, rank);
+    client_send_frames(&g->stream.client, bytes_of(b->frame, HEAD_BYTES + size));
+}
+
+/* The own records come last, so that the node need not wait for the program to process them. */
+static void flush_others(struct weft_group *g)
+{
+    for (uint32_t i = 1; i < g->size; i++) {
+        flush_buffer(g, (g->rank + i) % g->size);
+    }
+}
+
+/* Returns WEFT_OK if the program may make a call that sends or waits. */
+static int check_call(struct weft_group *g)
+{
+    if (g == NULL || g->stream.state == STREAM_FAILED ||
+            stream_check_process(&g->stream) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    if (g->is_delivering) {
+        return stream_fail(&g->stream,
+                "the program called the group from its record or event function; store what it "
+                "should send, and send that after the barrier");
+    }
+    return WEFT_OK;
+}
+
+static bool is_passing(const struct weft_group *g)
+{
+    return g->phase == PASSING;
+}
+
+static bool has_joined(const struct weft_group *g)
+{
+    return g->phase != JOINING && (g->phase != PASSING || g->has_met);
+}
+
+static int join(struct weft_group *g, uint64_t deadline_ms)
+{
+    int rc = has_joined(g) ? WEFT_OK : wait_until(g, is_passing, deadline_ms);
+
+    if (rc == WEFT_OK && !has_joined(g)) {
+        g->phase = SENDING;
+    }
+    return rc;
+}
+
+static bool has_room(const struct weft_group *g)
+{
+    return client_queued_bytes(&g->stream.client) < QUEUE_BYTES;
+}
+
+static bool fits(const struct buffer *b, size_t size)
+{
+    return b->size + SHUFFLE_WHOLE_HEAD_BYTES + size <= FILLED_BYTES;
+}
+
+static inline void append(struct buffer *b, const void *record, size_t size)
+{
+    uint8_t *at = packer_u32(b->frame + HEAD_BYTES + b->size, (uint32_t)size);
+
+    b->size += SHUFFLE_WHOLE_HEAD_BYTES + size;
+    if (size > 0) {
+        memcpy(at, record, size);
+    }
+}
+
+static int check_record(struct weft_group *g, uint32_t rank, size_t size)
+{
+    struct error *err = &g->stream.error;
+
+    if (rank >= g->size && rank != WEFT_ALL) {
+        return error_set(err, WEFT_ERROR,
+                "there is no rank %" PRIu32
+                "; the members of this group have the ranks 0 to %" PRIu32,
+                rank, g->size - 1);
+    }
+    if (size > SHUFFLE_GROUP_RECORD_MAX) {
+        return error_set(err, WEFT_ERROR,
+                "a record of %zu bytes is too long; a group accepts at most %d", size,
+                SHUFFLE_GROUP_RECORD_MAX);
+    }
+    if (g->meet.kind != SHUFFLE_MEET_BARRIER) {
+        return error_set(err, WEFT_ERROR, "a record cannot be sent after weft_group_finish");
+    }
+    if (g->has_met && g->phase != SENDING) {
+        return error_set(err, WEFT_ERROR,
+                "a record cannot be sent while barrier %" PRIu64
+                " is pending; repeat that call first",
+                g->meet.id);
+    }
+    return WEFT_OK;
+}
+
+/* The slow path of sending. It waits before it adds the record, so that WEFT_AGAIN has sent nothing. */
+static int send_slowly(struct weft_group *g, uint32_t rank, const void *record, size_t size)
+{
+    uint32_t first = rank == WEFT_ALL ? 0 : rank;
+    uint32_t end = rank == WEFT_ALL ? weft_group_size(g) : rank + 1;
+    uint64_t deadline_ms;
+    int rc;
+
+    if (check_call(g) != WEFT_OK || check_record(g, rank, size) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    deadline_ms = stream_deadline_ms(g->stream.timeout_ms);
+    rc = join(g, deadline_ms);
+    if (rc == WEFT_OK) {
+        rc = wait_until(g, has_room, deadline_ms);
+    }
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    for (uint32_t i = first; i < end; i++) {
+        if (!fits(&g->buffers[i], size)) {
+            flush_buffer(g, i);
+        }
+    }
+    for (uint32_t i = first; i < end && stream_result(&g->stream) == WEFT_OK; i++) {
+        append(&g->buffers[i], record, size);
+    }
+    exchange(g);
+    return result_of(g);
+}
+
+static inline bool may_append(const struct weft_group *g, size_t size)
+{
+    return g != NULL && g->phase == SENDING && g->stream.state == STREAM_RUNNING &&
+           !g->is_delivering && size <= FILLED_BYTES;
+}
+
+static int send_to_all(struct weft_group *g, const void *record, size_t size)
+{
+    for (uint32_t i = 0; i < g->size; i++) {
+        if (!fits(&g->buffers[i], size)) {
+            return send_slowly(g, WEFT_ALL, record, size);
+        }
+    }
+    for (uint32_t i = 0; i < g->size; i++) {
+        append(&g->buffers[i], record, size);
+    }
+    return WEFT_OK;
+}
+
+static inline int send_to(struct weft_group *g, uint32_t rank, const void *record, size_t size)
+{
+    if (may_append(g, size)) {
+        if (rank < g->size && fits(&g->buffers[rank], size)) {
+            append(&g->buffers[rank], record, size);
+            return WEFT_OK;
+        }
+        if (rank == WEFT_ALL) {
+            return send_to_all(g, record, size);
+        }
+    }
+    return send_slowly(g, rank, record, size);
+}
+
+int weft_group_send_to(struct weft_group *g, uint32_t rank, const void *record, size_t size)
+{
+    return send_to(g, rank, record, size);
+}
+
+static inline uint32_t owner_of(const struct weft_group *g, const void *key, size_t key_size)
+{
+    if (g == NULL || g->size == 0) {
+        return 0;
+    }
+    return (uint32_t)(packer_hash(bytes_of(key, key_size)) % g->size);
+}
+
+uint32_t weft_group_owner(const struct weft_group *g, const void *key, size_t key_size)
+{
+    return owner_of(g, key, key_size);
+}
+
+int weft_group_send(
+        struct weft_group *g, const void *record, size_t size, const void *key, size_t key_size)
+{
+    return send_to(g, owner_of(g, key, key_size), record, size);
+}
+
+/* --- barriers --- */
+
+static void arrive(struct weft_group *g, struct shuffle_wire_meet meet)
+{
+    flush_others(g);
+    g->meet = meet;
+    g->has_met = true;
+    g->phase = MEETING;
+    stream_queue(&g->stream, SHUFFLE_TAG_MEET, &meet);
+    client_flush(&g->stream.client);
+    flush_buffer(g, g->rank);
+}
+
+/* Arrives at the barrier unless an earlier call has done so, and waits until the member may pass. */
+static int meet_at(struct weft_group *g, struct shuffle_wire_meet meet, uint64_t deadline_ms)
+{
+    int rc = join(g, deadline_ms);
+
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    if (g->phase == SENDING) {
+        arrive(g, meet);
+    } else if (g->meet.id != meet.id || g->meet.kind != meet.kind) {
+        return error_set(&g->stream.error, WEFT_ERROR,
+                "barrier %" PRIu64 " is still pending; repeat that call first", g->meet.id);
+    }
+    rc = wait_until(g, is_passing, deadline_ms);
+    if (rc == WEFT_OK) {
+        g->phase = SENDING;
+    }
+    return rc;
+}
+
+int weft_group_join(struct weft_group *g)
+{
+    return check_call(g) == WEFT_OK ? join(g, stream_deadline_ms(g->stream.timeout_ms))
+                                    : WEFT_ERROR;
+}
+
+int weft_group_barrier(struct weft_group *g, uint64_t id)
+{
+    if (check_call(g) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    if (g->meet.kind != SHUFFLE_MEET_BARRIER) {
+        return error_set(
+                &g->stream.error, WEFT_ERROR, "there is no barrier after weft_group_finish");
+    }
+    return meet_at(g, (struct shuffle_wire_meet){id, SHUFFLE_MEET_BARRIER},
+            stream_deadline_ms(g->stream.timeout_ms));
+}
+
+int weft_group_finish(struct weft_group *g)
+{
+    uint64_t deadline_ms;
+    int rc = WEFT_OK;
+
+    if (check_call(g) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    if (g->stream.state == STREAM_ENDED) {
+        return WEFT_OK;
+    }
+    deadline_ms = stream_deadline_ms(g->stream.timeout_ms);
+    if (g->meet.kind != SHUFFLE_MEET_FINAL) {
+        rc = meet_at(g, (struct shuffle_wire_meet){.kind = SHUFFLE_MEET_FINISH}, deadline_ms);
+    }
+    if (rc == WEFT_OK) {
+        rc = meet_at(g, (struct shuffle_wire_meet){.kind = SHUFFLE_MEET_FINAL}, deadline_ms);
+    }
+    if (rc == WEFT_OK) {
+        g->stream.state = STREAM_ENDED;
+    }
+    return rc;
+}
+
+/* --- event loops --- */
+
+struct weft_poll weft_group_poll(const struct weft_group *g)
+{
+    struct weft_poll what;
+
+    if (g == NULL || stream_result(&g->stream) != WEFT_OK) {
+        return (struct weft_poll){.fd = -1};
+    }
+    what = poll_events(g);
+    /* The socket is usually writable, so POLLOUT also makes the program return for work that needs no
+     * event: buffered records, and frames that were read together with a barrier. */
+    for (uint32_t i = 0; i < g->size; i++) {
+        if (g->buffers[i].size > 0) {
+            what.events |= POLLOUT;
+        }
+    }
+    if (g->phase == PASSING || client_has_frame(&g->stream.client)) {
+        what.events |= POLLOUT;
+    }
+    return what;
+}
+
+int weft_group_advance(struct weft_group *g)
+{
+    if (check_call(g) != WEFT_OK || stream_result(&g->stream) != WEFT_OK) {
+        return g == NULL ? WEFT_ERROR : result_of(g);
+    }
+    if (g->phase == SENDING) {
+        if (has_room(g)) {
+            flush_others(g);
+        }
+        flush_buffer(g, g->rank);
+    }
+    exchange(g);
+    return result_of(g);
+}
+
+/* --- life cycle --- */
+
+static int check_arguments(struct weft_group *g, const char *name)
+{
+    if (name == NULL || g->on_record == NULL) {
+        return stream_fail(&g->stream, "a group needs a name and a function for its records");
+    }
+    if (g->size < 1 || g->size > SHUFFLE_GROUP_SIZE_MAX) {
+        return stream_fail(&g->stream,
+                "the size of a group is %" PRIu32 ", and must be between 1 and %d", g->size,
+                SHUFFLE_GROUP_SIZE_MAX);
+    }
+    g->buffers = calloc(g->size, sizeof(*g->buffers));
+    return g->buffers != NULL ? WEFT_OK : stream_fail(&g->stream, CLIENT_NO_MEMORY);
+}
+
+struct weft_group *weft_group_open(const char *path, const char *name, uint32_t size,
+        weft_record_function *on_record, void *context)
+{
+    struct weft_group *g = malloc(sizeof(*g));
+
+    if (g == NULL) {
+        return NULL;
+    }
+    *g = (struct weft_group){.stream.client.fd = -1,
+            .on_record = on_record,
+            .context = context,
+            .size = size,
+            .rank = size};
+    if (check_arguments(g, name) == WEFT_OK) {
+        stream_open(&g->stream, path, -1, name,
+                &(struct shuffle_wire_attach){
+                        .role = SHUFFLE_ROLE_MEMBER, .format = SHUFFLE_FORMAT_WHOLE, .want = size});
+        g->stream.role = "group";
+    }
+    if (stream_result(&g->stream) == WEFT_OK) {
+        (void)error_set(&g->stream.waiting, 0, "waiting for the other members of group %s", name);
+        client_flush(&g->stream.client);
+    }
+    return g;
+}
+
+void weft_group_close(struct weft_group *g)
+{
+    if (g != NULL) {
+        stream_disconnect(&g->stream.client, g->stream.process);
+        free(g->buffers);
+        free(g);
+    }
+}
+
+uint32_t weft_group_size(const struct weft_group *g)
+{
+    return g == NULL ? 0 : g->size;
+}
+
+uint32_t weft_group_rank(const struct weft_group *g)
+{
+    return g == NULL ? 0 : g->rank;
+}
+
+uint64_t weft_group_node(const struct weft_group *g, uint32_t rank)
+{
+    return g == NULL || rank >= SHUFFLE_GROUP_SIZE_MAX ? 0 : g->nodes[rank];
+}
+
+const char *weft_group_error(const struct weft_group *g)
+{
+    return g == NULL ? CLIENT_NO_MEMORY : g->stream.error.text;
+}
+
+void weft_group_set_timeout(struct weft_group *g, int timeout_ms)
+{
+    if (g != NULL) {
+        g->stream.timeout_ms = timeout_ms;
+    }
+}
+
+void weft_group_on_event(struct weft_group *g, weft_event_function *function, void *context)
+{
+    if (g != NULL) {
+        g->stream.on_event = function;
+        g->stream.context = context;
+    }
+}
