@@ -82,6 +82,7 @@ class Recv(Job):
         source.kill()
         sink = self.sink(2)
         self.send_well(self.sender, b"b1\n")
+        self.send_well(self.sender, b"a1\n")  # A resumed sink does not count the loss.
         self.exits(sink, NO)
         sink = self.sink()
         self.end_input(self.begin(b"c1"))
@@ -217,7 +218,9 @@ class Names(Job):
         self.node.kill()
         sink.wait()
         self.node.start()
-        self.fails_with(self.sink(), "was lost earlier in this job")
+        sink = self.sink()
+        self.send_well(self.sender, b"b1\n")
+        self.fails_with(sink, "was lost earlier in this job")
 
     @needs("releases")
     def test_release_0_6_resumes_an_unfinished_job(self):
