@@ -261,6 +261,7 @@ static void on_position(struct weft_source *s, struct bytes payload)
 static void promise_end(struct weft_source *s)
 {
     s->must_report_end = true;
+    s->has_ended = true; /* GRANT does not say so if an earlier rerun has failed. */
     stream_queue(&s->stream, SHUFFLE_TAG_GRANT,
             &(struct shuffle_wire_grant){.flags = s->sent_flags | SHUFFLE_GRANT_REPORTS_END});
     client_flush(&s->stream.client);

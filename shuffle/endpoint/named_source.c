@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/flow/compat.h"
@@ -89,7 +90,10 @@ bool shuffle_named_review(struct shuffle_streams *st, struct shuffle_source *sou
         return false;
     }
     entry = shuffle_names_find(st->options.names, own.stage, own.name);
-    if (entry == NULL || (!is_finishing(source) && entry->ended != source->name.base_ended)) {
+    if (entry == NULL) {
+        return false;
+    }
+    if (!is_finishing(source) && (entry->ended == 0 || entry->ended != source->name.base_ended)) {
         return false;
     }
     if (is_finishing(source) && entry->ended > source->name.base_ended) {
@@ -173,7 +177,8 @@ bool shuffle_named_rerun_request(
         if (s->number == number) {
             *wanted = name_of(st, s);
             wanted->records = s->name.base_records;
-            wanted->ended = s->name.base_ended;
+            /* An epoch marks the request as a rerun's, but a reopened name no longer has one. */
+            wanted->ended = MAX(s->name.base_ended, 1);
             wanted->is_reopened = !is_finishing(s);
             return true;
         }
@@ -191,7 +196,8 @@ static void grant_name(
         source->name.base_records = name->records;
         source->name.base_ended = name->ended;
         source->name.request_ms = 0;
-        if (name->ended != 0 && shuffle_compat_find_node_without_reruns(st) == 0) {
+        if ((name->ended != 0 || name->is_reopened) &&
+                shuffle_compat_find_node_without_reruns(st) == 0) {
             source->name.rerun = SHUFFLE_RERUN_OFFERED;
             shuffle_route_resume(st, source);
         }

@@ -14,7 +14,7 @@
  * if they have nothing to add, so such a name stays finished until it gets new records. A later
  * client promises to report its end instead. The name is then reopened, and stays unfinished if that
  * program fails. If it succeeds without a record and without a sink, an epoch without a cut finishes
- * the name again. */
+ * the name again. Until the name gets new records, any later rerun may finish it in this way. */
 #pragma once
 
 #include "shuffle/endpoint/source.h"

@@ -24,7 +24,7 @@ struct shuffle_name {
     uint64_t began;
     /* In a request or an epoch: the name is to be removed from the table. */
     bool is_removed;
-    /* In a request or an epoch: a source is running again, so the name is no longer finished. */
+    /* The name had finished after its present records, but a source has been started again. */
     bool is_reopened;
 };
 

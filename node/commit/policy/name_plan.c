@@ -132,9 +132,9 @@ static void plan_new_name(const struct commit *c, struct shuffle_names *changes,
 static void plan_rerun(const struct commit *c, struct shuffle_names *changes,
         struct shuffle_name name, bool is_reopened)
 {
+    name.is_reopened = is_reopened;
     if (is_reopened) {
         name.ended = 0;
-        name.is_reopened = true;
     } else {
         name.ended = commit_head(c) + 1;
         name.node = 0;

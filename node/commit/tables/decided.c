@@ -175,13 +175,13 @@ static void set_name(
     }
     /* A finished source that is started again counts as ended until it adds records or reopens its
      * name. A reopened name has begun in every job that is running. */
-    if (name->is_reopened) {
-        next.is_reopened = false;
+    if (name->is_reopened && known != NULL && known->ended != 0) {
         shuffle_unfinished_add(&d->unfinished, &(struct shuffle_name){.stage = name->stage,
                                                        .name = name->name,
                                                        .began = commit_log_head(&d->log)});
     } else if (known != NULL && name->ended == 0 && name->records == known->records) {
         next.ended = known->ended;
+        next.is_reopened = known->is_reopened;
     }
     /* A grant repeats the name's old position, which must not undo `weft forget partition`. */
     if (known != NULL && name->records > known->records) {

@@ -198,10 +198,12 @@ class Names(Job):
         self.send_well(self.node, joined(lines), *flags)
         self.succeeds(sink, *lines)
 
-    def test_rerun_without_a_sink_leaves_the_name_finished(self):
+    def test_rerun_needs_no_sink_even_after_a_failed_rerun(self):
         sink = self.sink("a")
         self.complete("a", b"a1")
         self.end_well(sink)
+        self.complete("a", b"a1")
+        self.assertEqual(self.send(self.node, b"", "--name", "a").returncode, NO)
         self.complete("a", b"a1")
         self.succeeds(self.sink("a"), b"a1")
 

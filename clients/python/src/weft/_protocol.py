@@ -558,7 +558,8 @@ class SourceStream(Stream):
         if flags and not (self.is_attached or self.is_ending):
             self._sent_flags |= flags
             self.output.extend(frame(GRANT, _SOURCE_GRANT.pack(0, 0, 0, 0, 0, 0, self._sent_flags)))
-        self.has_ended = self.has_ended or bool(has_ended)
+        # GRANT does not report the earlier end if a rerun has failed since.
+        self.has_ended = self.has_ended or bool(has_ended or self._sent_flags & _REPORTS_END)
         self.record_bytes = min(max(longest, SAFE_RECORD_BYTES) - _KEYED.size, RECORD_BYTES)
 
     def _refuses_hashes(self, tag: int, payload: bytes) -> bool:
