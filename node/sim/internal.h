@@ -232,6 +232,8 @@ struct world_handlers {
     /* Called when the node has given a worker its number, or has granted its partition. */
     void (*worker)(
             struct world *w, struct world_program *c, const struct shuffle_wire_worker *worker);
+    /* Called when the node reports which of a sink's listed sources have ended. */
+    void (*sources)(struct world *w, struct world_program *c, struct bytes listed);
     void (*ended)(struct world *w, struct world_program *c);
 };
 
@@ -271,6 +273,8 @@ struct world_program {
     struct world_handlers on;
     void *owner; /* The context for the handlers. */
     bool hangs;
+    bool reports_end; /* See struct world_source_options. */
+    bool has_promised_end; /* The source has made that promise. */
     bool has_drained; /* The source has sent its final MARK, with the DRAIN flag. */
     uint64_t at_us; /* The time of its next step, or UINT64_MAX. */
     struct world_bytes to_node;

@@ -2,6 +2,7 @@
  * `weft recv` and `weft barrier`, as the node sees it. */
 #include "base/hash.h"
 #include "node/sim/internal.h"
+#include "shuffle/wire/passed_position.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -58,13 +59,14 @@ void world_put(struct world *w, struct world_program *c, uint8_t tag, const void
     world_put_frame(w, c, tag, writer_bytes(&payload));
 }
 
-static void put_attach(struct world *w, struct world_program *c, uint8_t role, uint32_t want)
+static void put_attach(
+        struct world *w, struct world_program *c, uint8_t role, uint32_t want, struct bytes name)
 {
     const struct shuffle_wire_attach attach = {.role = role,
             .format = c->keys > 0 ? SHUFFLE_FORMAT_HASHED : SHUFFLE_FORMAT_WHOLE,
             .want = want,
             .stage = bytes_text(c->stage),
-            .name = bytes_text(c->name)};
+            .name = name};
 
     world_put(w, c, SHUFFLE_TAG_ATTACH, &attach);
 }
@@ -140,6 +142,7 @@ union message {
     struct shuffle_wire_header header;
     struct shuffle_wire_worker worker;
     struct shuffle_wire_position position;
+    struct shuffle_wire_sources sources;
     struct shuffle_wire_done done;
     struct shuffle_wire_fail fail;
     struct shuffle_wire_result result;
@@ -217,6 +220,9 @@ static void on_position(struct world *w, struct world_program *c, const union me
     struct reader position = reader_of(m->position.position);
     uint64_t group = position.rest.size == 0 ? 0 : reader_u64le(&position);
 
+    if (bytes_equal_text(m->position.position, SHUFFLE_INCOMPLETE_POSITION)) {
+        return;
+    }
     if (position.failed || group * GROUP_RECORDS != m->position.records) {
         world_fail(w, c->node,
                 "gives source %zu the position of group %" PRIu64 " with %" PRIu64
@@ -237,6 +243,11 @@ static void on_grant(struct world *w, struct world_program *c, const union messa
     }
     c->base = m->grant.taken;
     c->sent = c->base;
+    if (c->reports_end && (m->grant.flags & SHUFFLE_GRANT_REPORTS_END) != 0) {
+        c->has_promised_end = true;
+        world_put(w, c, SHUFFLE_TAG_GRANT,
+                &(struct shuffle_wire_grant){.flags = SHUFFLE_GRANT_REPORTS_END});
+    }
 }
 
 static void add_mark(
@@ -291,6 +302,15 @@ static void on_worker(struct world *w, struct world_program *c, const union mess
     }
 }
 
+static void on_sources(struct world *w, struct world_program *c, const union message *m)
+{
+    world_trace(w, c->node, "sink %zu: sources %.*s", c->number, (int)m->sources.text.size,
+            (const char *)m->sources.text.data);
+    if (c->on.sources != NULL) {
+        c->on.sources(w, c, m->sources.text);
+    }
+}
+
 static void on_done(struct world *w, struct world_program *c, const union message *m)
 {
     c->taken = c->base + m->done.taken;
@@ -342,6 +362,7 @@ static bool read_frame(struct world *w, struct world_program *c)
             [SHUFFLE_TAG_HEADER] = ignore,
             [SHUFFLE_TAG_WORKER] = on_worker,
             [SHUFFLE_TAG_POSITION] = on_position,
+            [SHUFFLE_TAG_SOURCES] = on_sources,
             [SHUFFLE_TAG_DONE] = on_done,
             [SHUFFLE_TAG_FAIL] = on_fail,
             [SHUFFLE_TAG_RESULT] = on_result,
@@ -456,6 +477,12 @@ static void step_source(struct world *w, struct world_program *c)
     }
 }
 
+/* A rerun that has nothing to add reports its end without waiting for sinks. */
+static bool may_send(const struct world_program *c)
+{
+    return c->state == WORLD_RUNNING || (c->has_promised_end && c->sent == c->records_max);
+}
+
 static void on_step(struct world *w, const struct world_event *event)
 {
     struct world_program *c = world_program(w, event->about);
@@ -475,7 +502,7 @@ static void on_step(struct world *w, const struct world_event *event)
     } else if (c->is_cut_off) {
         world_exit_program(
                 w, c, WORLD_FAILED, bytes_text("the node ended before the end of the input"));
-    } else if (c->role == WORLD_SOURCE && c->state == WORLD_RUNNING && !c->has_drained) {
+    } else if (c->role == WORLD_SOURCE && may_send(c) && !c->has_drained) {
         step_source(w, c);
     }
 }
@@ -525,10 +552,11 @@ size_t world_source(struct world *w, const struct world_source_options *o)
 
     c->records_max = o->records > 0 ? o->records : UINT64_MAX;
     c->keys = o->keys;
+    c->reports_end = o->reports_end;
     c->pace_us = o->pace_us;
     c->record_bytes = o->record_bytes > RECORD_BYTES ? o->record_bytes : RECORD_BYTES;
     assert(c->record_bytes < WORLD_SCRATCH_BYTES - SHUFFLE_DATA_FRAME_MAX);
-    put_attach(w, c, SHUFFLE_ROLE_SOURCE, o->sinks);
+    put_attach(w, c, SHUFFLE_ROLE_SOURCE, o->sinks, bytes_text(c->name));
     return c->number;
 }
 
@@ -542,18 +570,17 @@ size_t world_sink(struct world *w, const struct world_sink_options *o)
             .number = o->commits && o->partitions == 0 ? o->number : 0,
             .destination = o->destination,
             .location = o->location,
+            .has_sources = o->listed != NULL,
+            .sources = bytes_text(o->listed != NULL ? o->listed : ""),
             .partition = o->partition,
             .partitions = o->partitions};
     char text[SHUFFLE_SINK_OPTIONS_BYTES];
-    struct bytes name;
 
     c->pace_us = o->pace_us;
     c->window_bytes = o->window_bytes > 0 ? o->window_bytes : 64 * 1024;
     c->interval_ms = o->interval_ms;
     role = o->partitions != 0 ? SHUFFLE_ROLE_PARTITION : role;
-    name = shuffle_sink_options_format(role, &options, text);
-    (void)snprintf(c->name, sizeof(c->name), "%.*s", (int)name.size, (const char *)name.data);
-    put_attach(w, c, role, o->sources);
+    put_attach(w, c, role, o->sources, shuffle_sink_options_format(role, &options, text));
     put_grant(w, c);
     return c->number;
 }

@@ -217,6 +217,8 @@ struct world_source_options {
     size_t record_bytes; /* The size of each record. The minimum and default is 16. */
     uint64_t keys; /* The number of distinct keys, or 0 if all keys differ. */
     const char *name; /* The name under which the source resumes, or NULL. */
+    /* If the name had finished, promise to report the end of this run, as clients do since 0.8. */
+    bool reports_end;
 };
 
 struct world_sink_options {
@@ -224,6 +226,7 @@ struct world_sink_options {
     const char *stage;
     /* The number of sources to wait for, or 0 to keep running, as --follow does. */
     uint32_t sources;
+    const char *listed; /* The text of a list of that many sources, or NULL to count them. */
     uint64_t pace_us; /* The time that the sink takes to process one record. */
     size_t window_bytes; /* The credit that the sink grants, or 0 for 64 KiB. */
     bool commits; /* Act like `recv --commit-to`. The caller must handle the records. */

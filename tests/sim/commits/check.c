@@ -2,6 +2,75 @@
  * files of their sinks show them. */
 #include "tests/sim/commits/recv.h"
 
+#include "shuffle/flow/sink_state.h"
+#include "shuffle/flow/stage.h"
+#include "shuffle/wire/job_names.h"
+
+/* --- the names that sinks have listed --- */
+
+static void parse_listed(
+        struct world *w, const struct world_recv *r, struct shuffle_job_names *names)
+{
+    struct error err;
+
+    if (shuffle_job_names_parse(names, bytes_text(r->listed), true, &err) != 0) {
+        world_fail(w, r->node, "has sent a sink an invalid list: %s", err.text);
+    }
+}
+
+/* Returns a bit for each listed name that is unfinished in the node's table. */
+static uint32_t find_unfinished(
+        struct world *w, const struct world_recv *r, const struct node *node)
+{
+    struct shuffle_job_names names;
+    uint32_t bits = 0;
+
+    parse_listed(w, r, &names);
+    for (size_t i = 0; i < names.count; i++) {
+        const struct shuffle_name *entry = shuffle_names_find(&node->commit.decided.named_sources,
+                bytes_text(r->stage), bytes_text(names.items[i].text));
+
+        if (entry != NULL && entry->ended == 0) {
+            bits |= UINT32_C(1) << i;
+        }
+    }
+    return bits;
+}
+
+/* A new sink must learn every epoch that is decided. A worker that joins a sink knows only what its
+ * node knows, and shares the end of that sink if it is already under way. */
+void world_note_listed(struct world *w, struct world_recv *r)
+{
+    struct node *node = world_node(w, r->node);
+    const struct shuffle_stage *stage = shuffle_stage_find(&node->streams, bytes_text(r->stage));
+    const struct shuffle_sink *sink = stage != NULL ? stage->sink : NULL;
+
+    for (uint64_t i = 1; sink == NULL && i <= w->options.nodes; i++) {
+        struct node *other = world_node(w, i);
+
+        if (other != NULL && commit_head(&other->commit) > commit_head(&node->commit)) {
+            node = other;
+        }
+    }
+    r->attach_epoch = commit_head(&node->commit);
+    r->unfinished_names =
+            sink != NULL && shuffle_sink_is_ending(sink) ? 0 : find_unfinished(w, r, node);
+}
+
+static void note_finished_names(struct world *w, const struct node *node)
+{
+    const struct recvs *all = recvs_of(w);
+
+    for (size_t i = 0; i < all->count; i++) {
+        struct world_recv *r = all->items[i];
+
+        if (r->is_running && r->listed[0] != '\0' && r->unfinished_names != 0 &&
+                commit_head(&node->commit) > r->attach_epoch) {
+            r->unfinished_names &= find_unfinished(w, r, node);
+        }
+    }
+}
+
 /* --- outcomes ------------------------------------------------------------------- */
 
 static bool is_committed(const struct world *w, uint64_t epoch, uint64_t cut)
@@ -101,6 +170,7 @@ void world_check_log(struct world *w, struct world_node *n)
         world_trace(w, n->number, "knows epoch %" PRIu64 " of the commits, keeper %" PRIu64, head,
                 n->core.commit.decided.keeper);
         check_names(w, n);
+        note_finished_names(w, &n->core);
     }
     for (size_t i = 0; i < log->count && head != *checked; i++) {
         const struct commit_range *r = &log->ranges[i];
@@ -318,6 +388,20 @@ static uint64_t check_beginning(
     return committed;
 }
 
+/* True if a later run of the source's name has added records after the end of this source. */
+static bool is_continued(const struct world *w, const struct world_program *source)
+{
+    for (size_t i = source->number + 1; i < w->programs_count; i++) {
+        const struct world_program *c = w->programs[i];
+
+        if (c->role == WORLD_SOURCE && c->origin == source->origin && c->base == source->sent &&
+                c->sent > c->base) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void on_end(struct world *w, struct world_program *source)
 {
     struct place *places = find_places(w, source, true);
@@ -329,7 +413,8 @@ static void on_end(struct world *w, struct world_program *source)
         }
     }
     free(places);
-    if (committed < source->taken || (source->state == WORLD_DONE && committed != source->sent)) {
+    if (committed < source->taken || (source->state == WORLD_DONE && committed != source->sent &&
+                                             !is_continued(w, source))) {
         world_fail(w, 0,
                 "source %zu has sent %" PRIu64 " records, %" PRIu64
                 " were reported as committed, and %" PRIu64 " are",
@@ -369,7 +454,7 @@ void world_check_job(struct world *w, const struct world_recv *r)
     const struct node *node = world_node(w, r->node);
 
     /* The sink of a node that shuts down leaves the rest of the job to other sinks. */
-    if (r->sources == 0 || node == NULL || node->state != NODE_ACTIVE) {
+    if (r->sources == 0 || r->listed[0] != '\0' || node == NULL || node->state != NODE_ACTIVE) {
         return;
     }
     for (size_t i = 0; i < w->programs_count; i++) {
@@ -378,6 +463,48 @@ void world_check_job(struct world *w, const struct world_recv *r)
         if (c->role == WORLD_SOURCE && strcmp(c->stage, r->stage) == 0 && has_begun(w, c) &&
                 !has_finished(w, c)) {
             world_fail(w, r->node, "has ended a job whose source %zu is unfinished", i);
+        }
+    }
+}
+
+/* True if a source with this name has reached the end of its input, all of which is committed. */
+static bool has_committed_run(struct world *w, const char *stage, const char *name)
+{
+    bool is_found = false;
+
+    for (size_t i = 0; i < w->programs_count && !is_found; i++) {
+        const struct world_program *c = w->programs[i];
+
+        if (c->has_drained && strcmp(c->stage, stage) == 0 && strcmp(c->name, name) == 0) {
+            struct place *places = find_places(w, c, true);
+
+            is_found = check_beginning(w, c, places) >= c->sent;
+            free(places);
+        }
+    }
+    return is_found;
+}
+
+void world_check_listed_job(struct world *w, const struct world_recv *r)
+{
+    struct shuffle_job_names names;
+
+    parse_listed(w, r, &names);
+    for (size_t i = 0; i < names.count; i++) {
+        const char *name = names.items[i].text;
+
+        if (!has_committed_run(w, r->stage, name) || (r->unfinished_names >> i & 1) != 0) {
+            world_fail(w, r->node, "has ended a job whose source %s is unfinished", name);
+        }
+        if (names.items[i].state != SHUFFLE_NAME_FINISHED) {
+            world_fail(w, r->node, "has ended a job after reporting the sources %s", r->listed);
+        }
+    }
+    for (size_t i = 0; i < r->directory.now.count; i++) {
+        const char *name = r->directory.now.items[i].name;
+
+        if (name[0] == '.' && world_file_epoch(w, r, name) != 0) {
+            world_fail(w, r->node, "has ended a job without publishing %s", name);
         }
     }
 }

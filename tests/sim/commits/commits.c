@@ -170,12 +170,17 @@ static uint64_t any_source_node(struct commits *c, struct commits_stage *stage)
     return node;
 }
 
-/* A source of any of these stages that has not ended. */
+static bool is_live_source(const struct world_program *p)
+{
+    return p->role == WORLD_SOURCE && p->state < WORLD_DONE;
+}
+
+/* A source of any of these stages that has not ended. The jobs look after their own programs. */
 static bool is_source(const struct world *w, size_t program)
 {
     const struct world_program *p = world_program(w, program);
 
-    return p->role == WORLD_SOURCE && p->state < WORLD_DONE;
+    return is_live_source(p) && !listed_jobs_own(p->stage);
 }
 
 static bool is_source_of(const struct world *w, size_t program, const struct commits_stage *stage)
@@ -300,6 +305,9 @@ void commits_begin(struct commits *c, struct world *w)
     c->stages[0].has_sink[any_running_node(c)] = true;
     start_all_programs(c);
     expect(c, commits_have_begun, "the first epoch is decided");
+    if (!has_little_memory(c)) {
+        listed_jobs_begin(&c->jobs, &c->trouble);
+    }
 }
 
 /* A command that was paused before it attached can outlive its node. It must not continue on an
@@ -314,22 +322,33 @@ static void set_paused(struct commits *c, struct world_recv *r, bool is_paused)
 
 /* --- faults ---------------------------------------------------------------------- */
 
+static void disturb_command(struct commits *c, struct world_recv *r)
+{
+    uint64_t kind = below(c, 8);
+
+    if (kind == 0) {
+        r->write_us = below(c, 2) == 0 ? 0 : below(c, 5000000);
+        r->mark_us = below(c, 4) == 0 ? below(c, 5000000) : 0;
+    } else if (kind < 4) {
+        world_recv_kill(c->w, r);
+    } else {
+        set_paused(c, r, kind < 6);
+    }
+}
+
 static void disturb_recv(struct commits *c)
 {
     struct commits_stage *stage = &c->stages[below(c, c->stages_count)];
     uint64_t node = trouble_any_node(&c->trouble);
     struct world_recv *r = recv_at(c, stage, node, (size_t)below(c, stage->placements[node]));
-    uint64_t kind = below(c, 9);
 
-    if (kind == 0) { /* the operator starts or removes a sink */
+    if (below(c, 9) == 0) { /* the operator starts or removes a sink */
         stage->has_sink[node] = !stage->has_sink[node];
-    } else if (r != NULL && kind == 1) {
-        r->write_us = below(c, 2) == 0 ? 0 : below(c, 5000000);
-        r->mark_us = below(c, 4) == 0 ? below(c, 5000000) : 0;
-    } else if (r != NULL && kind < 5) {
-        world_recv_kill(c->w, r);
     } else if (r != NULL) {
-        set_paused(c, r, kind < 7);
+        disturb_command(c, r);
+    }
+    if (c->jobs.sinks_count > 0 && below(c, 2) == 0) {
+        disturb_command(c, c->jobs.sinks[below(c, c->jobs.sinks_count)]);
     }
 }
 
@@ -337,7 +356,7 @@ static void disturb_source(struct commits *c)
 {
     size_t program = (size_t)below(c, world_programs(c->w));
 
-    if (!is_source(c->w, program)) {
+    if (!is_live_source(world_program(c->w, program))) {
         return;
     }
     switch (below(c, 4)) {
@@ -396,7 +415,7 @@ void commits_run(struct commits *c, uint64_t ms)
             operator_change(&c->trouble);
             break;
         }
-        world_run(c->w, 1 + below(c, pace_ms));
+        listed_jobs_run(&c->jobs, c->w, 1 + below(c, pace_ms));
         trouble_end_some(&c->trouble);
     }
 }
@@ -546,7 +565,9 @@ static size_t count_recvs(const struct commits *c)
     size_t count = 0;
 
     for (size_t i = 0; i < c->all.count; i++) {
-        count += c->all.items[i]->is_running ? 1 : 0;
+        const struct world_recv *r = c->all.items[i];
+
+        count += r->is_running && !listed_jobs_own(r->stage) ? 1 : 0;
     }
     return count;
 }
@@ -661,7 +682,8 @@ static bool are_settled(struct world *w, uint64_t unused)
     for (size_t i = 0; i < recvs_of(w)->count; i++) {
         const struct world_recv *r = recvs_of(w)->items[i];
 
-        if (world_node(w, r->node) != NULL && !world_recv_is_settled(r)) {
+        if (world_node(w, r->node) != NULL && !listed_jobs_own(r->stage) &&
+                !world_recv_is_settled(r)) {
             return false;
         }
     }
@@ -754,6 +776,7 @@ void commits_end(struct commits *c)
         (void)start_source(c, &c->stages[i], 1, LAST_RECORDS);
     }
     settle(c, "all sources end, and all files have their names");
+    listed_jobs_end(&c->jobs);
     recvs_check_end(&c->all);
     world_check_end(c->w);
 }

@@ -3,7 +3,8 @@
  * Each stage has sources with keys and one or more `recv --commit-to`, on nodes of its own choice.
  * A service manager restarts the programs that have exited. Half of the stages also have a named
  * source, which is restarted on any node when it has failed, and occasionally too early. check.c
- * and agreement.c check the records and the epochs throughout the run.
+ * and agreement.c check the records and the epochs throughout the run. One more stage runs a series
+ * of jobs (listed_jobs.h), unless the nodes have little memory.
  *
  *   struct commits c;
  *
@@ -19,6 +20,7 @@
 #pragma once
 
 #include "tests/sim/commits/lasting.h"
+#include "tests/sim/commits/listed_jobs.h"
 #include "tests/sim/commits/progress.h"
 
 enum {
@@ -44,6 +46,7 @@ struct commits {
     struct trouble trouble;
     struct commits_stage stages[COMMITS_STAGES_MAX];
     size_t stages_count;
+    struct listed_jobs jobs;
     /* Set this after commits_begin to add operator_change to the faults. */
     bool changes_members;
     struct lasting_counts counts;
@@ -80,5 +83,5 @@ void commits_perform(struct commits *c, void (*procedure)(struct trouble *t));
 
 /* Checks that commits resume without any program being restarted. Then each source must reach the
  * end of its input and each file must get its final name, first while only a majority of the voters
- * is running, and then with all nodes. */
+ * is running, and then with all nodes. The present job must end too. */
 void commits_end(struct commits *c);

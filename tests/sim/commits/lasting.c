@@ -21,21 +21,6 @@ enum {
     PATIENCE_MS = 60000,
 };
 
-const char *const lasting_event_names[LASTING_EVENTS] = {
-        [LASTING_SLOW_NODE] = "times one node's disk was slow",
-        [LASTING_SLOW_NODES] = "times all nodes' disks were slow",
-        [LASTING_SLOW_SINK] = "times one sink's disk was slow",
-        [LASTING_SLOW_SINKS] = "times all sinks' disks were slow",
-        [LASTING_ONE_WAY_SPLIT] = "splits with one-way links",
-        [LASTING_TWO_WAY_SPLIT] = "splits without one-way links",
-        [LASTING_SEED_REPLACED] = "replacements of all seeds",
-        [LASTING_EXPECT_TOO_LOW] = "replacements with too low an expect",
-        [LASTING_TORN_ENTRY] = "torn entries of the journal",
-        [LASTING_CHECKED_SLOW_DISKS] = "checks of progress with slow disks",
-        [LASTING_CHECKED_SPLIT] = "checks of progress during a split",
-        [LASTING_CHECKED_SEEDS] = "checks of progress after a replacement",
-};
-
 /* A source that is restarted on its node whenever it has ended. */
 struct feed {
     uint64_t node;

@@ -40,8 +40,6 @@ enum lasting_event {
     LASTING_EVENTS,
 };
 
-extern const char *const lasting_event_names[LASTING_EVENTS];
-
 struct lasting_counts {
     uint64_t of[LASTING_EVENTS];
 };

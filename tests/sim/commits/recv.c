@@ -1,5 +1,7 @@
 #include "tests/sim/commits/recv.h"
 
+#include "shuffle/wire/job_names.h"
+
 enum {
     STEP_US = 100, /* minimum duration of a step */
 };
@@ -220,6 +222,17 @@ static void on_worker(
     schedule_at(w, r, r->life.settle.due_ms);
 }
 
+static void on_sources(struct world *w, struct world_program *c, struct bytes listed)
+{
+    struct world_recv *r = c->owner;
+
+    if (r->listed[0] == '\0' || listed.size >= sizeof(r->listed)) {
+        world_fail(w, r->node, "reports sources that the sink has not listed");
+    }
+    (void)snprintf(
+            r->listed, sizeof(r->listed), "%.*s", (int)listed.size, (const char *)listed.data);
+}
+
 /* One of its connections has ended. */
 static void on_end(struct world *w, struct world_program *c)
 {
@@ -232,9 +245,15 @@ static void on_end(struct world *w, struct world_program *c)
 
 static void attach(struct world *w, struct world_recv *r)
 {
+    const char *listed = r->listed[0] != '\0' ? r->listed : NULL;
+
+    if (listed != NULL) {
+        world_note_listed(w, r);
+    }
     r->sink = world_program(w, world_sink(w, &(struct world_sink_options){.node = r->node,
                                                      .stage = r->stage,
                                                      .sources = r->sources,
+                                                     .listed = listed,
                                                      .commits = true,
                                                      .number = r->number,
                                                      .partition = r->partition,
@@ -248,6 +267,7 @@ static void attach(struct world *w, struct world_recv *r)
             .mark = on_mark,
             .outcome = on_outcome,
             .worker = on_worker,
+            .sources = on_sources,
             .ended = on_end};
 }
 
@@ -259,6 +279,11 @@ bool world_recv_is_settled(const struct world_recv *r)
         }
     }
     return r->sink != NULL;
+}
+
+bool world_recv_has_succeeded(const struct world_recv *r)
+{
+    return !r->is_running && r->life.step == LIFECYCLE_ENDED;
 }
 
 bool world_recv_holds_partition(const struct world_recv *r)
@@ -460,6 +485,9 @@ static bool perform_step(struct world *w, struct world_recv *r)
     case LIFECYCLE_SETTLE_LAST:
         return has_reached(w, r, l->wake_ms) && settle_step(w, r);
     case LIFECYCLE_ENDED:
+        if (r->listed[0] != '\0') {
+            world_check_listed_job(w, r);
+        }
         end(w, r, "the input has ended");
         break;
     case LIFECYCLE_UNSETTLED:
@@ -579,6 +607,20 @@ struct world_recv *world_recv_add(
     all->items = grow(all->items, all->count, sizeof(struct world_recv *));
     all->items[all->count++] = r;
     return r;
+}
+
+void world_recv_list(struct world_recv *r, const char *names)
+{
+    struct shuffle_job_names parsed = {.count = 0};
+
+    assert(!r->is_running);
+    if (names != NULL) {
+        int rc = shuffle_job_names_parse(&parsed, bytes_text(names), false, NULL);
+
+        assert(rc == 0 && parsed.count <= WORLD_LISTED_MAX);
+    }
+    r->sources = (uint32_t)parsed.count;
+    (void)snprintf(r->listed, sizeof(r->listed), "%s", names != NULL ? names : "");
 }
 
 struct world_recv *world_recv_copy(struct world *w, const struct world_recv *original)

@@ -25,6 +25,10 @@
 #include "tests/sim/commits/agreement.h"
 #include "tests/sim/commits/directory.h"
 
+enum {
+    WORLD_LISTED_MAX = 8, /* The most sources that a simulated command can list. */
+};
+
 struct world_recv {
     uint64_t node;
     size_t place; /* its index among the commands of the same node and stage */
@@ -34,6 +38,8 @@ struct world_recv {
     uint32_t partition;
     uint32_t partitions;
     uint32_t sources; /* The option --sources, or 0 for --follow. The run begins at epoch 0. */
+    /* The listed sources with the states that the directory remembers, or an empty string. */
+    char listed[WORLD_LISTED_MAX * (SHUFFLE_STAGE_MAX + 2)];
     uint32_t interval_ms; /* The option --commit-interval, or 0. It applies from the next attach. */
     /* Set by a test that will not use the directory again. It may keep unfinished files. */
     bool is_abandoned;
@@ -57,6 +63,10 @@ struct world_recv {
     uint32_t number; /* on its node; 0: none yet */
     bool is_granted; /* This sink was granted its partition, and has passed the check. */
     struct shuffle_wire_mark mark; /* to return to the node */
+
+    /* A bit for each listed name that has been unfinished in all epochs from `attach_epoch` on. */
+    uint32_t unfinished_names;
+    uint64_t attach_epoch;
 
     struct lifecycle life;
     struct world_program *call; /* The pending request for an outcome, or NULL. */
@@ -113,6 +123,9 @@ struct world_recv *world_recv_beside(
  * `partitions` is 0. No command is started yet. */
 struct world_recv *world_recv_add(
         struct world *w, const char *stage, uint32_t partition, uint32_t partitions);
+/* Gives the next commands in this directory a list of sources, such as "east,west". NULL makes them
+ * follow their stage instead. */
+void world_recv_list(struct world_recv *r, const char *names);
 /* Copies a directory as it is at this moment, like a snapshot of its disk. */
 struct world_recv *world_recv_copy(struct world *w, const struct world_recv *original);
 /* Starts the command in this directory on a node that is up, and moves the directory there if
@@ -123,6 +136,9 @@ void world_recv_hang(struct world *w, struct world_recv *r, bool hangs);
 
 /* Returns true if the sink is attached and all files have their final names. */
 bool world_recv_is_settled(const struct world_recv *r);
+
+/* Returns true if the latest command has exited with 0. */
+bool world_recv_has_succeeded(const struct world_recv *r);
 
 /* Returns true if the command is attached, and the cluster has granted its partition. */
 bool world_recv_holds_partition(const struct world_recv *r);
@@ -144,6 +160,12 @@ void world_check_name(struct world *w, const struct world_recv *r, const char *n
 void world_recv_check_source(struct world *w, size_t source);
 /* Checks that every source that began in the command's job has finished, when that job succeeds. */
 void world_check_job(struct world *w, const struct world_recv *r);
+/* Notes which listed names are unfinished when the command attaches. */
+void world_note_listed(struct world *w, struct world_recv *r);
+/* Checks a command with a list that exits with 0. Each listed name must have finished, all records of
+ * that run must be committed, and the command must have published its own committed files. An end
+ * is invalid if the name was reopened before the command attached. */
+void world_check_listed_job(struct world *w, const struct world_recv *r);
 /* Starts a source that is checked in this way. */
 size_t world_checked_source(struct world *w, const struct world_source_options *options);
 /* Checks that each command has settled its files at the end of a run. */

@@ -1,7 +1,8 @@
 /* Exactly-once stages while sources, sinks, nodes, hosts, connections and disks fail at random
  * (P14), while the members of the cluster change as well (P15), and with fixed partitions (P17).
  * The simulator checks each file, epoch and vote throughout the run. Each trial ends with faults
- * that last, during which commits must continue (lasting.h). */
+ * that last, during which commits must continue (lasting.h). P14 and P15 include jobs that list their
+ * sources (listed_jobs.h). */
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/commits/partitions.h"
 #include "tests/sim/experiments/experiment.h"
@@ -9,6 +10,33 @@
 enum {
     ALIGN_MS = 3000,
     STORE_US = 20000,
+};
+
+static const char *const event_names[LASTING_EVENTS + LISTED_EVENTS] = {
+        [LASTING_SLOW_NODE] = "times one node's disk was slow",
+        [LASTING_SLOW_NODES] = "times all nodes' disks were slow",
+        [LASTING_SLOW_SINK] = "times one sink's disk was slow",
+        [LASTING_SLOW_SINKS] = "times all sinks' disks were slow",
+        [LASTING_ONE_WAY_SPLIT] = "splits with one-way links",
+        [LASTING_TWO_WAY_SPLIT] = "splits without one-way links",
+        [LASTING_SEED_REPLACED] = "replacements of all seeds",
+        [LASTING_EXPECT_TOO_LOW] = "replacements with too low an expect",
+        [LASTING_TORN_ENTRY] = "torn entries of the journal",
+        [LASTING_CHECKED_SLOW_DISKS] = "checks of progress with slow disks",
+        [LASTING_CHECKED_SPLIT] = "checks of progress during a split",
+        [LASTING_CHECKED_SEEDS] = "checks of progress after a replacement",
+        [LASTING_EVENTS + LISTED_JOB_ENDED] = "listed jobs that all their sinks ended",
+        [LASTING_EVENTS + LISTED_PARTITIONED_JOB_ENDED] = "such jobs with fixed partitions",
+        [LASTING_EVENTS + LISTED_LATE_SINK] =
+                "sinks that started after a listed source had finished",
+        [LASTING_EVENTS + LISTED_LATE_SOURCE] =
+                "listed sources that started after a sink had attached",
+        [LASTING_EVENTS + LISTED_SINK_RESTARTED] = "restarts of failed sinks of jobs",
+        [LASTING_EVENTS + LISTED_SOURCE_RESTARTED] = "restarts of failed listed sources",
+        [LASTING_EVENTS + LISTED_BESIDE_OTHER_SOURCE] = "jobs that ended beside another source",
+        [LASTING_EVENTS + LISTED_EMPTY_RERUN] = "reruns that finished without a new record",
+        [LASTING_EVENTS + LISTED_LONGER_RERUN] = "reruns that finished with new records",
+        [LASTING_EVENTS + LISTED_FAILED_RERUN] = "reruns that failed",
 };
 
 /* Half of the clusters set `expect` to their initial size, and half limit the number of voters. */
@@ -47,6 +75,9 @@ static void check_lasting_faults(struct trial *t, struct trouble *trouble,
 static void end(struct trial *t, struct commits *c)
 {
     commits_end(c);
+    for (size_t i = 0; i < LISTED_EVENTS; i++) {
+        trial_count(t, LASTING_EVENTS + i, c->jobs.counts[i]);
+    }
     check_lasting_faults(t, &c->trouble, &c->counts, false);
     trial_heal(t, c->w);
     recvs_check_end(&c->all);
@@ -126,16 +157,16 @@ const struct experiment commit_experiments[] = {
                 .claim = "each record of an exactly-once stage is in one file, "
                          "in order, and commits resume after any fault",
                 .run = run_faults,
-                .events = lasting_event_names,
-                .events_count = LASTING_EVENTS,
+                .events = event_names,
+                .events_count = LASTING_EVENTS + LISTED_EVENTS,
                 EXPERIMENT_ROWS(rows)},
         {.name = "voters",
                 .promise = "P15",
                 .claim = "records stay exactly-once while nodes are added, "
                          "removed, emptied and given up",
                 .run = run_members,
-                .events = lasting_event_names,
-                .events_count = LASTING_EVENTS,
+                .events = event_names,
+                .events_count = LASTING_EVENTS + LISTED_EVENTS,
                 EXPERIMENT_ROWS(rows)},
         {.name = "partitions",
                 .promise = "P17",
@@ -144,7 +175,7 @@ const struct experiment commit_experiments[] = {
                 .unit = "ms",
                 .share = 1,
                 .run = run_partitions,
-                .events = lasting_event_names,
+                .events = event_names,
                 .events_count = LASTING_EVENTS,
                 EXPERIMENT_ROWS(partition_rows)},
         {.name = NULL},
