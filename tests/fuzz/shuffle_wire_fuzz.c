@@ -2,6 +2,7 @@
  * frame encodes to the same bytes. The first byte selects the tag. */
 #include <string.h>
 
+#include "shuffle/wire/job_names.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
@@ -19,6 +20,30 @@ static void assert_front(const struct writer *w, struct bytes payload)
     assert(w->size == 0 || memcmp(w->data, payload.data, w->size) == 0);
 }
 
+/* A valid list keeps its names and their states when it is written and parsed again. */
+static void try_names(struct bytes text)
+{
+    struct shuffle_job_names names;
+    struct shuffle_job_names again;
+    uint8_t out[SHUFFLE_JOB_NAMES_BYTES];
+    struct writer w = writer_of(out, sizeof(out));
+    char description[96];
+    struct error err;
+
+    if (shuffle_job_names_parse(&names, text, true, &err) != 0) {
+        return;
+    }
+    shuffle_job_names_format(&names, &w);
+    assert(!w.failed && shuffle_job_names_parse(&again, writer_bytes(&w), true, NULL) == 0);
+    assert(shuffle_job_names_match(&names, &again));
+    for (size_t i = 0; i < names.count; i++) {
+        assert(names.items[i].state == again.items[i].state);
+        assert(shuffle_job_names_find(&names, bytes_text(names.items[i].text)) == i);
+    }
+    (void)shuffle_job_names_describe(
+            &names, SHUFFLE_NAME_MISSING, description, sizeof(description));
+}
+
 /* A frame that shuffle_wire_decode knows. */
 static void try_frame(uint8_t tag, struct bytes payload, struct writer *w)
 {
@@ -30,11 +55,18 @@ static void try_frame(uint8_t tag, struct bytes payload, struct writer *w)
         struct shuffle_wire_outcome outcome;
         struct shuffle_wire_header header;
         struct shuffle_wire_position position;
+        struct shuffle_wire_sources sources;
     } frame; /* room for the largest ones */
 
-    if (shuffle_wire_decode(tag, payload, &frame)) {
-        shuffle_wire_encode(w, tag, &frame);
-        assert_front(w, payload);
+    if (!shuffle_wire_decode(tag, payload, &frame)) {
+        return;
+    }
+    shuffle_wire_encode(w, tag, &frame);
+    assert_front(w, payload);
+    if (tag == SHUFFLE_TAG_SOURCES) {
+        try_names(frame.sources.text);
+    } else if (tag == SHUFFLE_TAG_ATTACH) {
+        try_names(frame.attach.options.sources);
     }
 }
 
@@ -116,7 +148,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         try_vnode_data(payload, &w);
         break;
     default:
-        if (data[0] <= SHUFFLE_TAG_POSITION) {
+        if (data[0] <= SHUFFLE_TAG_SOURCES) {
             try_frame(data[0], payload, &w);
         }
         break;

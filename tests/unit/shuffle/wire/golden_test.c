@@ -160,6 +160,7 @@ static const struct golden goldens[] = {
                 FRAME(position, 1041, TEXT("\x00\xff\x37")), 8, TAIL_FREE},
         {"POSITION that is empty", "00000009 47 0000000000000000", FRAME(position, 0, TEXT("")), 8,
                 TAIL_FREE},
+        {"SOURCES", "00000008 49 612b2c62212c63", FRAME(sources, TEXT("a+,b!,c")), 0, TAIL_FREE},
 };
 
 static const size_t goldens_count = COUNT_OF(goldens);
@@ -267,7 +268,9 @@ TEST(sink_options_are_formatted_as_they_are_parsed)
             {SHUFFLE_ROLE_COMMITTING_SINK, "0"}, {SHUFFLE_ROLE_WORKER, "0."},
             {SHUFFLE_ROLE_WORKER, "2"}, {SHUFFLE_ROLE_WORKER, "+1"},
             {SHUFFLE_ROLE_WORKER, "17.2+1"}, {SHUFFLE_ROLE_PARTITION, "2/3:"},
-            {SHUFFLE_ROLE_PARTITION, "2/3:18446744073709551615.+1"}};
+            {SHUFFLE_ROLE_PARTITION, "2/3:18446744073709551615.+1"},
+            {SHUFFLE_ROLE_COMMITTING_SINK, "=a"}, {SHUFFLE_ROLE_WORKER, "17.2+1@3/4=a+,b.1!"},
+            {SHUFFLE_ROLE_PARTITION, "2/3:=7,"}};
     char text[SHUFFLE_SINK_OPTIONS_BYTES];
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
@@ -280,6 +283,20 @@ TEST(sink_options_are_formatted_as_they_are_parsed)
     assert_true(options_of(SHUFFLE_ROLE_COMMITTING_SINK, "17.").is_malformed);
     assert_true(options_of(SHUFFLE_ROLE_WORKER, "17.x+1").is_malformed);
     assert_false(options_of(SHUFFLE_ROLE_SOURCE, "x").is_malformed);
+}
+
+TEST(list_of_sources_is_not_read_as_other_options)
+{
+    struct shuffle_sink_options options = options_of(SHUFFLE_ROLE_WORKER, "=1.2+,3");
+
+    assert_true(options.has_sources);
+    assert_true(bytes_equal_text(options.sources, "1.2+,3"));
+    assert_false(options.has_since || options.is_malformed);
+    assert_int_equal(options.number + options.ended, 0);
+    assert_true(options_of(SHUFFLE_ROLE_WORKER, "=").has_sources);
+    assert_true(options_of(SHUFFLE_ROLE_SINK, "=a").has_sources);
+    assert_false(options_of(SHUFFLE_ROLE_WORKER, "17.2+1").has_sources);
+    assert_false(options_of(SHUFFLE_ROLE_SOURCE, "=a").has_sources);
 }
 
 TEST(a_partition_precedes_the_name_of_a_worker)
