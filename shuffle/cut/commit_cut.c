@@ -379,6 +379,7 @@ static void apply_outcome_to_sink(struct shuffle_streams *st, struct shuffle_sin
             continue;
         }
         in->committed_records = in->mark.records_before;
+        in->commits_count++;
         if (in->mark.is_final && in->state == SHUFFLE_IN_OPEN) {
             shuffle_instream_set_end(in, in->mark.records_before);
         }

@@ -47,6 +47,7 @@ struct shuffle_instream {
     uint64_t received_records;
     uint64_t delivered_records; /* records sent to the local sink */
     uint64_t committed_records; /* exactly-once only */
+    uint64_t commits_count; /* The commits that have included this stream. */
 
     struct shuffle_instream **at; /* the pointer to this stream in the sink's list */
     struct shuffle_instream *next_due; /* in the sink's list of due streams */

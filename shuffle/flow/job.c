@@ -152,6 +152,18 @@ static void wake(struct shuffle_streams *st, struct shuffle_sink *sink)
     st->is_unsettled = true;
 }
 
+/* True for a source of the sink's earlier run that has not outlasted its first commit in this run. If
+ * a source's program exits while the sink is away, its node still delivers its last records. */
+static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_instream *in,
+        const struct shuffle_name *note)
+{
+    const struct shuffle_name *entry = find(st->options.unfinished, note);
+
+    return tracks_sources(st, in->sink) && in->commits_count <= 1 && entry != NULL &&
+           is_in_job(in->sink, entry->stage, entry->began) &&
+           entry->began < in->sink->stage->job.first_epoch;
+}
+
 /* A named source can be resumed, so its loss does not count as its end. */
 void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
@@ -163,7 +175,7 @@ void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle
     if (in->state != SHUFFLE_IN_OPEN) {
         return;
     }
-    if (!shuffle_source_has_name(&in->source)) {
+    if (!shuffle_source_has_name(&in->source) && !is_left_over(st, in, &note)) {
         stage->job.ended_count++;
     }
     if (tracks_sources(st, in->sink)) {
