@@ -66,12 +66,13 @@ static struct shuffle_job_name *find_listed(
     return at < listed->count ? &listed->items[at] : NULL;
 }
 
+/* A sink that is ending keeps the states that have ended its job, because they decide its result. */
 static void update_listed(struct shuffle_stage *stage, const struct shuffle_name *entry)
 {
     struct shuffle_job_name *item = find_listed(stage, entry);
     uint8_t state = SHUFFLE_NAME_MISSING;
 
-    if (item == NULL) {
+    if (item == NULL || (stage->sink != NULL && shuffle_sink_is_ending(stage->sink))) {
         return;
     }
     if (entry->ended != 0) {
