@@ -365,12 +365,35 @@ static void put_notes(FILE *out, struct json_object *answer)
     }
 }
 
-void stages_show_all(struct json_object *answer, const struct columns_style *style, FILE *out)
+static void put_groups(FILE *out, struct json_object *groups, const struct columns_style *style)
+{
+    static const struct column columns[] = {
+            {"GROUP", false, 0}, {"SIZE", true, 0}, {"RUNNING", true, 0}, {"JOINING", true, 0}};
+    bool has_notes = false;
+    struct columns c;
+
+    columns_init(&c, columns, COUNT_OF(columns), style);
+    for (size_t i = 0; i < json_count(groups); i++) {
+        put_text(&c, json_text(json_item(groups, i), "name"));
+        put_number(&c, json_item(groups, i), "size", format_count, "?");
+        put_number(&c, json_item(groups, i), "running", format_count, "?");
+        put_number(&c, json_item(groups, i), "joining", format_count, "?");
+    }
+    columns_print(&c, out);
+    columns_close(&c);
+    for (size_t i = 0; i < json_count(groups); i++) {
+        if (json_text(json_item(groups, i), "wait").size > 0) {
+            begin_note(out, &has_notes, json_text(json_item(groups, i), "name"));
+            end_note(out, ": ", json_text(json_item(groups, i), "wait"));
+        }
+    }
+}
+
+static void put_stages(FILE *out, struct json_object *stages, const struct columns_style *style)
 {
     static const struct column columns[] = {{"STAGE", false, 0}, {"STATE", false, 0},
             {"SOURCES", true, 2}, {"SINKS", true, 3}, {"RATE", true, 0}, {"LAST COMMIT", true, 4},
             {"BACKLOG", true, 0}};
-    struct json_object *stages = json_field(answer, "stages");
     struct columns c;
 
     columns_init(&c, columns, COUNT_OF(columns), style);
@@ -380,6 +403,20 @@ void stages_show_all(struct json_object *answer, const struct columns_style *sty
     columns_print(&c, out);
     columns_close(&c);
     put_all_progress(out, stages);
+}
+
+void stages_show_all(struct json_object *answer, const struct columns_style *style, FILE *out)
+{
+    struct json_object *stages = json_field(answer, "stages");
+    struct json_object *groups = json_field(answer, "groups");
+
+    if (json_count(stages) > 0 || json_count(groups) == 0) {
+        put_stages(out, stages, style);
+    }
+    if (json_count(groups) > 0) {
+        (void)fputs(json_count(stages) > 0 ? "\n" : "", out);
+        put_groups(out, groups, style);
+    }
     put_notes(out, answer);
 }
 

@@ -12,6 +12,7 @@
 #include "node/monitor/pipeline/answer_json.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/gather.h"
+#include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/pipeline/summary_json.h"
 #include "node/monitor/sampling/sampling.h"
 
@@ -142,13 +143,13 @@ static void answer_client(
         stage = &forgotten;
     }
     if (name.size == 0) {
-        *all = *all != NULL ? *all : pipeline_answer(n, view, NULL);
+        *all = *all != NULL ? *all : pipeline_answer(n, view, name, NULL);
         c->wait = LOCAL_WAIT_NONE;
         node_answer(n, client, c->wait_call, 0, true, *all);
-    } else if (stage == NULL) {
+    } else if (stage == NULL && pipeline_groups_find(view, name) == view->groups_count) {
         node_end_waiting(n, client, 1, report_unknown_stage(view, name));
     } else {
-        node_end_waiting(n, client, 0, pipeline_answer(n, view, stage));
+        node_end_waiting(n, client, 0, pipeline_answer(n, view, name, stage));
     }
 }
 

@@ -8,6 +8,7 @@
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/faults_json.h"
+#include "node/monitor/pipeline/groups_json.h"
 
 static void add_identity(struct json_object *row, const struct node *n, uint64_t id)
 {
@@ -243,8 +244,8 @@ static void add_unanswered(struct json_object *ids, const struct pipeline_view *
     }
 }
 
-char *pipeline_answer(
-        const struct node *n, const struct pipeline_view *view, const struct pipeline_stage *only)
+char *pipeline_answer(const struct node *n, const struct pipeline_view *view, struct bytes name,
+        const struct pipeline_stage *only)
 {
     struct json_object *object = json_object_new_object();
     struct json_object *stages;
@@ -260,9 +261,10 @@ char *pipeline_answer(
     if (only != NULL) {
         add_stage(json_append_object(stages), faults, n, view, only, PIPELINE_ANSWER_ROWS_MAX);
     }
-    for (size_t i = 0; only == NULL && i < view->stages_count; i++) {
+    for (size_t i = 0; name.size == 0 && i < view->stages_count; i++) {
         add_stage(json_append_object(stages), faults, n, view, view->stages[i],
                 PIPELINE_ANSWER_ROWS_MAX / view->stages_count);
     }
+    pipeline_groups_answer(json_add_array(object, "groups"), view, name);
     return json_finish(object);
 }

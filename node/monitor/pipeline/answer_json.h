@@ -10,6 +10,7 @@ enum {
     PIPELINE_ANSWER_ROWS_MAX = 2 * PIPELINE_STAGES_MAX,
 };
 
-/* Describes the stage `only`, or all stages if it is NULL. The caller frees the text. */
-char *pipeline_answer(
-        const struct node *n, const struct pipeline_view *view, const struct pipeline_stage *only);
+/* Describes all stages and groups if `name` is empty. Otherwise it describes the group with that name,
+ * and the stage `only` unless that is NULL. The caller frees the text. */
+char *pipeline_answer(const struct node *n, const struct pipeline_view *view, struct bytes name,
+        const struct pipeline_stage *only);

@@ -7,6 +7,7 @@
 #include "base/text/read_json.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/flow/job.h"
 #include "shuffle/flow/source_state.h"
@@ -118,12 +119,15 @@ char *pipeline_summary_write(const struct node *n, size_t bytes_max)
             add_stage(json_append_object(all_stages), n, &stage);
         }
     }
+    pipeline_groups_write(json_add_array(all, "groups"), n);
     node_add_sink_rows(all, n);
     node_add_source_rows(all_sources, n);
     has_all = copy_rows(stages, all_stages, true, &room);
     has_all &= copy_rows(programs, json_field(all, "programs"), true, &room);
     has_all &= copy_rows(sources, all_sources, true, &room);
     add_kept_out(json_add_array(summary, "kept_out"), n, &room);
+    has_all &=
+            copy_rows(json_add_array(summary, "groups"), json_field(all, "groups"), false, &room);
     has_all &= copy_rows(stages, all_stages, false, &room);
     has_all &= copy_rows(programs, json_field(all, "programs"), false, &room);
     has_all &= copy_rows(sources, all_sources, false, &room);
@@ -358,6 +362,7 @@ bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct byt
     }
     read_sources(view, is_valid ? json_field(summary, "source_rows") : NULL);
     read_kept_out(view, node, is_valid ? json_field(summary, "kept_out") : NULL);
+    pipeline_groups_read(view, is_valid ? json_field(summary, "groups") : NULL);
     view->is_truncated |= is_valid && json_flag(summary, "is_truncated");
     json_close(summary);
     return is_valid;

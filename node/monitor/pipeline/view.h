@@ -20,6 +20,7 @@
 
 enum {
     PIPELINE_STAGES_MAX = 2048,
+    PIPELINE_GROUPS_MAX = 64,
     /* The limits on the rows of all stages together. A quarter of the sink rows is reserved for
      * sinks with a backlog or an error. */
     PIPELINE_NODE_ROWS_MAX = 65536,
@@ -108,10 +109,21 @@ struct pipeline_member {
     bool has_answered;
 };
 
+/* The members of all runs of a group with one name. */
+struct pipeline_group {
+    char name[SHUFFLE_STAGE_MAX + 1];
+    uint64_t size;
+    uint64_t running_count;
+    uint64_t joining_count;
+    char wait[SHUFFLE_REASON_BYTES]; /* What one of the members is waiting for, or empty. */
+};
+
 struct pipeline_view {
     uint64_t began_ms;
     struct pipeline_stage *stages[PIPELINE_STAGES_MAX]; /* Sorted by name. */
     size_t stages_count;
+    struct pipeline_group groups[PIPELINE_GROUPS_MAX];
+    size_t groups_count;
     size_t node_rows;
     size_t sink_rows;
     size_t source_rows;

@@ -1,0 +1,21 @@
+/* Groups in the cluster's view: each node describes its own members in its summary, and the view adds
+ * up those with the same name. */
+#pragma once
+
+#include "node/core/state/state.h"
+#include "node/monitor/pipeline/view.h"
+
+struct json_object;
+
+/* Appends a row for each local member to the array of a summary. */
+void pipeline_groups_write(struct json_object *rows, const struct node *n);
+
+/* Merges the rows of a summary into the view. */
+void pipeline_groups_read(struct pipeline_view *view, struct json_object *rows);
+
+/* Returns the index of the group with that name, or `groups_count`. */
+size_t pipeline_groups_find(const struct pipeline_view *view, struct bytes name);
+
+/* Appends the group with that name to the array of an answer, or all groups if `name` is empty. */
+void pipeline_groups_answer(
+        struct json_object *rows, const struct pipeline_view *view, struct bytes name);
