@@ -35,6 +35,10 @@ class AtMost(NamedTuple):
 
 # A target applies to the row's ratio if the row has a baseline, and otherwise to its value.
 TARGETS = {
+    "round of a group, no records": AtMost(2, 2.6),
+    "round of a group, 1,000 records": AtMost(3, 3.9),
+    "round of a group, 1,000,000 records": AtMost(3, 3.9),
+    "memory of a node after those rounds": AtMost(64, 64),
     "frames of 64 B": AtLeast(0.85, 0.52),
     "frames of 256 B": AtLeast(0.85, 0.59),
     "frames of 1 KiB": AtLeast(0.85, 0.59),
