@@ -213,22 +213,6 @@ struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t s
 struct weft_sink *weft_sink_open_workers(
         const char *path, const char *stage, uint32_t sources, uint32_t workers);
 
-/* Opens a sink for a program that implements exactly-once delivery itself, as weft_batches_open
- * does. The program must store its records durably before it returns from WEFT_MARK, and may use
- * them after WEFT_COMMITTED. After WEFT_LEFT_OUT it must open a new sink. */
-struct weft_sink *weft_sink_open_committing(const char *path, const char *stage, uint32_t sources);
-
-/* Opens a committing sink for a program that was restarted before its sources had ended. `since` is
- * the latest epoch that was decided before the program's first start, as reported by `decided` in
- * the answer to the request "outcome" (docs/internals/requests.md). Named sources that have ended
- * since that epoch count towards `sources`. */
-struct weft_sink *weft_sink_open_since(
-        const char *path, const char *stage, uint32_t sources, uint64_t since);
-
-/* Pass this as `since` if the program has no earlier run to resume. Only sources that end after the
- * sink is opened then count towards `sources`. */
-#define WEFT_NO_EPOCH ((uint64_t)-1)
-
 /* Frees the sink and closes its connection. Records that are not acknowledged are lost, and their
  * sources report the loss. */
 void weft_sink_close(struct weft_sink *sink);
@@ -583,74 +567,8 @@ int weft_node_begin(struct weft_node *node, const char *request, int is_endless)
 int weft_node_answer(struct weft_node *node, const char **json);
 struct weft_poll weft_node_poll(const struct weft_node *node);
 
-/* --- further functions, which `weft send` and `weft recv` need --- */
-
-/* How records are encoded (docs/internals/local.md). weft_source_open uses WEFT_KEYED, and
- * weft_sink_open WEFT_WHOLE. */
-enum weft_format {
-    WEFT_WHOLE = 1, /* the record is its key */
-    WEFT_KEYED = 2, /* the key is a part of the record */
-    WEFT_LAMINAR = 3, /* LaminarDB's records, in the stage `laminar` */
-    WEFT_HASHED = 4 /* the record carries the XXH3-64 of a separate key */
-};
-
-/* Like the other open functions, but with a choice of format. */
-struct weft_source *weft_source_open_as(
-        const char *path, const char *stage, uint32_t sinks, enum weft_format format);
-struct weft_sink *weft_sink_open_as(const char *path, const char *stage, uint32_t sources,
-        enum weft_format format, int is_committing);
-
-/* Like the open functions, but on a connected socket, which the source or sink then owns. */
-struct weft_source *weft_source_attach(
-        int fd, const char *stage, uint32_t sinks, enum weft_format format);
-struct weft_sink *weft_sink_attach(
-        int fd, const char *stage, uint32_t sources, enum weft_format format, int is_committing);
-struct weft_sink *weft_sink_attach_workers(
-        int fd, const char *stage, uint32_t sources, uint32_t workers);
-struct weft_sink *weft_sink_attach_since(
-        int fd, const char *stage, uint32_t sources, enum weft_format format, uint64_t since);
-
-/* Attaches a committing sink with the format WEFT_WHOLE that shares the node's keys with other such
- * sinks. `number` is the sink's number before it was left out, or 0. `ended` is the number of its
- * sources that had ended when it detached, as reported by the request `status`. Nodes of earlier
- * releases close the connection; see the request `outcome` in docs/internals/requests.md. */
-struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
-        uint32_t number, uint64_t since, uint32_t ended);
-
-/* Like weft_source_attach, for a source with a name. `name` may be NULL. */
-struct weft_source *weft_source_attach_named(
-        int fd, const char *stage, uint32_t sinks, enum weft_format format, const char *name);
-
-/* Sets the CSV header, which sinks receive as the event WEFT_HEADER and not as a record. Call this
- * when the source is ready, before the first record. A header above 64 KiB is ignored. */
-void weft_source_set_header(struct weft_source *source, const void *header, size_t size);
-
-/* These two send a record in the format WEFT_HASHED or WEFT_LAMINAR. */
-int weft_source_send_hashed(
-        struct weft_source *source, const void *record, size_t size, uint64_t hash);
-int weft_source_send_laminar(
-        struct weft_source *source, const void *record, size_t size, uint64_t peer, uint32_t vnode);
-
-/* Returns the maximum size of a record: 16 MiB, unless a node of the stage accepts less. The value
- * is final once the source has started. */
-size_t weft_source_record_max(const struct weft_source *source);
-
-/* True if a record can be sent without waiting. */
-int weft_source_is_ready(const struct weft_source *source);
-
-/* Fails the source, for a reason that its sinks report. weft_source_advance returns WEFT_ERROR when
- * the node has answered with WEFT_CONFIRMED, or has exited. */
-void weft_source_fail(struct weft_source *source, const char *reason);
-
-/* An alternative to weft_sink_next that returns many encoded records at once, without validating
- * them. They are valid until the next call of this function. */
-int weft_sink_take(struct weft_sink *sink, const void **records, size_t *size);
-
-/* Acknowledges records from weft_sink_take. `records` and `size` are the number and the encoded
- * size of all records since the beginning. The node is told after at most 256 KiB, or by
- * weft_sink_flush, which a program must call before it sleeps. */
-void weft_sink_acknowledge(struct weft_sink *sink, uint64_t records, uint64_t size);
-void weft_sink_flush(struct weft_sink *sink);
+/* Further functions, which few programs need. */
+#include "weft_extra.h"
 
 #ifdef __GNUC__
 #pragma GCC visibility pop

@@ -110,6 +110,8 @@ CORE_HEADERS = {
 
 # The library has a single public header, so one other folder defines some of its functions.
 SECOND_HOMES = {"clients/c/weft.h": "clients/c/batches"}
+# The installed headers lie side by side, so they cannot name each other from the root.
+INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 
 ADAPTOR = re.compile(r".*[/_](uv|ini|json|sodium|posix)\.[ch]")
 SYSTEM_ADAPTOR = re.compile(r".*_(uv|ini|sodium|posix)\.h")
@@ -138,6 +140,8 @@ def check_ours(path, target, root):
     """What is wrong with `path` including our own `target`, or None."""
     folder, target_folder = folder_of(path), folder_of(target)
     if target.endswith(".inc"):  # an array of bytes that CMake makes from a file
+        return None
+    if (path, target) in INSTALLED_INCLUDES:
         return None
     if not (root / target).is_file() or target_folder not in ARROWS:
         return f'"{target}" is not a header, named from the root'

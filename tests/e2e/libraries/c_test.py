@@ -175,9 +175,9 @@ class Header(unittest.TestCase):
                                check=True)
 
     def test_library_exports_what_the_header_describes(self):
-        with open(HEADER, encoding="utf-8") as f:
-            text = re.sub(r"/\*.*?\*/", "", f.read(), flags=re.DOTALL)
-        function_types = {"weft_event_function", "weft_after_function"}
+        text = subprocess.run(["cc", "-E", "-P", HEADER], check=True, capture_output=True,
+                              text=True).stdout
+        function_types = {"weft_event_function", "weft_after_function", "weft_record_function"}
         described = set(re.findall(r"\b(weft_\w+)\(", text)) - function_types
         listed = subprocess.run(["nm", "--dynamic", "--defined-only", "--format=posix",
                                  os.path.join(BUILD, "libweft.so")],
