@@ -25,8 +25,8 @@ struct weft_node {
     bool is_answered; /* The last answer has arrived. */
     struct error error;
     char *text; /* the latest answer */
-    struct json_walk keys; /* the KV entries in `text` that have not been returned yet */
-    char *key_text; /* the latest key and value, decoded */
+    struct json_walk rows; /* The KV entries or members in `text` that have not been returned. */
+    char *row_text; /* The decoded strings of the latest row. */
 };
 
 /* --- life cycle --- */
@@ -57,7 +57,7 @@ void weft_node_close(struct weft_node *n)
         stream_disconnect(&n->client, n->process);
         free(n->path);
         free(n->text);
-        free(n->key_text);
+        free(n->row_text);
         free(n);
     }
 }
@@ -88,7 +88,7 @@ static int prepare_request(struct weft_node *n, bool is_endless)
     n->process = getpid();
     n->is_endless = is_endless;
     n->is_answered = false;
-    n->keys = (struct json_walk){.failed = false};
+    n->rows = (struct json_walk){.failed = false};
     if (stream_connect(&n->client, n->path, &n->error) != 0) {
         n->is_answered = true;
         return WEFT_ERROR;
@@ -128,18 +128,25 @@ struct weft_poll weft_node_poll(const struct weft_node *n)
     };
 }
 
+/* Makes a JSON string the error message, which is truncated if it is long. */
+static int fail_with_json(struct weft_node *n, struct bytes reason)
+{
+    struct writer w = writer_of(n->error.text, sizeof(n->error.text) - 1);
+
+    (void)json_walk_text(reason, &w);
+    n->error.text[w.size] = '\0';
+    return WEFT_ERROR;
+}
+
 /* Stores the answer, or its error message if the node has rejected the request. */
 static int store_answer(struct weft_node *n, const struct client_answer *answer)
 {
     struct bytes error = fields_find(answer->json, "error");
-    struct writer w = writer_of(n->error.text, sizeof(n->error.text) - 1);
     char *text;
 
     if (answer->exit != 0 && error.size > 0) {
         n->is_answered = true;
-        (void)json_walk_text(error, &w); /* truncates a long message */
-        n->error.text[w.size] = '\0';
-        return WEFT_ERROR;
+        return fail_with_json(n, error);
     }
     text = realloc(n->text, answer->json.size + 1);
     if (text == NULL) {
@@ -226,9 +233,7 @@ const char *weft_node_call(struct weft_node *n, const char *request)
 
 const char *weft_node_members(struct weft_node *n, uint32_t wait)
 {
-    const struct request request = {.command = REQUEST_MEMBERS, .wait = wait};
-
-    return answer_of(n, begin_request(n, &request, false));
+    return answer_of(n, weft_node_list_members(n, wait));
 }
 
 const char *weft_node_checkpoint(struct weft_node *n)
@@ -236,6 +241,45 @@ const char *weft_node_checkpoint(struct weft_node *n)
     const struct request request = {.command = REQUEST_BARRIER};
 
     return answer_of(n, begin_request(n, &request, false));
+}
+
+int weft_node_take_checkpoint(struct weft_node *n, struct weft_checkpoint *result)
+{
+    int rc = perform_request(n, &(struct request){.command = REQUEST_BARRIER});
+    struct json_walk left_out;
+    struct bytes json;
+    struct bytes node;
+
+    *result = (struct weft_checkpoint){.outcome = WEFT_UNKNOWN};
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    json = bytes_text(n->text);
+    (void)fields_digits(json, "checkpoint_id", &result->checkpoint);
+    (void)fields_digits(json, "epoch", &result->epoch);
+    if (json_walk_enter(fields_find(json, "left_out"), '[', &left_out)) {
+        while (json_walk_next(&left_out, NULL, &node)) {
+            result->left_out++;
+        }
+    }
+    if (bytes_equal_text(fields_find(json, "outcome"), "\"committed\"")) {
+        result->outcome = WEFT_COMMITTED;
+        return WEFT_OK;
+    }
+    if (bytes_equal_text(fields_find(json, "outcome"), "\"aborted\"")) {
+        result->outcome = WEFT_ABORTED;
+    }
+    return fail_with_json(n, fields_find(json, "reason"));
+}
+
+int weft_node_id(struct weft_node *n, uint64_t *id)
+{
+    int rc = perform_request(n, &(struct request){.command = REQUEST_INFO});
+
+    if (rc == WEFT_OK && !fields_digits(bytes_text(n->text), "id", id)) {
+        return fail_request(n, "cannot parse the node's answer");
+    }
+    return rc;
 }
 
 /* Returns 0 for a field that is null. */
@@ -291,7 +335,77 @@ int weft_node_delete(struct weft_node *n, const char *key)
                               : WEFT_ERROR;
 }
 
-/* --- keys --- */
+/* --- lists --- */
+
+/* Appends the row's decoded string field to `w` and returns it. Returns `absent` for JSON's null. */
+static const char *decode_text(
+        struct writer *w, struct bytes row, const char *field, const char *absent)
+{
+    const char *text = (const char *)w->data + w->size;
+
+    if (!json_walk_text(fields_find(row, field), w)) {
+        return absent;
+    }
+    writer_u8(w, '\0');
+    return text;
+}
+
+/* Finds the next row, and prepares `w` for its strings, which decoding never lengthens. A list returns
+ * all rows in one array, whereas a watch returns one row per answer. */
+static int next_row(struct weft_node *n, struct bytes *row, struct writer *w)
+{
+    char *memory;
+
+    if (n == NULL) {
+        return WEFT_ERROR;
+    }
+    while (!json_walk_next(&n->rows, NULL, row)) {
+        const char *json;
+        int rc = weft_node_answer(n, &json);
+
+        if (rc != WEFT_OK) {
+            return rc;
+        }
+        *row = bytes_text(json);
+        if (!json_walk_enter(*row, '[', &n->rows)) {
+            n->rows = (struct json_walk){.failed = false};
+            break;
+        }
+    }
+    memory = realloc(n->row_text, row->size + 1);
+    *w = writer_of(memory, row->size + 1);
+    if (memory == NULL) {
+        return fail_request(n, CLIENT_NO_MEMORY);
+    }
+    n->row_text = memory;
+    return WEFT_OK;
+}
+
+int weft_node_list_members(struct weft_node *n, uint32_t wait)
+{
+    return begin_request(n, &(struct request){.command = REQUEST_MEMBERS, .wait = wait}, false);
+}
+
+int weft_node_next_member(struct weft_node *n, struct weft_member *member)
+{
+    struct bytes row;
+    struct writer w;
+    int rc = next_row(n, &row, &w);
+
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    if (fields_find(row, "gossip_id").size == 0) {
+        return fail_request(n, "the latest request was not weft_node_list_members");
+    }
+    *member = (struct weft_member){.is_live = bytes_equal_text(fields_find(row, "live"), "true"),
+            .is_self = bytes_equal_text(fields_find(row, "self"), "true")};
+    (void)fields_digits(row, "id", &member->node);
+    member->name = decode_text(&w, row, "name", "");
+    member->state = decode_text(&w, row, "state", "");
+    member->address = decode_text(&w, row, "shuffle_addr", "");
+    return WEFT_OK;
+}
 
 int weft_node_list(struct weft_node *n, const char *prefix)
 {
@@ -312,59 +426,21 @@ int weft_node_watch(struct weft_node *n, const char *prefix)
             n, &(struct request){.command = REQUEST_KV_WATCH, .prefix = bytes_text(prefix)}, true);
 }
 
-/* Appends a decoded JSON string to `w` and returns it. Returns NULL for JSON's null. */
-static const char *decode_text(struct writer *w, struct bytes value)
-{
-    const char *text = (const char *)w->data + w->size;
-
-    if (!json_walk_text(value, w)) {
-        return NULL;
-    }
-    writer_u8(w, '\0');
-    return text;
-}
-
-/* Decodes one KV entry. The JSON's size is enough memory, because decoding never lengthens a
- * string. */
-static int decode_key(struct weft_node *n, struct bytes object, struct weft_key *key)
-{
-    char *memory = realloc(n->key_text, object.size + 2);
-    struct writer w = writer_of(memory, object.size + 2);
-
-    if (memory == NULL) {
-        return fail_request(n, CLIENT_NO_MEMORY);
-    }
-    n->key_text = memory;
-    key->node = 0;
-    key->version = 0;
-    (void)fields_digits(object, "node", &key->node);
-    (void)fields_digits(object, "version", &key->version);
-    key->key = decode_text(&w, fields_find(object, "key"));
-    key->value = decode_text(&w, fields_find(object, "value"));
-    return key->key == NULL ? fail_request(n, "cannot parse the node's answer") : WEFT_OK;
-}
-
-/* A list returns all entries in one array, whereas a watch returns one entry per answer. */
 int weft_node_next_key(struct weft_node *n, struct weft_key *key)
 {
-    struct bytes object;
-    const char *json;
-    int rc;
+    struct bytes row;
+    struct writer w;
+    int rc = next_row(n, &row, &w);
 
-    if (n == NULL) {
-        return WEFT_ERROR;
+    if (rc != WEFT_OK) {
+        return rc;
     }
-    while (!json_walk_next(&n->keys, NULL, &object)) {
-        rc = weft_node_answer(n, &json);
-        if (rc != WEFT_OK) {
-            return rc;
-        }
-        if (!json_walk_enter(bytes_text(json), '[', &n->keys)) {
-            n->keys = (struct json_walk){.failed = false};
-            return decode_key(n, bytes_text(json), key);
-        }
-    }
-    return decode_key(n, object, key);
+    *key = (struct weft_key){.node = 0};
+    (void)fields_digits(row, "node", &key->node);
+    (void)fields_digits(row, "version", &key->version);
+    key->key = decode_text(&w, row, "key", NULL);
+    key->value = decode_text(&w, row, "value", NULL);
+    return key->key == NULL ? fail_request(n, "cannot parse the node's answer") : WEFT_OK;
 }
 
 int weft_node_get(struct weft_node *n, const char *key, uint64_t owner, struct weft_key *result)

@@ -158,7 +158,7 @@ int weft_source_send_keyed(struct weft_source *source, const void *record, size_
 int weft_source_send_with_key(struct weft_source *source, const void *record, size_t size,
         const void *key, size_t key_size);
 
-/* Waits until all records are sent to the node. Call this before weft_node_checkpoint. */
+/* Waits until all records are sent to the node. Call this before weft_node_take_checkpoint. */
 int weft_source_flush(struct weft_source *source);
 
 /* Waits until all records that were sent before this call are committed. The source stays open.
@@ -504,15 +504,41 @@ void weft_node_set_timeout(struct weft_node *node, int timeout_ms);
  * if no node is running. */
 int weft_node_wait(struct weft_node *node);
 
-/* Sends any request of docs/internals/requests.md, such as {"cmd":"info"}. This function and the
- * next two return the JSON of the answer, valid until the next call, or NULL after an error or the
- * timeout. */
+/* Sends any request of docs/internals/requests.md, such as {"cmd":"info"}. Returns the JSON of the
+ * answer, which is valid until the next call, or NULL after an error or the timeout. */
 const char *weft_node_call(struct weft_node *node, const char *request);
 
-/* Returns the members, as soon as at least `wait` of them are live and active. */
-const char *weft_node_members(struct weft_node *node, uint32_t wait);
+/* Stores the id of the local node in `id`. */
+int weft_node_id(struct weft_node *node, uint64_t *id);
 
-/* Requests a checkpoint, and waits for its outcome.
+struct weft_member {
+    uint64_t node; /* The node's id, or 0 for a gossip member that is not a Weft node. */
+    /* Each of these texts is empty if the member has not announced it. */
+    const char *name;
+    const char *state; /* "joining", "active", "draining" or "left" */
+    const char *address; /* The host and port at which other nodes connect to it. */
+    int is_live;
+    int is_self;
+};
+
+/* Starts a request for the members of the cluster, including the dead ones. The node answers as soon
+ * as at least `wait` of them are live and active. */
+int weft_node_list_members(struct weft_node *node, uint32_t wait);
+
+/* Returns the next member, which is valid until the next call, or WEFT_END after the last one.
+ * Starting another request ends the list. */
+int weft_node_next_member(struct weft_node *node, struct weft_member *member);
+
+struct weft_checkpoint {
+    enum weft_event_type outcome; /* WEFT_COMMITTED, WEFT_ABORTED or WEFT_UNKNOWN */
+    /* These two identify the checkpoint, as in its events. They are 0 if the node reported none. */
+    uint64_t checkpoint;
+    uint64_t epoch;
+    uint32_t left_out; /* The number of suspended nodes, which took no part. */
+};
+
+/* Requests a checkpoint, and waits for its outcome. It always fills in `result`, but returns WEFT_OK
+ * only if the checkpoint was committed. After WEFT_AGAIN, another call requests a new checkpoint.
  *
  * A checkpoint covers only the records that the nodes have read from their sources. It does not
  * cover records that are still in a source's buffer, so call weft_source_flush first. A busy node
@@ -521,9 +547,8 @@ const char *weft_node_members(struct weft_node *node, uint32_t wait);
  *
  * The checkpoint waits for the sinks of the nodes that take part. A program that has a sink must
  * keep reading it, either in another thread or in an event loop with weft_node_begin. Otherwise its
- * node is suspended, and checkpoints are committed without that node's sinks. The answer lists
- * such nodes in `left_out`. */
-const char *weft_node_checkpoint(struct weft_node *node);
+ * node is suspended, and checkpoints are committed without that node's sinks. */
+int weft_node_take_checkpoint(struct weft_node *node, struct weft_checkpoint *result);
 
 struct weft_owner {
     uint32_t partition;

@@ -24,6 +24,13 @@ struct weft_sink *weft_sink_open_since(
  * sink is opened then count towards `sources`. */
 #define WEFT_NO_EPOCH ((uint64_t)-1)
 
+/* --- answers in JSON --- */
+
+/* These two work like weft_node_list_members and weft_node_take_checkpoint, but return the answer as
+ * weft_node_call does. The outcome of an aborted checkpoint is an answer too, and not an error. */
+const char *weft_node_members(struct weft_node *node, uint32_t wait);
+const char *weft_node_checkpoint(struct weft_node *node);
+
 /* --- further functions, which `weft send` and `weft recv` need --- */
 
 /* How records are encoded (docs/internals/local.md). weft_source_open uses WEFT_KEYED, and

@@ -164,6 +164,9 @@ class CLibrary(SharedClusterTest):
         reading = subprocess.Popen([sink], env=environment, stdout=subprocess.PIPE)
         subprocess.run([source], env=environment, check=True, timeout=60)
         self.assertEqual(reading.communicate(timeout=60)[0], b"loom\n")
+        listing = build_example(self.cluster.dir, "clients/c/README.md", 1)
+        self.assertRegex(subprocess.check_output([listing], env=environment, text=True, timeout=60),
+                         r"^service/api = 10.0.0.5:8080\n(.+ is active\n){3}$")
 
 
 class Header(unittest.TestCase):
@@ -193,6 +196,53 @@ class Header(unittest.TestCase):
 
 
 class CLibraryAtFailingNodes(ClusterTest):
+    def test_id_members_and_checkpoint_are_returned_in_structs(self):
+        program = build(self.path("structs"), r"""
+            #include <inttypes.h>
+            #include <stdio.h>
+            #include <weft.h>
+            int main(int argc, char **argv)
+            {
+                struct weft_node *node = weft_node_open(argv[argc - 1]);
+                struct weft_checkpoint c;
+                struct weft_member m;
+                uint64_t id = 0;
+                int rc;
+
+                weft_node_id(node, &id);
+                printf("%" PRIu64 "\n", id);
+                weft_node_list_members(node, 2);
+                while (weft_node_next_member(node, &m) == WEFT_OK) {
+                    printf("%" PRIu64 " %s %s %s %d %d\n", m.node, m.name, m.state, m.address,
+                            m.is_live, m.is_self);
+                }
+                rc = weft_node_take_checkpoint(node, &c);
+                printf("%d %s %" PRIu64 " %" PRIu64 " %u %s\n", rc,
+                        c.outcome == WEFT_COMMITTED ? "committed" :
+                        c.outcome == WEFT_ABORTED ? "aborted" : "unknown",
+                        c.checkpoint, c.epoch, c.left_out, weft_node_error(node));
+                weft_node_close(node);
+            }""")
+        first, second = self.cluster.start(2, **{"checkpoint.align_timeout": "1s"})
+
+        def run(expected):
+            *lines, last = subprocess.check_output([program, first.socket], text=True,
+                                                   timeout=60).splitlines()
+            c = first.checkpoints()[0]
+            self.assertEqual(
+                last, f"{expected} {c['checkpoint_id']} {c['epoch']} 0 {c['reason'] or ''}")
+            return lines
+
+        self.assertEqual(run("0 committed"), ["1", *(
+            f"{m['id']} {m['name']} active {m['shuffle_addr']} 1 {m['self']:d}"
+            for m in first.members().values())])
+        sink = Program(self, second, "sink", "frozen", 1)
+        source = Program(self, first, "source", "frozen", 1, 0)
+        source.write(b"x\n")
+        wait_until("the record arrives", lambda: sink.lines("record"))
+        freeze(sink.process)
+        run("-1 aborted")
+
     def test_committing_sink_is_opened_by_name(self):
         node = self.cluster.node(1, **{"node.data_dir": self.path("data")})
         node.start()
