@@ -65,7 +65,8 @@ static bool is_present(const struct world *w, const struct shuffle_sink_id *id)
 static bool sends_records(const struct shuffle_source *source)
 {
     return source->state == SHUFFLE_SOURCE_RUNNING && !source->mode->is_placed_by_epochs &&
-           !source->spill.is_held && source->opening.unanswered == 0;
+           !shuffle_source_is_direct(source) && !source->spill.is_held &&
+           source->opening.unanswered == 0;
 }
 
 /* Returns true if `other` contains every sink of `p` that is still present. */

@@ -139,7 +139,8 @@ static void hold_source(struct shuffle_streams *st, struct shuffle_source *sourc
 {
     const struct shuffle_cut *cut = source->mode->cut(st);
 
-    if (source->state == SHUFFLE_SOURCE_RUNNING && shuffle_cut_moves_stage(cut, source->stage)) {
+    if (source->state == SHUFFLE_SOURCE_RUNNING && !shuffle_source_is_direct(source) &&
+            shuffle_cut_moves_stage(cut, source->stage)) {
         shuffle_route_hold(source, offset);
         shuffle_programs_wake_source(st, source);
         if (!source->mode->is_placed_by_epochs) {

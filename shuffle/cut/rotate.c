@@ -16,6 +16,11 @@
 
 /* ---- sources ---- */
 
+static bool follows_rotations(const struct shuffle_source *source)
+{
+    return !source->mode->is_exactly_once && !shuffle_source_is_direct(source);
+}
+
 /* True if the source has routed all records before the cut, and none after it. */
 static bool is_at_cut(const struct shuffle_source *source)
 {
@@ -71,7 +76,7 @@ void shuffle_rotate_stage(
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
         next = s->next;
-        if (s->stage == stage && !s->mode->is_exactly_once) {
+        if (s->stage == stage && follows_rotations(s)) {
             move_source(st, s, &placement->sinks, is_in_time);
         }
     }
@@ -188,7 +193,7 @@ size_t shuffle_rotate_find_stale_stages(const struct shuffle_streams *st,
     /* A draining source sends no more records, so its placement does not
      * matter. */
     for (const struct shuffle_source *source = st->sources; source != NULL; source = source->next) {
-        if (source->state == SHUFFLE_SOURCE_RUNNING && !source->mode->is_exactly_once) {
+        if (source->state == SHUFFLE_SOURCE_RUNNING && follows_rotations(source)) {
             struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
 
             check_placement(&s, bytes_text(source->stage->name), &sinks);

@@ -162,13 +162,17 @@ static bool accepts_format(const struct shuffle_sink *sink, uint8_t format)
 
 /* The id of a placement with fixed partitions covers owners that OPEN does not carry. It is checked
  * when the stream is admitted, against the id of the sink's own placement. A source that does not
- * know the owners, such as one of an earlier release, cannot compute that id. */
+ * know the owners, such as one of an earlier release, cannot compute that id. Only an at-most-once
+ * sink accepts a direct stream. */
 static bool is_id_plausible(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_open *open)
 {
     bool is_id_without_owners =
             shuffle_placement_id(st->options.vnodes, &open->sinks) == open->placement_id;
 
+    if (open->placement_id == SHUFFLE_PLACEMENT_DIRECT) {
+        return !sink->mode->is_placed_by_epochs;
+    }
     return is_id_without_owners == (shuffle_claims_of(sink) == NULL);
 }
 
@@ -280,7 +284,8 @@ static void handle_open(struct shuffle_streams *st, uint32_t link, uint64_t peer
             answer_ok(st, link, in);
         }
         shuffle_instream_report_end(st, in, link);
-    } else if (stage != NULL && mode->defers_new_stream(st, stage)) {
+    } else if (stage != NULL && open->placement_id != SHUFFLE_PLACEMENT_DIRECT &&
+               mode->defers_new_stream(st, stage)) {
         defer_open(st, link, peer, open->stream, payload);
     } else {
         accept_stream(st, link, open);

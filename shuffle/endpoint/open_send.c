@@ -9,6 +9,7 @@
 
 #include "base/macros.h"
 #include "base/xmalloc.h"
+#include "shuffle/endpoint/direct.h"
 #include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/sink.h"
@@ -248,7 +249,8 @@ static void find_own_latest(const struct shuffle_stage *stage,
         const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
 {
     for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
-        if (!s->mode->is_placed_by_epochs && shuffle_source_is_established(s)) {
+        if (!s->mode->is_placed_by_epochs && shuffle_source_is_established(s) &&
+                !shuffle_source_is_direct(s)) {
             struct shuffle_wire_sinks own = shuffle_placement_sinks(&s->placement);
 
             take_if_newer(present, &own, sinks);
@@ -448,6 +450,9 @@ void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source
     struct plan plan = {.streams = xcalloc(most, sizeof(*plan.streams))};
 
     shuffle_placement_init(&plan.placement, st->options.vnodes, sinks);
+    if (shuffle_source_is_direct(source)) {
+        plan.placement.id = SHUFFLE_PLACEMENT_DIRECT;
+    }
     for (size_t i = 0; i < plan.placement.sinks_count; i++) {
         struct shuffle_sink_id id = shuffle_placement_sink(&plan.placement, i);
         struct shuffle_outstream *out = take_stream(source, &id);
@@ -567,6 +572,32 @@ static void open_partitions(struct shuffle_streams *st, struct shuffle_source *s
     shuffle_open_send_notify(st, source, &why);
 }
 
+/* Opens the only stream of a direct source, once its node has a sink. */
+static void open_direct(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, source->to_node);
+    struct bytes stage = bytes_text(source->stage->name);
+    uint8_t packed[SHUFFLE_SINK_BYTES];
+    struct writer w = writer_of(packed, sizeof(packed));
+    struct shuffle_reason why;
+
+    if (shuffle_direct_why_refused(st, source, &why)) {
+        return; /* Our callers still use the source, so shuffle_source_check_nodes refuses it. */
+    }
+    if (source->to_node == st->options.id) {
+        put_own_sink(st, stage, &w);
+    } else if (entry != NULL && shuffle_members_is_usable(entry) && sink_of(entry, stage) != 0) {
+        shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){entry->facts.id,
+                                          entry->facts.generation, sink_of(entry, stage)});
+    }
+    if (w.size > 0) {
+        open_first_streams(st, source, &(struct shuffle_wire_sinks){.packed = writer_bytes(&w)});
+        return;
+    }
+    shuffle_direct_describe_wait(st, source, &why);
+    shuffle_open_send_notify(st, source, &why);
+}
+
 void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_excluded none = {0};
@@ -580,6 +611,10 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     }
     if (st->now_ms < source->opening.retry_ms) {
         shuffle_streams_arm(st, source->opening.retry_ms);
+        return;
+    }
+    if (shuffle_source_is_direct(source)) {
+        open_direct(st, source);
         return;
     }
     if (!shuffle_named_may_open(st, source)) {

@@ -86,6 +86,9 @@ bool shuffle_sink_is_in(const struct shuffle_streams *st, const struct shuffle_s
 bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_open *open);
 
+/* True if the sink has a stream whose source is not direct. */
+bool shuffle_sink_has_placed_stream(const struct shuffle_sink *sink);
+
 /* Returns the placement that new streams must name. It is empty if they may name any. */
 struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink);
 

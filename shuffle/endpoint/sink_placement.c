@@ -1,5 +1,5 @@
 /* Tracks the placement that is in force at a sink. All streams of the sink must use the same
- * placement. */
+ * placement, except for those of direct sources, which use none. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,12 +13,27 @@
 #include "shuffle/state/member_table.h"
 #include "shuffle/state/key_owners.h"
 
-/* Returns a stream of the sink that is not lost, or NULL. */
+static bool is_direct(const struct shuffle_instream *in)
+{
+    return in->placement_id == SHUFFLE_PLACEMENT_DIRECT;
+}
+
+bool shuffle_sink_has_placed_stream(const struct shuffle_sink *sink)
+{
+    const struct shuffle_instream *in = sink->streams;
+
+    while (in != NULL && is_direct(in)) {
+        in = in->next;
+    }
+    return in != NULL;
+}
+
+/* Returns a stream of the sink that uses its placement and is not lost, or NULL. */
 static const struct shuffle_instream *find_live_stream(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;
 
-    while (in != NULL && in->state == SHUFFLE_IN_LOST) {
+    while (in != NULL && (in->state == SHUFFLE_IN_LOST || is_direct(in))) {
         in = in->next;
     }
     return in;
@@ -68,6 +83,9 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
         const struct shuffle_wire_open *open)
 {
     assert(!sink->mode->is_placed_by_epochs);
+    if (open->placement_id == SHUFFLE_PLACEMENT_DIRECT) {
+        return true;
+    }
     if (find_live_stream(sink) != NULL) {
         if (sink->placement.id == open->placement_id) {
             return true;
@@ -128,7 +146,7 @@ bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink 
 {
     struct shuffle_wire_sinks latest = {0};
 
-    if (sink->streams != NULL || sink->placement.is_removed) {
+    if (shuffle_sink_has_placed_stream(sink) || sink->placement.is_removed) {
         return false;
     }
     shuffle_open_send_find_latest_placement(st, sink->stage, NULL, &latest);
@@ -136,7 +154,8 @@ bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink 
         sink->placement.adopted_epoch = 0; /* no source uses that placement any more */
         return false;
     }
-    return latest.epoch >= sink->placement.adopted_epoch && !shuffle_sink_is_in(st, sink, &latest);
+    return sink->streams == NULL && latest.epoch >= sink->placement.adopted_epoch &&
+           !shuffle_sink_is_in(st, sink, &latest);
 }
 
 void shuffle_sink_clear_placement(struct shuffle_sink *sink)

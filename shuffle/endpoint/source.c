@@ -8,6 +8,7 @@
 #include "base/list.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
+#include "shuffle/endpoint/direct.h"
 #include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/open_send.h"
 #include "shuffle/flow/context.h"
@@ -38,7 +39,9 @@ void shuffle_source_attach(
     source->stage = shuffle_stage_of(st, attach->stage);
 
     source->number = ++st->last_source_number;
-    if (attach->name.size > 0) {
+    source->to_node = attach->options.to_node;
+    source->attached_ms = st->now_ms;
+    if (attach->name.size > 0 && !shuffle_source_is_direct(source)) {
         source->number |= 1U << 31; /* See shuffle_source_has_name. */
         shuffle_named_init(source, attach->name);
     }
@@ -518,6 +521,14 @@ static bool waits_in_vain(const struct shuffle_source *source)
 
 bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source)
 {
+    struct shuffle_reason refusal;
+
+    if (shuffle_source_is_direct(source) && source->state == SHUFFLE_SOURCE_WAITING &&
+            shuffle_direct_why_refused(st, source, &refusal)) {
+        shuffle_notify_refused(st, source->program.client, &refusal);
+        shuffle_source_abandon(st, source);
+        return true;
+    }
     if (shuffle_source_is_lingering(source) &&
             (has_ended(source) || st->now_ms >= source->linger_until_ms)) {
         end_source(st, source, NULL);

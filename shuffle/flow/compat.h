@@ -31,6 +31,12 @@ static inline bool shuffle_compat_can_share(
     return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
 }
 
+/* True if the node would refuse the stream of a direct source. A dead node may return upgraded. */
+static inline bool shuffle_compat_lacks_direct_streams(const struct shuffle_member *node)
+{
+    return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_8;
+}
+
 /* Returns a live node that takes part in commits but cannot reopen a finished source name, or 0.
  * With such a node, the table of names could show a failed source as finished. */
 static inline uint64_t shuffle_compat_find_node_without_reruns(const struct shuffle_streams *st)

@@ -147,6 +147,8 @@ struct shuffle_source {
     struct shuffle_stage *stage;
     uint32_t number;
     uint32_t want; /* how many sinks the source waits for */
+    uint64_t to_node; /* The node that receives all records of a direct source, or 0. */
+    uint64_t attached_ms;
     uint8_t format;
     /* Set when all records are committed: the time at which the source ends even if its sinks
      * have not confirmed that they published the records. 0 before that. */
@@ -198,6 +200,12 @@ struct shuffle_source {
 static inline bool shuffle_source_is_established(const struct shuffle_source *source)
 {
     return source->state == SHUFFLE_SOURCE_RUNNING || source->state == SHUFFLE_SOURCE_DRAINING;
+}
+
+/* True if the source sends to one node, outside the stage's placement (endpoint/direct.h). */
+static inline bool shuffle_source_is_direct(const struct shuffle_source *source)
+{
+    return source->to_node != 0;
 }
 
 /* True if no more records will be read from the client. */

@@ -18,6 +18,11 @@
 
 #include "shuffle/wire/wire.h"
 
+enum {
+    /* The id in the OPEN of a stream that is outside its stage's placement (endpoint/direct.h). */
+    SHUFFLE_PLACEMENT_DIRECT = 0,
+};
+
 struct shuffle_placement {
     uint64_t epoch;
     uint64_t id;

@@ -59,7 +59,7 @@ static void add_source(const struct shuffle_streams *st, const struct shuffle_so
         struct shuffle_stage_info *info)
 {
     info->waiting_bytes += shuffle_route_spilled_bytes(source);
-    if (shuffle_source_is_established(source)) {
+    if (shuffle_source_is_established(source) && !shuffle_source_is_direct(source)) {
         info->placement = shuffle_placement_sinks(&source->placement);
     }
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -79,7 +79,7 @@ static void add_source(const struct shuffle_streams *st, const struct shuffle_so
 
 static void add_sink(const struct shuffle_sink *sink, struct shuffle_stage_info *info)
 {
-    if (sink->streams != NULL) {
+    if (shuffle_sink_has_placed_stream(sink)) {
         info->placement = shuffle_sink_placement(sink);
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {

@@ -4,6 +4,7 @@
 
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/endpoint/claims.h"
+#include "shuffle/endpoint/direct.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/sink.h"
@@ -41,6 +42,12 @@ static bool adds_exactly_once_sink(
     return shuffle_role_commits(attach->role) && (stage == NULL || stage->sink == NULL);
 }
 
+static bool is_named_source(const struct shuffle_wire_attach *attach)
+{
+    return attach->role == SHUFFLE_ROLE_SOURCE && attach->name.size > 0 &&
+           !attach->options.is_direct;
+}
+
 /* Returns an error message if the fields of ATTACH are invalid on any node, and otherwise NULL. */
 static const char *find_attach_error(const struct shuffle_wire_attach *attach)
 {
@@ -55,8 +62,7 @@ static const char *find_attach_error(const struct shuffle_wire_attach *attach)
     if (attach->options.is_malformed || workers < 1 || workers > SHUFFLE_WORKERS_MAX) {
         return "the number of workers must be between 1 and 256";
     }
-    if (attach->role == SHUFFLE_ROLE_SOURCE && attach->name.size > 0 &&
-            !shuffle_wire_is_stage(attach->name)) {
+    if (is_named_source(attach) && !shuffle_wire_is_stage(attach->name)) {
         return "the name of a source must be 1 to 64 letters, digits, dots, dashes or underscores";
     }
     if (attach->role != SHUFFLE_ROLE_SOURCE && attach->format == SHUFFLE_FORMAT_HASHED) {
@@ -108,6 +114,9 @@ static bool why_refused(const struct shuffle_streams *st, const struct shuffle_w
     if (error != NULL) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0, "%s", error);
     }
+    if (attach->options.is_direct && shuffle_direct_why_invalid(attach, why)) {
+        return true;
+    }
     if (attach->options.has_sources && check_listed_sources(attach, &err) != 0) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0, "%s", err.text);
     }
@@ -118,7 +127,7 @@ static bool why_refused(const struct shuffle_streams *st, const struct shuffle_w
                 "node, or state the number of sources",
                 (unsigned long long)older);
     }
-    if (is_source && attach->name.size > 0 && !st->options.can_commit) {
+    if (is_named_source(attach) && !st->options.can_commit) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_NO_DATA_DIR, 0,
                 "named sources need a data directory, and this node has none; set node.data_dir");
     }

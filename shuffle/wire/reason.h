@@ -25,6 +25,8 @@ enum shuffle_reason_code {
     SHUFFLE_REFUSED_UNPARTITIONED_SINK = 9, /* The stage has a sink without a partition. */
     SHUFFLE_REFUSED_OLDER_NODE =
             10, /* A node of an earlier release lacks what the program needs. */
+    SHUFFLE_REFUSED_NO_SUCH_NODE = 11, /* A direct source's node is not a Weft member. */
+    SHUFFLE_REFUSED_EXACTLY_ONCE = 12, /* A direct source has a name or an exactly-once stage. */
 
     /* A program that cannot start. */
     SHUFFLE_WAIT_OTHER = 32, /* An earlier release has reported a wait without a code. */
@@ -43,6 +45,7 @@ enum shuffle_reason_code {
     SHUFFLE_WAIT_GROUP_FORMING = 45, /* The group lacks members, or has the wrong ones. */
     SHUFFLE_WAIT_GROUP_MEMBER =
             46, /* Another member has not reached the barrier, or is not receiving. */
+    SHUFFLE_WAIT_TARGET_NODE = 47, /* A direct source's node is unknown, dead or leaving. */
 
     /* An exactly-once stage that cannot commit. */
     SHUFFLE_WAIT_CLUSTER = 48, /* The cluster cannot commit or has not decided yet. */

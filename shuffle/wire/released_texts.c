@@ -30,6 +30,11 @@ enum shuffle_reason_code shuffle_released_refusal(struct bytes text)
                                                               : SHUFFLE_REASON_UNKNOWN;
 }
 
+bool shuffle_released_is_invalid_name(struct bytes text)
+{
+    return contains(text, "the name of a source") || contains(text, "a source is named as");
+}
+
 static enum shuffle_reason_code code_of_wait(struct bytes text)
 {
     if (text.size == 0) {

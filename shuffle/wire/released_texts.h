@@ -39,6 +39,10 @@
 /* Returns the code of a refusal, as far as any client decides by it, or SHUFFLE_REASON_UNKNOWN. */
 enum shuffle_reason_code shuffle_released_refusal(struct bytes text);
 
+/* True if a refusal calls the source's name invalid. That is how releases 0.3 to 0.7 answer a direct
+ * source, whose node they take for a name. Their code does not tell which field is invalid. */
+bool shuffle_released_is_invalid_name(struct bytes text);
+
 /* Returns the code of a wait, and the first node that the text names. An empty text, which occurs
  * among the stages that a cut skips, means SHUFFLE_WAIT_RESTING. */
 struct shuffle_wire_reason shuffle_released_wait(struct bytes text);

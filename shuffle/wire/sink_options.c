@@ -73,6 +73,19 @@ static struct bytes parse_sources(struct shuffle_sink_options *options, struct b
     return bytes_of(name.data, size);
 }
 
+/* The separator is a NUL byte, so that no mistyped name can make a source direct. */
+static void parse_node(struct shuffle_sink_options *options, struct bytes name)
+{
+    size_t size = name.size;
+    uint64_t id;
+
+    (void)bytes_cut(&name, '\0');
+    options->is_direct = name.size < size;
+    if (options->is_direct && bytes_to_u64(name, &id)) {
+        options->to_node = id;
+    }
+}
+
 struct shuffle_sink_options shuffle_sink_options_parse(uint8_t role, struct bytes name)
 {
     struct shuffle_sink_options options = {.is_malformed = false};
@@ -82,6 +95,8 @@ struct shuffle_sink_options shuffle_sink_options_parse(uint8_t role, struct byte
     }
     switch ((enum shuffle_role)role) {
     case SHUFFLE_ROLE_SOURCE:
+        parse_node(&options, name);
+        break;
     case SHUFFLE_ROLE_MEMBER:
         break;
     case SHUFFLE_ROLE_SINK:

@@ -2,12 +2,13 @@
  * (docs/internals/local.md). The syntax depends on the sink's role, and each part in brackets is
  * optional:
  *
+ *   SHUFFLE_ROLE_SOURCE            [NAME][\0NODE]
  *   SHUFFLE_ROLE_SINK              [WORKERS]
  *   SHUFFLE_ROLE_COMMITTING_SINK   [SINCE]
  *   SHUFFLE_ROLE_WORKER            [SINCE.][NUMBER][+ENDED][@[LOCATION/]DESTINATION]
  *   SHUFFLE_ROLE_PARTITION         PARTITION/PARTITIONS:[SINCE.][NUMBER][+ENDED]
  *
- * The options of any role may end with =LIST, the sources of a job (shuffle/wire/job_names.h).
+ * The options of any sink may end with =LIST, the sources of a job (shuffle/wire/job_names.h).
  *
  * Only this module knows the syntax. shuffle_wire_decode parses the options of each ATTACH. */
 #pragma once
@@ -23,6 +24,9 @@ enum {
 
 /* An option that is absent, or does not apply to the role, is 0. */
 struct shuffle_sink_options {
+    /* A direct source sends all its records to this node. The id is 0 if it is malformed. */
+    bool is_direct;
+    uint64_t to_node;
     /* How many at-most-once sinks must attach to the stage on this node before the node accepts
      * records for it. */
     bool has_workers;
@@ -44,7 +48,7 @@ struct shuffle_sink_options {
     bool is_malformed; /* Parsing has found a part, other than the partition, that is no number. */
 };
 
-/* `role` is an enum shuffle_role. A source has no options. */
+/* `role` is an enum shuffle_role. */
 struct shuffle_sink_options shuffle_sink_options_parse(uint8_t role, struct bytes name);
 
 /* Writes the options into `text`, and returns them as the field `name`. */

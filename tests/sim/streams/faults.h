@@ -82,7 +82,21 @@ static inline bool has_sink(uint64_t node, const char *stage)
     return false;
 }
 
-/* Attaches a sink that waits for so many `sources`, or a source of so many `records`. */
+static inline struct script *add_direct_source(
+        uint64_t node, const char *stage, uint64_t to, uint64_t records)
+{
+    char id[24];
+    struct script *s;
+
+    (void)snprintf(id, sizeof(id), "%" PRIu64, to);
+    s = script_direct_source(node, stage, "", id);
+    s->total = records;
+    s->to_node = to;
+    return s;
+}
+
+/* Attaches a sink that waits for so many `sources`, or a source of so many `records`. A quarter of
+ * the sources are direct. */
 static inline void add_program(struct choices c, uint32_t sources, uint64_t records)
 {
     uint64_t node = any_node(c);
@@ -96,7 +110,11 @@ static inline void add_program(struct choices c, uint32_t sources, uint64_t reco
     if (is_sink) {
         s = script_sink(node, stage, sources);
     } else {
-        s = script_source(node, stage, 1 + (uint32_t)choose(c, 2), records);
+        uint32_t sinks = 1 + (uint32_t)choose(c, 2);
+        uint64_t to = 1 + records / 4 % world->options.nodes;
+
+        s = records % 4 == 3 ? add_direct_source(node, stage, to, records)
+                             : script_source(node, stage, sinks, records);
         s->record_bytes = 20 + choose(c, 300);
     }
     s->pace = any_pace(c);
@@ -230,7 +248,7 @@ static inline void end_faults(void)
     }
 }
 
-/* Only sources that want more sinks than there are still wait. */
+/* Only sources that lack the sinks that they want still wait. */
 static inline bool have_sources_ended(void)
 {
     for (const struct script *s = scripts; s != NULL; s = s->next) {
@@ -257,6 +275,9 @@ static inline void check_report(const struct script *source)
         assert_int_equal(source->fail_taken, sum.confirmed);
     }
     assert_true(delivered <= source->read);
+    for (const struct script *s = scripts; source->to_node != 0 && s != NULL; s = s->next) {
+        assert_true(s->program->node == source->to_node || script_records_from(s, source) == 0);
+    }
 }
 
 /* No node has a stream, or memory for one. */

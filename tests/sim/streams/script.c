@@ -246,6 +246,7 @@ static void on_frame(struct script *s, const struct frame *frame)
         break;
     case SHUFFLE_TAG_REASON:
         assert_int_not_equal(m.reason.code, SHUFFLE_REASON_UNKNOWN);
+        s->reason = m.reason;
         break;
     case SHUFFLE_TAG_STATE:
         on_state(s, &m.state);
@@ -296,8 +297,8 @@ static bool step(struct world *w, struct world_program *p)
     return false;
 }
 
-struct script *script_attach(
-        uint64_t node, uint8_t role, uint8_t format, uint32_t want, const char *stage)
+static struct script *attach(uint64_t node, uint8_t role, uint8_t format, uint32_t want,
+        const char *stage, struct bytes name)
 {
     bool is_sink = role == SHUFFLE_ROLE_SINK;
     struct world_program *p =
@@ -317,9 +318,30 @@ struct script *script_attach(
     p->on.step = step;
     p->has_drained = true; /* the simulator sends no records for it */
     world_put(world, p, SHUFFLE_TAG_ATTACH,
-            &(struct shuffle_wire_attach){
-                    .role = role, .format = format, .want = want, .stage = bytes_text(stage)});
+            &(struct shuffle_wire_attach){.role = role,
+                    .format = format,
+                    .want = want,
+                    .stage = bytes_text(stage),
+                    .name = name});
     cluster_run(1);
+    return s;
+}
+
+struct script *script_attach(
+        uint64_t node, uint8_t role, uint8_t format, uint32_t want, const char *stage)
+{
+    return attach(node, role, format, want, stage, bytes_text(""));
+}
+
+struct script *script_direct_source(
+        uint64_t node, const char *stage, const char *name, const char *to)
+{
+    char field[128];
+    int size = snprintf(field, sizeof(field), "%s%c%s", name, '\0', to);
+    struct script *s = attach(node, SHUFFLE_ROLE_SOURCE, SHUFFLE_FORMAT_WHOLE, 1, stage,
+            bytes_of(field, (size_t)size));
+
+    s->total = SCRIPT_ENDLESS;
     return s;
 }
 

@@ -28,6 +28,7 @@ struct script {
     /* Reports of the node. */
     int state; /* of the latest STATE; -1: none */
     char state_text[512];
+    struct shuffle_wire_reason reason; /* of the latest REASON */
     uint64_t attached_us; /* of the first one */
     unsigned fails;
     int fail_code; /* of the latest FAIL, as the next two */
@@ -42,6 +43,7 @@ struct script {
 
     /* Of a source. */
     uint32_t number; /* at its node */
+    uint64_t to_node; /* set by a test that checks where the records of a direct source go */
     uint64_t total; /* records before the end of its input */
     uint64_t sent;
     uint64_t read; /* of these, by the node */
@@ -72,6 +74,9 @@ struct script *script_attach(
         uint64_t node, uint8_t role, uint8_t format, uint32_t want, const char *stage);
 struct script *script_sink(uint64_t node, const char *stage, uint32_t want);
 struct script *script_source(uint64_t node, const char *stage, uint32_t want, uint64_t total);
+/* An endless source for the node whose id is `to`. A valid one has an empty `name`. */
+struct script *script_direct_source(
+        uint64_t node, const char *stage, const char *name, const char *to);
 /* `weft recv | weft send`: the sink acks the records that this source has sent. */
 struct script *script_relay(struct script *sink, const char *stage);
 void script_free_all(void);
