@@ -73,7 +73,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "split the input into lines even if it is not text"},
     [CLI_RAW] = {0, "raw", NULL, CLI_NOTHING, 0, 0,
         "exchange binary records with LaminarDB; only for the stage laminar"},
-    [CLI_TO] = {0, "to", "ID", CLI_FIELD, 1, UINT64_MAX, "with --raw, the id or name of the LaminarDB node"},
+    [CLI_TO] = {0, "to", "NODE", CLI_FIELD, 1, UINT64_MAX, "send all records to the node with this id or name"},
     [CLI_MARKS] = {0, "marks", NULL, CLI_NOTHING, 0, 0,
         "report each checkpoint on standard error, with the number of records printed before it"},
     [CLI_COMMIT_TO] = {0, "commit-to", "DIR", CLI_TEXT, 0, 0,
@@ -207,6 +207,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "user.name,year. Column names are looked up in the first line of each file, and every "
         "sink receives that header. Lines that lack the key field get an empty key and are "
         "counted. If all lines lack it, the command fails.\n\n"
+        "With --to, all records go to the at-most-once sink on that node, whatever their keys.\n\n"
         "With --name, you can run a failed command again on any node. It verifies and skips the "
         "part of the input that is already committed, and sends the rest. It refuses an input "
         "that has changed other than by growing.\n\n"

@@ -363,11 +363,11 @@ static const struct rule {
         {CLI_SOURCES, CLI_FOLLOW, false},
         {CLI_WORKERS, CLI_COMMIT_TO, false},
         {CLI_WORKERS, CLI_RAW, false},
-        {CLI_TO, CLI_RAW, true},
         {CLI_KEY_FIELD, CLI_RAW, false},
         {CLI_CSV, CLI_RAW, false},
         {CLI_JSON, CLI_RAW, false},
         {CLI_SINKS, CLI_RAW, false},
+        {CLI_SINKS, CLI_TO, false},
         {CLI_NULL, CLI_RAW, false},
         {CLI_COMMIT_TO, CLI_RAW, false},
         {CLI_NULL, CLI_CSV, false},
@@ -609,6 +609,9 @@ static int check_values(const struct cli *cli, struct error *err)
             {cli->verb == CLI_PIPE && (strcmp(first, "laminar") == 0 ||
                                               strcmp(cli->arguments[1], "laminar") == 0),
                     "the stage laminar carries LaminarDB's binary records, and pipe needs lines"},
+            {flag[CLI_TO].given && (flag[CLI_NAME].given || flag[CLI_FROM].given || follows_file),
+                    "--to is at-most-once, and cannot be combined with --name, --from or --follow; "
+                    "to choose the receiver of a record, use fixed partitions (--partition)"},
             {flag[CLI_FROM].given && cli->arguments_count > 1,
                     "--from sends the files in a directory, and cannot be combined with FILE "
                     "arguments"},

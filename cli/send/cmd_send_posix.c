@@ -62,7 +62,7 @@ struct send_options send_options_of(const struct cli *cli)
     return (struct send_options){.files = {.cli = cli,
                                          .stage = cli->arguments[0],
                                          .rows = {.keys = keys_of(flag),
-                                                 .is_raw = flag[CLI_TO].given,
+                                                 .is_raw = flag[CLI_RAW].given,
                                                  .ends_with_nul = flag[CLI_NULL].given,
                                                  .skips_long = flag[CLI_SKIP_LONG].given,
                                                  .lines_to_skip = flag[CLI_SKIP_LINES].number},
@@ -181,10 +181,9 @@ static void wait_for_failure(struct weft_source *source)
 }
 
 /* Sinks that are waiting for this source must not receive the records of the next job instead. They
- * are therefore given a source that fails without sending a record, which ends their input. `sinks`
- * is the number of sinks for which the source would have waited. This function prints nothing. */
-static void fail_at_sinks(
-        const struct cli *cli, const char *stage, uint32_t sinks, enum weft_format format)
+ * are therefore given a source that fails without sending a record, which ends their input. This
+ * function prints nothing. */
+static void fail_at_sinks(const struct cli *cli, const struct send_options *options)
 {
     char socket[CONF_SOCKET_BYTES];
     struct weft_source *source;
@@ -194,7 +193,9 @@ static void fail_at_sinks(
             client_connect(&client, socket, NULL) != 0) {
         return;
     }
-    source = weft_source_attach(client_release(&client), stage, sinks, format);
+    source = weft_source_attach(client_release(&client), options->files.stage, options->sinks,
+            send_input_format(&options->files));
+    send_set_node(source, options);
     weft_source_set_timeout(source, 0);
     weft_source_on_event(source, fail_when_started, source);
     wait_for_failure(source);
@@ -299,7 +300,7 @@ int cmd_send(const struct cli *cli)
     code = check_input(&options.files, &err);
     if (code != CLI_EXIT_DONE) {
         report_failure(cli, &options.files, &err);
-        fail_at_sinks(cli, options.files.stage, options.sinks, send_input_format(&options.files));
+        fail_at_sinks(cli, &options);
         return code;
     }
     return connect_and_send(cli, options);

@@ -195,7 +195,8 @@ static void show_missing_sink(struct send *s, const char *text)
     if (!source_lacks_sink(s->source)) {
         (void)error_set(&sentence, 0, "%s", text);
     } else {
-        (void)error_set(&sentence, 0, "%s; start one with: weft recv %s%s", text, files->stage,
+        (void)error_set(&sentence, 0, "%s; start one%s with: weft recv %s%s", text,
+                files->to == 0 ? "" : " there", files->stage,
                 files->name == NULL ? "" : " --commit-to DIR");
     }
     progress_wait(&s->progress, client_now_ms(), bytes_text(sentence.text));
@@ -747,6 +748,13 @@ static void open_follower(struct send *s, struct send_follow *follower)
     }
 }
 
+void send_set_node(struct weft_source *source, const struct send_options *options)
+{
+    if (options->files.to != 0 && !options->files.rows.is_raw) {
+        (void)weft_source_set_node(source, options->files.to); /* An error fails the source. */
+    }
+}
+
 int send_run(int fd, const struct send_options *options)
 {
     struct send_follow follower;
@@ -770,6 +778,7 @@ int send_run(int fd, const struct send_options *options)
     }
     s.source = weft_source_attach_named(
             fd, options->files.stage, options->sinks, s.files.format, options->files.name);
+    send_set_node(s.source, options);
     s.files.source = s.source;
     source_status_enable(source_status_of(s.source), options->socket);
     weft_source_set_timeout(s.source, 0);

@@ -35,3 +35,6 @@ int send_run(int fd, const struct send_options *options);
 struct send_options send_options_of(const struct cli *cli);
 
 int cmd_send(const struct cli *cli);
+
+/* Applies --to to a source that has just been opened. With --raw, each record names its node. */
+void send_set_node(struct weft_source *source, const struct send_options *options);

@@ -25,12 +25,15 @@
 #include "clients/c/source_status_posix.h"
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/reason.h"
+#include "shuffle/wire/released_texts.h"
 
 enum {
     SOURCE_QUEUE_BYTES = 256 << 10, /* The limit for closed frames in the send queue. */
 };
 
 static_assert(WEFT_POSITION_MAX == SHUFFLE_POSITION_MAX, "weft.h has the limit of the protocol");
+
+#define OLDER_NODE "runs a release before 0.8, which cannot send to one node"
 
 /* A place in the program's input. */
 struct position {
@@ -67,8 +70,9 @@ struct weft_source {
     bool is_hurried;
     bool wants_own_marks; /* The event function ignores epochs that commit nothing of the source. */
     bool has_name;
+    bool is_direct; /* The program has called weft_source_set_node. */
     bool node_stores_positions;
-    bool awaits_answer; /* The source is named, and has received nothing from the node yet. */
+    bool awaits_answer; /* The source is named or direct, and has received nothing from the node yet. */
     bool has_grant; /* GRANT has arrived, so `committed` is known and the node accepts HEADER. */
     bool has_ended; /* An earlier source with this name ended after the committed records. */
     bool must_report_end; /* The name is unfinished again until this source reports its end. */
@@ -171,6 +175,10 @@ static void on_source_state(struct weft_source *s, struct bytes payload)
     struct shuffle_wire_state state;
 
     if (s->input == SOURCE_INPUT_FAILING) {
+        return;
+    }
+    if (s->is_direct && shuffle_released_is_invalid_name(payload)) {
+        (void)stream_fail(st, "the local node " OLDER_NODE "; upgrade it");
         return;
     }
     if (st->state != STREAM_ATTACHING || !shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
@@ -346,6 +354,9 @@ static void on_disconnect(struct weft_source *s)
 
     if (s->input == SOURCE_INPUT_FAILING) {
         (void)stream_fail(&s->stream, "%s", s->stream.waiting.text);
+    } else if (s->awaits_answer && s->is_direct) {
+        (void)stream_fail(
+                &s->stream, "the node closed the connection: it has stopped, or " OLDER_NODE);
     } else if (s->awaits_answer) {
         (void)stream_fail(&s->stream, "the node closed the connection: it has stopped, or its "
                                       "version of Weft does not support pipes and named sources");
@@ -742,6 +753,40 @@ static int set_position(struct weft_source *s, struct bytes position)
     return WEFT_OK;
 }
 
+/* Appends a NUL and the id to the last field of ATTACH, which must be the only frame in the send queue. Any
+ * error fails the source, because it would otherwise send its records to other nodes. */
+static int set_node(struct weft_source *s, uint64_t id)
+{
+    struct client *c = &s->stream.client;
+    size_t queued_bytes = client_queued_bytes(c);
+    char suffix[1 + sizeof("18446744073709551615")];
+    size_t size = (size_t)snprintf(suffix, sizeof(suffix), "%c%llu", '\0', (unsigned long long)id);
+    struct frame attach;
+    size_t frame_bytes;
+    uint8_t *end;
+
+    if (s->stream.state == STREAM_FAILED) {
+        return WEFT_ERROR;
+    }
+    if (s->is_direct || s->stream.state != STREAM_ATTACHING ||
+            frame_peek(bytes_of(c->out.data + c->out.start, queued_bytes), &attach, &frame_bytes) !=
+                    FRAME_WHOLE ||
+            attach.tag != SHUFFLE_TAG_ATTACH || frame_bytes != queued_bytes) {
+        return stream_fail(
+                &s->stream, "call weft_source_set_node only once, before the source is first used");
+    }
+    end = client_reserve(c, size);
+    if (end == NULL) {
+        return stream_fail(&s->stream, CLIENT_NO_MEMORY);
+    }
+    memcpy(end, suffix, size);
+    frame_put_header(end - frame_bytes, SHUFFLE_TAG_ATTACH, attach.payload.size + size);
+    client_queue_reserved(c, size);
+    s->is_direct = true;
+    s->awaits_answer = true;
+    return WEFT_OK;
+}
+
 /* Queues the MARK frame that announces the end of the input. */
 static void queue_drain(struct weft_source *s)
 {
@@ -822,6 +867,19 @@ static int reject(struct weft_source *s, const char *reason)
 {
     return lock_source(s) ? unlock_source(s, error_set(&s->stream.error, WEFT_ERROR, "%s", reason))
                           : WEFT_ERROR;
+}
+
+/* This function schedules no flush, because the program may yet choose a timeout of 0. */
+int weft_source_set_node(struct weft_source *s, uint64_t id)
+{
+    int rc;
+
+    if (!lock_source(s)) {
+        return WEFT_ERROR;
+    }
+    rc = set_node(s, id);
+    linger_unlock(&s->linger);
+    return rc;
 }
 
 int weft_source_send(struct weft_source *s, const void *record, size_t size)

@@ -97,6 +97,14 @@ struct weft_source *weft_source_open_named(
 struct weft_source *weft_source_open_hashed(
         const char *path, const char *stage, uint32_t sinks, const char *name);
 
+/* Sends all records of the source to the at-most-once sink on the node with this id, whatever their
+ * keys are. Call it once, before the source is first used; an error fails the source. Does not wait.
+ *
+ * The records wait until that node has a sink. The source fails if it has a name, if `sinks` was
+ * above 1, if the stage is exactly-once, or if no member has the id after shuffle.connect_timeout.
+ * Both nodes must be of release 0.8 or later. */
+int weft_source_set_node(struct weft_source *source, uint64_t id);
+
 /* Waits until the source holds its name, and returns the number of records that are committed
  * under that name. The program skips that many records of its input and sends the rest. */
 int weft_source_committed(struct weft_source *source, uint64_t *records);

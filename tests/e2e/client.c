@@ -3,6 +3,7 @@
  *   client source SOCKET STAGE SINKS KEY_BYTES   lines of standard input; the key is their
  *                                                begin, or with 0 the whole line
  *   client hashed SOCKET STAGE SINKS [NAME]      sends lines of the form KEY<tab>RECORD
+ *   client direct SOCKET STAGE NODE              sends the record `c` to that node
  *   client positions SOCKET STAGE TOTAL EVERY    sends numbers below TOTAL under a name, and
  *                                                sets a position after EVERY records
  *   client encoded SOCKET STAGE                  a sink that asks for the format WEFT_KEYED
@@ -186,6 +187,21 @@ static int run_hashed(char **arguments)
         rc = send_with_key(source, tab + 1, line);
     }
     return finish_and_close(source, rc);
+}
+
+static int run_direct(char **arguments)
+{
+    struct weft_source *source = weft_source_open(arguments[0], arguments[1], 1);
+    struct weft_source *used = weft_source_open(arguments[0], "unused", 1);
+
+    assert(weft_source_advance(used) == WEFT_OK);
+    assert(weft_source_set_node(used, 1) == WEFT_ERROR);
+    assert(weft_source_send(used, "c", 1) == WEFT_ERROR);
+    assert(strstr(weft_source_error(used), "before the source is first used") != NULL);
+    weft_source_close(used);
+    assert(weft_source_set_node(NULL, 1) == WEFT_ERROR);
+    assert(weft_source_set_node(source, strtoull(arguments[2], NULL, 10)) == WEFT_OK);
+    return finish_and_close(source, weft_source_send(source, "c", 1));
 }
 
 static void check_refusals(const char *path, struct weft_source *named)
@@ -694,6 +710,7 @@ int main(int count, char **arguments)
     } programs[] = {
             {"source", run_source},
             {"hashed", run_hashed},
+            {"direct", run_direct},
             {"positions", run_positions},
             {"encoded", run_encoded},
             {"sink", run_sink},

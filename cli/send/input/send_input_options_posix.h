@@ -31,7 +31,7 @@ struct send_input_options {
     size_t paths_count; /* 0 if only standard input is read */
     struct rows_options rows;
     bool accepts_binary; /* Files are decompressed, but their content may be anything. */
-    uint64_t to; /* LaminarDB node that gets raw records */
+    uint64_t to; /* The node that receives all records, or 0. */
     const char *name; /* the name of the source, or NULL */
     bool is_followed; /* The only path is a log that keeps growing. */
     /* These four fields apply only to such a log. */

@@ -131,7 +131,7 @@ class Node:
                timeout: Optional[float] = None,
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
-               name: Optional[str] = None) -> Source:
+               name: Optional[str] = None, to: Optional[int] = None) -> Source:
         """Opens a [`Source`](#weftsource), which sends records to a stage.
 
             with node.source("orders") as source:
@@ -145,6 +145,8 @@ class Node:
           return. You can compute [the same keys as `weft send`](files.md#the-same-keys-in-python).
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
         - `timeout` limits only that wait. [`source.timeout`](#timeouts) limits the later waits.
+        - `to` is the id of a node whose at-most-once sink [receives all
+          records](at-most-once.md#sending-to-one-node), whatever their keys are.
         - `on_mark` is called with a [`Mark`](#weftmark) when a [checkpoint](at-most-once.md) passes
           through the source, and `on_outcome` is called with its [`Outcome`](#weftoutcome).
 
@@ -154,7 +156,7 @@ class Node:
 
         Hashing the results of `key` is slow unless the package `xxhash` or the system's libxxhash
         is installed."""
-        return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name),
+        return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name, to),
                       timeout)
 
     def sink(self, stage: str, sources: int = 1,

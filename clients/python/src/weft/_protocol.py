@@ -11,6 +11,7 @@ from collections import deque
 from functools import partial
 from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVar, Union
 
+from ._arguments import check_number
 from ._atomic import Transactions, at_once, commit
 from ._released_texts import (
     FORMAT,
@@ -19,6 +20,7 @@ from ._released_texts import (
     PARTITIONS_FULL,
     SHUTTING_DOWN,
     UNPARTITIONED_SINK,
+    is_invalid_name,
     refusal_code,
 )
 from ._xxh3 import fastest_xxh3
@@ -336,9 +338,11 @@ class SourceStream(Stream):
     def __init__(self, stage: str, key: Optional[KeyOf], sinks: int,
                  on_mark: Optional[Callable[[Mark], None]],
                  on_outcome: Optional[Callable[[Outcome], None]],
-                 name: Optional[str] = None) -> None:
+                 name: Optional[str] = None, to: Optional[int] = None) -> None:
+        suffix = "" if to is None else f"\0{check_number('to', to, 1)}"
         super().__init__(SOURCE, stage, WHOLE if key is None else HASHED, sinks,
-                         on_mark, on_outcome, "" if name is None else check_text(name))
+                         on_mark, on_outcome, ("" if name is None else check_text(name)) + suffix)
+        self._is_direct = to is not None
         if name == "":
             raise ValueError("the name of a source must not be empty")
         self._key = key
@@ -626,6 +630,9 @@ class SourceStream(Stream):
     def _set_state(self, tag: int, payload: bytes) -> None:
         if self._refuses_hashes(tag, payload):
             self._fall_back_to_keyed()
+        elif tag == STATE and self._is_direct and is_invalid_name(payload):
+            raise self.fail("the local node runs a release before 0.8, which cannot send to one "
+                            "node; upgrade it")
         elif tag == STATE:
             self._handle_state(payload)
         elif tag == REASON:

@@ -24,3 +24,8 @@ _REFUSALS = (
 
 def refusal_code(text: bytes) -> int:
     return next((code for words, code in _REFUSALS if words in text), UNKNOWN)
+
+
+def is_invalid_name(text: bytes) -> bool:
+    """Releases 0.3 to 0.7 take the node id of a source for a name, and refuse it in these words."""
+    return b"the name of a source" in text or b"a source is named as" in text

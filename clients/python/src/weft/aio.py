@@ -217,9 +217,10 @@ class Node:
     def source(self, stage: str, key: Optional[KeyOf] = None, sinks: int = 1,
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
-               timeout: Optional[float] = None, name: Optional[str] = None) -> Source:
+               timeout: Optional[float] = None, name: Optional[str] = None,
+               to: Optional[int] = None) -> Source:
         """The asyncio version of [`weft.Node.source`](#weftnodesource)."""
-        return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name),
+        return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name, to),
                       timeout)
 
     def sink(self, stage: str, sources: int = 1,
