@@ -44,7 +44,7 @@ static void expect_from_summary(struct world *w, const char *summary, const char
 
     add_summary(view, 2, summary);
     pipeline_complete(view, world_node(w, 1));
-    answer = pipeline_answer(world_node(w, 1), view, NULL);
+    answer = pipeline_answer(world_node(w, 1), view, bytes_text(""), NULL);
     assert_contains(answer, part);
     free(answer);
     pipeline_view_free(view);
@@ -581,7 +581,7 @@ TEST(pipeline_finds_one_fault_among_512_stages_on_many_nodes)
         }
     }
     pipeline_complete(view, world_node(w, 1));
-    text = pipeline_answer(world_node(w, 1), view, NULL);
+    text = pipeline_answer(world_node(w, 1), view, bytes_text(""), NULL);
     assert_true(strlen(text) < 2 << 20);
     assert_int_equal(times(text, "\"sources\":0,\"sinks\":140,"), STAGES);
     answer = json_parse(bytes_text(text));
