@@ -31,11 +31,22 @@ void shuffle_named_init(struct shuffle_source *source, struct bytes name)
     memcpy(source->name.text, name.data, name.size);
 }
 
-/* True for a rerun that has succeeded without a record before it had a sink. */
+/* True if the source has had no sink yet, or has lost one before its final cut was committed. */
+static bool lacks_sink(const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
+            return !shuffle_source_is_lingering(source);
+        }
+    }
+    return source->state == SHUFFLE_SOURCE_WAITING;
+}
+
+/* True for a rerun that has succeeded without a record, but cannot be cut. The sinks of its job may
+ * exit at any time until the name is reopened. */
 static bool is_finishing(const struct shuffle_source *source)
 {
-    return source->name.rerun == SHUFFLE_RERUN_REPORTED &&
-           source->state == SHUFFLE_SOURCE_WAITING &&
+    return source->name.rerun == SHUFFLE_RERUN_REPORTED && lacks_sink(source) &&
            source->input.state == SHUFFLE_INPUT_COMPLETE && source->input.records == 0;
 }
 
@@ -97,7 +108,7 @@ bool shuffle_named_review(struct shuffle_streams *st, struct shuffle_source *sou
         return false;
     }
     if (is_finishing(source) && entry->ended > source->name.base_ended) {
-        shuffle_source_end_unopened(st, source);
+        shuffle_source_end_empty(st, source);
         return true;
     }
     if (st->now_ms >= source->name.request_ms ||

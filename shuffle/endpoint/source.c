@@ -174,9 +174,13 @@ static void end_source(
     st->must_recheck = true;
 }
 
-void shuffle_source_end_unopened(struct shuffle_streams *st, struct shuffle_source *source)
+void shuffle_source_end_empty(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    assert(source->state == SHUFFLE_SOURCE_WAITING && source->input.records == 0);
+    assert(source->input.records == 0);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_outstream_fail(
+                st, source->streams[i], SHUFFLE_FAIL_NOT_STARTED, "the source has no records");
+    }
     end_source(st, source, NULL);
 }
 

@@ -80,5 +80,5 @@ void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *sou
 
 void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle_source *source);
 
-/* Ends a source successfully that has had neither a record nor a stream. */
-void shuffle_source_end_unopened(struct shuffle_streams *st, struct shuffle_source *source);
+/* Ends a source successfully that has had no record, and withdraws its streams. */
+void shuffle_source_end_empty(struct shuffle_streams *st, struct shuffle_source *source);

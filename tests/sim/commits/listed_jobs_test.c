@@ -383,6 +383,40 @@ CLUSTER_TEST(failed_rerun_reopens_its_name_until_a_rerun_ends_without_a_sink)
     expect_success(w, r);
 }
 
+/* The epoch that ends the job lies between the grant of the name and its reopening. */
+CLUSTER_TEST(empty_rerun_ends_although_its_sink_exits_meanwhile)
+{
+    struct world *w = ((struct cluster *)*state)->w;
+    struct world_recv *r = start_sink(w, 2, "east,west");
+
+    run_source(w, 3, "east");
+    world_end_source(w, start_endless(w, 1, "west")->number);
+    run_source(w, 1, "east");
+    expect_success(w, r);
+}
+
+CLUSTER_TEST(empty_rerun_ends_the_job_of_a_partition_whose_neighbour_has_exited)
+{
+    struct cluster *c = *state;
+    struct world *w = c->w;
+    struct world_program *rerun;
+
+    for (uint32_t i = 0; i < 2; i++) {
+        c->workers[i] = world_recv_add(w, "job", i, 2);
+        world_recv_list(c->workers[i], "east,west");
+        world_recv_start(w, c->workers[i], 2 + i);
+    }
+    run_source(w, 1, "east");
+    rerun = start_source(w, 1, "east", RECORDS);
+    rerun->has_drained = true; /* This keeps the program from reporting its end yet. */
+    run_source(w, 1, "west");
+    world_recv_kill(w, c->workers[1]);
+    world_run(w, 1000);
+    rerun->has_drained = false;
+    finish_source(w, rerun);
+    expect_success(w, c->workers[0]);
+}
+
 CLUSTER_TEST(rerun_of_a_released_client_leaves_its_name_finished)
 {
     struct world *w = ((struct cluster *)*state)->w;
