@@ -425,7 +425,7 @@ TEST(impossible_values_are_rejected)
                     "01000000 0900000000000000 01 01 20 0000000000000000 "
                     "0100 0900000000000000 00a8da769b010000 0100000000000000",
                     SHUFFLE_TAG_OPEN},
-            {"ATTACH in a sixth role", "06 01 00000000 0161", SHUFFLE_TAG_ATTACH},
+            {"ATTACH in a seventh role", "07 01 00000000 0161", SHUFFLE_TAG_ATTACH},
             {"STATE with code 3", "03", SHUFFLE_TAG_STATE},
             {"RESULT that is last twice", "03000000 00 02", SHUFFLE_TAG_RESULT},
             {"OUTCOME with code 4", "1100000000000000 2a00000000000000 04", SHUFFLE_TAG_OUTCOME},
@@ -515,7 +515,7 @@ TEST(unknown_tags_are_skipped_from_80_to_bf_alone)
     assert_int_equal(shuffle_wire_payload_max(0x7F, MAX_FRAME), 0);
     assert_int_equal(shuffle_wire_payload_max(0x01, MAX_FRAME), 0);
     assert_int_equal(shuffle_wire_payload_max(0x03, MAX_FRAME), 0);
-    assert_int_equal(shuffle_wire_payload_max(0x38, MAX_FRAME), 0);
+    assert_int_equal(shuffle_wire_payload_max(0x3C, MAX_FRAME), 0);
 }
 
 TEST(stage_names_are_restricted)
