@@ -37,9 +37,6 @@ struct filter_outcome {
     uint64_t unread_bytes;
 };
 
-/* Returns ERR_INVALID if there is no such program, or if it may not be executed. */
-int filter_check(const char *name, struct error *err);
-
 /* Classifies the errno of a write: FILTER_UNAVAILABLE if the disk is full, otherwise ERR_IO. */
 int filter_result_of(int reason);
 

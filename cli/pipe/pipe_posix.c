@@ -10,6 +10,7 @@
 #include "base/files/descriptor_posix.h"
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
+#include "cli/common/executable_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/pipe/outdated_posix.h"
 #include "cli/pipe/pipe_directory_posix.h"
@@ -413,7 +414,7 @@ static int prepare_program(struct pipe *p)
 {
     struct error err;
 
-    return filter_check(p->command[0], &err) == 0 && supervisor_open(&p->supervisor, &err) == 0
+    return executable_check(p->command[0], &err) == 0 && supervisor_open(&p->supervisor, &err) == 0
                    ? CLI_EXIT_DONE
                    : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
 }
