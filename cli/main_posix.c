@@ -90,6 +90,10 @@ int main(int argc, char **argv)
         return cmd_version(&cli);
     }
     cmd_exit_on_signals();
+    if (cli.verb == CLI_RUN || cli.verb == CLI_DEV) {
+        /* A code above 128 comes from a program, and is no signal for this process to raise. */
+        return run_command(&cli);
+    }
     if (is_client(cli.verb)) {
         settings_warn_of_overridden_socket(&cli);
         settings_await_node(&cli);

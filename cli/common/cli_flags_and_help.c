@@ -121,21 +121,28 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
 };
 
 const struct cli_verb cli_verbs[CLI_VERBS] = {
-    [CLI_DEV] = {"dev", "", 0, 0, CLI_NO_TIMEOUT, BIT(CLI_NODES) | BIT(CLI_DIR),
+    [CLI_DEV] = {"dev", "[FLAG…] [-- PROGRAM [ARGUMENT…]]", 0, MANY, CLI_NO_TIMEOUT, BIT(CLI_NODES) | BIT(CLI_DIR),
         "start a cluster on this machine, for trying Weft out",
         "The cluster needs no configuration, and runs until you press Ctrl-C. Its settings, "
         "data and logs are kept in DIR (default: weft-dev) and reused at the next start.\n\n"
         "Commands and client libraries connect to node 1 by default. To use node 2, add -c "
         "weft-dev/2.ini to a command, or set WEFT_CONFIG to that file. You can kill any node "
-        "and start it again with weft run; Ctrl-C stops that node too.",
+        "and start it again with weft run; Ctrl-C stops that node too.\n\n"
+        "With a PROGRAM, the command runs one copy of it beside each node, and stops the cluster "
+        "when all copies have exited. If a copy fails, the command stops the others and exits "
+        "with the code of that copy.",
         "weft dev --nodes 5"},
-    [CLI_RUN] = {"run", "", 0, 0, CLI_NO_TIMEOUT, 0,
+    [CLI_RUN] = {"run", "[FLAG…] [-- PROGRAM [ARGUMENT…]]", 0, MANY, CLI_NO_TIMEOUT, 0,
         "run one node in the foreground",
         "Settings are read from the configuration file, from WEFT_* environment variables and "
         "from --set; later ones take precedence. Exactly-once delivery requires the setting "
         "node.data_dir.\n\n"
         "On SIGTERM or Ctrl-C, the node finishes its pending work and leaves the cluster within "
-        "8 seconds. A second signal makes it exit immediately.",
+        "8 seconds. A second signal makes it exit immediately.\n\n"
+        "With a PROGRAM, the command starts it once the node is ready, with WEFT_NODE_SOCKET set. "
+        "Signals then go to the program, and a second signal kills it. When the program exits, "
+        "the node leaves, and the command exits with the program's code. Do not run long-lived "
+        "voters in this way, because each exit of the program takes a voter away.",
         "weft run -s node.data_dir=weft-data"},
     [CLI_MEMBERS] = {"members", "", 0, 0, 5000, BIT(CLI_WAIT) | BIT(CLI_WAIT_VOTERS),
         "list the members of the cluster",
@@ -565,7 +572,7 @@ static void print_verb(FILE *out, enum cli_verb_id id)
 {
     const struct cli_verb *verb = &cli_verbs[id];
     /* Flags after `--` would be passed to the program of a pipe. */
-    bool has_program = id == CLI_PIPE;
+    bool has_program = id == CLI_PIPE || id == CLI_RUN || id == CLI_DEV;
 
     (void)fprintf(out, "usage: weft %s%s%s%s\n\n%c%s.\n", verb->name,
             *verb->arguments == '\0' ? "" : " ", verb->arguments, has_program ? "" : " [FLAG…]",

@@ -21,6 +21,7 @@ struct parse {
     int argc;
     int at; /* index of the next word to read */
     size_t words; /* arguments collected at the front of argv */
+    size_t words_after_dashes; /* how many of those arguments followed `--` */
     struct error *err;
 };
 
@@ -246,6 +247,7 @@ static int read_all(struct parse *p)
 
         if (flags_ended || text[0] != '-' || text[1] == '\0') {
             p->argv[p->words++] = text;
+            p->words_after_dashes += flags_ended;
         } else if (strcmp(text, "--") == 0) {
             flags_ended = true;
         } else if (text[1] == '-') {
@@ -338,10 +340,23 @@ static int check_arguments(const struct cli *cli, struct error *err)
                 verb->arguments);
     }
     if (cli->arguments_count > verb->arguments_max) {
-        return error_set(err, ERR_INVALID, "unexpected argument \"%s\"; usage: weft %s%s%s%s",
+        return error_set(err, ERR_INVALID, "unexpected argument \"%s\"; usage: weft %s%s%s",
                 cli->arguments[verb->arguments_max], verb->name,
-                *verb->arguments == '\0' ? "" : " ", verb->arguments,
-                cli->verb == CLI_RUN ? " -c FILE" : "");
+                *verb->arguments == '\0' ? "" : " ", verb->arguments);
+    }
+    return 0;
+}
+
+/* A program must follow `--`, so that `weft run a.ini` does not try to execute the settings. */
+static int check_program(const struct parse *p)
+{
+    const struct cli *cli = p->cli;
+
+    if ((cli->verb == CLI_RUN || cli->verb == CLI_DEV) &&
+            cli->arguments_count > p->words_after_dashes) {
+        return error_set(p->err, ERR_INVALID, "unexpected argument \"%s\"; usage: weft %s%s %s",
+                cli->arguments[0], cli_verbs[cli->verb].name,
+                cli->verb == CLI_RUN ? " -c FILE" : "", cli_verbs[cli->verb].arguments);
     }
     return 0;
 }
@@ -654,7 +669,7 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
     static int (*const checks[])(const struct cli *, struct error *) = {check_arguments,
             check_rules, check_names, check_values, check_exit_codes, check_suffix, check_partition,
             check_node_ids};
-    struct parse p = {cli, argv + 1, argc < 1 ? 0 : argc - 1, 0, 0, err};
+    struct parse p = {.cli = cli, .argv = argv + 1, .argc = argc < 1 ? 0 : argc - 1, .err = err};
     int rc;
 
     *cli = (struct cli){0};
@@ -673,6 +688,9 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
     rc = check_flags(cli, err);
     if (cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given) {
         return rc;
+    }
+    if (rc == 0) {
+        rc = check_program(&p);
     }
     for (size_t i = 0; rc == 0 && i < COUNT_OF(checks); i++) {
         rc = checks[i](cli, err);

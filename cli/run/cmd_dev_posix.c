@@ -6,7 +6,10 @@
  *
  * The nodes that it starts have their own process groups, so that Ctrl-C reaches only the
  * supervisor: a node that receives two signals exits without leaving the cluster. The
- * kernel kills these nodes if the supervisor is killed. */
+ * kernel kills these nodes if the supervisor is killed.
+ *
+ * With a program, the cluster runs until all copies of the program have exited (programs_posix.h).
+ * The standard output then belongs to them. */
 #include "cli/run/run.h"
 
 #include <errno.h>
@@ -14,7 +17,6 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -22,6 +24,7 @@
 #include "base/text/format.h"
 #include "cli/common/show.h"
 #include "cli/run/dev_cluster_posix.h"
+#include "cli/run/programs_posix.h"
 #include "clients/c/find_socket_posix.h"
 #include "node/api/client_posix.h"
 
@@ -37,11 +40,16 @@ extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 
 struct dev {
     struct dev_cluster cluster;
+    struct programs programs;
+    bool has_program;
     sigset_t stop_signals;
     /* Indexed by node number. A pid is 0 while the node is not running. */
     struct {
         pid_t pid;
         bool is_child;
+        /* For a child, whether waitpid has returned it, and with which status. */
+        bool has_exited;
+        int status;
     } nodes[CLI_DEV_NODES_MAX + 1];
 };
 
@@ -90,6 +98,8 @@ static void set_pid(struct dev *d, unsigned node, pid_t pid, bool is_child)
 
     d->nodes[node].pid = pid;
     d->nodes[node].is_child = is_child;
+    d->nodes[node].has_exited = false;
+    d->nodes[node].status = 0;
     (void)unlink(dev_cluster_file(&d->cluster, node, ".pid", path));
     if (pid == 0) {
         return;
@@ -110,19 +120,15 @@ static bool is_for_nodes(const char *variable)
 }
 
 /* Runs in the child process. */
-static _Noreturn void exec_node(const struct dev *d, unsigned node, pid_t supervisor, int log_fd)
+static _Noreturn void exec_node(const struct dev *d, unsigned node, int log_fd)
 {
     char program[PATH_MAX] = "";
     char config[DEV_PATH_BYTES];
     size_t kept = 0;
 
     (void)setpgid(0, 0);
-    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor) {
-        _exit(CLI_EXIT_FAILURE);
-    }
     (void)dup2(log_fd, STDOUT_FILENO);
     (void)dup2(log_fd, STDERR_FILENO);
-    (void)sigprocmask(SIG_UNBLOCK, &d->stop_signals, NULL);
     for (size_t i = 0; environ[i] != NULL; i++) {
         if (is_for_nodes(environ[i])) {
             environ[kept++] = environ[i];
@@ -141,15 +147,14 @@ static int start_node(struct dev *d, unsigned node, struct error *err)
     char path[DEV_PATH_BYTES];
     int log_fd = open(dev_cluster_file(&d->cluster, node, ".log", path),
             O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    pid_t supervisor = getpid();
     pid_t pid;
 
     if (log_fd < 0) {
         return error_set(err, ERR_IO, "cannot write \"%s\": %s", path, strerror(errno));
     }
-    pid = fork();
+    pid = programs_fork();
     if (pid == 0) {
-        exec_node(d, node, supervisor, log_fd);
+        exec_node(d, node, log_fd);
     }
     (void)close(log_fd);
     if (pid < 0) {
@@ -159,16 +164,35 @@ static int start_node(struct dev *d, unsigned node, struct error *err)
     return 0;
 }
 
+/* Reaps all children that have exited, including the orphans that process 1 inherits. */
+static void reap_children(struct dev *d)
+{
+    int status;
+    pid_t pid;
+
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        programs_note_exit(&d->programs, pid, status);
+        for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
+            if (d->nodes[node].pid == pid) {
+                d->nodes[node].has_exited = true;
+                d->nodes[node].status = status;
+            }
+        }
+    }
+}
+
 /* Returns how a running node has exited, or NULL if it is still running. */
 static const char *reap(struct dev *d, unsigned node)
 {
     pid_t pid = d->nodes[node].pid;
-    int status = 0;
+    int status;
 
-    if (pid == 0 || (d->nodes[node].is_child ? waitpid(pid, &status, WNOHANG) != pid
+    reap_children(d);
+    if (pid == 0 || (d->nodes[node].is_child ? !d->nodes[node].has_exited
                                              : dev_cluster_pid(&d->cluster, node) == pid)) {
         return NULL;
     }
+    status = d->nodes[node].status;
     set_pid(d, node, 0, false);
     if (WIFSIGNALED(status)) {
         return WTERMSIG(status) == SIGKILL ? "was killed" : "has crashed";
@@ -230,20 +254,21 @@ static int explain_failed_start(const struct dev *d, unsigned node, struct error
             (int)strcspn(last, "\n"), last);
 }
 
-/* Returns 0 when every node sees all others, 1 after a stop signal, or an error. */
+/* Returns 0 when every node sees all others, the number of a stop signal, or an error. */
 static int start_cluster(struct dev *d, struct error *err)
 {
     uint64_t deadline_ms = client_now_ms() + SOCKET_PATH_START_MS;
     unsigned count = d->cluster.nodes_count;
     unsigned waiting_for = 1;
     char word[WORD_BYTES];
+    int number;
 
     for (unsigned node = 1; node <= count; node++) {
         if (start_node(d, node, err) != 0) {
             return ERR_IO;
         }
     }
-    while (wait_for_stop_signal(d) == 0) {
+    while ((number = wait_for_stop_signal(d)) == 0) {
         for (unsigned node = 1; node <= count; node++) {
             if (reap(d, node) != NULL) {
                 return explain_failed_start(d, node, err);
@@ -260,7 +285,7 @@ static int start_cluster(struct dev *d, struct error *err)
                     SOCKET_PATH_START_MS / 1000, quoted_file(d, waiting_for, ".log", word));
         }
     }
-    return 1;
+    return number;
 }
 
 /* --- messages --- */
@@ -318,37 +343,52 @@ static unsigned count_running(const struct dev *d)
     return running;
 }
 
-static void report_exit(const struct dev *d, unsigned node, const char *how)
+static void report_exit(const struct dev *d, unsigned node, const char *how, FILE *out)
 {
     unsigned majority = d->cluster.nodes_count / 2 + 1;
     char word[WORD_BYTES];
 
-    (void)printf("Node %u %s. To start it again: weft run -c %s\n", node, how,
+    (void)fprintf(out, "Node %u %s. To start it again: weft run -c %s\n", node, how,
             quoted_file(d, node, ".ini", word));
     if (count_running(d) < majority && d->cluster.nodes_count > 1) {
-        (void)printf("Checkpoints need %u of the %u nodes. Commits may be waiting too, which weft "
-                     "health shows.\n",
+        (void)fprintf(out,
+                "Checkpoints need %u of the %u nodes. Commits may be waiting too, which weft "
+                "health shows.\n",
                 majority, d->cluster.nodes_count);
     }
 }
 
 /* --- running and stopping --- */
 
-static void supervise(struct dev *d)
+static void watch_nodes(struct dev *d, FILE *out)
 {
-    while (wait_for_stop_signal(d) == 0) {
-        for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
-            const char *how = reap(d, node);
+    for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
+        const char *how = reap(d, node);
 
-            if (how != NULL) {
-                report_exit(d, node, how);
-            }
-            if (adopt(d, node)) {
-                (void)printf("Node %u is running again.\n", node);
-            }
+        if (how != NULL) {
+            report_exit(d, node, how, out);
         }
-        (void)fflush(stdout);
+        if (adopt(d, node)) {
+            (void)fprintf(out, "Node %u is running again.\n", node);
+        }
     }
+    (void)fflush(out);
+}
+
+/* Returns the exit code of the first copy that fails, or 0. */
+static int run_programs(struct dev *d)
+{
+    char socket[DEV_PATH_BYTES];
+
+    dev_cluster_ready(&d->cluster);
+    for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
+        programs_start(&d->programs, dev_cluster_socket(&d->cluster, node, socket));
+    }
+    while (d->programs.running > 0) {
+        (void)programs_wait(&d->programs);
+        watch_nodes(d, stderr);
+    }
+    return d->programs.exit_code;
 }
 
 static void signal_nodes(struct dev *d, int number)
@@ -406,11 +446,19 @@ static int run_cluster(struct dev *d)
         (void)stop_cluster(d);
         return CLI_EXIT_FAILURE;
     }
+    if (d->has_program) {
+        int failure = started == 0 ? run_programs(d) : CLI_EXIT_SIGNAL + started;
+
+        code = stop_cluster(d);
+        return failure != 0 ? failure : code;
+    }
     if (started == 0) {
         warn_of_variables();
         print_summary(d);
         dev_cluster_ready(&d->cluster);
-        supervise(d);
+        while (wait_for_stop_signal(d) == 0) {
+            watch_nodes(d, stdout);
+        }
     }
     (void)puts("Stopping the cluster.");
     (void)fflush(stdout);
@@ -422,10 +470,13 @@ static int run_cluster(struct dev *d)
 
 int cmd_dev(const struct cli *cli)
 {
-    struct dev d = {0};
+    struct dev d = {.has_program = cli->arguments_count > 0};
     struct error err;
-    int code;
+    int code = d.has_program ? programs_open(&d.programs, cli) : CLI_EXIT_DONE;
 
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
     block_stop_signals(&d);
     code = dev_cluster_open(&d.cluster, cli, &err) == 0
                    ? run_cluster(&d)

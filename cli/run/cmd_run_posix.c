@@ -1,17 +1,155 @@
-/* `weft run`: checks the settings, and runs a node in this process. */
+/* `weft run`: checks the settings, and runs a node in this process. With a program, this process
+ * supervises the node and the program as its two children instead (programs_posix.h). */
 #include "cli/run/run.h"
 
+#include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "cli/common/settings_posix.h"
+#include "cli/run/programs_posix.h"
+#include "node/daemon/notify_posix.h"
 #include "node/daemon/process_uv.h"
 
 extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 
+struct supervised {
+    struct programs programs;
+    pid_t node; /* This is 0 once the node has exited. */
+    bool has_node_failed;
+};
+
+static int run_node(const struct conf *conf, void (*on_active)(void))
+{
+    struct error err = {.text = ""};
+    int code = process_run(conf, on_active, &err);
+
+    if (err.text[0] != '\0' && code != CLI_EXIT_DONE) {
+        (void)cmd_fail(code, "%s", err.text);
+    }
+    return code;
+}
+
+/* --- with a program --- */
+
+static void wake_supervisor(void)
+{
+    (void)kill(getppid(), SIGRTMIN);
+}
+
+/* SIGTERM kills a node only just after its start or just before its exit, which does no harm. */
+static void note_node_exit(struct supervised *s, int status)
+{
+    s->node = 0;
+    if (WIFEXITED(status)) {
+        s->has_node_failed = WEXITSTATUS(status) != 0;
+    } else if (WTERMSIG(status) != SIGTERM) {
+        s->has_node_failed = true;
+        cmd_notice("the node was killed by signal %d", WTERMSIG(status));
+    }
+    programs_stop(&s->programs);
+}
+
+/* Waits for a signal, and returns it or 0. Reaps all children that have exited, including the
+ * orphans that process 1 inherits. */
+static int wait_for_event(struct supervised *s)
+{
+    int number = programs_wait(&s->programs);
+    int status;
+    pid_t pid;
+
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        programs_note_exit(&s->programs, pid, status);
+        if (pid == s->node) {
+            note_node_exit(s, status);
+        }
+    }
+    return number;
+}
+
+/* Returns 0 once the node is active, or else the exit code of the command. */
+static int wait_for_node(struct supervised *s)
+{
+    for (;;) {
+        int number = wait_for_event(s);
+
+        if (number == SIGINT || number == SIGTERM || number == SIGQUIT) {
+            return CLI_EXIT_SIGNAL + number;
+        }
+        if (s->node == 0) {
+            return cmd_fail(CLI_EXIT_FAILURE, "did not start %s, because the node has stopped",
+                    s->programs.cli->arguments[0]);
+        }
+        if (number == SIGRTMIN) {
+            return 0;
+        }
+    }
+}
+
+static void stop_node(struct supervised *s)
+{
+    notify("STOPPING=1");
+    if (s->node != 0) {
+        (void)kill(s->node, SIGTERM);
+    }
+    while (s->node != 0) {
+        int number = wait_for_event(s);
+
+        if ((number == SIGINT || number == SIGTERM) && s->programs.stop_requests > 1 &&
+                s->node != 0) {
+            (void)kill(s->node, SIGKILL);
+        }
+    }
+}
+
+static int supervise(struct supervised *s, const char *socket)
+{
+    int code = wait_for_node(s);
+
+    if (code == 0) {
+        programs_start(&s->programs, socket);
+        notify("READY=1");
+        while (s->programs.running > 0) {
+            (void)wait_for_event(s);
+        }
+        code = s->programs.exit_code;
+    }
+    stop_node(s);
+    return code == 0 && s->has_node_failed ? CLI_EXIT_FAILURE : code;
+}
+
+/* Returns in both the supervisor and the node, each with its own exit code. */
+static int run_with_program(const struct cli *cli, const struct conf *conf)
+{
+    struct supervised s = {0};
+    char socket[SOCKET_PATH_BYTES];
+    struct error err;
+    int code = programs_open(&s.programs, cli);
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if (socket_path(conf->node.socket, socket, &err) != 0) {
+        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
+    }
+    s.node = programs_fork();
+    if (s.node < 0) {
+        return cmd_fail(CLI_EXIT_FAILURE, "cannot start the node: %s", strerror(errno));
+    }
+    if (s.node > 0) {
+        return supervise(&s, socket);
+    }
+    (void)setsid();
+    (void)unsetenv("NOTIFY_SOCKET"); /* systemd listens only to the main process. */
+    return run_node(conf, wake_supervisor);
+}
+
 int cmd_run(const struct cli *cli)
 {
     struct settings *s = settings_open(cli, NULL);
-    struct error err = {.text = ""};
     int code;
 
     conf_env_warn(environ, stderr);
@@ -19,10 +157,8 @@ int cmd_run(const struct cli *cli)
     settings_check_key_file(s);
     code = settings_check(s);
     if (code == CLI_EXIT_DONE) {
-        code = process_run(&s->conf, &err);
-    }
-    if (err.text[0] != '\0' && code != CLI_EXIT_DONE) {
-        (void)cmd_fail(code, "%s", err.text);
+        code = cli->arguments_count > 0 ? run_with_program(cli, &s->conf)
+                                        : run_node(&s->conf, NULL);
     }
     settings_close(s);
     return code;

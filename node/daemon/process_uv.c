@@ -110,6 +110,9 @@ static void perform_action(struct process *p, const struct node_action *action)
     case NODE_READY:
         process_log_silent_seeds(p);
         log_line(&p->log, LOG_INFO, "active in cluster %s", p->conf->cluster.name);
+        if (p->on_active != NULL) {
+            p->on_active();
+        }
         break;
     case NODE_DRAINING_BEGAN:
         log_line(
@@ -431,7 +434,7 @@ static void exit_immediately(struct process *p, int exit_code)
     _exit(exit_code);
 }
 
-int process_run(const struct conf *conf, struct error *err)
+int process_run(const struct conf *conf, void (*on_active)(void), struct error *err)
 {
     struct process *p = calloc(1, sizeof(*p));
     int exit_code;
@@ -441,6 +444,7 @@ int process_run(const struct conf *conf, struct error *err)
         return 1;
     }
     p->conf = conf;
+    p->on_active = on_active;
     p->store = (struct store){.dir_fd = -1, .lock_fd = -1};
     if (process_start(p, &p->failure) != 0) {
         p->exit_code = 1;

@@ -41,6 +41,7 @@ enum phase {
 
 struct process {
     const struct conf *conf;
+    void (*on_active)(void);
     enum phase phase;
     int exit_code;
     struct error failure; /* The reason for a nonzero exit code. */
@@ -92,8 +93,9 @@ struct process {
     "nodes in the cluster"
 
 /* Runs the node in the foreground until it has left. Returns the exit code. If that is not 0, `err`
- * may hold a message that has not been logged yet. */
-int process_run(const struct conf *conf, struct error *err);
+ * may hold a message that has not been logged yet. `on_active` may be NULL, and is called each time
+ * that the node becomes active in its cluster. */
+int process_run(const struct conf *conf, void (*on_active)(void), struct error *err);
 
 /* --- process_uv.c: event loop --- */
 

@@ -140,6 +140,8 @@ static const struct refused refused[] = {
         {"weft members -x", "no flag -x"},
         {"weft members extra", "unexpected argument \"extra\""},
         {"weft run a.ini", "usage: weft run -c FILE"},
+        {"weft run a.ini -- true", "unexpected argument \"a.ini\""},
+        {"weft dev true", "[-- PROGRAM"},
         {"weft run --timeout 1s", "weft run does not accept --timeout"},
         {"weft info --config=", "--config needs a path"},
         {"weft pipe a b --dir d --max-bytes 0 -- cat", "a size like 64MiB"},
