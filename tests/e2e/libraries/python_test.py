@@ -216,7 +216,8 @@ class PythonClient(SharedClusterTest):
             ours, theirs = getattr(weft, name), getattr(weft.aio, name, None)
             if theirs is not None and isinstance(ours, type):
                 missing = {m for m in vars(ours) if m[0] != "_"} - set(vars(theirs))
-                self.assertLessEqual(missing, {"close"} if name == "Changes" else set(), name)
+                blocking_only = {"Changes": {"close"}, "Node": {"group"}}
+                self.assertLessEqual(missing, blocking_only.get(name, set()), name)
 
     def test_cancelled_asyncio_calls_leave_nothing_behind(self):
         async def story():

@@ -6,7 +6,7 @@
     words.send("loom")
 
 A server needs only a [`Producer`](#weftproducer). Other programs get a `Node` from `connect()`, and
-sources, sinks and batches from that node.
+sources, sinks, batches and groups from that node.
 
 ## Timeouts
 
@@ -22,6 +22,8 @@ is [`Producer.send()`](#weftproducersend), where a second call sends a second re
 | `Producer(timeout=…)` | each `send()`, and `close()` | 30 seconds |
 | `node.batches(timeout=…)` | the wait for each batch | no limit |
 | `node.sink(timeout=…)` | the wait for each record | no limit |
+| `node.group(timeout=…)` | the wait for the other members to join | no limit |
+| `group.timeout = …` | each later call | no limit |
 
 The end of a source's `with` block cannot be repeated. If it times out, the source fails, and its
 last records may or may not have been delivered. To be able to keep waiting, call `close()` inside
@@ -40,7 +42,7 @@ the block:
 
 Threads can share nodes, producers, sources and sinks, but only one thread may iterate over a given
 `Batches`. After a fork, the child can keep using nodes and producers, and must open its own
-sources, sinks and batches.
+sources, sinks and batches. [Groups](#weftgroup) have rules of their own for threads and signals.
 
 ## Ctrl-C and other signals
 
@@ -63,6 +65,7 @@ either succeeds or raises `WeftError`. The program's next attempt to use the clo
 from ._batch import Batch
 from ._batches import Batches
 from ._client import Changes, Keys, Node, Sink, Source, connect
+from ._group import Group, GroupError
 from ._partition import partition_of
 from ._producer import Producer
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
@@ -72,6 +75,6 @@ from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, We
 # written by `pip freeze` can never install that project by mistake.
 __version__ = "0.8.0+cluster"
 
-__all__ = ["Batch", "Batches", "Changes", "Keys", "LeftOutError", "Mark", "NoNodeError", "Node",
-           "Outcome", "Producer", "Sink", "Source", "StreamError", "WeftError", "connect",
-           "partition_of"]
+__all__ = ["Batch", "Batches", "Changes", "Group", "GroupError", "Keys", "LeftOutError", "Mark",
+           "NoNodeError", "Node", "Outcome", "Producer", "Sink", "Source", "StreamError",
+           "WeftError", "connect", "partition_of"]

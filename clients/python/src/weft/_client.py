@@ -17,6 +17,7 @@ from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._arguments import INTERVAL_S, MAX_BYTES
 from ._batches import Batches, BatchReader
 from ._blocking import deadline_of, run, wait_for_input
+from ._group import Group
 from ._link import socket_path
 from ._protocol import (
     KeyOf,
@@ -66,7 +67,7 @@ class Node:
     - `kv` is the [KV store](#weftkeys).
     - `path` is the node's socket.
     - `timeout` limits each request, such as `info()`, that has no timeout of its own. It does not
-      apply to sources, sinks, batches and watches."""
+      apply to sources, sinks, batches, groups and watches."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
@@ -214,6 +215,24 @@ class Node:
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
         return Batches(reader, timeout)
+
+    def group(self, name: str, size: int, on_record: Callable[[int, bytes], object],
+              timeout: Optional[float] = None,
+              on_wait: Optional[Callable[[str], object]] = None) -> Group:
+        """Opens this program's member of a [`Group`](#weftgroup): `size` programs, one on each
+        node, that send records to each other and meet at barriers.
+
+            with node.group("greetings", 3, lambda sender, record: print(sender, record)) as group:
+                group.send_to(group.ALL, "hello")
+                group.barrier(1)
+                group.finish()
+
+        - `on_record` is called with the sender's rank and the record. It runs inside any of the
+          group's calls that send or wait, and must not make such a call itself.
+        - `timeout` limits only the wait for the other members to join.
+        - `on_wait` is called with a sentence that names the awaited member once a wait has lasted
+          for a second, and with an empty text when a wait after the join is over."""
+        return Group(self.path, name, size, on_record, on_wait, timeout)
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
                         on_outcome: Callable[[Outcome], None], sources: int = 1,

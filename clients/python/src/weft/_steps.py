@@ -39,7 +39,7 @@ QUEUE_BYTES = 256 * 1024  # A source accepts no more records while this many byt
 SLICE_RECORDS = 1024  # The most records that a source packs in one step.
 
 
-def _open(path: str, output: bytearray) -> Steps[Link]:
+def open_link(path: str, output: bytearray) -> Steps[Link]:
     while (link := connect(path, output)) is None:
         yield None
     return link
@@ -62,7 +62,7 @@ def await_answer(link: Link, answers: Answers, command: str) -> Steps[Any]:
 def call(path: str, command: str, fields: dict[str, Any]) -> Steps[Any]:
     """Sends a request on a new connection, and returns the answer."""
     answers = Answers(command)
-    link = yield from _open(path, bytearray(request(command, fields)))
+    link = yield from open_link(path, bytearray(request(command, fields)))
     try:
         return (yield from await_answer(link, answers, command))
     finally:

@@ -17,6 +17,7 @@ return a source, a sink, batches or changes are not coroutines. These are the ot
 - Read a source's `committed`, `position` and `skip` inside `async with`.
 - `send_many()` also accepts an asynchronous iterable, and `after` may be a coroutine function.
 - `Changes` has `aclose()` instead of `close()`.
+- There are no groups.
 
 Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).
 
