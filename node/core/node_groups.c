@@ -55,7 +55,7 @@ static void review_group(struct node *n, struct shuffle_group *g)
 void node_review_groups(struct node *n)
 {
     for (struct shuffle_group *g = n->groups.first; g != NULL; g = g->next) {
-        if (g->state == SHUFFLE_GROUP_WAITING) {
+        if (g->state <= SHUFFLE_GROUP_FORMING) {
             n->streams.now_ms = n->now_ms;
             review_group(n, g);
         }

@@ -11,6 +11,8 @@
 enum {
     /* Members rarely start at the same moment, so a short wait is not reported. */
     EXPLAIN_MS = 1000,
+    RETRY_MS = 200, /* The pause after a failed attempt. */
+    RENEW_MS = 1000, /* The time that gossip gets to correct the view of a failed run. */
 };
 
 /* The members that wait for a group of one size. */
@@ -55,17 +57,35 @@ static void add_entry(struct view *view, uint32_t own_size, struct shuffle_group
     }
 }
 
+static uint64_t run_of(const struct view *view)
+{
+    uint64_t run = 0;
+
+    for (size_t i = 0; i < view->count; i++) {
+        const uint64_t words[] = {run, view->nodes[i], view->tickets[i]};
+
+        run = hash_words(words, COUNT_OF(words));
+    }
+    return run;
+}
+
+/* Returns the message with which the run has failed here, or NULL. */
+static const char *find_failure(const struct shuffle_groups *all, uint64_t run)
+{
+    for (size_t i = 0; i < MIN(all->failed_count, SHUFFLE_FAILED_RUNS_MAX); i++) {
+        if (all->failed[i].run == run) {
+            return all->failed[i].text;
+        }
+    }
+    return NULL;
+}
+
 static void begin_run(struct shuffle_groups *all, struct shuffle_group *g, const struct view *view)
 {
     struct shuffle_streams *st = all->streams;
 
     g->state = SHUFFLE_GROUP_FORMING;
-    g->run = 0;
-    for (uint32_t i = 0; i < g->size; i++) {
-        const uint64_t words[] = {g->run, view->nodes[i], view->tickets[i]};
-
-        g->run = hash_words(words, COUNT_OF(words));
-    }
+    g->run = run_of(view);
     g->peers = xcalloc(g->size, sizeof(*g->peers));
     for (uint32_t i = 0; i < g->size; i++) {
         struct shuffle_channel *ch = &g->peers[i].channel;
@@ -83,6 +103,26 @@ static void begin_run(struct shuffle_groups *all, struct shuffle_group *g, const
         }
     }
     shuffle_forming_try_start(all, g);
+}
+
+static bool has_waited(const struct shuffle_groups *all, const struct shuffle_group *g, uint64_t ms)
+{
+    return g->given_up_ms == 0 || all->streams->now_ms >= g->given_up_ms + ms;
+}
+
+/* Applies rule 1 to a complete view. A ticket is only valid while the node remembers all runs in
+ * which it may have failed. */
+static void try_run(struct shuffle_groups *all, struct shuffle_group *g, const struct view *view)
+{
+    if (all->failed_count - g->failed_before > SHUFFLE_FAILED_RUNS_MAX) {
+        shuffle_group_take_ticket(all, g);
+    } else if (find_failure(all, run_of(view)) == NULL) {
+        if (has_waited(all, g, RETRY_MS)) {
+            begin_run(all, g, view);
+        }
+    } else if (view->nodes[0] == all->streams->options.id && has_waited(all, g, RENEW_MS)) {
+        shuffle_group_take_ticket(all, g);
+    }
 }
 
 /* Returns a live Weft node that is too old to have a member, or 0. */
@@ -134,7 +174,7 @@ void shuffle_forming_review(struct shuffle_groups *all, struct shuffle_group *g,
     struct shuffle_reason why;
     size_t i = 0;
 
-    assert(g->state == SHUFFLE_GROUP_WAITING);
+    assert(g->state <= SHUFFLE_GROUP_FORMING);
     for (; i < count && entries[i].node < st->options.id; i++) {
         add_entry(&view, g->size, entries[i]);
     }
@@ -143,10 +183,11 @@ void shuffle_forming_review(struct shuffle_groups *all, struct shuffle_group *g,
         add_entry(&view, g->size, entries[i]);
     }
     g->has_conflict = view.other_node != 0 || view.count > g->size;
+    if (g->state == SHUFFLE_GROUP_FORMING) {
+        return;
+    }
     if (view.count == g->size && !g->has_conflict) {
-        if (st->now_ms >= g->retry_ms) {
-            begin_run(all, g, &view);
-        }
+        try_run(all, g, &view);
     } else if (st->now_ms >= g->waiting_ms + EXPLAIN_MS && describe_wait(st, g, &view, &why)) {
         shuffle_group_explain(all, g, &why);
     }
@@ -162,44 +203,34 @@ void shuffle_forming_try_start(struct shuffle_groups *all, struct shuffle_group 
     shuffle_group_start(all, g);
 }
 
-static struct shuffle_group *find_waiting(const struct shuffle_groups *all, uint64_t ticket)
+static const struct shuffle_group *find_joining(const struct shuffle_groups *all, uint64_t ticket)
 {
-    for (struct shuffle_group *g = all->first; g != NULL; g = g->next) {
-        if (g->state == SHUFFLE_GROUP_WAITING && g->ticket == ticket) {
+    for (const struct shuffle_group *g = all->first; g != NULL; g = g->next) {
+        if (g->state <= SHUFFLE_GROUP_FORMING && g->ticket == ticket) {
             return g;
         }
     }
     return NULL;
 }
 
-/* Returns the message with which the run has failed here, or an empty text. */
-static const char *find_failure(const struct shuffle_groups *all, uint64_t run)
-{
-    for (size_t i = 0; i < SHUFFLE_FAILED_RUNS_MAX; i++) {
-        if (all->failed[i].run == run) {
-            return all->failed[i].text;
-        }
-    }
-    return "";
-}
-
-/* A waiting member whose view merely lacks others stays silent, because it may still join the run.
- * One that has seen a conflict makes its refusal final by taking a new ticket. */
+/* Applies rule 2. Two runs can only wait for each other if too many members want to join, so a member
+ * that sees a conflict refuses. */
 void shuffle_forming_on_unknown_run(
         struct shuffle_groups *all, uint64_t peer, const struct shuffle_wire_group_grant *grant)
 {
-    struct shuffle_group *g = find_waiting(all, grant->ticket);
+    const struct shuffle_group *g = find_joining(all, grant->ticket);
+    const char *cause = find_failure(all, grant->run);
     uint32_t link = shuffle_channel_find_link(all->streams, peer);
 
-    if (g != NULL && !g->has_conflict) {
-        return;
-    }
-    if (g != NULL) {
-        shuffle_group_wait(all, g);
+    if (cause == NULL && g != NULL) {
+        if (!g->has_conflict) {
+            return;
+        }
+        shuffle_group_note_failure(all, grant->run, "");
     }
     if (link != 0) {
         shuffle_send(all->streams, link, SHUFFLE_TAG_GROUP_FAIL,
                 &(struct shuffle_wire_group_fail){
-                        grant->run, bytes_text(find_failure(all, grant->run))});
+                        grant->run, bytes_text(cause != NULL ? cause : "")});
     }
 }

@@ -5,12 +5,17 @@
  * to form a run, whose id is a hash of the tickets. It greets the other members with that id, and
  * starts once all of them have greeted it with the same id. It then deletes its entry.
  *
- * Views may differ while gossip is under way. Two rules make that safe:
+ * Views may differ while gossip is under way, so an attempt can fail. These rules make that safe:
  *
- *   1. A ticket takes part in at most one run. A member that gives a run up takes a new ticket.
- *   2. A node refuses a run only if its member never greets with that id.
+ *   1. A member forms one run at a time, and never a run that its node has given up or refused.
+ *   2. A node refuses a run only if its member can never start it. A member that may still join the
+ *      run stays silent.
+ *   3. A member that has greeted gives a run up only after a refusal or a loss, because the others may
+ *      have started. If they have, they fail, while this member waits again.
  *
- * So nobody can have started a run that is refused, and its members simply wait again. */
+ * A member keeps its ticket after a failed attempt. New tickets would outdate the views of all
+ * nodes and cause further failures, so that a large group would never form. If the view remains that
+ * of a failed run, only the first member takes a new ticket. */
 #pragma once
 
 #include "shuffle/group/group.h"
@@ -22,7 +27,7 @@ struct shuffle_group_entry {
 };
 
 /* Forms a run or explains the wait. `entries` are those of the other live nodes, in ascending order of
- * their ids. The group must be waiting. */
+ * their ids. The group must not have started. */
 void shuffle_forming_review(struct shuffle_groups *all, struct shuffle_group *g,
         const struct shuffle_group_entry *entries, size_t count);
 

@@ -11,10 +11,6 @@
 #include "base/macros.h"
 #include "shuffle/flow/send.h"
 
-enum {
-    RETRY_MS = 200, /* Gossip needs some time to correct the view that has led to a failed start. */
-};
-
 struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g, uint64_t node)
 {
     for (uint32_t i = 0; g->peers != NULL && i < g->size; i++) {
@@ -39,12 +35,12 @@ static void publish(struct shuffle_groups *all, const struct shuffle_group *g, b
             &all->streams->actions, &action, is_listed ? bytes_text(text) : action.stage);
 }
 
-void shuffle_group_wait(struct shuffle_groups *all, struct shuffle_group *g)
+void shuffle_group_take_ticket(struct shuffle_groups *all, struct shuffle_group *g)
 {
     const struct shuffle_streams_options *options = &all->streams->options;
     const uint64_t words[] = {options->id, options->generation, prng_u64(&all->prng)};
 
-    g->state = SHUFFLE_GROUP_WAITING;
+    g->failed_before = all->failed_count;
     g->ticket = hash_words(words, COUNT_OF(words));
     publish(all, g, true);
 }
@@ -105,14 +101,19 @@ const char *shuffle_group_blame(const struct shuffle_group *g, uint32_t rank, co
     return text;
 }
 
+void shuffle_group_note_failure(struct shuffle_groups *all, uint64_t run, const char *text)
+{
+    struct shuffle_failed_run *failed = &all->failed[all->failed_count++ % SHUFFLE_FAILED_RUNS_MAX];
+
+    failed->run = run;
+    (void)snprintf(failed->text, sizeof(failed->text), "%s", text);
+}
+
 /* Every node that learns of a failure passes on the first message, because the node that found it may
  * not reach all members. */
 static void announce_failure(struct shuffle_groups *all, struct shuffle_group *g, const char *text)
 {
-    struct shuffle_failed_run *failed = &all->failed[all->failed_count++ % SHUFFLE_FAILED_RUNS_MAX];
-
-    failed->run = g->run;
-    (void)snprintf(failed->text, sizeof(failed->text), "%s", text);
+    shuffle_group_note_failure(all, g->run, text);
     for (uint32_t i = 0; i < g->size; i++) {
         if (g->peers[i].channel.link != 0) {
             shuffle_send(all->streams, g->peers[i].channel.link, SHUFFLE_TAG_GROUP_FAIL,
@@ -143,8 +144,8 @@ bool shuffle_group_abort(struct shuffle_groups *all, struct shuffle_group *g, co
         return false;
     }
     close_run(all, g);
-    g->retry_ms = all->streams->now_ms + RETRY_MS;
-    shuffle_group_wait(all, g);
+    g->state = SHUFFLE_GROUP_WAITING;
+    g->given_up_ms = all->streams->now_ms;
     return true;
 }
 

@@ -13,7 +13,7 @@
 enum {
     SHUFFLE_GROUPS_MAX = 64, /* The most groups on one node. Further members are refused. */
     /* The latest failed runs are remembered, so that a node that asks is told the first cause. */
-    SHUFFLE_FAILED_RUNS_MAX = 16,
+    SHUFFLE_FAILED_RUNS_MAX = 32,
     SHUFFLE_GROUP_TEXT_BYTES = 256,
 };
 
@@ -43,11 +43,12 @@ struct shuffle_group {
     uint32_t client; /* The member's program, or 0 while the group lingers. */
     uint32_t window; /* The window of each channel. */
 
-    /* Identifies the member's present attempt to join. A ticket takes part in at most one run. */
+    /* Identifies the member while it joins. */
     uint64_t ticket;
+    size_t failed_before; /* The node's `failed_count` when the member took its ticket. */
     /* The waiting members are too many, or disagree about the size. */
     bool has_conflict;
-    uint64_t retry_ms; /* No run is formed before this time. */
+    uint64_t given_up_ms; /* When its latest attempt to form a run failed, or 0. */
 
     /* These are valid unless the state is WAITING. `peers` is indexed by rank. */
     uint64_t run;
@@ -98,7 +99,10 @@ static inline size_t shuffle_group_bytes(uint32_t size, uint32_t window)
 struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g, uint64_t node);
 
 /* Takes a new ticket, and publishes it. */
-void shuffle_group_wait(struct shuffle_groups *all, struct shuffle_group *g);
+void shuffle_group_take_ticket(struct shuffle_groups *all, struct shuffle_group *g);
+
+/* Remembers that this node has given up or refused the run. */
+void shuffle_group_note_failure(struct shuffle_groups *all, uint64_t run, const char *text);
 
 /* Withdraws the published ticket, and tells the member that its group has formed. */
 void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g);

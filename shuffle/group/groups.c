@@ -126,7 +126,7 @@ void shuffle_groups_attach(struct shuffle_groups *all, uint64_t now_ms, uint32_t
     memcpy(g->name, attach->stage.data, attach->stage.size);
     (void)budget_take(budget, shuffle_group_bytes(g->size, g->window));
     all->first = g;
-    shuffle_group_wait(all, g);
+    shuffle_group_take_ticket(all, g);
 }
 
 void shuffle_groups_on_client_frame(struct shuffle_groups *all, uint64_t now_ms, uint32_t client,
@@ -287,15 +287,15 @@ void shuffle_groups_flush(struct shuffle_groups *all, uint64_t now_ms)
 
 /* Returns why the member's node is given up, or NULL. A connection may need longer to recover from an
  * outage than gossip does, so the silence of a live node is tolerated for longer. */
-static const char *find_loss(const struct shuffle_streams *st, const struct shuffle_group *g,
-        const struct shuffle_group_peer *peer)
+static const char *find_loss(
+        const struct shuffle_streams *st, const struct shuffle_group_peer *peer)
 {
     const struct shuffle_member_entry *entry =
             shuffle_members_find(&st->members, peer->channel.node);
     bool is_live = entry != NULL && entry->facts.live;
     uint64_t limit_ms = shuffle_streams_reconnect_ms(st);
 
-    if (!is_live && (g->state == SHUFFLE_GROUP_FORMING || peer->silent_ms >= limit_ms)) {
+    if (!is_live && peer->silent_ms >= limit_ms) {
         return "was lost, because its node is dead";
     }
     if (peer->unlinked_ms >= limit_ms ||
@@ -320,7 +320,7 @@ static bool check_peers(struct shuffle_groups *all, struct shuffle_group *g, uin
         shuffle_channel_grant(all->streams, &peer->channel);
         peer->silent_ms += elapsed_ms;
         peer->unlinked_ms = peer->channel.link == 0 ? peer->unlinked_ms + elapsed_ms : 0;
-        loss = find_loss(all->streams, g, peer);
+        loss = find_loss(all->streams, peer);
         if (loss != NULL &&
                 (!shuffle_group_lose(all, g, peer, shuffle_group_blame(g, i, loss, text)) ||
                         g->state == SHUFFLE_GROUP_WAITING)) {

@@ -28,8 +28,8 @@ void shuffle_groups_close(struct shuffle_groups *all);
 
 /* --- local programs --- */
 
-/* Adds a member, or refuses it. Call shuffle_forming_review for each waiting group afterwards, and
- * after each tick and each change of a node. */
+/* Adds a member, or refuses it. Call shuffle_forming_review for each group that has not
+ * started: afterwards, and after each tick and each change of a node. */
 void shuffle_groups_attach(struct shuffle_groups *all, uint64_t now_ms, uint32_t client,
         const struct shuffle_wire_attach *attach);
 
