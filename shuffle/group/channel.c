@@ -21,7 +21,12 @@ static struct block *new_block(struct shuffle_streams *st, size_t bytes)
  * which a block stores in `records`. */
 static size_t cost_of(const struct block *frame)
 {
-    return frame->records + SHUFFLE_CHANNEL_FRAME_COST;
+    size_t cost = SHUFFLE_CHANNEL_COST_MIN;
+
+    while (cost < frame->records) {
+        cost *= 2;
+    }
+    return cost;
 }
 
 static bool is_local(const struct shuffle_streams *st, const struct shuffle_channel *ch)
@@ -71,20 +76,20 @@ static void close_open_frame(struct shuffle_channel *ch)
     }
 }
 
-/* Each block of a backlog is twice as large as the previous one, so that many small frames of the
- * member do not take a block each. */
+/* The open frame moves to a larger block as it grows, so that its block never exceeds its cost. */
 void shuffle_channel_add_records(
         struct shuffle_streams *st, struct shuffle_channel *ch, struct bytes records)
 {
-    const struct block *open = ch->out.open;
+    struct block *open = ch->out.open;
 
     assert(records.size > 0 && records.size <= SHUFFLE_GROUP_RECORDS_MAX);
-    if (open == NULL || records.size > block_room(open) ||
-            open->size + records.size > SHUFFLE_GROUP_RECORDS_MAX) {
-        size_t bytes = open == NULL ? 0 : MIN(2 * open->capacity, SHUFFLE_GROUP_RECORD_MAX);
-
+    if (open == NULL || open->size + records.size > SHUFFLE_GROUP_RECORD_MAX) {
         close_open_frame(ch);
-        ch->out.open = new_block(st, MAX(bytes, records.size));
+        ch->out.open = new_block(st, records.size);
+    } else if (records.size > block_room(open)) {
+        ch->out.open = new_block(st, open->size + records.size);
+        block_append(ch->out.open, block_bytes(open));
+        block_free(open);
     }
     block_append(ch->out.open, records);
 }
@@ -335,5 +340,5 @@ void shuffle_channel_check(const struct shuffle_channel *ch)
     }
     assert(ch->out.taken + kept == ch->out.count && ch->out.flight_cost == flight_cost);
     assert(ch->in.taken + held == ch->in.count && ch->in.held_cost == held_cost);
-    assert(held_cost < ch->own_window + SHUFFLE_GROUP_RECORDS_MAX + SHUFFLE_CHANNEL_FRAME_COST);
+    assert(held_cost < ch->own_window + SHUFFLE_CHANNEL_COST_MAX);
 }

@@ -8,15 +8,17 @@
  * of them again on a new link (go-back-N). The receiver drops the repetitions. A node sends only on
  * its own outgoing link. The channel from a member to itself works in the same way without a link.
  *
- * Memory. Each frame costs its size plus SHUFFLE_CHANNEL_FRAME_COST, which covers its block. A frame
- * is sent while those in flight cost less than the smaller of the two nodes' windows. Records that
- * must wait are joined into large frames, and the node stops reading from its member meanwhile. */
+ * Memory. The cost of a frame is the size of its block: the size of its records, rounded up to a power
+ * of two, and at least SHUFFLE_CHANNEL_COST_MIN. A frame is sent while those in flight cost less than
+ * the smaller of the two nodes' windows. Records that must wait are joined into large frames, and the
+ * node stops reading from its member meanwhile. */
 #pragma once
 
 #include "shuffle/flow/context.h"
 
 enum {
-    SHUFFLE_CHANNEL_FRAME_COST = BLOCK_CLASS_MIN_BYTES,
+    SHUFFLE_CHANNEL_COST_MIN = BLOCK_CLASS_MIN_BYTES,
+    SHUFFLE_CHANNEL_COST_MAX = 2 * SHUFFLE_GROUP_RECORD_MAX,
     SHUFFLE_CHANNEL_WINDOW_MIN = 128 << 10,
     SHUFFLE_CHANNEL_WINDOW_MAX = 1 << 20,
 };

@@ -13,10 +13,30 @@ enum {
 
 /* ---- from the member ---- */
 
+/* Sends on all channels, and reads from the member only while nothing has to wait. */
+static void send_all(struct shuffle_groups *all, struct shuffle_group *g)
+{
+    bool has_backlog = false;
+
+    for (uint32_t i = 0; i < g->size; i++) {
+        shuffle_channel_send(all->streams, &g->peers[i].channel);
+        has_backlog |= shuffle_channel_has_backlog(&g->peers[i].channel);
+    }
+    if (has_backlog == g->is_paused) {
+        return;
+    }
+    g->is_paused = has_backlog;
+    shuffle_notify_read(all->streams, g->client, !has_backlog);
+    if (!has_backlog) {
+        shuffle_group_explain(all, g, NULL);
+    }
+}
+
 static const char *on_records(
         struct shuffle_groups *all, struct shuffle_group *g, struct bytes payload)
 {
     struct shuffle_wire_records frame;
+    struct shuffle_channel *ch;
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_RECORDS, payload, &frame) || frame.records.size == 0 ||
             frame.records.size > SHUFFLE_GROUP_RECORDS_MAX) {
@@ -29,7 +49,11 @@ static const char *on_records(
         return "sent records after it had begun to finish";
     }
     g->sent_bytes += frame.records.size;
-    shuffle_channel_add_records(all->streams, &g->peers[frame.rank].channel, frame.records);
+    ch = &g->peers[frame.rank].channel;
+    shuffle_channel_add_records(all->streams, ch, frame.records);
+    if (ch->out.unsent != NULL) {
+        send_all(all, g); /* A long turn must not read more than the windows hold. */
+    }
     return NULL;
 }
 
@@ -203,25 +227,6 @@ static void flush_lingering(struct shuffle_groups *all, struct shuffle_group *g)
     }
     if (!is_needed) {
         shuffle_group_free(all, g);
-    }
-}
-
-/* Sends on all channels, and reads from the member only while nothing has to wait. */
-static void send_all(struct shuffle_groups *all, struct shuffle_group *g)
-{
-    bool has_backlog = false;
-
-    for (uint32_t i = 0; i < g->size; i++) {
-        shuffle_channel_send(all->streams, &g->peers[i].channel);
-        has_backlog |= shuffle_channel_has_backlog(&g->peers[i].channel);
-    }
-    if (has_backlog == g->is_paused) {
-        return;
-    }
-    g->is_paused = has_backlog;
-    shuffle_notify_read(all->streams, g->client, !has_backlog);
-    if (!has_backlog) {
-        shuffle_group_explain(all, g, NULL);
     }
 }
 

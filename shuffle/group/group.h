@@ -88,11 +88,11 @@ struct shuffle_groups {
     uint64_t drain_at_ms; /* When the remaining groups fail, or 0 unless the node is leaving. */
 };
 
-/* Returns the memory that the node reserves for a group: both windows of each channel, and the frames
- * that exceed them. */
+/* Returns the memory that the node reserves for a group: both windows of each channel, the frames that
+ * exceed them, and the frames on their way from and to the member. */
 static inline size_t shuffle_group_bytes(uint32_t size, uint32_t window)
 {
-    return (size_t)size * (2 * window + SHUFFLE_CHANNEL_WINDOW_MIN) + SHUFFLE_CHANNEL_WINDOW_MAX;
+    return (size_t)size * 2 * (window + SHUFFLE_CHANNEL_COST_MAX) + SHUFFLE_CHANNEL_WINDOW_MAX;
 }
 
 /* Returns the member on that node, or NULL. */
