@@ -163,11 +163,13 @@ void shuffle_group_fail_own(struct shuffle_groups *all, struct shuffle_group *g,
 }
 
 /* Rule: the loss of a member fails the group unless that member has reached the final barrier. There
- * it has everything, and has sent everything. */
+ * it has everything, and has sent everything. It can only be there if the own member is finishing. */
 bool shuffle_group_lose(struct shuffle_groups *all, struct shuffle_group *g,
         struct shuffle_group_peer *peer, const char *text)
 {
-    if (!peer->channel.in.has_final_mark && g->state != SHUFFLE_GROUP_LINGERING) {
+    bool has_finished = peer->channel.in.has_final_mark && g->meet.kind != SHUFFLE_MEET_BARRIER;
+
+    if (!has_finished && g->state != SHUFFLE_GROUP_LINGERING) {
         return shuffle_group_abort(all, g, text);
     }
     peer->is_gone = true;

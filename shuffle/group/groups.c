@@ -224,8 +224,10 @@ bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_
         struct shuffle_wire_group_grant grant;
         struct shuffle_wire_group_fail fail;
     } frame;
+    char text[SHUFFLE_GROUP_TEXT_BYTES];
     struct shuffle_group_peer *from;
     struct shuffle_group *g;
+    bool is_valid = true;
 
     all->streams->now_ms = now_ms;
     if (!shuffle_wire_decode(tag, payload, &frame)) {
@@ -248,13 +250,19 @@ bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_
     from->silent_ms = 0;
     g->is_due = true;
     if (tag == SHUFFLE_TAG_GROUP_GRANT) {
-        return on_grant(all, g, &from->channel, &frame.grant);
-    }
-    if (tag == SHUFFLE_TAG_GROUP_FAIL) {
+        is_valid = on_grant(all, g, &from->channel, &frame.grant);
+    } else if (tag == SHUFFLE_TAG_GROUP_FAIL) {
         on_fail(all, g, from, frame.fail.text);
-        return true;
+    } else {
+        is_valid = shuffle_channel_receive(all->streams, &from->channel, tag, payload);
     }
-    return shuffle_channel_receive(all->streams, &from->channel, tag, payload);
+    /* The channel cannot continue without that frame, so the members need not wait for a timeout. */
+    if (!is_valid) {
+        (void)shuffle_group_lose(all, g, from,
+                shuffle_group_blame(g, from->channel.rank,
+                        "was lost, because its node has sent an invalid frame", text));
+    }
+    return is_valid;
 }
 
 void shuffle_groups_on_link_changed(struct shuffle_groups *all, uint64_t now_ms, uint64_t peer)
