@@ -64,7 +64,7 @@ set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_te
     checkpoint_stories_test commits_intervals_test commits_memory_test commits_name_table_test
     commits_partitions_test commits_links_test commits_progress_test commits_random_test
     commits_service_test commits_shared_sinks_test
-    files_pipe_test gossip_mixed_test gossip_packets_test gossip_stories_test
+    files_pipe_test gossip_mixed_test gossip_packets_test gossip_stories_test groups_large_test
     limits_commit_limits_test limits_stream_limits_test monitor_health_test node_joining_test
     node_killed_test monitor_pipeline_test
     scenario_run_test streams_placement_random_test streams_placement_stories_test
@@ -115,9 +115,10 @@ weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
     LIBRARIES weft_sim_adaptors weft_cli)
 target_sources(sim_tests PRIVATE sim/files/disk.c)
 
-# The simulated programs and the checks of exactly-once delivery, which weft-sim uses too. They run
-# after every simulated event, so they are worth optimizing.
-file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/commits/*.c)
+# The simulated programs and the checks of exactly-once delivery and of groups, which weft-sim uses
+# too. They run after every simulated event, so they are worth optimizing.
+file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/commits/*.c
+    ${CMAKE_CURRENT_SOURCE_DIR}/sim/groups/*.c)
 list(FILTER sources EXCLUDE REGEX "_test\\.c$")
 add_library(sim_commits OBJECT ${sources})
 target_compile_options(sim_commits PRIVATE -O1)

@@ -32,6 +32,7 @@ static const struct experiment *const groups[] = {
         record_experiments,
         checkpoint_experiments,
         commit_experiments,
+        group_experiments,
         packet_experiments,
 };
 
