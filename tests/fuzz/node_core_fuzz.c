@@ -1,6 +1,6 @@
 /* One or two simulated nodes and a peer that knows the protocol: it gossips
- * keys, connects, greets, opens streams, starts and answers checkpoints, or sends
- * arbitrary bytes, while local programs attach and send all kinds of requests. The
+ * keys, connects, greets, opens streams, starts and answers checkpoints, takes part in
+ * a group, or sends arbitrary bytes, while local programs attach and send all kinds of requests. The
  * input chooses the order.
  *
  * After each step, all cores check their invariants, memory is within its budgets,
@@ -14,6 +14,7 @@
 #include "base/text/read_json.h"
 #include "cli/common/show.h"
 #include "gossip/wire/encode.h"
+#include "node/core/cluster/member_view.h"
 #include "shuffle/link/internal.h"
 #include "shuffle/state/key_owners.h"
 #include "shuffle/wire/record.h"
@@ -30,6 +31,7 @@ enum {
 
 struct fuzz {
     bool has_disk; /* The nodes can commit, so programs use names and committing sinks. */
+    bool has_groups; /* Half of the steps concern a group. */
     struct world *w;
     size_t count; /* of the nodes that run */
     struct reader r;
@@ -707,6 +709,110 @@ static void read_answers(struct fuzz *f, struct world_program *c)
     }
 }
 
+/* --- groups --- */
+
+/* Returns the expected value most of the time. */
+static uint64_t mostly(struct fuzz *f, uint64_t expected)
+{
+    return fuzz_below(&f->r, 8) == 7 ? fuzz_number(&f->r) : expected;
+}
+
+static struct shuffle_wire_meet any_meet(struct fuzz *f)
+{
+    struct shuffle_wire_meet meet = {.id = mostly(f, 0)};
+
+    meet.kind = (uint8_t)fuzz_below(&f->r, SHUFFLE_MEET_FINAL + 2);
+    return meet;
+}
+
+static struct bytes any_records(struct fuzz *f)
+{
+    static const uint8_t zeros[FRAME_BYTES - 64];
+
+    return fuzz_is(&f->r) ? bytes_of(zeros, sizeof(zeros)) : fuzz_bytes(&f->r, 16);
+}
+
+/* The peer sends a frame that is close to what the first node expects. */
+static void say_to_group(struct fuzz *f, size_t link)
+{
+    const struct shuffle_group *g = first(f)->core.groups.first;
+    const struct shuffle_group_peer *peer = g == NULL ? NULL : shuffle_group_find_peer(g, STRANGER);
+    uint8_t tag = (uint8_t)(SHUFFLE_TAG_GROUP_DATA + fuzz_below(&f->r, 4));
+    uint64_t run = mostly(f, g == NULL ? 0 : g->run);
+    uint64_t number = mostly(f, peer == NULL ? 0 : peer->channel.in.count);
+    uint8_t payload[FRAME_BYTES - 16];
+    struct writer w = writer_of(payload, sizeof(payload));
+
+    if (tag == SHUFFLE_TAG_GROUP_DATA) {
+        shuffle_wire_encode(
+                &w, tag, &(struct shuffle_wire_group_data){run, number, any_records(f)});
+    } else if (tag == SHUFFLE_TAG_GROUP_MARK) {
+        shuffle_wire_encode(&w, tag, &(struct shuffle_wire_group_mark){run, number, any_meet(f)});
+    } else if (tag == SHUFFLE_TAG_GROUP_GRANT) {
+        struct shuffle_wire_group_grant grant = {.run = run, .ticket = g == NULL ? 0 : g->ticket};
+
+        grant.taken = mostly(f, peer == NULL ? 0 : peer->channel.out.count);
+        grant.window = (uint32_t)mostly(f, SHUFFLE_CHANNEL_WINDOW_MIN);
+        shuffle_wire_encode(&w, tag, &grant);
+    } else {
+        writer_u64le(&w, run);
+        writer_put(&w, fuzz_bytes(&f->r, 255));
+    }
+    say_frame(f, link, tag, writer_bytes(&w));
+}
+
+static void say_as_member(struct fuzz *f, struct world_node *n)
+{
+    const struct shuffle_group *g = n->is_up ? n->core.groups.first : NULL;
+    struct world_program *c =
+            g == NULL || g->client == 0 ? NULL : world_client(n, node_client_of(g->client));
+
+    if (c != NULL && fuzz_is(&f->r)) {
+        struct shuffle_wire_meet meet = any_meet(f);
+
+        world_put(f->w, c, SHUFFLE_TAG_MEET, &meet);
+    } else if (c != NULL) {
+        struct shuffle_wire_records records = {.rank = (uint32_t)fuzz_below(&f->r, STRANGER + 1)};
+
+        records.records = any_records(f);
+        world_put(f->w, c, SHUFFLE_TAG_RECORDS, &records);
+    }
+}
+
+static void attach_member(struct fuzz *f, struct world_node *n)
+{
+    const struct shuffle_wire_attach attach = {.role = SHUFFLE_ROLE_MEMBER,
+            .format = SHUFFLE_FORMAT_WHOLE,
+            .want = (uint32_t)mostly(f, f->count + 1),
+            .stage = bytes_text("ranks")};
+
+    if (n->is_up && world_client(n, LOCAL_CLIENTS_MAX / 2) == NULL) {
+        world_put(f->w, add_program(f, n), SHUFFLE_TAG_ATTACH, &attach);
+    }
+}
+
+static void publish_member(struct fuzz *f)
+{
+    (void)snprintf(f->text, sizeof(f->text), "%zu %zu", f->count + 1, fuzz_below(&f->r, 4));
+    say_key(f, NODE_GROUP_PREFIX "ranks",
+            fuzz_is(&f->r) ? fuzz_bytes(&f->r, 48) : bytes_text(f->text));
+}
+
+static void play_group(struct fuzz *f, struct world_node *n, size_t link)
+{
+    size_t choice = fuzz_below(&f->r, 8);
+
+    if (choice == 0) {
+        attach_member(f, n);
+    } else if (choice == 1) {
+        publish_member(f);
+    } else if (choice < 5) {
+        say_to_group(f, link);
+    } else {
+        say_as_member(f, n);
+    }
+}
+
 /* --- a run --- */
 
 static void check(struct world_node *n)
@@ -719,6 +825,7 @@ static void check(struct world_node *n)
     gossip_check(&n->core.gossip);
     shuffle_pool_check(&n->core.pool);
     shuffle_streams_check(&n->core.streams);
+    shuffle_groups_check(&n->core.groups);
     checkpoint_check(&n->core.checkpoint);
     assert(n->core.budget.used_bytes <= BUDGET_BYTES);
     assert(n->core.own.count <= 2 * NODE_QUEUED_ACTIONS_MAX);
@@ -754,6 +861,11 @@ static void step(struct fuzz *f)
     size_t link = fuzz_below(&f->r, LINKS);
     uint64_t pause_ms = 0;
 
+    if (f->has_groups && fuzz_is(&f->r)) {
+        play_group(f, n, link);
+        settle(f, 1);
+        return;
+    }
     switch (fuzz_below(&f->r, 12)) {
     case 0:
         pause_ms = ms[fuzz_below(&f->r, 7)];
@@ -795,6 +907,7 @@ static void start(struct fuzz *f)
     uint8_t how = reader_u8(&f->r);
 
     f->count = 1 + how % 2;
+    f->has_groups = (how & 0x18) == 0x10;
     f->has_disk = (how & 0x40) != 0;
     f->w = world_open(&(struct world_options){.nodes = STRANGER, .has_disk = f->has_disk});
     f->w->has_forger = true;

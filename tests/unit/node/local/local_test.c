@@ -135,7 +135,8 @@ FIXTURE_TEST(the_first_frame_decides_the_role)
                     LOCAL_SINK},
             {"attach as worker", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_WORKER, LOCAL_SINK},
             {"attach as partition", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_PARTITION, LOCAL_SINK},
-            {"attach as nothing", SHUFFLE_TAG_ATTACH, 6, LOCAL_FREE},
+            {"attach as member", SHUFFLE_TAG_ATTACH, SHUFFLE_ROLE_MEMBER, LOCAL_MEMBER},
+            {"attach as nothing", SHUFFLE_TAG_ATTACH, 0x7F, LOCAL_FREE},
             {"data", SHUFFLE_TAG_DATA, 0, LOCAL_FREE},
             {"grant", SHUFFLE_TAG_GRANT, 0, LOCAL_FREE},
             {"hello", SHUFFLE_TAG_HELLO, 0, LOCAL_FREE},
@@ -169,24 +170,29 @@ FIXTURE_TEST(a_role_may_send_only_its_own_frames)
 {
     static const uint8_t TAGS[] = {SHUFFLE_TAG_CALL, SHUFFLE_TAG_ATTACH, SHUFFLE_TAG_DATA,
             SHUFFLE_TAG_MARK, SHUFFLE_TAG_FAIL, SHUFFLE_TAG_GRANT, SHUFFLE_TAG_DONE,
-            SHUFFLE_TAG_RESULT, SHUFFLE_TAG_STATE, SHUFFLE_TAG_OPEN, SHUFFLE_TAG_CLOSE, 0x00, 0x90};
+            SHUFFLE_TAG_RESULT, SHUFFLE_TAG_STATE, SHUFFLE_TAG_OPEN, SHUFFLE_TAG_CLOSE,
+            SHUFFLE_TAG_MEMBERS, SHUFFLE_TAG_RECORDS, SHUFFLE_TAG_MEET, SHUFFLE_TAG_GROUP_DATA,
+            0x00, 0x90};
+    static const uint8_t ROLES[] = {[LOCAL_SOURCE] = SHUFFLE_ROLE_SOURCE,
+            [LOCAL_SINK] = SHUFFLE_ROLE_SINK,
+            [LOCAL_MEMBER] = SHUFFLE_ROLE_MEMBER};
     static const char *const ALLOWED[] = {
             [LOCAL_CALLER] = "\x40",
             [LOCAL_SOURCE] = "\x32\x33\x34\x36",
             [LOCAL_SINK] = "\x33\x34\x35\x36",
+            [LOCAL_MEMBER] = "\x4b\x4c",
     };
     struct fixture *f = *state;
     uint8_t bytes[128];
 
-    for (int role = LOCAL_CALLER; role <= LOCAL_SINK; role++) {
+    for (int role = LOCAL_CALLER; role <= LOCAL_MEMBER; role++) {
         for (size_t i = 0; i < sizeof(TAGS); i++) {
             uint32_t client = connect_at(f, 0);
             bool allowed = TAGS[i] != 0 && strchr(ALLOWED[role], TAGS[i]) != NULL;
             size_t frames;
             size_t size = role == LOCAL_CALLER
                                   ? frame_into(bytes, SHUFFLE_TAG_CALL, bytes_text("idid{}"), 6)
-                                  : attach_into(bytes, role == LOCAL_SOURCE ? SHUFFLE_ROLE_SOURCE
-                                                                            : SHUFFLE_ROLE_SINK);
+                                  : attach_into(bytes, ROLES[role]);
 
             printf("role %d, tag %02x\n", role, TAGS[i]);
             feed_whole(f, client, bytes, size);

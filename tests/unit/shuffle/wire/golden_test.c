@@ -20,6 +20,7 @@ static size_t from_hex(const char *hex, uint8_t out[static BUFFER_BYTES])
 }
 
 #define GENERATION UINT64_C(1767225600000)
+#define RUN UINT64_C(0x0102030405060708)
 #define TEXT(text)                                                                                 \
     {                                                                                              \
         (const uint8_t *)(text), sizeof(text) - 1                                                  \
@@ -165,6 +166,26 @@ static const struct golden goldens[] = {
         {"POSITION that is empty", "00000009 47 0000000000000000", FRAME(position, 0, TEXT("")), 8,
                 TAIL_FREE},
         {"SOURCES", "00000008 49 612b2c62212c63", FRAME(sources, TEXT("a+,b!,c")), 0, TAIL_FREE},
+        {"ATTACH of a member", "0000000d 42 06 01 03000000 0572616e6b73",
+                FRAME(attach, .role = SHUFFLE_ROLE_MEMBER, .format = SHUFFLE_FORMAT_WHOLE,
+                        .want = 3, .stage = TEXT("ranks"), .name = TEXT("")),
+                12, TAIL_FREE},
+        {"MEMBERS", "00000015 4a 01000000 0700000000000000 0900000000000000",
+                FRAME(members, 1, TEXT("\x07\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0")), 4, TAIL_FREE},
+        {"RECORDS", "0000000c 4b 02000000 03000000 746865",
+                FRAME(records, 2, TEXT("\x03\0\0\0the")), 4, TAIL_FREE},
+        {"MEET", "0000000a 4c 2a00000000000000 00", FRAME(meet, 42, SHUFFLE_MEET_BARRIER), 9,
+                TAIL_GROWS},
+        {"MEET that finishes", "0000000a 4c 0000000000000000 01",
+                FRAME(meet, 0, SHUFFLE_MEET_FINISH), 9, TAIL_GROWS},
+        {"GROUP_DATA", "00000018 38 0807060504030201 0500000000000000 03000000 746865",
+                FRAME(group_data, RUN, 5, TEXT("\x03\0\0\0the")), 16, TAIL_FREE},
+        {"GROUP_MARK", "0000001a 39 0807060504030201 0600000000000000 2a00000000000000 02",
+                FRAME(group_mark, RUN, 6, {42, SHUFFLE_MEET_FINAL}), 25, TAIL_GROWS},
+        {"GROUP_GRANT", "0000001d 3a 0807060504030201 1104000000000000 0700000000000000 00000200",
+                FRAME(group_grant, RUN, 1041, 7, 128 << 10), 28, TAIL_GROWS},
+        {"GROUP_FAIL", "0000000d 3b 0807060504030201 676f6e65",
+                FRAME(group_fail, RUN, TEXT("gone")), 8, TAIL_FREE},
 };
 
 static const size_t goldens_count = COUNT_OF(goldens);
@@ -479,6 +500,16 @@ TEST(a_position_has_at_most_64_bytes)
 
     assert_int_equal(decode(SHUFFLE_TAG_POSITION, bytes_of(payload, 8 + 64)), 8 + 64);
     assert_int_equal(decode(SHUFFLE_TAG_POSITION, bytes_of(payload, 8 + 65)), -1);
+}
+
+TEST(unknown_kind_of_barrier_and_invalid_cause_are_rejected)
+{
+    uint8_t payload[25] = {[8] = SHUFFLE_MEET_FINAL + 1, [24] = SHUFFLE_MEET_FINAL + 1};
+
+    assert_int_equal(decode(SHUFFLE_TAG_MEET, bytes_of(payload, 9)), -1);
+    assert_int_equal(decode(SHUFFLE_TAG_GROUP_MARK, bytes_of(payload, 25)), -1);
+    payload[8] = 0xFF;
+    assert_int_equal(decode(SHUFFLE_TAG_GROUP_FAIL, bytes_of(payload, 9)), -1);
 }
 
 TEST(a_full_writer_reports_failure)
