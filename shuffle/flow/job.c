@@ -84,9 +84,11 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
     }
 }
 
+/* The table may be outdated until the sink has its keys, and must not replace what the sink remembers
+ * before then. */
 static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
-    for (size_t i = 0; i < st->options.names->count; i++) {
+    for (size_t i = 0; !stage->job.may_lack_sources && i < st->options.names->count; i++) {
         update_listed(stage, &st->options.names->items[i]);
     }
     stage->job.missing_count = shuffle_job_names_count(stage->job.listed, SHUFFLE_NAME_MISSING);
@@ -471,6 +473,7 @@ void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
     struct shuffle_job *job = &sink->stage->job;
 
     if (job->listed != NULL && !job->is_list_reported && !job->may_lack_sources) {
+        read_listed(st, sink->stage);
         job->is_list_reported = true;
         send_listed(st, job, sink->program.client);
     }

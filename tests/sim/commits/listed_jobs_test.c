@@ -244,6 +244,25 @@ CLUSTER_TEST(sink_remembers_a_name_that_has_left_the_table)
     expect_wait(w, start_sink(w, 3, "east,west"), SHUFFLE_WAIT_MORE_SOURCES, "sources: east");
 }
 
+CLUSTER_TEST(sink_that_moves_to_a_lagging_node_remembers_a_forgotten_name)
+{
+    struct world *w = ((struct cluster *)*state)->w;
+    struct world_recv *r = start_sink(w, 3, "east,west");
+    struct world_program *east = start_endless(w, 1, "east");
+
+    world_run(w, 2000);
+    world_isolate(w, 2);
+    finish_source(w, east);
+    world_run(w, 500);
+    world_recv_kill(w, r);
+    (void)ask(w, "{\"cmd\":\"forget_source\",\"stage\":\"job\",\"name\":\"east\"}");
+    world_recv_start(w, r, 2);
+    world_run(w, 500);
+    world_heal(w);
+    run_source(w, 1, "west");
+    expect_success(w, r);
+}
+
 CLUSTER_TEST(name_that_is_evicted_during_the_job_still_counts)
 {
     struct world *w = ((struct cluster *)*state)->w;
