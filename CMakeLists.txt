@@ -252,7 +252,8 @@ install(FILES docs/weft.bash RENAME weft
 install(FILES conf/weft.ini conf/a.ini conf/b.ini conf/c.ini
     conf/sim-racks.ini conf/sim-rolling.ini conf/sim-weather.ini
     conf/alerts.yml conf/grafana.json conf/kubernetes.yaml
-    docs/examples/peers.c docs/examples/totals.c docs/examples/totals.py docs/examples/sessions.py
+    docs/examples/pagerank.c docs/examples/totals.c docs/examples/totals.py
+    docs/examples/sessions.py
     DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
 install(FILES README.md SECURITY.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} OPTIONAL)
 # Where the README's links lead.

@@ -111,6 +111,11 @@ if(TARGET weft)
             ${PROJECT_SOURCE_DIR}/${page})
         label_test(${name} ${set} TARGETS weft TOOLS sqlite3 ${${name}_tools})
     endforeach()
+    if(TARGET libweft)
+        process_test(docs_pagerank extended 30 docs/commands_test.py ${extended_build}/weft
+            ${PROJECT_SOURCE_DIR}/docs/learn/pagerank.md)
+        label_test(docs_pagerank extended TARGETS weft libweft)
+    endif()
 endif()
 
 # What the reference's tests assert, and that ours are where the table says.

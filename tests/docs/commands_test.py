@@ -7,7 +7,8 @@ The `sh` blocks of a page run in order in one bash, in an empty directory, with 
 and process ids of their own. Every command must succeed. The standard output of a block must equal
 the `text` block that directly follows it, or be empty if there is none. In expected output, "..."
 matches the rest of a value or line, and the number of spaces between words does not matter.
-A page that uses DATABASE_URL gets an empty PostgreSQL database.
+A page that uses DATABASE_URL gets an empty PostgreSQL database. `cc` finds the C library that
+was built with WEFT.
 
 An HTML comment on the line above a block, which readers do not see, changes how it is treated:
 
@@ -15,6 +16,7 @@ An HTML comment on the line above a block, which readers do not see, changes how
     <!-- output not shown -->       its output is not compared
     <!-- in another terminal -->    it runs in the background, and `wait` does not wait for it
     <!-- file: NAME -->             the block, in any language, is saved under this name
+    <!-- append: NAME -->           the block is added to the end of this file
 """
 
 import contextlib
@@ -29,6 +31,7 @@ import tempfile
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/e2e"))
 from support import machine, postgres
+from support.cluster import is_sanitized
 
 TIMEOUT_S = 400
 SKIPPED = 77
@@ -37,6 +40,7 @@ NEEDS = {"curl": "curl", "duckdb": "duckdb", "sqlite3": "sqlite3", "DATABASE_URL
          "gunicorn": "flask", "django": "orms", "sqlalchemy": "orms"}
 BLOCK = re.compile(r"^(?:<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<code>.*?)^```\n"
                    r"(?:\n```text\n(?P<output>.*?)^```\n)?", re.MULTILINE | re.DOTALL)
+REDIRECTIONS = {"file": ">", "append": ">>"}
 
 # Ending the first process of the namespace ends everything that the page left running.
 ISOLATE = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child",
@@ -56,8 +60,10 @@ def read_steps(page: str) -> list[Step]:
     for block in BLOCK.finditer(page):
         line = page.count("\n", 0, block.start("code"))
         note, code = block["note"] or "", block["code"]
-        if note.startswith("file: "):
-            steps.append(Step(line, f"cat > {note[6:]} <<'END_OF_FILE'\n{code}END_OF_FILE\n", ""))
+        kind, _, name = note.partition(": ")
+        if kind in REDIRECTIONS:
+            script = f"cat {REDIRECTIONS[kind]} {name} <<'END_OF_FILE'\n{code}END_OF_FILE\n"
+            steps.append(Step(line, script, ""))
         elif block["language"] != "sh" or note.startswith("not run: "):
             continue
         elif note == "in another terminal":
@@ -117,6 +123,14 @@ def start_postgres(directory: str, environment: dict[str, str],
     environment["PYTHONPATH"] = os.pathsep.join(postgres.PYTHONPATH)
 
 
+def provide_c_library(weft: str, environment: dict[str, str]) -> None:
+    """Bash imports a function from the environment, which adds the flags that the build needs."""
+    build = os.path.dirname(os.path.abspath(weft))
+    flags = "-fsanitize=address,undefined -static-libasan" if is_sanitized(weft) else ""
+    environment.update(CPATH=str(ROOT / "clients/c"), LIBRARY_PATH=build, LD_LIBRARY_PATH=build)
+    environment["BASH_FUNC_cc%%"] = f'() {{ command cc -Wall -Wextra -Werror "$@" {flags}; }}'
+
+
 def main(weft: str, page: str) -> int:
     steps = read_steps(pathlib.Path(page).read_text(encoding="utf-8"))
     if not any(step.expected for step in steps):
@@ -137,6 +151,8 @@ def main(weft: str, page: str) -> int:
                            PYTHONPATH=str(ROOT / "clients/python/src"))
         if "postgresql" in needs:
             start_postgres(directory, environment, cleanups)
+        if any("-lweft" in step.script for step in steps):
+            provide_c_library(weft, environment)
         if "flask" in needs:
             environment["PYTHONPATH"] += f"{os.pathsep}{ROOT}/build/flask"
         problems = run(steps, scratch, environment)

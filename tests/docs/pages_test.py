@@ -83,6 +83,13 @@ class Pages(unittest.TestCase):
         self.assertIn(example.partition("\n\n")[2],
                       (ROOT / "docs/recipes/sqlite.md").read_text(encoding="utf-8"))
 
+    def test_the_tutorial_builds_the_pagerank_example_that_is_tested(self) -> None:
+        example = (ROOT / "docs/examples/pagerank.c").read_text(encoding="utf-8")
+        page = (ROOT / "docs/learn/pagerank.md").read_text(encoding="utf-8")
+        pieces = re.findall(r"append: pagerank.c -->\n```c\n(.*?)```", page, re.DOTALL)
+        self.assertEqual("\n".join(pieces), example)
+        self.assertLessEqual(example.count("\n"), 120)
+
     def test_every_sqlite_example_makes_its_transactions_durable(self) -> None:
         paths = [ROOT / "README.md", *ROOT.glob("docs/**/*.*"), *ROOT.glob("clients/*/*.md")]
         texts = [path.read_text(encoding="utf-8") for path in paths

@@ -1,6 +1,8 @@
 """The C library at real nodes. tests/e2e/client.c has the programs."""
 
+import collections
 import os
+import pathlib
 import re
 import signal
 import subprocess
@@ -29,22 +31,72 @@ def build_sink_example(directory):
                  f"#include <stdio.h>\n#include <weft.h>\nint main(void)\n{{\n{loop}}}\n")
 
 
-class PeersExample(ClusterTest):
-    def test_every_node_publishes_shuffles_and_checkpoints_twice(self):
-        nodes = self.cluster.start(3)
-        with open(os.path.join(ROOT, "docs/examples/peers.c"), encoding="utf-8") as f:
-            program = build(self.path("peers"), f.read())
-        for _ in range(2):
-            peers = [self.start_process([program, "3", n.socket], stdout=subprocess.PIPE, text=True)
-                     for n in nodes]
-            output = "".join(peer.communicate(timeout=60)[0] for peer in peers)
-            self.assertEqual([peer.returncode for peer in peers], [0, 0, 0])
-            self.assertEqual(output.count("a checkpoint covers 1000 records"), 3)
-            self.assertEqual(sum(map(int, re.findall(r"received ([1-9]\d*)", output))), 3000)
-        wait_until("the entry spreads", lambda: nodes[0].get("peers/stage", 3) == "numbers")
-        for node in nodes:
+class PageRankExample(ClusterTest):
+    """The graph is a long path with a few shortcuts, so that every step changes the scores."""
+
+    EDGES = [(v, v + 1) for v in range(400)] + [(v, v * 7 % 400) for v in range(0, 400, 150)]
+
+    def setUp(self):
+        super().setUp()
+        self.nodes = self.cluster.start(3)
+        with open(os.path.join(ROOT, "docs/examples/pagerank.c"), encoding="utf-8") as f:
+            self.program = pathlib.Path(build(self.path("pagerank"), f.read()))
+
+    def run_members(self, edges, size=3, code=0):
+        """Returns the scores that the members have printed, and their messages."""
+        path = self.path("edges", "".join(f"{a} {b}\n" for a, b in edges))
+        members = [self.start_process([self.program, str(size), path], cwd=self.program.parent,
+                                      env={"WEFT_NODE_SOCKET": node.socket}, text=True,
+                                      stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+                   for node in self.nodes[:size]]
+        scores, said = map("".join, zip(*(member.communicate(timeout=60) for member in members)))
+        self.assertEqual([member.returncode for member in members], [code] * size, said)
+        return sorted(scores.splitlines()), said
+
+    def assert_run(self, edges, first_step, size=3):
+        degree = collections.Counter(a for a, _ in edges)
+        score = [10**9] * 401
+        for _ in range(100):
+            total = [0] * 401
+            for a, b in edges:
+                total[b] += score[a] // degree[a]
+            score = [15 * 10**7 + each * 85 // 100 for each in total]
+        scores, said = self.run_members(edges, size)
+        self.assertEqual(scores, sorted(f"{v} {each / 1e9:.9f}" for v, each in enumerate(score)))
+        self.assertEqual(said.count(f"starts after step {first_step}\n"), size, said)
+
+    def snapshots(self, pattern="*"):
+        return sorted(self.program.parent.glob(f"pagerank-{pattern}"))
+
+    def test_members_resume_only_from_snapshots_that_all_of_them_have(self):
+        self.assert_run(self.EDGES, 0)
+        self.assertEqual([path.suffix for path in self.snapshots()], [".100", ".99"] * 3)
+        for node in self.nodes:
             contacts = re.findall(r"first contact with .* at (\S+), .* shuffle:addr", node.log())
-            self.assertCountEqual(contacts, [n.get("shuffle:addr") for n in nodes if n is not node])
+            self.assertCountEqual(contacts,
+                                  [n.get("shuffle:addr") for n in self.nodes if n is not node])
+
+        # Rank 1 crashes when it cannot save step 95, so it is one step behind the others.
+        obstacle = self.snapshots("*-1-of-3.99")[0].with_suffix(".95")
+        for path in self.snapshots("*-1-of-3.*"):
+            path.unlink()
+        obstacle.mkdir()
+        said = self.run_members(self.EDGES, code=1)[1]
+        self.assertEqual(said.count("starts after step 0\n"), 3, said)
+        self.assertEqual(said.count("member 1 (node 2) of group pagerank was lost"), 2, said)
+        obstacle.rmdir()
+        self.assert_run(self.EDGES, 94)
+
+        self.snapshots("*-0-of-3.100")[0].write_bytes(b"cut short")
+        self.assert_run(self.EDGES, 99)
+
+        # The lowest step is now 99, which rank 2 does not have.
+        self.snapshots("*-0-of-3.100")[0].unlink()
+        self.snapshots("*-2-of-3.99")[0].unlink()
+        self.assert_run(self.EDGES, 0)
+
+        self.assert_run(self.EDGES, 0, size=1)
+        self.assert_run(self.EDGES[:-1], 0)
 
 
 class CLibrary(SharedClusterTest):
