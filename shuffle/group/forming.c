@@ -114,14 +114,14 @@ static bool has_waited(const struct shuffle_groups *all, const struct shuffle_gr
  * which it may have failed. */
 static void try_run(struct shuffle_groups *all, struct shuffle_group *g, const struct view *view)
 {
-    if (all->failed_count - g->failed_before > SHUFFLE_FAILED_RUNS_MAX) {
+    bool has_forgotten = all->failed_count - g->failed_before > SHUFFLE_FAILED_RUNS_MAX;
+    bool has_failed = find_failure(all, run_of(view)) != NULL;
+    bool is_first = view->nodes[0] == all->streams->options.id;
+
+    if (has_forgotten || (has_failed && is_first && has_waited(all, g, RENEW_MS))) {
         shuffle_group_take_ticket(all, g);
-    } else if (find_failure(all, run_of(view)) == NULL) {
-        if (has_waited(all, g, RETRY_MS)) {
-            begin_run(all, g, view);
-        }
-    } else if (view->nodes[0] == all->streams->options.id && has_waited(all, g, RENEW_MS)) {
-        shuffle_group_take_ticket(all, g);
+    } else if (!has_failed && has_waited(all, g, RETRY_MS)) {
+        begin_run(all, g, view);
     }
 }
 

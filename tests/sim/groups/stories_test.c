@@ -234,6 +234,45 @@ TEST(node_that_vanishes_while_forming_only_restarts_the_wait)
     close_story(&s);
 }
 
+/* No KV entry changes by itself, so the members would keep seeing the run that has failed. */
+TEST(same_members_form_a_run_after_a_failed_attempt)
+{
+    struct story s;
+
+    form_without_greeting(&s);
+    world_run(s.w, RECONNECT_MS);
+    world_rejoin(s.w, 3);
+    expect_success(&s, 1, NODES, 2 * EXPLAINED_MS);
+    assert_true(s.all->abandoned > 0);
+    close_story(&s);
+}
+
+/* Members that start at once see different pairs, and form runs that overlap. */
+TEST(overlapping_runs_do_not_wait_for_each_other)
+{
+    size_t joined = 0;
+    struct story s;
+
+    open_story(&s, 6);
+    world_set_links(s.w, &(struct world_link){.delay_us = 1000, .jitter_us = 50000});
+    for (int round = 0; round < 10; round++) {
+        for (uint64_t i = 1; i <= s.nodes; i++) {
+            start(&s, i, 2, &small_plan);
+        }
+        world_run(s.w, 2 * EXPLAINED_MS);
+        for (uint64_t i = 1; i <= s.nodes; i++) {
+            if (s.on[i]->program->state != WORLD_DONE) {
+                expect_wait(s.on[i], SHUFFLE_WAIT_GROUP_FORMING, "want to join");
+            }
+            joined += s.on[i]->has_joined ? 1 : 0;
+            member_kill(s.on[i]);
+        }
+        world_run(s.w, SOON_MS);
+    }
+    assert_true(s.all->attempts_count > joined);
+    close_story(&s);
+}
+
 /* Gossip declares the nodes dead during the outage, but one of them has already started the run. */
 TEST(outage_while_only_some_members_have_started_fails_nobody)
 {
