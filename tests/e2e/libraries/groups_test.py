@@ -9,6 +9,7 @@ import unittest
 from support import BUILD
 from support.cluster import (
     LIMIT_S,
+    REPEAT,
     ClusterTest,
     SharedClusterTest,
     agree,
@@ -20,8 +21,6 @@ from support.machine import needs
 from support.ports import free_port
 from support.proxy import TcpProxy
 from support.released import SEVENTH, released_weft
-
-REPEAT = int(os.environ.get("WEFT_REPEAT", "1"))
 
 
 class Member:
