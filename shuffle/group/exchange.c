@@ -48,7 +48,6 @@ static const char *on_records(
     if (g->meet.kind != SHUFFLE_MEET_BARRIER) {
         return "sent records after it had begun to finish";
     }
-    g->sent_bytes += frame.records.size;
     ch = &g->peers[frame.rank].channel;
     shuffle_channel_add_records(all->streams, ch, frame.records);
     if (ch->out.unsent != NULL) {
@@ -100,7 +99,6 @@ static bool has_records_next(const struct shuffle_channel *ch)
 static void send_to_member(struct shuffle_groups *all, struct shuffle_group *g, struct block *frame)
 {
     g->output_cost += frame->capacity;
-    g->received_bytes += frame->records;
     shuffle_streams_emit(all->streams,
             &(struct shuffle_streams_action){
                     .type = SHUFFLE_STREAMS_CLIENT_BLOCK, .client = g->client, .block = frame});

@@ -62,8 +62,6 @@ struct shuffle_group {
     bool is_due; /* The next turn has work to do. */
     size_t output_cost; /* What the member was sent since its queue was last empty. */
     uint32_t turn; /* The rank whose records are delivered first. */
-    uint64_t sent_bytes;
-    uint64_t received_bytes;
 
     /* Since when the member has been waiting without progress. */
     uint64_t waiting_ms;
