@@ -124,10 +124,12 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_DEV] = {"dev", "[FLAG…] [-- PROGRAM [ARGUMENT…]]", 0, MANY, CLI_NO_TIMEOUT, BIT(CLI_NODES) | BIT(CLI_DIR),
         "start a cluster on this machine, for trying Weft out",
         "The cluster needs no configuration, and runs until you press Ctrl-C. Its settings, "
-        "data and logs are kept in DIR (default: weft-dev) and reused at the next start.\n\n"
+        "data and logs are kept in DIR (default: weft-dev) and reused at the next start. The nodes "
+        "listen only on 127.0.0.1, on free ports from 7741 upwards.\n\n"
         "Commands and client libraries connect to node 1 by default. To use node 2, add -c "
         "weft-dev/2.ini to a command, or set WEFT_CONFIG to that file. You can kill any node "
-        "and start it again with weft run; Ctrl-C stops that node too.\n\n"
+        "and start it again with weft run; Ctrl-C stops that node too. For a second cluster, pass "
+        "another DIR and -S PATH; node 1 then uses the socket PATH, and node 2 uses PATH.2.\n\n"
         "With a PROGRAM, the command runs one copy of it beside each node, and stops the cluster "
         "when all copies have exited. If a copy fails, the command stops the others and exits "
         "with the code of that copy.",

@@ -50,6 +50,11 @@ int executable_check(const char *name, struct error *err)
     if (reason == 0) {
         return 0;
     }
+    if (reason == ENOENT && check_file(name) == 0) {
+        return error_set(err, ERR_NOT_FOUND,
+                "cannot start %s: it is not in PATH; write ./%s for the file in this directory",
+                name, name);
+    }
     return error_set(err, reason == ENOENT ? ERR_NOT_FOUND : ERR_DENIED, "cannot start %s: %s",
             name, strerror(reason));
 }

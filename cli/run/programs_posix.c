@@ -179,6 +179,11 @@ void programs_note_exit(struct programs *p, pid_t pid, int status)
             continue;
         }
         p->pids[i] = p->pids[--p->running];
+        /* A program that is killed cannot say so itself. */
+        if (WIFSIGNALED(status) && p->next_signal == 0 && p->stop_requests == 0) {
+            cmd_notice("%s (process %d) was ended by signal %d: %s", p->cli->arguments[0], (int)pid,
+                    WTERMSIG(status), strsignal(WTERMSIG(status)));
+        }
         if (code != 0) {
             note_failure(p, code);
         }

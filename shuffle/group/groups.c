@@ -81,7 +81,7 @@ static bool why_refused(const struct shuffle_groups *all, const struct shuffle_w
             return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, options->id,
                     "node %" PRIu64
                     " already has a member of group %s; each member needs a node of "
-                    "its own",
+                    "its own, which WEFT_CONFIG or WEFT_NODE_SOCKET selects",
                     options->id, g->name);
         }
         count++;
@@ -167,7 +167,7 @@ void shuffle_groups_on_client_closed(struct shuffle_groups *all, uint64_t now_ms
     if (g->meet.kind == SHUFFLE_MEET_FINAL) {
         shuffle_exchange_linger(g);
     } else {
-        shuffle_group_fail_own(all, g, "was lost, because its program left before it had finished");
+        shuffle_group_fail_own(all, g, "was lost, because its program ended without finishing");
     }
 }
 

@@ -53,13 +53,15 @@ class Run(ProgramTest):
 
     def test_exit_codes_are_those_of_a_shell(self):
         for script, code in ("true", 0), ("exit 147", 147), ("kill -9 $$", 137):
-            self.finish(self.spawn("weft", "run", "--", "sh", "-c", script), code)
+            said = self.finish(self.spawn("weft", "run", "--", "sh", "-c", script), code)
+            self.assertEqual("was ended by signal 9" in said, code == 137)
 
     def test_no_node_starts_for_a_program_that_cannot_run(self):
         for command in "run", "dev":
             self.assertEqual(self.shell(f"weft {command} -- missing", 127),
                              "weft: cannot start missing: No such file or directory\n")
             self.assertIn("cannot start /", self.shell(f"weft {command} -- /", 126))
+        self.assertIn("write ./here", self.shell("cp /bin/true here && weft dev -- here", 127))
         self.assertFalse((self.dir / "weft-dev").exists())
 
     def test_program_does_not_start_beside_another_node(self):
