@@ -6,7 +6,6 @@
 
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
-#include "node/core/state/output.h"
 
 enum {
     KEY_BYTES = sizeof(NODE_GROUP_PREFIX) + SHUFFLE_STAGE_MAX,
@@ -22,14 +21,13 @@ static const char *key_of(struct bytes group, char key[static KEY_BYTES])
 void node_publish_group(struct node *n, struct bytes group, struct bytes value)
 {
     char key[KEY_BYTES];
-    char text[SHUFFLE_GROUP_TEXT_BYTES];
+    struct error err;
 
     if (value.size == 0) {
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key_of(group, key)), NULL);
-        return;
+    } else if (gossip_kv_publish(&n->gossip, bytes_text(key_of(group, key)), value, &err) != 0) {
+        shuffle_groups_on_publish_failed(&n->groups, group);
     }
-    (void)snprintf(text, sizeof(text), "%.*s", (int)value.size, (const char *)value.data);
-    node_publish(n, key_of(group, key), text);
 }
 
 static void review_group(struct node *n, struct shuffle_group *g)

@@ -161,6 +161,7 @@ void node_on_cloned_identity(struct node *n)
             "the cluster has newer KV entries from this node than the node itself, so it was "
             "restored from a snapshot or cloned; rejoining the cluster, which disconnects local "
             "sources and sinks");
+    shuffle_groups_on_restored(&n->groups, n->now_ms);
     rejoin(n, n->options.generation + random_offset, "was restored from a snapshot or cloned");
 }
 

@@ -163,7 +163,7 @@ void shuffle_channel_send(struct shuffle_streams *st, struct shuffle_channel *ch
     }
 }
 
-/* After a change of the link, a frame may be taken that is waiting to be sent again. */
+/* After a change of the link, the peer may confirm a frame that is waiting here to be sent again. */
 static void drop_first(struct shuffle_channel_out *out)
 {
     struct block *frame = out->first;

@@ -139,7 +139,7 @@ static const char *describe_place(
         const struct shuffle_wire_meet *meet, char text[static PLACE_BYTES])
 {
     if (meet->kind != SHUFFLE_MEET_BARRIER) {
-        return "has finished";
+        return "is finishing";
     }
     (void)snprintf(text, PLACE_BYTES, "is at barrier %" PRIu64, meet->id);
     return text;
@@ -256,7 +256,7 @@ void shuffle_exchange_flush(struct shuffle_groups *all, struct shuffle_group *g)
 
 /* ---- explanations ---- */
 
-/* Nothing is awaited from a member whose frames wait for the own member. */
+/* At a barrier, a member counts as awaited only if none of its frames is waiting on this node. */
 static bool is_awaited(const struct shuffle_group *g, const struct shuffle_channel *ch)
 {
     if (ch->rank == g->rank) {

@@ -5,8 +5,8 @@
  * channel whose next frame is a mark is held back, within its usual window. When every channel has a
  * mark next, the member has been sent all earlier records and no later one, and may pass.
  *
- * This cannot deadlock. The node stops reading from a member whose records cannot be sent, but only
- * after that member's latest mark is in all its channels, and a member that waits keeps receiving. */
+ * This cannot deadlock. The node stops reading from a member whose records cannot be sent, but all of
+ * that member's earlier marks are then already in its channels. A member that waits keeps receiving. */
 #pragma once
 
 #include "shuffle/group/group.h"

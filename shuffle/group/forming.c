@@ -9,8 +9,6 @@
 #include "shuffle/flow/send.h"
 
 enum {
-    /* Members rarely start at the same moment, so a short wait is not reported. */
-    EXPLAIN_MS = 1000,
     RETRY_MS = 200, /* The pause after a failed attempt. */
     RENEW_MS = 1000, /* The time that gossip gets to correct the view of a failed run. */
 };
@@ -153,12 +151,13 @@ static bool describe_wait(const struct shuffle_streams *st, const struct shuffle
     if (view->count > g->size) {
         return shuffle_reason_set(why, SHUFFLE_WAIT_GROUP_FORMING, 0,
                 "waiting to form group %s of %" PRIu32 " members, but %zu want to join; stop the "
-                "others, or raise the size",
+                "surplus members, or raise the size",
                 g->name, g->size, view->count);
     }
     if (older != 0) {
         (void)error_set(&note, 0,
-                "; node %" PRIu64 " cannot have one, because it runs a release before 0.8", older);
+                "; node %" PRIu64 " cannot have a member, because it runs a release before 0.8",
+                older);
     }
     return shuffle_reason_set(why, SHUFFLE_WAIT_GROUP_FORMING, older,
             "waiting for %zu more of the %" PRIu32
@@ -188,7 +187,8 @@ void shuffle_forming_review(struct shuffle_groups *all, struct shuffle_group *g,
     }
     if (view.count == g->size && !g->has_conflict) {
         try_run(all, g, &view);
-    } else if (st->now_ms >= g->waiting_ms + EXPLAIN_MS && describe_wait(st, g, &view, &why)) {
+    } else if (st->now_ms >= g->waiting_ms + SHUFFLE_GROUP_EXPLAIN_MS &&
+               describe_wait(st, g, &view, &why)) {
         shuffle_group_explain(all, g, &why);
     }
 }

@@ -136,7 +136,9 @@ static void fail_member(struct shuffle_groups *all, struct shuffle_group *g,
     shuffle_group_free(all, g);
 }
 
-bool shuffle_group_abort(struct shuffle_groups *all, struct shuffle_group *g, const char *text)
+/* Ends the run, and tells all other members why. A group that is forming waits again. Any other
+ * group is freed, and false is returned. */
+static bool abort_run(struct shuffle_groups *all, struct shuffle_group *g, const char *text)
 {
     announce_failure(all, g, text);
     if (g->state != SHUFFLE_GROUP_FORMING) {
@@ -170,7 +172,7 @@ bool shuffle_group_lose(struct shuffle_groups *all, struct shuffle_group *g,
     bool has_finished = peer->channel.in.has_final_mark && g->meet.kind != SHUFFLE_MEET_BARRIER;
 
     if (!has_finished && g->state != SHUFFLE_GROUP_LINGERING) {
-        return shuffle_group_abort(all, g, text);
+        return abort_run(all, g, text);
     }
     peer->is_gone = true;
     shuffle_channel_set_link(all->streams, &peer->channel, 0);

@@ -15,6 +15,7 @@ enum {
     /* The latest failed runs are remembered, so that a node that asks is told the first cause. */
     SHUFFLE_FAILED_RUNS_MAX = 32,
     SHUFFLE_GROUP_TEXT_BYTES = 256,
+    SHUFFLE_GROUP_EXPLAIN_MS = 1000, /* A shorter wait for other members is not reported. */
 };
 
 enum shuffle_group_state {
@@ -27,7 +28,7 @@ enum shuffle_group_state {
 /* What this node knows of one member of a run, which may be its own. */
 struct shuffle_group_peer {
     struct shuffle_channel channel;
-    /* The member has been lost or has left, after it had everything. */
+    /* The member is no longer needed: it reached the final barrier, and was then lost or left. */
     bool is_gone;
     /* How long nothing has arrived from its node, and how long there has been no link to that node.
      * A pause of this node does not count. */
@@ -105,15 +106,11 @@ void shuffle_group_note_failure(struct shuffle_groups *all, uint64_t run, const 
 /* Withdraws the published ticket, and tells the member that its group has formed. */
 void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g);
 
-/* Tells the member why it is waiting, unless it knows. With NULL, it tells that the wait is over. */
+/* Tells the member why it is waiting, if the reason has changed. NULL means that the wait is over. */
 void shuffle_group_explain(
         struct shuffle_groups *all, struct shuffle_group *g, const struct shuffle_reason *why);
 
-/* Ends the run, and tells all other members why. A group that is forming waits again. Any other
- * group is freed, and false is returned. */
-bool shuffle_group_abort(struct shuffle_groups *all, struct shuffle_group *g, const char *text);
-
-/* Like shuffle_group_abort, but always fails the own member and frees the group. The message is
+/* Fails this node's member, tells all other members why, and frees the group. The message is
  * "member 1 (node 7) of group ranks " followed by `what`. */
 void shuffle_group_fail_own(struct shuffle_groups *all, struct shuffle_group *g, const char *what);
 

@@ -14,10 +14,11 @@
 
 enum {
     HEARTBEAT_MS = 500,
-    EXPLAIN_MS = 1000, /* A shorter wait for another member is not reported. */
-    WINDOWS_BYTES =
-            8 << 20, /* The windows of one direction shrink to fit into this, if they can. */
+    /* The windows of one direction shrink to fit into this, if they can. */
+    WINDOWS_BYTES = 8 << 20,
 };
+
+static const char shutting_down[] = "was lost, because its node is shutting down";
 
 void shuffle_groups_init(struct shuffle_groups *all, struct shuffle_streams *streams, uint64_t seed)
 {
@@ -129,6 +130,18 @@ void shuffle_groups_attach(struct shuffle_groups *all, uint64_t now_ms, uint32_t
     shuffle_group_take_ticket(all, g);
 }
 
+void shuffle_groups_on_publish_failed(struct shuffle_groups *all, struct bytes name)
+{
+    for (struct shuffle_group *g = all->first; g != NULL; g = g->next) {
+        if (g->state <= SHUFFLE_GROUP_FORMING && bytes_equal_text(name, g->name)) {
+            shuffle_group_fail_own(all, g,
+                    "cannot join, because its node has no room for another KV entry; delete "
+                    "entries, or reuse the names of groups");
+            return;
+        }
+    }
+}
+
 void shuffle_groups_on_client_frame(struct shuffle_groups *all, uint64_t now_ms, uint32_t client,
         uint8_t tag, struct bytes payload)
 {
@@ -205,8 +218,8 @@ static void on_fail(struct shuffle_groups *all, struct shuffle_group *g,
     char text[SHUFFLE_GROUP_TEXT_BYTES];
 
     if (cause.size == 0) {
-        (void)shuffle_group_blame(
-                g, peer->channel.rank, "was lost, because its node has restarted", text);
+        (void)shuffle_group_blame(g, peer->channel.rank,
+                "was lost, because its node has restarted or has given the run up", text);
     } else {
         cause = bytes_trim_partial_utf8(bytes_of(cause.data, MIN(cause.size, sizeof(text) - 1)));
         (void)snprintf(text, sizeof(text), "%.*s", (int)cause.size, (const char *)cause.data);
@@ -256,7 +269,7 @@ bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_
     } else {
         is_valid = shuffle_channel_receive(all->streams, &from->channel, tag, payload);
     }
-    /* The channel cannot continue without that frame, so the members need not wait for a timeout. */
+    /* The channel cannot continue without that frame, so the run fails at once. */
     if (!is_valid) {
         (void)shuffle_group_lose(all, g, from,
                 shuffle_group_blame(g, from->channel.rank,
@@ -360,13 +373,14 @@ static void check_group(struct shuffle_groups *all, struct shuffle_group *g, uin
     if (g->state == SHUFFLE_GROUP_WAITING || !check_peers(all, g, elapsed_ms)) {
         return;
     }
-    if (all->streams->now_ms >= g->waiting_ms + EXPLAIN_MS && why_waiting(g, &why)) {
+    if (all->streams->now_ms >= g->waiting_ms + SHUFFLE_GROUP_EXPLAIN_MS && why_waiting(g, &why)) {
         shuffle_group_explain(all, g, &why);
     }
 }
 
-/* A lingering group is given up silently, because its member has succeeded. */
-static void end_for_leaving(struct shuffle_groups *all, enum shuffle_group_state last)
+/* Ends the groups that have not got beyond the state `last`. A lingering group is given up silently,
+ * because its member has succeeded. */
+static void end_groups(struct shuffle_groups *all, enum shuffle_group_state last, const char *what)
 {
     struct shuffle_group *next;
 
@@ -378,7 +392,7 @@ static void end_for_leaving(struct shuffle_groups *all, enum shuffle_group_state
         if (g->state == SHUFFLE_GROUP_LINGERING) {
             shuffle_group_free(all, g);
         } else {
-            shuffle_group_fail_own(all, g, "was lost, because its node is shutting down");
+            shuffle_group_fail_own(all, g, what);
         }
     }
 }
@@ -403,7 +417,7 @@ void shuffle_groups_tick(struct shuffle_groups *all, uint64_t now_ms)
     }
     shuffle_groups_flush(all, now_ms);
     if (all->drain_at_ms != 0 && now_ms >= all->drain_at_ms) {
-        end_for_leaving(all, SHUFFLE_GROUP_LINGERING);
+        end_groups(all, SHUFFLE_GROUP_LINGERING, shutting_down);
     }
     all->deadline_ms = all->ticked_ms + HEARTBEAT_MS;
 }
@@ -412,7 +426,14 @@ void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t 
 {
     all->streams->now_ms = now_ms;
     all->drain_at_ms = until_ms;
-    end_for_leaving(all, SHUFFLE_GROUP_FORMING);
+    end_groups(all, SHUFFLE_GROUP_FORMING, shutting_down);
+}
+
+void shuffle_groups_on_restored(struct shuffle_groups *all, uint64_t now_ms)
+{
+    all->streams->now_ms = now_ms;
+    end_groups(all, SHUFFLE_GROUP_LINGERING,
+            "was lost, because its node was restored from a snapshot or cloned");
 }
 
 void shuffle_groups_check(const struct shuffle_groups *all)

@@ -13,7 +13,8 @@
  * Failure detection. A node knows at once when its own member exits, and tells the others. Nodes also
  * exchange a heartbeat twice a second. A node that has restarted answers it with a refusal. A node
  * is given up when the time for a reconnection has passed without a link to it, or without a
- * heartbeat from it while gossip considers it dead. A member itself may be silent for any time.
+ * heartbeat from it while gossip considers it dead. A live node's heartbeat may be missing for
+ * somewhat longer. A member itself may be silent for any time.
  *
  * This is a core, whose actions appear in the queue of the streams. A group reserves its memory in the
  * node's budget when its member attaches. */
@@ -28,10 +29,13 @@ void shuffle_groups_close(struct shuffle_groups *all);
 
 /* --- local programs --- */
 
-/* Adds a member, or refuses it. Call shuffle_forming_review for each group that has not
- * started: afterwards, and after each tick and each change of a node. */
+/* Adds a member, or refuses it. After this call, after each tick and after each change of a node, call
+ * shuffle_forming_review for every group that has not started. */
 void shuffle_groups_attach(struct shuffle_groups *all, uint64_t now_ms, uint32_t client,
         const struct shuffle_wire_attach *attach);
+
+/* Fails the member whose ticket the node could not publish, because no other member can find it. */
+void shuffle_groups_on_publish_failed(struct shuffle_groups *all, struct bytes name);
 
 /* Handles RECORDS or MEET. A frame that breaks the protocol fails the group. */
 void shuffle_groups_on_client_frame(struct shuffle_groups *all, uint64_t now_ms, uint32_t client,
@@ -67,5 +71,9 @@ void shuffle_groups_tick(struct shuffle_groups *all, uint64_t now_ms);
 /* Fails the members that have not started, and gives the others time to finish. The node may leave
  * once `first` is NULL. */
 void shuffle_groups_drain(struct shuffle_groups *all, uint64_t now_ms, uint64_t until_ms);
+
+/* Fails all groups, because the node has gone back in time. It would otherwise reuse the numbers of
+ * frames for other records. */
+void shuffle_groups_on_restored(struct shuffle_groups *all, uint64_t now_ms);
 
 void shuffle_groups_check(const struct shuffle_groups *all);

@@ -120,8 +120,8 @@ bool shuffle_wire_is_stage(struct bytes name);
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame);
 
 /* Decodes a payload into `frame`, which then borrows from the payload. Returns false if fields
- * are missing, values are impossible, or extra bytes follow. PING, GRANT, NEED, DONE, WORKER and
- * REASON may have extra bytes, which are ignored so that later releases can add fields. */
+ * are missing, values are impossible, or extra bytes follow. A frame whose layout ends with REST
+ * may have extra bytes, which are ignored so that later releases can add fields. */
 bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame);
 
 /* Flags of a barrier and of a MARK. Unknown flags are forwarded unchanged. */

@@ -102,7 +102,7 @@ class CarelessMembers(SharedClusterTest):
 
     def test_finishing_against_a_barrier_fails_both(self):
         for error in self.fail_pair(["finish"], ["barrier=3"]):
-            self.assertIn("has finished", error)
+            self.assertIn("is finishing", error)
             self.assertIn("is at barrier 3", error)
 
     def test_record_function_that_fails_or_sends_fails_the_group(self):
@@ -196,7 +196,7 @@ class Faults(ClusterTest):
         old.weft = released_weft(SEVENTH)
         agree([new, old.start()], [1, 2])
         self.assertIn("release before 0.8", Member(self, old, 2, "join").wait(1)[0])
-        Member(self, new, 2, "join").await_line("node 2 (n2) cannot have one, because it runs")
+        Member(self, new, 2, "join").await_line("node 2 (n2) cannot have a member, because it runs")
 
 
 if __name__ == "__main__":

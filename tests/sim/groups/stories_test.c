@@ -1,6 +1,7 @@
 /* The rules of groups, one at a time. tests/sim/groups/members.h checks the records throughout. */
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
+#include "node/core/node_internal.h"
 #include "shuffle/flow/send.h"
 #include "tests/sim/expect.h"
 #include "tests/sim/groups/members.h"
@@ -192,6 +193,37 @@ TEST(second_member_on_a_node_and_impossible_sizes_are_refused)
     close_story(&s);
 }
 
+TEST(member_whose_node_cannot_publish_fails_instead_of_waiting)
+{
+    struct story s;
+    struct error err;
+    char key[32];
+    unsigned count = 0;
+
+    open_story(&s, NODES);
+    s.all->expects_errors = true;
+    do {
+        (void)snprintf(key, sizeof(key), "weft:%u", count++);
+    } while (gossip_kv_publish(
+                     &world_node(s.w, 1)->gossip, bytes_text(key), bytes_text("1"), &err) == 0);
+    expect_failure(member_start(s.all, 1, NODES, NULL), SOON_MS, "no room for another KV entry");
+    close_story(&s);
+}
+
+TEST(node_that_was_restored_from_a_snapshot_fails_the_group)
+{
+    struct story s;
+
+    open_group(&s);
+    s.all->expects_errors = true;
+    node_on_cloned_identity(world_node(s.w, 2));
+    for (uint64_t i = 1; i <= NODES; i++) {
+        expect_failure(s.on[i], EXPLAINED_MS, "(node 2) of group");
+        expect_text(s.on[i]->program->text, "restored from a snapshot");
+    }
+    close_story(&s);
+}
+
 /* Node 3 publishes its member, but cannot greet. */
 static void form_without_greeting(struct story *s)
 {
@@ -345,7 +377,7 @@ TEST(finishing_against_a_barrier_fails_both_members)
     member_meet(s.on[1], 0, SHUFFLE_MEET_FINISH);
     meet(&s, 2, NODES, 0);
     for (uint64_t i = 1; i <= NODES; i++) {
-        expect_failure(s.on[i], SOON_MS, "has finished");
+        expect_failure(s.on[i], SOON_MS, "is finishing");
         expect_text(s.on[i]->program->text, "is at barrier 0");
     }
     close_story(&s);
