@@ -240,6 +240,12 @@ static int wait_until(
             return WEFT_AGAIN;
         }
         exchange(g);
+        /* The socket may always be ready, if records arrive faster than the program takes them. */
+        if (stream_result(&g->stream) == WEFT_OK && !is_done(g) &&
+                client_remaining_ms(deadline_ms) == 0) {
+            g->stream.error = g->stream.waiting;
+            return WEFT_AGAIN;
+        }
     }
     return result_of(g);
 }

@@ -440,9 +440,9 @@ struct weft_group;
 #define WEFT_ALL ((uint32_t)-1) /* The rank that stands for all members, including the sender. */
 
 /* Receives a record from the member with the rank `from`. The function runs on the caller's thread,
- * inside any of the group's calls that send or wait, and must not make such a call itself. The record
- * is valid until the function returns, and is not aligned, so copy a struct out of it with memcpy.
- * The function returns 0. Any other value fails the group. */
+ * inside any of the group's calls that send or wait, and must neither make such a call itself nor close
+ * the group. The record is valid until the function returns, and is not aligned, so copy a struct out of
+ * it with memcpy. The function returns 0. Any other value fails the group. */
 typedef int weft_record_function(void *context, uint32_t from, const struct weft_record *record);
 
 /* Opens this program's member of the group. `name` has the syntax of a stage name, and `size` is the
