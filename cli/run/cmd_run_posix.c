@@ -73,10 +73,14 @@ static int wait_for_event(struct supervised *s)
 /* Returns 0 once the node is active, or else the exit code of the command. */
 static int wait_for_node(struct supervised *s)
 {
+    struct sigaction hangup; /* It is ignored under nohup. */
+
+    (void)sigaction(SIGHUP, NULL, &hangup);
     for (;;) {
         int number = wait_for_event(s);
 
-        if (number == SIGINT || number == SIGTERM || number == SIGQUIT) {
+        if (number == SIGINT || number == SIGTERM || number == SIGQUIT ||
+                (number == SIGHUP && hangup.sa_handler != SIG_IGN)) {
             return CLI_EXIT_SIGNAL + number;
         }
         if (s->node == 0) {

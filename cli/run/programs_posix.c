@@ -20,6 +20,8 @@ enum {
     POLL_MS = 100,
     TERMINATE_AFTER_MS = 1000,
     KILL_AFTER_MS = 5000,
+    /* `timeout` signals its child and then the process group, which is only one request to stop. */
+    SAME_REQUEST_MS = 200,
     /* These two exit codes are the same as in a shell. */
     EXIT_CANNOT_EXECUTE = 126,
     EXIT_NOT_FOUND = 127,
@@ -162,7 +164,14 @@ int programs_wait(struct programs *p)
     if (number < 0) {
         return 0;
     }
-    if ((number == SIGINT || number == SIGTERM) && ++p->stop_requests > 1) {
+    if (number == SIGINT || number == SIGTERM) {
+        if (p->stop_requests > 0 && client_now_ms() < p->requested_ms + SAME_REQUEST_MS) {
+            return 0;
+        }
+        p->stop_requests++;
+        p->requested_ms = client_now_ms();
+    }
+    if ((number == SIGINT || number == SIGTERM) && p->stop_requests > 1) {
         signal_all(p, SIGKILL);
     } else if (number != SIGCHLD && number != SIGRTMIN) {
         pass_on(p, &info);

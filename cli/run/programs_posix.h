@@ -23,6 +23,7 @@ struct programs {
     pid_t pids[CLI_DEV_NODES_MAX]; /* The programs that are running. */
     size_t running;
     unsigned stop_requests; /* How often SIGINT or SIGTERM has arrived. */
+    uint64_t requested_ms; /* When the latest of them arrived. */
     int exit_code; /* The code of the first program that has failed, or 0. */
     /* The signal that programs_stop will send at next_signal_ms, or 0. */
     int next_signal;

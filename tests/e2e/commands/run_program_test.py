@@ -5,6 +5,7 @@ import pathlib
 import signal
 import socket
 import sys
+import time
 
 from commands import dev_test
 from commands.dev_test import is_running
@@ -95,6 +96,7 @@ class Run(ProgramTest):
         run = self.start("weft", "run", *LISTEN)
         run.terminate()
         self.await_text(run, "SIGTERM")
+        time.sleep(0.3)  # Two signals in quick succession count as one.
         run.terminate()
         self.assertIn("draining", self.finish(run, 137))
 
@@ -110,10 +112,12 @@ class Run(ProgramTest):
         self.assertEqual(self.finish(run, 7).count("SIGINT"), 1)
 
     def test_signal_before_the_node_is_active_starts_no_program(self):
-        run = self.spawn("weft", "run", "-s", "cluster.seed=127.0.0.1:9", "--", "touch", "started")
-        self.await_text(run, "memory limits")
-        run.terminate()
-        self.finish(run, 143)
+        for number in signal.SIGTERM, signal.SIGHUP:
+            run = self.spawn("env", "--default-signal=HUP", "weft", "run", "-s",
+                             "cluster.seed=127.0.0.1:9", "--", "touch", "started")
+            self.await_text(run, "memory limits")
+            run.send_signal(number)
+            self.finish(run, 128 + number)
         self.assertFalse((self.dir / "started").exists())
 
     def test_killing_the_command_kills_both_children(self):
