@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/text/read_json.h"
 #include "cli/common/cmd.h"
 #include "cli/common/settings_posix.h"
 #include "cli/send/input/suggestion_posix.h"
@@ -21,6 +22,7 @@
 enum {
     SUGGESTION_MAX = 4096, /* The size limit of a message that suggests a command. */
     FAIL_MS = 500, /* How long to wait for sinks that have just started, and for the answers. */
+    NAME_MS = 5000, /* How long a run with unreadable input waits for its name. */
 };
 
 /* --- flags --- */
@@ -202,6 +204,48 @@ static void fail_at_sinks(const struct cli *cli, const struct send_options *opti
     weft_source_close(source);
 }
 
+static bool has_name_finished(const char *socket, const struct send_input_options *files)
+{
+    struct weft_node *node = weft_node_open(socket);
+    struct json_object *info;
+    struct json_object *names;
+    const char *json;
+    bool is_so = false;
+
+    weft_node_set_timeout(node, FAIL_MS);
+    json = weft_node_call(node, "{\"cmd\":\"info\"}");
+    info = json == NULL ? NULL : json_parse(bytes_text(json));
+    names = json_field(json_field(info, "commits"), "names");
+    for (size_t i = 0; i < json_count(names); i++) {
+        struct json_object *row = json_item(names, i);
+
+        is_so |= bytes_equal_text(json_text(row, "stage"), files->stage) &&
+                 bytes_equal_text(json_text(row, "name"), files->name) &&
+                 json_text(row, "ended").size > 0;
+    }
+    json_close(info);
+    weft_node_close(node);
+    return is_so;
+}
+
+/* A finished name whose next run fails counts as unfinished, so this run must take the name although
+ * it has nothing to send. It asks for more sinks than a stage can have, and therefore opens no stream. */
+static void reopen_name(const struct cli *cli, const struct send_input_options *files)
+{
+    char socket[CONF_SOCKET_BYTES];
+    struct weft_source *source;
+    uint64_t committed;
+
+    if (files->name == NULL || settings_socket(cli, socket) != CLI_EXIT_DONE ||
+            !has_name_finished(socket, files)) {
+        return;
+    }
+    source = weft_source_open_named(socket, files->stage, SHUFFLE_SINKS_MAX, files->name);
+    weft_source_set_timeout(source, NAME_MS);
+    (void)weft_source_committed(source, &committed);
+    weft_source_close(source);
+}
+
 /* Shows in `weft stages` why a source has failed before it was attached. */
 static void report_failure(
         const struct cli *cli, const struct send_input_options *files, const struct error *err)
@@ -299,8 +343,9 @@ int cmd_send(const struct cli *cli)
     }
     code = check_input(&options.files, &err);
     if (code != CLI_EXIT_DONE) {
-        report_failure(cli, &options.files, &err);
         fail_at_sinks(cli, &options);
+        reopen_name(cli, &options.files);
+        report_failure(cli, &options.files, &err);
         return code;
     }
     return connect_and_send(cli, options);

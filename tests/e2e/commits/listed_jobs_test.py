@@ -198,6 +198,18 @@ class Names(Job):
         self.send_well(self.node, joined(lines), *flags)
         self.succeeds(sink, *lines)
 
+    def test_finished_name_whose_rerun_has_no_input_is_awaited(self):
+        sink = self.sink("a,b")
+        self.complete("a", b"a1")
+        for name in "a", "unknown":
+            self.assertEqual(self.send(self.node, b"", "--name", name, "missing").returncode, NO)
+        self.complete("b")
+        self.remembers("a,b+")
+        self.assertCountEqual([row["name"] for row in self.node.json("info")["commits"]["names"]],
+                              "ab")
+        self.complete("a", b"a1", b"a2")
+        self.succeeds(sink, b"a1", b"a2")
+
     def test_rerun_needs_no_sink_even_after_a_failed_rerun(self):
         sink = self.sink("a")
         self.complete("a", b"a1")
