@@ -189,6 +189,8 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
     }
     if (job.is_unfinished) {
         cmd_notice(RUN_FILE_RESUMING, d->path);
+    } else if (pipe_files_is_incomplete(&d->files) && pipe_files_finish_job(&d->files, &err) != 0) {
+        return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text); /* The marker was of an abandoned job. */
     }
     if (job.has_ended && lacks_listed_source(d)) {
         return continue_earlier_job(d, &job);

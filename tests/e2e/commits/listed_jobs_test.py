@@ -379,6 +379,14 @@ class DeadLetters(Chain):
         self.fails_with(pipe, "the output is incomplete")
         self.fails_with(self.downstream, "the output is incomplete")
 
+    def test_abandoned_job_does_not_fail_the_next_one(self):
+        self.set_aside().kill()
+        next(self.state().with_name("failed").iterdir()).unlink()
+        next(self.state().glob(".*.since")).unlink()
+        pipe = self.sink("c")
+        self.complete("c", b"c1")
+        self.succeeds(pipe, b"c1")
+
 
 class PartitionedDeadLetters(DeadLetters):
     flags = ("--partition", "0/1")
