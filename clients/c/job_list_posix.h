@@ -2,7 +2,7 @@
  *
  * The cluster evicts its oldest finished names, so the sink's directory remembers the latest frame
  * SOURCES, and each ATTACH brings those states along. The file is only a cache. If it is lost, the
- * job may wait for a name that has been evicted, but it never ends too early. */
+ * job may wait for a name that has been evicted. The cluster's entry for a name always takes precedence. */
 #pragma once
 
 #include "clients/c/files/sink_dir_posix.h"

@@ -129,7 +129,8 @@ int weft_source_set_position(struct weft_source *source, const void *position, s
 
 /* After weft_source_committed, returns true if an earlier source with this name reached the end of
  * its input. Its sinks may have exited too, so weft_source_finish needs no sink unless the program
- * sends further records. */
+ * sends further records. Call weft_source_finish even then: the name counts as unfinished until this
+ * run has succeeded too, and jobs wait for it. */
 int weft_source_has_ended(const struct weft_source *source);
 
 /* Frees the source and closes its connection. Unless weft_source_finish has returned
@@ -307,6 +308,9 @@ struct weft_job_options {
     weft_after_function *read_after; /* Used only with partitions. */
     void *context;
     uint32_t interval_ms;
+    /* Receives `context` and a sentence that names the sources which had finished before this reader
+     * started, if there are any. It is called at most once, on the library's thread. */
+    void (*warn)(void *context, const char *message);
 };
 
 /* Opens the batches of a job that names its sources. `sources` lists up to 256 names of

@@ -430,6 +430,12 @@ static void commit_results(struct results *r, uint64_t number)
     assert(rename(path, r->path) == 0);
 }
 
+static void print_warning(void *context, const char *message)
+{
+    (void)context;
+    (void)fprintf(stderr, "%s\n", message);
+}
+
 static int run_batches(char **arguments)
 {
     const char *max_bytes = getenv("MAX_BYTES");
@@ -442,8 +448,9 @@ static int run_batches(char **arguments)
 
     open_results(&results, arguments[4]);
     if (strchr(arguments[2], ',') != NULL) {
-        const struct weft_job_options options = {
-                .after = results.number, .partitions = getenv("PARTITIONED") != NULL};
+        const struct weft_job_options options = {.after = results.number,
+                .partitions = getenv("PARTITIONED") != NULL,
+                .warn = print_warning};
 
         batches = weft_batches_open_job(
                 arguments[0], arguments[1], arguments[2], arguments[3], &options);

@@ -307,6 +307,12 @@ class CBatches(AnySink, Job):
         self.complete("c", b"c1")
         self.succeeds(sink, b"a1", b"c1")
 
+    def test_late_reader_is_told_of_the_finished_sources(self):
+        first = self.sink("a,")
+        self.complete("a", b"a1")
+        self.end_well(first)
+        self.says(self.sink("a,b"), f"{EARLIER}: a;")
+
     def test_wrong_list_is_an_error(self):
         sink = self.sink("a,a")
         self.assertEqual(sink.wait(), NO)
