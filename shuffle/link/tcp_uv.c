@@ -579,8 +579,9 @@ static void on_race_timer(uv_timer_t *timer)
     conn->self->on_turn(conn->self->owner);
 }
 
-/* Reports a failure once both attempts have failed. A refusal waits only briefly for the other
- * attempt, because it is the earliest sign that the peer's process has died. */
+/* Reports a failure once both attempts have failed. A refusal of the bound attempt waits only briefly
+ * for the other one, because it is the earliest sign that the peer's process has died. A refusal of the
+ * other one may come from a firewall that admits only the bound address. */
 static void connect_failed(struct shuffle_tcp_conn *conn, int why)
 {
     conn->connect_error = why;
@@ -590,7 +591,7 @@ static void connect_failed(struct shuffle_tcp_conn *conn, int why)
     }
     if (conn->rival == NULL || conn->rival->connect_error != 0) {
         report_connect_error(conn);
-    } else if (why == UV_ECONNREFUSED) {
+    } else if (why == UV_ECONNREFUSED && conn->is_bound) {
         (void)uv_timer_start(&conn->race, on_race_timer, HEAD_START_MS, 0);
     }
 }
