@@ -93,6 +93,10 @@ class RollingUpgradeFromFifth(RollingUpgradeFromFourth):
     release = FIFTH
 
 
+class RollingUpgradeFromSixth(RollingUpgradeFromFourth):
+    release = SIXTH
+
+
 class RollingUpgradeFromSeventh(RollingUpgradeFromFourth):
     release = SEVENTH
 
@@ -187,6 +191,9 @@ class StoredState(Releases):
 
     def test_state_of_the_fifth_release_keeps_its_named_sources(self):
         self.resume_named_source_of(FIFTH)
+
+    def test_state_of_the_sixth_release_keeps_its_named_sources(self):
+        self.resume_named_source_of(SIXTH)
 
     def test_state_of_the_seventh_release_keeps_its_named_sources(self):
         self.resume_named_source_of(SEVENTH)

@@ -8,7 +8,7 @@ import subprocess
 
 from support.machine import needs, program
 from support.postgres_workers import PROLOGUE, PostgresTest, SharedPostgresTest, Worker
-from support.released import FIFTH, SIXTH, released_python, released_weft
+from support.released import FIFTH, SEVENTH, SIXTH, released_python, released_weft
 
 LINES = [str(number) for number in range(100)]
 READER = """
@@ -134,11 +134,18 @@ class DestinationWithoutWorkers(PostgresTest):
         self.wait_until("the stage expires", lambda: "no longer belongs" in self.nodes[0].log())
 
     @needs("releases")
-    def test_upgrade_and_rollback_keep_the_destination(self):
-        current, released = self.nodes[0].weft, released_weft(SIXTH)
+    def test_upgrade_from_0_6_and_rollback_keep_the_destination(self):
+        self.upgrade_and_roll_back(SIXTH)
+
+    @needs("releases")
+    def test_upgrade_from_0_7_and_rollback_keep_the_destination(self):
+        self.upgrade_and_roll_back(SEVENTH)
+
+    def upgrade_and_roll_back(self, release):
+        current, released = self.nodes[0].weft, released_weft(release)
         for node in self.nodes:
             self.restart(node, released)
-        worker = self.worker(library=released_python(SIXTH, self.path("released")))
+        worker = self.worker(library=released_python(release, self.path("released")))
         self.send(LINES)
         self.expect_kept_out(self.nodes[1]).kill()
         worker.kill()
