@@ -5,7 +5,8 @@
  * not keep present runs out, so they give way when `members_max` or `remote_max_bytes` is reached:
  *
  * - The next round removes all former runs.
- * - A new generation that does not fit replaces a silent, lower generation of its node at once.
+ * - A new generation that does not fit replaces a silent, lower generation of its node. Under
+ *   `remote_max_bytes`, it is added only when it is next seen, because the memory is released later.
  * - Former runs that other nodes still advertise are not added.
  *
  * A limit counts as reached for GOSSIP_FULL_INTERVALS after it last caused a refusal. */

@@ -18,7 +18,6 @@
 #include "node/monitor/programs/source_reports_json.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/named_source.h"
-#include "shuffle/flow/source_state.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
