@@ -20,9 +20,6 @@ struct record {
 
 #include <mpi.h>
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
 enum {
     RANKS_MAX = 64
 };
@@ -50,9 +47,10 @@ static void join(struct member *m, const char *socket, uint32_t size, size_t rec
     }
 }
 
+/* A program that knows its keys can use the cheapest hash, which is one multiplication. */
 static void send_record(struct member *m, const struct record *record)
 {
-    uint64_t rank = XXH3_64bits(&record->key, sizeof(record->key)) % (uint64_t)m->size;
+    uint64_t rank = ((record->key * UINT64_C(0x9e3779b97f4a7c15) >> 32) * (uint64_t)m->size) >> 32;
 
     memcpy((char *)m->out + m->out_at[rank] + m->out_bytes[rank], record, sizeof(*record));
     m->out_bytes[rank] += (int)sizeof(*record);
