@@ -206,16 +206,10 @@ static void fail_at_sinks(const struct cli *cli, const struct send_options *opti
 
 static bool has_name_finished(const char *socket, const struct send_input_options *files)
 {
-    struct weft_node *node = weft_node_open(socket);
-    struct json_object *info;
-    struct json_object *names;
-    const char *json;
+    struct json_object *info = send_request_info(socket, FAIL_MS);
+    struct json_object *names = json_field(json_field(info, "commits"), "names");
     bool is_so = false;
 
-    weft_node_set_timeout(node, FAIL_MS);
-    json = weft_node_call(node, "{\"cmd\":\"info\"}");
-    info = json == NULL ? NULL : json_parse(bytes_text(json));
-    names = json_field(json_field(info, "commits"), "names");
     for (size_t i = 0; i < json_count(names); i++) {
         struct json_object *row = json_item(names, i);
 
@@ -224,12 +218,11 @@ static bool has_name_finished(const char *socket, const struct send_input_option
                  json_text(row, "ended").size > 0;
     }
     json_close(info);
-    weft_node_close(node);
     return is_so;
 }
 
 /* A finished name whose next run fails counts as unfinished, so this run must take the name although
- * it has nothing to send. It asks for more sinks than a stage can have, and therefore opens no stream. */
+ * it has nothing to send. It asks for the largest number of sinks, so that it waits and opens no stream. */
 static void reopen_name(const struct cli *cli, const struct send_input_options *files)
 {
     char socket[CONF_SOCKET_BYTES];

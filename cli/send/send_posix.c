@@ -451,27 +451,34 @@ static void request_blocker(
     json_close(info);
 }
 
+struct json_object *send_request_info(const char *socket, int timeout_ms)
+{
+    struct weft_node *node = weft_node_open(socket);
+    struct json_object *info;
+    const char *json;
+
+    weft_node_set_timeout(node, timeout_ms);
+    json = weft_node_call(node, "{\"cmd\":\"info\"}");
+    info = json == NULL ? NULL : json_parse(bytes_text(json));
+    weft_node_close(node);
+    return info;
+}
+
 /* Returns false if the node does not tell, as earlier releases do not. */
 static bool is_exactly_once(void *context)
 {
     const struct send_options *options = ((const struct send *)context)->options;
-    struct weft_node *node;
     struct json_object *info;
     struct json_object *stage;
-    const char *json;
     bool is_so;
 
     if (options->socket == NULL) {
         return false;
     }
-    node = weft_node_open(options->socket);
-    weft_node_set_timeout(node, MODE_MS);
-    json = weft_node_call(node, "{\"cmd\":\"info\"}");
-    info = json == NULL ? NULL : json_parse(bytes_text(json));
+    info = send_request_info(options->socket, MODE_MS);
     stage = find_object(json_field(info, "stages"), "name", bytes_text(options->files.stage));
     is_so = bytes_equal_text(json_text(stage, "mode"), "exactly-once");
     json_close(info);
-    weft_node_close(node);
     return is_so;
 }
 
