@@ -84,7 +84,7 @@ bool shuffle_direct_why_refused(const struct shuffle_streams *st,
                 "stage %s is exactly-once, so a source cannot send to one node; " USE_PARTITIONS,
                 source->stage->name);
     }
-    if (node != NULL && shuffle_compat_lacks_direct_streams(node)) {
+    if (node != NULL && shuffle_compat_lacks_sending_to_peers(node)) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_OLDER_NODE, id,
                 "node %" PRIu64 " runs a release before 0.8, which cannot receive from a source "
                 "for one node; upgrade that node",

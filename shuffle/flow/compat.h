@@ -31,8 +31,9 @@ static inline bool shuffle_compat_can_share(
     return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
 }
 
-/* True if the node would refuse the stream of a direct source. A dead node may return upgraded. */
-static inline bool shuffle_compat_lacks_direct_streams(const struct shuffle_member *node)
+/* True if the node supports neither direct sources nor groups. A dead node does not count, because it
+ * may return upgraded. */
+static inline bool shuffle_compat_lacks_sending_to_peers(const struct shuffle_member *node)
 {
     return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_8;
 }

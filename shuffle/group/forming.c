@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
+#include "shuffle/flow/compat.h"
 #include "shuffle/flow/send.h"
 
 enum {
@@ -129,7 +130,7 @@ static uint64_t find_older_node(const struct shuffle_streams *st)
     for (size_t i = 0; i < st->members.count; i++) {
         const struct shuffle_member *node = &st->members.items[i].facts;
 
-        if (node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_8) {
+        if (shuffle_compat_lacks_sending_to_peers(node)) {
             return node->id;
         }
     }
