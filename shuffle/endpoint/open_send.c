@@ -397,7 +397,8 @@ static bool merge_ended(struct plan *plan, const struct shuffle_outstream *out)
             other->acked_records += out->acked_records;
             other->committed_records += out->committed_records;
             other->credit_limit += out->credit_limit;
-            /* `out` is the older stream. If the sinks differ, its sink is the one that is gone. */
+            /* If a checkpoint has left out records of the older stream, the merged stream keeps
+             * that fact and the sink that had those records. */
             if (out->is_uncovered) {
                 other->is_uncovered = true;
                 other->sink = out->sink;

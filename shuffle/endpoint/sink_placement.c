@@ -1,5 +1,5 @@
 /* Tracks the placement that is in force at a sink. All streams of the sink must use the same
- * placement, except for those of direct sources, which use none. */
+ * placement. The streams of direct sources are an exception, because they have no placement. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>

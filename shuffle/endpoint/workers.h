@@ -60,7 +60,8 @@ struct shuffle_worker {
     uint64_t delivered_records;
     uint64_t delivered_bytes;
     uint64_t acked_records;
-    uint64_t progress_ms; /* when `acked_records` last increased, or began to lag behind */
+    /* When the client last acknowledged records, or was sent some while none were outstanding. */
+    uint64_t progress_ms;
     uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max;
     uint32_t interval_ms; /* the commit interval in its latest GRANT */

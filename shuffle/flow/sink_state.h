@@ -82,7 +82,8 @@ struct shuffle_sink_output {
     uint64_t delivered_records;
     uint64_t delivered_bytes; /* the size that is charged to the client's credit */
     uint64_t acked_records;
-    uint64_t progress_ms; /* when `acked_records` last increased, or began to lag behind */
+    /* When the client last acknowledged records, or was sent some while none were outstanding. */
+    uint64_t progress_ms;
     uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max; /* the largest record that the client accepts; 0 if no large ones */
     uint64_t header_hash; /* identifies the CSV header that the client has; 0 if it has none */

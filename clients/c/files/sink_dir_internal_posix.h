@@ -83,8 +83,8 @@ int sink_dir_restore_partition(struct sink_dir *dir, struct error *err);
 const char *sink_dir_name_sources(
         const struct sink_dir *dir, char name[static SINK_DIR_NAME_BYTES]);
 
-/* Creates and locks a file that is named like one that was never marked, so that it is removed after
- * a crash. */
+/* Creates and locks a temporary file. Its name is that of a file whose records belong to no cut yet,
+ * because recovery deletes such files after a crash. */
 int sink_dir_create_temporary(struct sink_dir *dir, struct sink_file *file, struct error *err);
 
 /* Follows a rotation, and restores the file if it has been deleted. */

@@ -204,7 +204,8 @@ static void read_program(struct pipeline_view *view, uint64_t node, enum pipelin
     pipeline_view_add_sink(view, stage, &sink);
 }
 
-/* Notes a sink that has detached at the limit of its size. It says so in a status without a report. */
+/* Notes a sink that has detached because its directory is full. Such a sink sends no report, so only
+ * the text of its status reveals this. */
 static void read_full_sink(struct pipeline_view *view, uint64_t node, struct json_object *row)
 {
     struct bytes status = pipeline_cut_text(json_text(row, "status"));

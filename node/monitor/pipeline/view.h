@@ -90,7 +90,7 @@ struct pipeline_stage {
     bool lacks_workers; /* The stage belongs to PostgreSQL workers, and none has run lately. */
     uint64_t kept_out_node; /* A node whose sink waits because of the stage's destination, or 0. */
     uint64_t slow_sink_node; /* A node whose sink is slow to write to disk, or 0. */
-    uint64_t full_node; /* A node whose sink has detached at the limit of its size, or 0. */
+    uint64_t full_node; /* A node whose sink has detached because it is full, or 0. */
     char full_status[PIPELINE_TEXT_BYTES]; /* That sink's status, with its directory and limit. */
     struct pipeline_wait wait; /* The longest wait. */
     char job[SHUFFLE_REASON_BYTES]; /* The sources that a sink's job still needs, if it knows any. */
