@@ -143,7 +143,7 @@ class Limits(ClusterTest):
             member.wait()
 
     def test_member_computes_while_checkpoints_run(self):
-        """With WEFT_REPEAT=20, the member computes for about a minute."""
+        """The member computes for 15 seconds, and with WEFT_REPEAT=4 for a minute."""
         nodes = self.cluster.start(3)
         steps = ["each=100,1000", "barrier=9", "finish"]
         members = [Member(self, node, 3, "join", *steps) for node in nodes[:2]]
