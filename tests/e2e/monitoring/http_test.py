@@ -363,6 +363,13 @@ class HttpSettings(ClusterTest):
         pid = node.process.pid
         limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
 
+        def has_only_its_listening_socket():
+            with open(f"/proc/{pid}/net/unix") as sockets:
+                return sum(line.endswith(f" {node.socket}\n") for line in sockets) == 1
+
+        # The end of the connection on which the node has just answered frees another descriptor.
+        wait_until("the node closes its local connection", has_only_its_listening_socket)
+
         def fails_with_one_free_descriptor():
             used = {int(name) for name in os.listdir(f"/proc/{pid}/fd")}
             lowest_free = min(set(range(len(used) + 1)) - used)
