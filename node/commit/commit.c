@@ -56,15 +56,16 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                          .generation = options->generation,
                                          .live = true,
                                          .level = SHUFFLE_LEVEL,
-                                         .can_commit = options->has_disk,
-                                         .epochs = {.is_known = true,
-                                                 .can_lead = true,
-                                                 .can_forget = true,
-                                                 .can_partition = true,
-                                                 .can_probe = true,
-                                                 .can_isolate = true,
-                                                 .detours.is_supported = true,
-                                                 .supports_intervals = true}});
+                                         .can_commit = options->has_disk});
+    control_epochs_set(&c->own, options->id,
+            &(struct control_epochs){.is_known = true,
+                    .can_lead = true,
+                    .can_forget = true,
+                    .can_partition = true,
+                    .can_probe = true,
+                    .can_isolate = true,
+                    .detours.is_supported = true,
+                    .supports_intervals = true});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->disk.deferred_ms = DEADLINE_NEVER;
     c->startup.request_ms = DEADLINE_NEVER;
@@ -85,7 +86,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                 "the file \"commits\" in node.data_dir is damaged; move it away to start without "
                 "it, but the node will forget what was committed");
     }
-    if (commit_self(c)->epochs.disk == 0) {
+    if (commit_self(c)->epochs->disk == 0) {
         commit_history_renew_disk_id(c); /* It is stored with the first promise. */
     }
     commit_schedule_init(c);
@@ -192,8 +193,8 @@ void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);
 
     if (c->options.has_disk && entry != NULL) {
-        if (entry->facts.epochs.is_waiting && commit_participants_can_commit(c, entry) &&
-                !commit_participants_is_silent(c, id)) {
+        if (control_epochs_of(&entry->facts)->is_waiting &&
+                commit_participants_can_commit(c, entry) && !commit_participants_is_silent(c, id)) {
             commit_agenda_add(c, COMMIT_DUE_CUT);
         }
         if (commit_keeper_learn(c, &entry->facts)) {
@@ -366,7 +367,7 @@ void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct stage
     stage_reasons_set(&c->local_cut.blocked, blocked->items, blocked->count);
     /* A new leader may hold an earlier report before gossip shows this node that it leads. */
     if (elected != NULL && elected != entry && elected->facts.live &&
-            elected->facts.epochs.can_isolate) {
+            control_epochs_of(&elected->facts)->can_isolate) {
         commit_local_cut_send_blocked(c, elected->facts.id);
     }
     if (entry != NULL && compat_knows_blocked(&entry->facts)) {
@@ -410,7 +411,7 @@ static void ask_for_state(struct commit *c, uint64_t now_ms)
  * it. */
 static void update_published_facts(struct commit *c, uint64_t now_ms)
 {
-    struct shuffle_member_epochs *own = &commit_self(c)->epochs;
+    struct control_epochs *own = commit_self(c)->epochs;
     /* The others see such a node as active before it acts as the leader. */
     bool is_rejoining =
             c->startup.has_joined && !commit_self(c)->active && !commit_self(c)->draining;

@@ -11,6 +11,7 @@
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
 #include "node/control/epoch_message.h"
+#include "node/control/member_epochs.h"
 
 enum {
     /* This exceeds the length of every field name and every entry of WORDS. */
@@ -131,8 +132,8 @@ static const struct list_type {
                 CONTROL_STAGES_MAX, DISTINCT},
         [EPOCHS] = {sizeof(struct control_stage_epoch), STAGE, DIGITS,
                 offsetof(struct control_stage_epoch, epoch), CONTROL_STAGES_MAX, DISTINCT},
-        [COUNTS] = {sizeof(struct shuffle_stage_count), STAGE, DIGITS,
-                offsetof(struct shuffle_stage_count, count), CONTROL_STAGES_MAX, DISTINCT},
+        [COUNTS] = {sizeof(struct control_stage_count), STAGE, DIGITS,
+                offsetof(struct control_stage_count, count), CONTROL_STAGES_MAX, DISTINCT},
         [TIMES] = {sizeof(struct shuffle_sink_time), STAGE, DIGITS,
                 offsetof(struct shuffle_sink_time, ms), CONTROL_STAGES_MAX, DISTINCT},
         [VOTERS] = {sizeof(struct control_node), ID, ID, offsetof(struct control_node, disk),

@@ -16,7 +16,7 @@
  * 0.2 and 0.3. */
 #pragma once
 
-#include "shuffle/state/member_table.h"
+#include "node/control/member_epochs.h"
 
 /* Returns whether the node takes part in placing at-most-once stages. Releases 0.1 and 0.2 do not,
  * and while one of their nodes is a member, sources choose their sinks from gossip. */
@@ -29,7 +29,7 @@ static inline bool compat_agrees_on_placements(const struct shuffle_member *node
  * whether it can lead. Release 0.2 does not. */
 static inline bool compat_publishes_epochs(const struct shuffle_member *node)
 {
-    return node->epochs.is_known;
+    return control_epochs_of(node)->is_known;
 }
 
 /* Returns whether the node sends and understands BLOCKED. Release 0.2 does not. That message lets a
@@ -37,7 +37,7 @@ static inline bool compat_publishes_epochs(const struct shuffle_member *node)
  * considered silent. */
 static inline bool compat_knows_blocked(const struct shuffle_member *node)
 {
-    return node->epochs.is_known;
+    return control_epochs_of(node)->is_known;
 }
 
 enum {
@@ -49,47 +49,47 @@ enum {
 /* Returns whether the node keeps the table of source names. Release 0.2 does not. */
 static inline bool compat_knows_names(const struct shuffle_member *node)
 {
-    return node->epochs.is_known;
+    return control_epochs_of(node)->is_known;
 }
 
 /* Returns whether the node can remove a source name on request. Releases 0.2 and 0.3 cannot. */
 static inline bool compat_removes_names(const struct shuffle_member *node)
 {
-    return node->epochs.can_forget;
+    return control_epochs_of(node)->can_forget;
 }
 
 /* Returns whether the node keeps the partition table. Releases 0.2 and 0.3 do not. */
 static inline bool compat_knows_partitions(const struct shuffle_member *node)
 {
-    return node->epochs.can_partition;
+    return control_epochs_of(node)->can_partition;
 }
 
 /* A leader of Weft 0.3 or earlier cuts all stages for every request, and its members do not name
  * the stages that they need. Every stage has the default interval while such a node takes part. */
 static inline bool compat_knows_intervals(const struct shuffle_member *node)
 {
-    return node->epochs.supports_intervals;
+    return control_epochs_of(node)->supports_intervals;
 }
 
 /* Returns whether the node has a disk id and keeps the roster, so that it can be a voter. Nodes of
  * releases 0.2 and 0.3 cannot be voters. */
 static inline bool compat_knows_voters(const struct shuffle_member *node)
 {
-    return node->epochs.disk != 0;
+    return control_epochs_of(node)->disk != 0;
 }
 
 /* Returns whether the node replies to probes, and considers their results when it chooses the
  * leader. Releases up to 0.4 do not. */
 static inline bool compat_knows_probes(const struct shuffle_member *node)
 {
-    return node->epochs.can_probe;
+    return control_epochs_of(node)->can_probe;
 }
 
 /* Returns whether the node understands a cut that lists the stages that it includes. Releases up to
  * 0.5 need a list of all other stages instead. */
 static inline bool compat_knows_selection(const struct shuffle_member *node)
 {
-    return node->epochs.can_isolate;
+    return control_epochs_of(node)->can_isolate;
 }
 
 /* Returns whether the node lets a finished source name become unfinished without new records. */

@@ -18,7 +18,6 @@ enum {
 #define K(member) offsetof(struct control_ack, member)
 #define R(member) offsetof(struct control_request, member)
 #define L(member) offsetof(struct control_placing, member)
-#define M(member) offsetof(struct shuffle_member_epochs, member)
 
 static const struct field ANNOUNCEMENT[] = {
         {"epoch", NUMBER, A(epoch), 0, 0},
@@ -71,31 +70,6 @@ static const struct field PLACING_FIELDS[] = {
         {"generation", DIGITS, L(generation), 0, 0},
         {"number", DIGITS, L(number), 0, 0},
         {"place", PLACES, L(placements), L(placements_count), 0},
-};
-
-static const struct field EPOCHS_FIELDS[] = {
-        {"keeper", DIGITS, M(keeper), 0, 0},
-        {"epoch", DIGITS, M(epoch), 0, 0},
-        {"can_lead", BOOLEAN, M(can_lead), 0, 0},
-        {"is_waiting", BOOLEAN, M(is_waiting), 0, 0},
-        {"can_forget", BOOLEAN, M(can_forget), 0, OPTIONAL},
-        {"can_partition", BOOLEAN, M(can_partition), 0, OPTIONAL},
-        {"can_pace", BOOLEAN, M(supports_intervals), 0, OPTIONAL},
-        {"is_disk_failing", BOOLEAN, M(is_disk_failing), 0, OPTIONAL},
-        {"has_slow_disk", BOOLEAN, M(has_slow_disk), 0, OPTIONAL},
-        {"disk", DIGITS, M(disk), 0, OPTIONAL},
-        {"history", DIGITS, M(history), 0, OPTIONAL},
-        {"partitions_epoch", DIGITS, M(partitions_epoch), 0, OPTIONAL},
-        {"can_probe", BOOLEAN, M(can_probe), 0, OPTIONAL},
-        {"can_isolate", BOOLEAN, M(can_isolate), 0, OPTIONAL},
-        {"unreachable", ASCENDING_IDS, M(unreachable), M(unreachable_count), OPTIONAL},
-        {"is_in_use", BOOLEAN, M(is_in_use), 0, OPTIONAL},
-        {"can_detour", BOOLEAN, M(detours.is_supported), 0, OPTIONAL},
-        {"unanswering", ASCENDING_IDS, M(detours.unanswering), M(detours.unanswering_count),
-                OPTIONAL},
-        {"avoided", ASCENDING_IDS, M(detours.avoided), M(detours.avoided_count), OPTIONAL},
-        {"sources", COUNTS, M(detours.sources), M(detours.sources_count), OPTIONAL},
-        {"jobs", COUNTS, M(detours.jobs), M(detours.jobs_count), OPTIONAL},
 };
 
 static_assert(COUNT_OF(ANNOUNCEMENT) <= FIELDS_MAX, "room for all values");
@@ -223,17 +197,6 @@ bool control_read_placement(
     return ok;
 }
 
-bool control_read_epochs(
-        struct control_memory *m, struct bytes json, struct shuffle_member_epochs *epochs)
-{
-    struct shuffle_member_epochs read = {.is_known = true};
-    struct field_text values[FIELDS_MAX];
-    bool ok = codec_read_message(m, json, EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), values, &read);
-
-    *epochs = ok ? read : (struct shuffle_member_epochs){.is_known = false};
-    return ok;
-}
-
 int control_write_announcement(const struct control_announcement *a, char *text, size_t capacity)
 {
     return codec_write_message(ANNOUNCEMENT, COUNT_OF(ANNOUNCEMENT),
@@ -267,9 +230,4 @@ int control_write_placement(const struct shuffle_wire_sinks *place, char *text, 
     const struct shuffle_cut_placement placement = {.sinks = *place};
 
     return codec_write_value(PLACE, &placement, 0, text, capacity);
-}
-
-int control_write_epochs(const struct shuffle_member_epochs *epochs, char *text, size_t capacity)
-{
-    return codec_write_message(EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), 0, epochs, text, capacity);
 }

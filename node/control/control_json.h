@@ -36,9 +36,6 @@
  *
  *   weft:sinks         {"lines":"4","words":"3"}       stage and sink number
  *   weft:commits       the same for committing sinks; published by nodes that commit
- *   weft:epochs        {"keeper":"1","epoch":"12","can_lead":true,"is_waiting":false,
- *                       "can_forget":true,"can_partition":true,"can_pace":true,
- *                       "disk":"5843","history":"9021"}
  *   weft:place:STAGE   {"epoch":"0","sinks":[["1","1767225600000","3"]]}
  *                                       of each sink: node, generation, number
  *
@@ -240,8 +237,6 @@ bool control_read_sinks(struct control_memory *m, struct bytes json,
         const struct shuffle_member_sink **sinks, size_t *count);
 bool control_read_placement(
         struct control_memory *m, struct bytes json, struct shuffle_wire_sinks *place);
-bool control_read_epochs(
-        struct control_memory *m, struct bytes json, struct shuffle_member_epochs *epochs);
 
 /* The writers produce a text with a terminating NUL, or return ERR_FULL if it does not fit or if a
  * list is longer than the readers allow. Unless `is_weft` is set, only LaminarDB's fields are
@@ -253,4 +248,3 @@ int control_write_placing(const struct control_placing *placing, char *text, siz
 int control_write_sinks(
         const struct shuffle_member_sink *sinks, size_t count, char *text, size_t capacity);
 int control_write_placement(const struct shuffle_wire_sinks *place, char *text, size_t capacity);
-int control_write_epochs(const struct shuffle_member_epochs *epochs, char *text, size_t capacity);

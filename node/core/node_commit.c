@@ -40,7 +40,7 @@ int node_commit_init(struct node *n, struct error *err)
 
     n->options.commits = bytes_of(NULL, 0);
     n->forget_ms = UINT64_MAX;
-    n->published_epochs = (struct shuffle_member_epochs){.is_known = false};
+    n->published_epochs = (struct control_epochs){.is_known = false};
     control_memory_init(&n->parse.commit);
     control_memory_init(&n->parse.epochs);
     code = commit_init(&n->commit, &options, &n->streams.members, err);
@@ -111,7 +111,7 @@ void node_update_commit_eligibility(struct node *n)
 void node_publish_epochs(struct node *n)
 {
     if (n->options.checkpoint.has_disk) {
-        n->published_epochs = commit_self(&n->commit)->epochs;
+        n->published_epochs = *commit_self(&n->commit)->epochs;
         n->published_links_version = n->commit.links.version;
         (void)control_write_epochs(
                 &n->published_epochs, n->scratch->value, sizeof(n->scratch->value));
@@ -121,8 +121,8 @@ void node_publish_epochs(struct node *n)
 
 static void publish_epochs_if_changed(struct node *n)
 {
-    const struct shuffle_member_epochs *own = &commit_self(&n->commit)->epochs;
-    const struct shuffle_member_epochs *last = &n->published_epochs;
+    const struct control_epochs *own = commit_self(&n->commit)->epochs;
+    const struct control_epochs *last = &n->published_epochs;
 
     if (last->is_known &&
             (own->keeper != last->keeper || own->epoch != last->epoch || own->disk != last->disk ||
@@ -207,7 +207,7 @@ void node_commit_tick(struct node *n)
     commit_tick(&n->commit, n->now_ms);
     shuffle_streams_allow_intervals(&n->streams, n->commit.supports_intervals);
     shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);
-    shuffle_streams_set_slow_disk(&n->streams, commit_self(&n->commit)->epochs.has_slow_disk);
+    shuffle_streams_set_slow_disk(&n->streams, commit_self(&n->commit)->epochs->has_slow_disk);
     if (n->state == NODE_DRAINING && commit_participants_count(&n->commit, true) == 0) {
         /* Only an active node can lead, and none is left. */
         shuffle_streams_end_confirmed_sources(&n->streams, n->now_ms);

@@ -45,6 +45,7 @@ static void update_streams(struct node *n, uint64_t id, const struct gossip_memb
 {
     struct shuffle_member_sink sinks[NODE_SINKS_MAX];
     bool speaks_weft = node_member_speaks_weft(session_member);
+    struct control_epochs epochs;
     struct shuffle_member facts = {
             .id = id,
             .generation = node_session_of(n, session_member),
@@ -62,10 +63,12 @@ static void update_streams(struct node *n, uint64_t id, const struct gossip_memb
     };
 
     (void)control_read_epochs(
-            &n->parse.epochs, node_member_value(session_member, NODE_EPOCHS_KEY), &facts.epochs);
+            &n->parse.epochs, node_member_value(session_member, NODE_EPOCHS_KEY), &epochs);
+    facts.survives_missed_cuts = epochs.can_isolate;
     (void)bytes_to_u64(node_member_value(session_member, NODE_LEVEL_KEY), &facts.level);
     facts.sinks_count = node_read_sinks(n, session_member, sinks);
     shuffle_streams_update_member(&n->streams, n->now_ms, &facts);
+    control_epochs_set(&n->streams.members, id, &epochs);
     placement_member_changed(&n->placement, n->now_ms);
     commit_on_member_changed(&n->commit, n->now_ms, id);
 }

@@ -12,6 +12,7 @@ static void free_facts(struct shuffle_member_entry *entry)
 {
     uint64_t id = entry->facts.id;
 
+    free(entry->facts.epochs);
     free(entry->memory);
     entry->memory = NULL;
     entry->facts = (struct shuffle_member){.id = id};
@@ -70,16 +71,6 @@ static size_t texts_bytes(const struct shuffle_member *member)
     return bytes;
 }
 
-static size_t counts_texts_bytes(const struct shuffle_stage_count *counts, size_t count)
-{
-    size_t bytes = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        bytes += counts[i].stage.size;
-    }
-    return bytes;
-}
-
 static void *copy_array(struct writer *arrays, const void *items, size_t bytes)
 {
     void *copy = arrays->data + arrays->size;
@@ -88,43 +79,18 @@ static void *copy_array(struct writer *arrays, const void *items, size_t bytes)
     return copy;
 }
 
-static const struct shuffle_stage_count *copy_counts(struct writer *arrays, struct writer *texts,
-        const struct shuffle_stage_count *counts, size_t count)
-{
-    struct shuffle_stage_count *copy = copy_array(arrays, counts, count * sizeof(*counts));
-
-    for (size_t i = 0; i < count; i++) {
-        copy[i].stage = writer_copy(texts, counts[i].stage);
-    }
-    return copy;
-}
-
 /* Makes a deep copy of the facts, with all arrays and strings in a single allocation. */
 static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_member *member)
 {
-    struct shuffle_member_epochs epochs = member->epochs;
-    struct shuffle_member_detours *d = &epochs.detours;
     size_t sinks_bytes = member->sinks_count * sizeof(*member->sinks);
     size_t placements_bytes = member->placements_count * sizeof(*member->placements);
-    size_t arrays_bytes = sinks_bytes + placements_bytes +
-                          (epochs.unreachable_count + d->unanswering_count + d->avoided_count) *
-                                  sizeof(uint64_t) +
-                          (d->sources_count + d->jobs_count) * sizeof(*d->jobs);
-    size_t bytes = texts_bytes(member) + counts_texts_bytes(d->sources, d->sources_count) +
-                   counts_texts_bytes(d->jobs, d->jobs_count);
-    uint8_t *memory = xmalloc(arrays_bytes + bytes + 1);
-    struct writer arrays = writer_of(memory, arrays_bytes);
-    struct writer w = writer_of(memory + arrays_bytes, bytes);
-    struct shuffle_member_sink *sinks = copy_array(&arrays, member->sinks, sinks_bytes);
+    size_t bytes = sinks_bytes + placements_bytes + texts_bytes(member);
+    struct writer w = writer_of(xmalloc(bytes + 1), bytes);
+    struct shuffle_member_sink *sinks = copy_array(&w, member->sinks, sinks_bytes);
     struct shuffle_member_placement *placements =
-            copy_array(&arrays, member->placements, placements_bytes);
+            copy_array(&w, member->placements, placements_bytes);
+    struct control_epochs *epochs = entry->facts.epochs;
 
-    epochs.unreachable =
-            copy_array(&arrays, epochs.unreachable, epochs.unreachable_count * sizeof(uint64_t));
-    d->unanswering = copy_array(&arrays, d->unanswering, d->unanswering_count * sizeof(uint64_t));
-    d->avoided = copy_array(&arrays, d->avoided, d->avoided_count * sizeof(uint64_t));
-    d->sources = copy_counts(&arrays, &w, d->sources, d->sources_count);
-    d->jobs = copy_counts(&arrays, &w, d->jobs, d->jobs_count);
     for (size_t i = 0; i < member->sinks_count; i++) {
         sinks[i].stage = writer_copy(&w, member->sinks[i].stage);
     }
@@ -132,7 +98,7 @@ static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_
         placements[i].stage = writer_copy(&w, member->placements[i].stage);
         placements[i].sinks.packed = writer_copy(&w, member->placements[i].sinks.packed);
     }
-    entry->memory = memory;
+    entry->memory = w.data;
     entry->facts = *member;
     entry->facts.epochs = epochs;
     entry->facts.sinks = sinks;
@@ -143,15 +109,9 @@ void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member 
 {
     struct shuffle_member_entry *entry = shuffle_members_entry(m, member->id);
     uint8_t *replaced = entry->memory;
-    uint64_t history = entry->facts.epochs.history;
 
     copy_facts(entry, member);
     free(replaced);
-    /* A history outlives a restart, so it is kept until the new process's KV entries arrive.
-     * Otherwise an empty node could forget that the history exists, and found a second one. */
-    if (!member->epochs.is_known && !member->active && member->epochs.history == 0) {
-        entry->facts.epochs.history = history;
-    }
     entry->is_member = true;
     if (member->live) {
         entry->last_live_generation = member->generation;

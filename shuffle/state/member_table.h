@@ -27,66 +27,6 @@ struct shuffle_member_placement {
     struct shuffle_wire_sinks sinks;
 };
 
-/* A number of sources of a stage. */
-struct shuffle_stage_count {
-    struct bytes stage;
-    uint64_t count;
-};
-
-/* What a member publishes to lead services around broken links (node/commit/state/detours.h). */
-struct shuffle_member_detours {
-    bool is_supported; /* False for Weft 0.6 and earlier. */
-    /* The nodes that do not reply to the member's probes, in ascending order. */
-    const uint64_t *unanswering;
-    size_t unanswering_count;
-    /* The nodes whose sinks the member's sources should not need, in ascending order. */
-    const uint64_t *avoided;
-    size_t avoided_count;
-    /* The stages that have had a source there since it began to avoid a node. */
-    const struct shuffle_stage_count *sources;
-    size_t sources_count;
-    /* The stages whose exactly-once sink there ends after that many sources. */
-    const struct shuffle_stage_count *jobs;
-    size_t jobs_count;
-};
-
-/* The commit state that a member publishes in its gossip entry `weft:epochs`
- * (node/commit/commit.h). Weft 0.2 does not publish this entry. */
-struct shuffle_member_epochs {
-    bool is_known;
-    /* The node whose disk holds the only copy of the decisions, or 0 if a majority holds them. */
-    uint64_t keeper;
-    uint64_t epoch; /* a decided epoch at which `keeper` was valid */
-    bool can_lead; /* its disk works, and it reaches other nodes */
-    bool is_waiting; /* it needs an epoch, and the leader does not answer */
-    /* True if the member can remove source names, which Weft 0.3 cannot. */
-    bool can_forget;
-    /* True if the member keeps the partition table, which Weft 0.3 does not. */
-    bool can_partition;
-    /* The node supports commit intervals. */
-    bool supports_intervals;
-    bool is_disk_failing;
-    /* The member's disk works, but its writes take long (node/commit/acceptor/disk.h). */
-    bool has_slow_disk;
-    /* The id of the member's disk (node/commit/tables/roster.h). Weft 0.3 publishes none. */
-    uint64_t disk;
-    /* The commit history that the member belongs to, or 0 if it can still join any history. */
-    uint64_t history;
-    /* The latest epoch that the member knows to have moved a partition, or 0. */
-    uint64_t partitions_epoch;
-    /* The member replies to probes, which Weft 0.4 does not. */
-    bool can_probe;
-    /* The member's sources survive cuts that are made without them, and it understands cuts that
-     * list the stages that they include. Neither is true of Weft 0.5. */
-    bool can_isolate;
-    /* The nodes that the member reports as unreachable, in ascending order, and whether its
-     * programs still need a leader (node/commit/state/links.h). */
-    const uint64_t *unreachable;
-    size_t unreachable_count;
-    bool is_in_use;
-    struct shuffle_member_detours detours;
-};
-
 struct shuffle_member {
     uint64_t id;
     uint64_t generation; /* the generation of the member's process, or 0 if not yet known */
@@ -97,7 +37,10 @@ struct shuffle_member {
     uint64_t level;
     bool can_place; /* it takes part in placing at-most-once stages */
     bool can_commit; /* it has a disk, and takes part in commits */
-    struct shuffle_member_epochs epochs;
+    bool survives_missed_cuts; /* its sources survive cuts that are made without them */
+    /* The commit core's record of the member, which the streams never read. It is one allocation,
+     * and the table frees it when the member is removed. */
+    struct control_epochs *epochs;
     const struct shuffle_member_sink *sinks;
     size_t sinks_count;
     const struct shuffle_member_placement *placements;
@@ -147,7 +90,7 @@ struct shuffle_member_entry *shuffle_members_find(const struct shuffle_members *
 struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, uint64_t id);
 
 /* Replaces the facts about a member with a deep copy of `member`, which may point into the facts that
- * it replaces. */
+ * it replaces. The member keeps its `epochs`. */
 void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member *member);
 
 /* Drops the facts about a member. Its entry is removed too, unless a link to it is up. */

@@ -127,7 +127,7 @@ void commit_acceptor_send_answer(struct commit *c, uint64_t to, enum epoch_kind 
 {
     const struct epoch_accepted accepted = {.term = c->acceptor.accepted.decoded.term,
             .epoch = c->acceptor.accepted.decoded.epoch,
-            .disk = commit_self(c)->epochs.disk};
+            .disk = commit_self(c)->epochs->disk};
 
     if (to != c->acceptor.promised.leader) {
         /* This node has promised a higher term to another leader in the meantime. */

@@ -273,7 +273,7 @@ static bool restore_snapshot(struct commit *c, struct control_memory *memory, st
     }
     is_loaded = commit_decided_load(&c->decided, state, &changes);
     commit_changes_close(&changes);
-    commit_self(c)->epochs.disk = state->disk;
+    commit_self(c)->epochs->disk = state->disk;
     acceptor = (struct commit_journal_acceptor){.promised = state->promised,
             .keeper = state->keeper,
             .keeper_epoch = state->keeper_epoch != 0 ? state->keeper_epoch : state->epoch,
@@ -333,7 +333,7 @@ bool commit_disk_restore(struct commit *c, struct bytes file)
     c->disk.has_journal = reader.file_bytes != 0;
     c->startup.may_be_stale =
             c->decided.placements_count > 0 || c->decided.partitions.changed_epoch != 0;
-    commit_self(c)->epochs.history = c->decided.roster.history;
+    commit_self(c)->epochs->history = c->decided.roster.history;
     commit_journal_reader_close(&reader);
     control_memory_close(&memory);
     return ok;

@@ -92,7 +92,7 @@ static bool encode_state(
 
     state.promised = c->acceptor.promised;
     state.accepted = bytes_text(c->acceptor.accepted.text == NULL ? "" : c->acceptor.accepted.text);
-    state.disk = commit_self(c)->epochs.disk;
+    state.disk = commit_self(c)->epochs->disk;
     commit_log_write(&c->decided.log, &log);
     state.log = writer_bytes(&log);
     if (kind == EPOCH_REFUSE) {

@@ -105,7 +105,7 @@ static void choose_nodes(struct commit *c, uint64_t now_ms, bool is_in_use)
     if (is_in_use && (is_suspicious || is_cut_delayed(c))) {
         watch_candidates(c);
     }
-    if (commit_self(c)->epochs.unreachable_count > 0) {
+    if (commit_self(c)->epochs->unreachable_count > 0) {
         keep_replying_node(c);
     }
     for (size_t i = 0; is_suspicious && i < c->decided.roster.voters_count; i++) {

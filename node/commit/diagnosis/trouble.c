@@ -143,7 +143,7 @@ static const struct shuffle_member *find_foreign(const struct commit *c)
 static void explain_foreign(
         const struct commit *c, const struct shuffle_member *foreign, struct error *why)
 {
-    if (foreign->epochs.history == c->decided.roster.former_history) {
+    if (control_epochs_of(foreign)->history == c->decided.roster.former_history) {
         (void)error_set(why, 0,
                 "node %" PRIu64 " still has the commit history that a forced recovery has "
                 "replaced; if that lasts, stop all such nodes, delete the file "

@@ -43,8 +43,9 @@ static struct commit_wait wait_for(
         const struct commit *c, uint64_t id, enum commit_wait_reason otherwise)
 {
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
-    bool is_slow = entry != NULL && entry->facts.epochs.has_slow_disk &&
-                   !entry->facts.epochs.is_disk_failing && !commit_participants_is_silent(c, id);
+    bool is_slow = entry != NULL && control_epochs_of(&entry->facts)->has_slow_disk &&
+                   !control_epochs_of(&entry->facts)->is_disk_failing &&
+                   !commit_participants_is_silent(c, id);
 
     return (struct commit_wait){is_slow ? COMMIT_WAIT_DISK_SLOW : otherwise, id};
 }

@@ -455,7 +455,8 @@ void commit_phases_retransmit(struct commit *c, uint64_t now_ms)
         const struct shuffle_member_entry *entry = commit_participants_find_node(c, before[i].id);
 
         /* A node that has returned with another disk has not answered with that disk yet. */
-        if (before[i].has_answered && entry != NULL && entry->facts.epochs.disk == before[i].disk) {
+        if (before[i].has_answered && entry != NULL &&
+                control_epochs_of(&entry->facts)->disk == before[i].disk) {
             (void)commit_participants_count_answer(&c->lead, before[i].id, before[i].disk);
         }
     }

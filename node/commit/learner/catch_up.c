@@ -68,7 +68,7 @@ static bool join_history(struct commit *c, const struct epoch_state *state)
     if (!is_successor || !commit_log_extends(&log, &c->decided.log)) {
         if (!may_discard_state(c, state, &log)) {
             if (c->decided.roster.history == 0) {
-                commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
+                commit_self(c)->epochs->history = COMMIT_HISTORY_DIVERGED;
             }
             return false;
         }
@@ -97,7 +97,7 @@ void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch
         break;
     case COMMIT_STANDING_DIVERGED:
         /* The others now treat this node as if it belonged to another history. */
-        commit_self(c)->epochs.history = COMMIT_HISTORY_DIVERGED;
+        commit_self(c)->epochs->history = COMMIT_HISTORY_DIVERGED;
         break;
     case COMMIT_STANDING_FOREIGN:
         if (join_history(c, state)) {
@@ -128,7 +128,7 @@ void commit_catch_up_tick(struct commit *c, uint64_t now_ms)
         if (commit_history_is_other(c, entry)) {
             commit_messenger_send_state(c, entry->facts.id, EPOCH_STATE_REQUEST);
             c->histories.request_ms =
-                    now_ms + (commit_self(c)->epochs.history == 0 ? ASK_MS : ASK_AGAIN_MS);
+                    now_ms + (commit_self(c)->epochs->history == 0 ? ASK_MS : ASK_AGAIN_MS);
             return;
         }
     }
@@ -151,8 +151,8 @@ bool commit_catch_up_request_newer_table(struct commit *c)
         const struct shuffle_member_entry *entry = &c->members->items[c->startup.turn++ % count];
 
         if (commit_participants_include(c, entry) &&
-                entry->facts.epochs.history == c->decided.roster.history &&
-                entry->facts.epochs.partitions_epoch > commit_head(c)) {
+                control_epochs_of(&entry->facts)->history == c->decided.roster.history &&
+                control_epochs_of(&entry->facts)->partitions_epoch > commit_head(c)) {
             commit_messenger_send_state(c, entry->facts.id, EPOCH_STATE_REQUEST);
             return true;
         }

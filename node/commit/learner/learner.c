@@ -70,7 +70,7 @@ static void react(struct commit *c, uint64_t now_ms, struct commit_changes *chan
         commit_history_note_recovery(c, now_ms);
     }
     if (changes->has_new_history) {
-        commit_self(c)->epochs.history = c->decided.roster.history;
+        commit_self(c)->epochs->history = c->decided.roster.history;
     }
     /* Promises are valid only for the voters or the keeper for which they were collected, so a
      * leader that learns of a change has to be elected again. */

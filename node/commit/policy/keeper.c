@@ -40,8 +40,8 @@ static bool all_know_keeper(const struct commit *c)
 
         if (!participant->has_answered && entry != NULL &&
                 !(compat_publishes_epochs(&entry->facts) &&
-                        entry->facts.epochs.keeper == value->keeper &&
-                        entry->facts.epochs.epoch >= value->epoch)) {
+                        control_epochs_of(&entry->facts)->keeper == value->keeper &&
+                        control_epochs_of(&entry->facts)->epoch >= value->epoch)) {
             return false;
         }
     }
@@ -147,7 +147,7 @@ bool commit_keeper_rule_is_required(const struct commit *c, struct error *why)
 
 bool commit_keeper_learn(struct commit *c, const struct shuffle_member *member)
 {
-    const struct shuffle_member_epochs *known = &member->epochs;
+    const struct control_epochs *known = control_epochs_of(member);
 
     if (c->decided.roster.history != 0 || known->history != 0 || !compat_publishes_epochs(member) ||
             known->epoch <= c->decided.keeper_epoch || known->keeper == c->options.id) {
@@ -164,7 +164,7 @@ bool commit_keeper_learn(struct commit *c, const struct shuffle_member *member)
  * released the keeper, and might be the only node that knew of it. */
 void commit_keeper_publish(struct commit *c)
 {
-    struct shuffle_member_epochs *own = &commit_self(c)->epochs;
+    struct control_epochs *own = commit_self(c)->epochs;
     const struct epoch_value *accepted = &c->acceptor.accepted.decoded;
     bool has_next = c->acceptor.accepted.text != NULL && c->decided.keeper == 0 &&
                     accepted->keeper != 0 && accepted->keeper != COMMIT_KEEPER_FENCE &&

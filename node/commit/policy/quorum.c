@@ -11,7 +11,7 @@
  * needs the state of every node that responds. */
 static bool is_too_slow(const struct commit *c, const struct shuffle_member *facts)
 {
-    return facts->epochs.has_slow_disk && c->lead.has_retransmitted &&
+    return control_epochs_of(facts)->has_slow_disk && c->lead.has_retransmitted &&
            c->decided.roster.history != 0 && !c->lead.is_forced;
 }
 
@@ -99,7 +99,7 @@ bool commit_voter_is_present(const struct commit *c, const struct control_node *
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, voter->id);
 
     return entry != NULL && commit_participants_include(c, entry) &&
-           entry->facts.epochs.disk == voter->disk;
+           control_epochs_of(&entry->facts)->disk == voter->disk;
 }
 
 size_t commit_quorum_count_present(const struct commit *c)

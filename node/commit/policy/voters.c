@@ -21,7 +21,8 @@ static bool is_leaving(const struct commit *c, const struct shuffle_member_entry
 
 static bool is_voter(const struct commit *c, const struct shuffle_member_entry *entry)
 {
-    return commit_roster_has_voter(&c->decided.roster, entry->facts.id, entry->facts.epochs.disk);
+    return commit_roster_has_voter(
+            &c->decided.roster, entry->facts.id, control_epochs_of(&entry->facts)->disk);
 }
 
 /* An election shows which nodes respond. Between elections, a node is assumed to respond unless it
@@ -30,19 +31,20 @@ static bool is_responding(const struct commit *c, const struct shuffle_member *f
 {
     const struct commit_participant *participant;
 
-    if (c->lead.phase != COMMIT_PHASE_ELECTING || facts->epochs.has_slow_disk) {
+    if (c->lead.phase != COMMIT_PHASE_ELECTING || control_epochs_of(facts)->has_slow_disk) {
         return !commit_participants_is_silent(c, facts->id);
     }
     participant = commit_participants_find(&c->lead, facts->id);
     return participant != NULL && participant->has_answered &&
-           participant->disk == facts->epochs.disk;
+           participant->disk == control_epochs_of(facts)->disk;
 }
 
 static bool is_candidate(const struct commit *c, const struct shuffle_member_entry *entry)
 {
     return entry == c->own.items ||
            (commit_participants_include(c, entry) && !is_leaving(c, entry) &&
-                   compat_knows_voters(&entry->facts) && !entry->facts.epochs.is_disk_failing &&
+                   compat_knows_voters(&entry->facts) &&
+                   !control_epochs_of(&entry->facts)->is_disk_failing &&
                    is_responding(c, &entry->facts));
 }
 
@@ -71,7 +73,7 @@ static void add_voter(struct commit_roster *next, const struct shuffle_member *f
 {
     assert(next->voters_count < CONTROL_VOTERS_MAX);
     next->voters[next->voters_count++] =
-            (struct control_node){.id = facts->id, .disk = facts->epochs.disk};
+            (struct control_node){.id = facts->id, .disk = control_epochs_of(facts)->disk};
 }
 
 /* A single voter is the leader. A longer list keeps the current voters, and is filled up with the

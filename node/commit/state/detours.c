@@ -15,8 +15,8 @@ enum {
     SOURCE_WEIGHT = 1024,
 };
 
-static const struct shuffle_stage_count *find_count(
-        const struct shuffle_stage_count *counts, size_t count, struct bytes stage)
+static const struct control_stage_count *find_count(
+        const struct control_stage_count *counts, size_t count, struct bytes stage)
 {
     for (size_t i = 0; i < count; i++) {
         if (bytes_equal(counts[i].stage, stage)) {
@@ -32,7 +32,7 @@ static bool may_take_detour(const struct commit *c, struct bytes stage)
 {
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
-        const struct shuffle_member_detours *d = &entry->facts.epochs.detours;
+        const struct control_detours *d = &control_epochs_of(&entry->facts)->detours;
 
         if (commit_participants_include(c, entry) &&
                 (!d->is_supported || find_count(d->jobs, d->jobs_count, stage) != NULL)) {
@@ -48,8 +48,9 @@ bool commit_detours_is_missed_by(const struct commit *c, uint64_t id)
 {
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
 
-    return entry != NULL && array_has_u64(entry->facts.epochs.detours.unanswering,
-                                    entry->facts.epochs.detours.unanswering_count, c->options.id);
+    return entry != NULL &&
+           array_has_u64(control_epochs_of(&entry->facts)->detours.unanswering,
+                   control_epochs_of(&entry->facts)->detours.unanswering_count, c->options.id);
 }
 
 static bool is_severed(const struct commit *c, uint64_t id)
@@ -76,9 +77,8 @@ static void update_hold(const struct commit *c, uint64_t now_ms, struct commit_l
 }
 
 /* Stages stay listed without sources, so that short-lived sources do not keep moving keys. */
-static size_t merge_sources(const struct shuffle_member_detours *local,
-        const struct shuffle_member_detours *last,
-        struct shuffle_stage_count merged[static COMMIT_STAGES_MAX])
+static size_t merge_sources(const struct control_detours *local, const struct control_detours *last,
+        struct control_stage_count merged[static COMMIT_STAGES_MAX])
 {
     size_t count = 0;
 
@@ -87,14 +87,14 @@ static size_t merge_sources(const struct shuffle_member_detours *local,
     }
     for (size_t i = 0; i < last->sources_count && count < COMMIT_STAGES_MAX; i++) {
         if (find_count(merged, count, last->sources[i].stage) == NULL) {
-            merged[count++] = (struct shuffle_stage_count){last->sources[i].stage, 0};
+            merged[count++] = (struct control_stage_count){last->sources[i].stage, 0};
         }
     }
     return count;
 }
 
 static bool are_counts_equal(
-        const struct shuffle_stage_count *a, const struct shuffle_stage_count *b, size_t count)
+        const struct control_stage_count *a, const struct control_stage_count *b, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         if (a[i].count != b[i].count || !bytes_equal(a[i].stage, b[i].stage)) {
@@ -104,8 +104,7 @@ static bool are_counts_equal(
     return true;
 }
 
-static bool are_equal(
-        const struct shuffle_member_detours *a, const struct shuffle_member_detours *b)
+static bool are_equal(const struct control_detours *a, const struct control_detours *b)
 {
     return a->unanswering_count == b->unanswering_count && a->avoided_count == b->avoided_count &&
            a->sources_count == b->sources_count && a->jobs_count == b->jobs_count &&
@@ -115,14 +114,13 @@ static bool are_equal(
            are_counts_equal(a->jobs, b->jobs, a->jobs_count);
 }
 
-void commit_detours_publish(
-        struct commit *c, uint64_t now_ms, const struct shuffle_member_detours *local)
+void commit_detours_publish(struct commit *c, uint64_t now_ms, const struct control_detours *local)
 {
-    struct shuffle_member facts = *commit_self(c);
+    struct control_epochs own = *commit_self(c)->epochs;
     uint64_t unanswering[COMMIT_REPORTS_MAX];
     uint64_t avoided[COMMIT_REPORTS_MAX];
-    struct shuffle_stage_count sources[COMMIT_STAGES_MAX];
-    struct shuffle_member_detours next = {.is_supported = true,
+    struct control_stage_count sources[COMMIT_STAGES_MAX];
+    struct control_detours next = {.is_supported = true,
             .unanswering = unanswering,
             .avoided = avoided,
             .sources = sources,
@@ -142,11 +140,11 @@ void commit_detours_publish(
         }
     }
     if (next.avoided_count > 0) {
-        next.sources_count = merge_sources(local, &facts.epochs.detours, sources);
+        next.sources_count = merge_sources(local, &own.detours, sources);
     }
-    if (!are_equal(&next, &facts.epochs.detours)) {
-        facts.epochs.detours = next;
-        shuffle_members_set(&c->own, &facts);
+    if (!are_equal(&next, &own.detours)) {
+        own.detours = next;
+        control_epochs_set(&c->own, c->options.id, &own);
         c->links.version++;
         commit_agenda_add(c, COMMIT_DUE_PLAN);
     }
@@ -158,8 +156,8 @@ void commit_detours_publish(
 static uint64_t weight_at(const struct commit *c, size_t i, struct bytes stage, uint64_t id)
 {
     const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
-    const struct shuffle_member_detours *d = &entry->facts.epochs.detours;
-    const struct shuffle_stage_count *sources = find_count(d->sources, d->sources_count, stage);
+    const struct control_detours *d = &control_epochs_of(&entry->facts)->detours;
+    const struct control_stage_count *sources = find_count(d->sources, d->sources_count, stage);
 
     if (sources == NULL || !array_has_u64(d->avoided, d->avoided_count, id) ||
             !commit_participants_include(c, entry)) {
@@ -181,7 +179,8 @@ uint64_t commit_detours_find_avoider(const struct commit *c, struct bytes stage,
 static bool is_any_node_avoided(const struct commit *c)
 {
     for (size_t i = 0; i <= c->members->count; i++) {
-        if (commit_participants_node_at(c, i)->facts.epochs.detours.avoided_count > 0) {
+        if (control_epochs_of(&commit_participants_node_at(c, i)->facts)->detours.avoided_count >
+                0) {
             return true;
         }
     }

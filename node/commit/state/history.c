@@ -13,7 +13,7 @@ static bool is_history_id(uint64_t history)
 
 void commit_history_renew_disk_id(struct commit *c)
 {
-    uint64_t *disk = &commit_self(c)->epochs.disk;
+    uint64_t *disk = &commit_self(c)->epochs->disk;
     const uint64_t parts[] = {c->options.seed, c->options.id, c->options.generation, *disk};
 
     *disk = hash_words(parts, 4) | 1;
@@ -21,13 +21,13 @@ void commit_history_renew_disk_id(struct commit *c)
 
 bool commit_history_is_foreign(const struct commit *c, const struct shuffle_member *facts)
 {
-    uint64_t other = facts->epochs.history;
+    uint64_t other = control_epochs_of(facts)->history;
 
     if (c->histories.former_until_ms != 0 && other == c->decided.roster.former_history) {
         return false;
     }
-    return other != 0 && commit_self(c)->epochs.history != 0 &&
-           other != commit_self(c)->epochs.history;
+    return other != 0 && commit_self(c)->epochs->history != 0 &&
+           other != commit_self(c)->epochs->history;
 }
 
 static bool contradicts_log(const struct commit *c, const struct epoch_state *state)
@@ -68,10 +68,10 @@ void commit_history_note_recovery(struct commit *c, uint64_t now_ms)
 
 uint64_t commit_history_find_holder(const struct commit *c)
 {
-    for (size_t i = 0; commit_self(c)->epochs.history == 0 && i < c->members->count; i++) {
+    for (size_t i = 0; commit_self(c)->epochs->history == 0 && i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (entry->is_member && is_history_id(entry->facts.epochs.history)) {
+        if (entry->is_member && is_history_id(control_epochs_of(&entry->facts)->history)) {
             return entry->facts.id;
         }
     }
@@ -93,6 +93,7 @@ uint64_t commit_history_of_proposer(const struct epoch_value *value)
 
 bool commit_history_is_other(const struct commit *c, const struct shuffle_member_entry *entry)
 {
-    return entry->is_member && entry->facts.live && is_history_id(entry->facts.epochs.history) &&
-           entry->facts.epochs.history != c->decided.roster.history;
+    return entry->is_member && entry->facts.live &&
+           is_history_id(control_epochs_of(&entry->facts)->history) &&
+           control_epochs_of(&entry->facts)->history != c->decided.roster.history;
 }

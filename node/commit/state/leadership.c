@@ -20,7 +20,7 @@ static bool is_fit_to_lead(const void *node, const void *c)
     const struct shuffle_member_entry *entry = node;
 
     return is_active(entry, c) &&
-           (!compat_publishes_epochs(&entry->facts) || entry->facts.epochs.can_lead);
+           (!compat_publishes_epochs(&entry->facts) || control_epochs_of(&entry->facts)->can_lead);
 }
 
 static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const void *, const void *))
@@ -48,9 +48,10 @@ struct handicap {
 
 static struct handicap handicap_of(const struct commit *c, const struct shuffle_member *node)
 {
-    return (struct handicap){.cannot_lead = !node->epochs.can_lead,
+    return (struct handicap){.cannot_lead = !control_epochs_of(node)->can_lead,
             .reports = commit_links_count_reports(c, node->id),
-            .has_bad_disk = node->epochs.has_slow_disk || node->epochs.is_disk_failing};
+            .has_bad_disk = control_epochs_of(node)->has_slow_disk ||
+                            control_epochs_of(node)->is_disk_failing};
 }
 
 static bool is_smaller(struct handicap a, struct handicap b)

@@ -75,7 +75,7 @@ void commit_set_stream_use(struct commit *c, bool is_in_use, const struct stage_
 
 /* --- reports --- */
 
-static bool reports(const struct shuffle_member_epochs *epochs, uint64_t id)
+static bool reports(const struct control_epochs *epochs, uint64_t id)
 {
     for (size_t i = 0; i < epochs->unreachable_count; i++) {
         if (epochs->unreachable[i] == id) {
@@ -90,29 +90,29 @@ bool commit_links_is_reported_by(const struct commit *c, uint64_t id)
     const struct shuffle_member_entry *entry =
             c->links.has_reports ? commit_participants_find_node(c, id) : NULL;
 
-    return entry != NULL && reports(&entry->facts.epochs, c->options.id);
+    return entry != NULL && reports(control_epochs_of(&entry->facts), c->options.id);
 }
 
 struct commit_reports commit_links_count_reports(const struct commit *c, uint64_t id)
 {
     struct commit_reports found = {0};
 
-    if (!c->links.has_reports && commit_self(c)->epochs.unreachable_count == 0) {
+    if (!c->links.has_reports && commit_self(c)->epochs->unreachable_count == 0) {
         return found;
     }
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
 
-        if (reports(&entry->facts.epochs, id) && commit_participants_include(c, entry)) {
+        if (reports(control_epochs_of(&entry->facts), id) &&
+                commit_participants_include(c, entry)) {
             found.total++;
-            found.in_use += entry->facts.epochs.is_in_use ? 1 : 0;
+            found.in_use += control_epochs_of(&entry->facts)->is_in_use ? 1 : 0;
         }
     }
     return found;
 }
 
-static bool reports_a_participant(
-        const struct commit *c, const struct shuffle_member_epochs *epochs)
+static bool reports_a_participant(const struct commit *c, const struct control_epochs *epochs)
 {
     for (size_t i = 0; i < epochs->unreachable_count; i++) {
         if (commit_participants_include_id(c, epochs->unreachable[i])) {
@@ -129,7 +129,7 @@ void commit_links_on_members_changed(struct commit *c)
     c->links.has_isolated_member = false;
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
-        const struct shuffle_member_epochs *epochs = &entry->facts.epochs;
+        const struct control_epochs *epochs = control_epochs_of(&entry->facts);
 
         if (commit_participants_include(c, entry)) {
             c->links.is_supported &= compat_knows_probes(&entry->facts);
@@ -153,7 +153,7 @@ bool commit_links_can_be_served(const struct commit *c)
 
 void commit_links_publish(struct commit *c)
 {
-    struct shuffle_member facts = *commit_self(c);
+    struct control_epochs own = *commit_self(c)->epochs;
     uint64_t ids[COMMIT_REPORTS_MAX];
     size_t count = 0;
     bool is_in_use;
@@ -165,13 +165,13 @@ void commit_links_publish(struct commit *c)
     }
     count = count > 0 && commit_links_can_be_served(c) ? count : 0;
     is_in_use = count > 0 && commit_links_is_in_use(c);
-    if (count == facts.epochs.unreachable_count && is_in_use == facts.epochs.is_in_use &&
-            (count == 0 || memcmp(ids, facts.epochs.unreachable, count * sizeof(ids[0])) == 0)) {
+    if (count == own.unreachable_count && is_in_use == own.is_in_use &&
+            (count == 0 || memcmp(ids, own.unreachable, count * sizeof(ids[0])) == 0)) {
         return;
     }
-    facts.epochs.unreachable = ids;
-    facts.epochs.unreachable_count = count;
-    facts.epochs.is_in_use = is_in_use;
-    shuffle_members_set(&c->own, &facts);
+    own.unreachable = ids;
+    own.unreachable_count = count;
+    own.is_in_use = is_in_use;
+    control_epochs_set(&c->own, c->options.id, &own);
     c->links.version++;
 }

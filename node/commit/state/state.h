@@ -11,7 +11,7 @@
 #include "node/commit/tables/decided.h"
 #include "node/commit/tables/journal.h"
 #include "node/control/epoch_message.h"
-#include "shuffle/state/member_table.h"
+#include "node/control/member_epochs.h"
 
 enum {
     /* The size of the longest message, including its NUL. A CONTROL frame adds a tag and a kind. */
@@ -582,7 +582,7 @@ struct commit {
     struct actions actions;
 };
 
-/* Returns the facts about this node that it publishes to the others. */
+/* Returns the facts about this node that it publishes to the others. Their `epochs` is never NULL. */
 static inline struct shuffle_member *commit_self(const struct commit *c)
 {
     return &c->own.items->facts;

@@ -188,7 +188,7 @@ struct node {
     struct addr shuffle_addr; /* The advertised address; ADDR_NONE until the node listens. */
 
     /* node_commit.c */
-    struct shuffle_member_epochs published_epochs;
+    struct control_epochs published_epochs;
     uint64_t published_links_version;
 
     /* node_detours.c */

@@ -370,8 +370,8 @@ uint64_t node_describe_slow_disks(const struct node *n, char text[static NODE_SL
     for (size_t i = 0; i <= n->commit.members->count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(&n->commit, i);
 
-        if (entry->is_member && entry->facts.live && entry->facts.epochs.has_slow_disk &&
-                ++count <= NAMED_MAX) {
+        if (entry->is_member && entry->facts.live &&
+                control_epochs_of(&entry->facts)->has_slow_disk && ++count <= NAMED_MAX) {
             first = first == 0 ? entry->facts.id : first;
             size += (size_t)snprintf(ids + size, sizeof(ids) - size, "%s%" PRIu64,
                     size == 0 ? "" : ", ", entry->facts.id);

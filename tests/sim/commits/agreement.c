@@ -270,7 +270,7 @@ static void check_log(struct agreement *a, const struct world *w, const struct w
     const struct commit *c = &n->core.commit;
     struct agreement_node *seen = &a->nodes[n->number];
     uint64_t head = commit_head(c);
-    uint64_t disk = commit_self(c)->epochs.disk;
+    uint64_t disk = commit_self(c)->epochs->disk;
     bool is_same_log = seen->life == n->life && seen->disk == disk;
 
     if (is_same_log && head == seen->epoch) {
@@ -343,7 +343,7 @@ void agreement_check_departure(const struct agreement *a, struct world *w, uint6
         if (n == NULL) {
             continue;
         }
-        running.disks[i] = commit_self(&n->commit)->epochs.disk;
+        running.disks[i] = commit_self(&n->commit)->epochs->disk;
         has_active |= !n->is_stopping;
         if (own->history == a->roster.history && own->epoch > stored.epoch) {
             stored = *own;

@@ -732,8 +732,8 @@ static size_t votes_of(struct commits *c, const struct commit_roster *roster, ui
     const struct control_node *voter = commit_roster_find_voter(roster, node);
     const struct node *n = world_node(c->w, node);
 
-    return voter != NULL && n != NULL && voter->disk == commit_self(&n->commit)->epochs.disk ? 1
-                                                                                             : 0;
+    return voter != NULL && n != NULL && voter->disk == commit_self(&n->commit)->epochs->disk ? 1
+                                                                                              : 0;
 }
 
 /* Crashes random nodes, but leaves a majority of the current voters running. */

@@ -101,7 +101,7 @@ static void fail_with_state(struct cluster *c, const struct progress *progress, 
             print_message("node %" PRIu64 " follows node %" PRIu64
                           " with %zu voters and %zu reports\n",
                     node, leader_at(c->w, node), commit_at(c->w, node)->decided.roster.voters_count,
-                    commit_self(commit_at(c->w, node))->epochs.unreachable_count);
+                    commit_self(commit_at(c->w, node))->epochs->unreachable_count);
         }
     }
     fail_msg("%s", what);
@@ -139,7 +139,7 @@ static void expect_commit_in_time(struct cluster *c)
 static bool has_recovered(struct world *w, uint64_t unused)
 {
     for (uint64_t node = 1; node <= w->options.nodes; node++) {
-        const struct shuffle_member_epochs *epochs = &commit_self(commit_at(w, node))->epochs;
+        const struct control_epochs *epochs = commit_self(commit_at(w, node))->epochs;
 
         if (leader_at(w, node) != 1 || !epochs->can_lead || epochs->unreachable_count > 0) {
             return false;

@@ -45,7 +45,7 @@ bool operator_may_use(struct world *w, uint64_t node)
     }
     has_heard = recvs_of(w)->agreement.epoch == 0 || n->commit.decided.roster.history != 0;
     for (size_t i = 0; i < n->commit.members->count; i++) {
-        has_heard |= n->commit.members->items[i].facts.epochs.history != 0;
+        has_heard |= control_epochs_of(&n->commit.members->items[i].facts)->history != 0;
     }
     return has_heard;
 }

@@ -88,7 +88,7 @@ static bool has_voters(struct world *w, uint64_t count)
         const struct control_node *voter = &roster->voters[i];
 
         if (world_is_down(w, voter->id) ||
-                commit_self(commit_at(w, voter->id))->epochs.disk != voter->disk) {
+                commit_self(commit_at(w, voter->id))->epochs->disk != voter->disk) {
             return false;
         }
     }

@@ -105,7 +105,7 @@ static uint64_t head_of(const struct member *m)
 
 static uint64_t disk_of(const struct member *m)
 {
-    return commit_self(&m->commit)->epochs.disk;
+    return commit_self(&m->commit)->epochs->disk;
 }
 
 static const struct control_node VOTER = {.id = LEADER, .disk = 1};
@@ -506,7 +506,7 @@ NEW_MEMBER_TEST(elect_of_a_higher_term_needs_a_write_of_its_own)
 
 static bool is_slow(const struct member *m)
 {
-    return commit_self(&m->commit)->epochs.has_slow_disk;
+    return commit_self(&m->commit)->epochs->has_slow_disk;
 }
 
 static void write_for(struct member *m, uint64_t duration_ms)
@@ -569,15 +569,15 @@ NEW_MEMBER_TEST(idle_node_finds_out_that_its_disk_has_recovered)
 
 static void add_leader(struct member *m, bool is_current_release)
 {
-    shuffle_members_set(&m->members,
-            &(struct shuffle_member){.id = LEADER,
-                    .generation = 1,
-                    .live = true,
-                    .active = true,
-                    .speaks_weft = true,
-                    .can_commit = true,
-                    .epochs = {
-                            .is_known = true, .can_lead = true, .can_probe = is_current_release}});
+    shuffle_members_set(&m->members, &(struct shuffle_member){.id = LEADER,
+                                             .generation = 1,
+                                             .live = true,
+                                             .active = true,
+                                             .speaks_weft = true,
+                                             .can_commit = true});
+    control_epochs_set(&m->members, LEADER,
+            &(struct control_epochs){
+                    .is_known = true, .can_lead = true, .can_probe = is_current_release});
     commit_on_member_changed(&m->commit, m->now_ms, LEADER);
     settle(m);
 }
@@ -601,7 +601,7 @@ NEW_MEMBER_TEST(keepalives_end_when_a_write_is_overdue_which_is_later_on_a_slow_
     end_write(m, NULL);
     receive(m, ACCEPT);
     run_for(m, 10000);
-    assert_true(commit_self(&m->commit)->epochs.can_lead);
+    assert_true(commit_self(&m->commit)->epochs->can_lead);
     assert_int_equal(m->sent[EPOCH_STORING], 4 + 10000 / COMMIT_KEEPALIVE_MS);
     run_for(m, 20000);
     assert_true(m->commit.disk.is_failing);
@@ -616,5 +616,5 @@ NEW_MEMBER_TEST(earlier_release_gets_no_keepalives_and_sees_a_node_that_cannot_l
     receive(m, ACCEPT);
     run_for(m, 1000);
     assert_int_equal(m->sent[EPOCH_STORING], 0);
-    assert_false(commit_self(&m->commit)->epochs.can_lead);
+    assert_false(commit_self(&m->commit)->epochs->can_lead);
 }

@@ -26,13 +26,13 @@ TEST(switch_to_voters_waits_while_an_expected_node_is_draining)
             .expect = 2,
             .voters_max = CONTROL_VOTERS_MAX,
             .has_disk = true};
-    struct shuffle_member peer = {
-            .id = 1, .live = true, .active = true, .can_commit = true, .epochs.disk = 1};
+    struct shuffle_member peer = {.id = 1, .live = true, .active = true, .can_commit = true};
     struct shuffle_members members = {0};
     struct commit c;
     struct error why;
 
     shuffle_members_set(&members, &peer);
+    control_epochs_set(&members, peer.id, &(struct control_epochs){.disk = 1});
     assert_int_equal(commit_init(&c, &options, &members, NULL), 0);
     commit_set_node_state(&c, 0, true, false);
     learn_first_epoch(&c);

@@ -16,26 +16,24 @@ struct view {
     uint64_t now_ms;
 };
 
-static void publish(struct view *v, uint64_t id, struct shuffle_member_epochs epochs)
+static void publish(struct view *v, uint64_t id, struct control_epochs epochs)
 {
     epochs.is_known = true;
-    shuffle_members_set(&v->members, &(struct shuffle_member){.id = id,
-                                             .generation = 1,
-                                             .live = true,
-                                             .active = true,
-                                             .can_commit = true,
-                                             .epochs = epochs});
+    shuffle_members_set(&v->members,
+            &(struct shuffle_member){
+                    .id = id, .generation = 1, .live = true, .active = true, .can_commit = true});
+    control_epochs_set(&v->members, id, &epochs);
     commit_on_member_changed(&v->commit, v->now_ms, id);
 }
 
-static struct shuffle_member_epochs healthy(void)
+static struct control_epochs healthy(void)
 {
-    return (struct shuffle_member_epochs){.can_lead = true, .can_probe = true};
+    return (struct control_epochs){.can_lead = true, .can_probe = true};
 }
 
-static struct shuffle_member_epochs reporting(const uint64_t *ids, size_t count, bool is_in_use)
+static struct control_epochs reporting(const uint64_t *ids, size_t count, bool is_in_use)
 {
-    struct shuffle_member_epochs epochs = healthy();
+    struct control_epochs epochs = healthy();
 
     epochs.unreachable = ids;
     epochs.unreachable_count = count;
@@ -79,7 +77,7 @@ static uint64_t leader(const struct view *v)
 FIXTURE_TEST(reports_weigh_more_than_a_slow_disk_and_a_slow_disk_more_than_the_id)
 {
     struct view *v = *state;
-    struct shuffle_member_epochs slow = healthy();
+    struct control_epochs slow = healthy();
 
     slow.has_slow_disk = true;
     assert_int_equal(leader(v), 1);
@@ -94,7 +92,7 @@ FIXTURE_TEST(reports_weigh_more_than_a_slow_disk_and_a_slow_disk_more_than_the_i
 FIXTURE_TEST(same_order_applies_if_no_node_can_lead)
 {
     struct view *v = *state;
-    struct shuffle_member_epochs isolated = {.can_probe = true};
+    struct control_epochs isolated = {.can_probe = true};
 
     publish(v, 1, isolated);
     publish(v, 3, isolated);
@@ -164,12 +162,12 @@ FIXTURE_TEST(report_is_withdrawn_when_the_node_replies)
 FIXTURE_TEST(released_rule_applies_while_an_earlier_release_is_live)
 {
     struct view *v = *state;
-    struct shuffle_member_epochs slow = healthy();
+    struct control_epochs slow = healthy();
 
     slow.has_slow_disk = true;
     publish(v, 1, slow);
     publish(v, 2, reporting((uint64_t[]){1}, 1, true));
-    publish(v, 3, (struct shuffle_member_epochs){.can_lead = true});
+    publish(v, 3, (struct control_epochs){.can_lead = true});
     assert_int_equal(probe(v, 2), 0);
     assert_int_equal(leader(v), 1);
     publish(v, 3, healthy());

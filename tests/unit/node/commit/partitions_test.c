@@ -158,19 +158,23 @@ static void detach_all(struct node *n)
 
 static struct shuffle_member member_of(uint64_t id)
 {
-    return (struct shuffle_member){.id = id,
-            .generation = GENERATION,
-            .live = true,
-            .active = true,
-            .can_commit = true,
-            .epochs = {.is_known = true, .can_partition = true, .disk = id}};
+    return (struct shuffle_member){
+            .id = id, .generation = GENERATION, .live = true, .active = true, .can_commit = true};
+}
+
+static void set_member_with(
+        struct node *n, struct shuffle_member member, struct control_epochs epochs)
+{
+    shuffle_members_set(&n->members, &member);
+    control_epochs_set(&n->members, member.id, &epochs);
+    commit_on_member_changed(&n->commit, n->now_ms, member.id);
+    run(n, 50);
 }
 
 static void set_member(struct node *n, struct shuffle_member member)
 {
-    shuffle_members_set(&n->members, &member);
-    commit_on_member_changed(&n->commit, n->now_ms, member.id);
-    run(n, 50);
+    set_member_with(n, member,
+            (struct control_epochs){.is_known = true, .can_partition = true, .disk = member.id});
 }
 
 static void receive(struct node *n, uint64_t from, const struct epoch_message *msg)
@@ -482,10 +486,8 @@ TEST_WITH(earlier_releases_cannot_lead_while_a_stage_is_partitioned, set_up, tea
 TEST_WITH(claim_waits_for_a_node_of_an_earlier_release, set_up, tear_down)
 {
     struct node *n = *state;
-    struct shuffle_member old = member_of(2);
 
-    old.epochs = (struct shuffle_member_epochs){.is_known = true};
-    set_member(n, old);
+    set_member_with(n, member_of(2), (struct control_epochs){.is_known = true});
     attach(n, "orders", 0, 1, 4);
     run(n, 5000);
     assert_null(orders(n));

@@ -74,7 +74,7 @@ struct cluster {
     uint64_t now_ms;
     struct node nodes[NODES_MAX];
     /* as each has published them */
-    struct shuffle_member_epochs epochs[NODES_MAX];
+    struct control_epochs epochs[NODES_MAX];
     uint64_t unreachable[NODES_MAX][NODES_MAX];
     struct link links[NODES_MAX][NODES_MAX];
     struct cut cuts[CUTS_MAX];
@@ -234,6 +234,15 @@ static void check_decided(struct cluster *c, const struct epoch_value *r)
 
 /* --- nodes --- */
 
+static void copy_published(struct cluster *c, size_t at)
+{
+    c->epochs[at] = *commit_self(&c->nodes[at].commit)->epochs;
+    c->epochs[at].detours = (struct control_detours){.is_supported = true};
+    /* The published reports must outlive the node. */
+    c->epochs[at].unreachable = memcpy(c->unreachable[at], c->epochs[at].unreachable,
+            c->epochs[at].unreachable_count * sizeof(uint64_t));
+}
+
 static void settle(struct cluster *c, size_t at)
 {
     struct node *n = &c->nodes[at];
@@ -279,10 +288,7 @@ static void settle(struct cluster *c, size_t at)
         }
     }
     commit_check(&n->commit);
-    c->epochs[at] = commit_self(&n->commit)->epochs;
-    /* The published reports must outlive the node. */
-    c->epochs[at].unreachable = memcpy(c->unreachable[at], c->epochs[at].unreachable,
-            c->epochs[at].unreachable_count * sizeof(uint64_t));
+    copy_published(c, at);
 }
 
 static void set_sinks(struct shuffle_member_sink sinks[static STAGES])
@@ -309,9 +315,9 @@ static void set_view(struct cluster *c, size_t at, size_t other, bool is_live)
                                                  .draining = c->nodes[other].is_draining,
                                                  .speaks_weft = true,
                                                  .can_commit = true,
-                                                 .epochs = c->epochs[other],
                                                  .sinks = sinks,
                                                  .sinks_count = STAGES});
+        control_epochs_set(&n->members, other + 1, &c->epochs[other]);
         commit_on_member_changed(&n->commit, c->now_ms, other + 1);
         settle(c, at);
     }
@@ -334,7 +340,7 @@ static void start(struct cluster *c, size_t at)
     set_sinks(sinks);
     n->is_up = true;
     assert_int_equal(commit_init(&n->commit, &options, &n->members, NULL), 0);
-    c->epochs[at] = commit_self(&n->commit)->epochs;
+    copy_published(c, at);
     if (c->has_old_node) {
         shuffle_members_set(
                 &n->members, &(struct shuffle_member){.id = OLD_NODE, .can_commit = true});

@@ -53,9 +53,9 @@ static void add_nodes(struct leader *l, size_t nodes, size_t stages)
                                                  .live = true,
                                                  .active = true,
                                                  .can_commit = true,
-                                                 .epochs = {.is_known = true},
                                                  .sinks = l->sinks,
                                                  .sinks_count = stages});
+        control_epochs_set(&l->members, id, &(struct control_epochs){.is_known = true});
     }
 }
 

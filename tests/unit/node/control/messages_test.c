@@ -5,6 +5,7 @@
 #include "base/text/json_walk.h"
 #include "node/control/control_json.h"
 #include "node/control/epoch_message.h"
+#include "node/control/member_epochs.h"
 #include "tests/cmocka.h"
 
 enum {
@@ -1063,7 +1064,7 @@ FIXTURE_TEST(reports_of_unreachable_nodes_are_published_in_ascending_order)
 {
     static const char golden[] =
             EPOCHS_WITH(",\"can_probe\":true,\"unreachable\":[\"1\",\"7\"],\"is_in_use\":true");
-    struct shuffle_member_epochs epochs;
+    struct control_epochs epochs;
     char text[256];
 
     assert_true(control_read_epochs(*state, bytes_text(golden), &epochs));
@@ -1081,7 +1082,7 @@ FIXTURE_TEST(detours_are_published_with_their_sources_and_jobs)
     static const char golden[] =
             EPOCHS_WITH(",\"can_detour\":true,\"unanswering\":[\"3\"],\"avoided\":[\"3\",\"7\"],"
                         "\"sources\":{\"words\":\"2\"},\"jobs\":{\"import\":\"1\"}");
-    struct shuffle_member_epochs epochs;
+    struct control_epochs epochs;
     char text[256];
 
     assert_true(control_read_epochs(*state, bytes_text(golden), &epochs));
@@ -1190,7 +1191,7 @@ FIXTURE_TEST(invalid_positions_and_removals_are_rejected)
 FIXTURE_TEST(node_can_forget_only_if_it_says_so)
 {
     static const char *const goldens[] = {EPOCHS_WITH(",\"can_forget\":true"), EPOCHS_WITH("")};
-    struct shuffle_member_epochs epochs;
+    struct control_epochs epochs;
     char text[256];
 
     for (size_t i = 0; i < 2; i++) {

@@ -94,7 +94,7 @@ static int set_up(void **state)
             .can_commit = true,
             .sinks = &sink,
             .sinks_count = 1,
-            .epochs.can_isolate = true};
+            .survives_missed_cuts = true};
     struct fixture *f = xcalloc(1, sizeof(*f));
 
     *state = f;
