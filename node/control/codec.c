@@ -673,6 +673,7 @@ bool codec_find_fields(struct bytes object, const struct field *fields, size_t c
     struct bytes name;
     struct bytes value;
 
+    assert(count <= FIELDS_MAX);
     memset(values, 0, FIELDS_MAX * sizeof(*values));
     if (!json_walk_enter(object, '{', &walk)) {
         return false;
@@ -752,7 +753,54 @@ static void put_object(struct writer *w, const struct field *fields, size_t coun
     json_write(w, "}");
 }
 
+static bool are_values_equal(enum kind kind, const void *a, const void *b)
+{
+    if (kind == BOOLEAN) {
+        return *(const bool *)a == *(const bool *)b;
+    }
+    if (kind == STAGE) {
+        return bytes_equal(*(const struct bytes *)a, *(const struct bytes *)b);
+    }
+    assert(kind == NONE || kind == DIGITS || kind == ID || kind == NUMBER);
+    return kind == NONE || *(const uint64_t *)a == *(const uint64_t *)b;
+}
+
+static bool are_lists_equal(const struct field *f, const uint8_t *a, const uint8_t *b)
+{
+    const struct list_type *t = &LISTS[f->kind];
+    size_t count = *(const size_t *)(a + f->count_offset);
+    const uint8_t *x;
+    const uint8_t *y;
+
+    if (count != *(const size_t *)(b + f->count_offset)) {
+        return false;
+    }
+    memcpy(&x, a + f->offset, sizeof(x));
+    memcpy(&y, b + f->offset, sizeof(y));
+    for (size_t i = 0; i < count; i++, x += t->size, y += t->size) {
+        if (!are_values_equal(t->key, x, y) ||
+                !are_values_equal(t->value, x + t->value_at, y + t->value_at)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* --- messages --- */
+
+bool codec_are_equal(const struct field *fields, size_t count, const void *a, const void *b)
+{
+    for (const struct field *f = fields; f < fields + count; f++) {
+        bool is_equal = f->kind >= IDS ? are_lists_equal(f, a, b)
+                                       : are_values_equal(f->kind, (const uint8_t *)a + f->offset,
+                                                 (const uint8_t *)b + f->offset);
+
+        if (!is_equal) {
+            return false;
+        }
+    }
+    return true;
+}
 
 bool codec_read_message(struct control_memory *m, struct bytes json, const struct field *fields,
         size_t count, struct field_text values[static FIELDS_MAX], void *message)

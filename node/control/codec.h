@@ -118,6 +118,10 @@ bool codec_read_message(struct control_memory *m, struct bytes json, const struc
 bool codec_read_value(
         struct control_memory *m, enum kind kind, struct bytes value, void *at, size_t *count);
 
+/* Returns whether two messages have equal values in all fields. The fields must be booleans, digits,
+ * lists of ids, or counts. */
+bool codec_are_equal(const struct field *fields, size_t count, const void *a, const void *b);
+
 /* These write a text with a terminating NUL, or return ERR_FULL. A message gets its common fields
  * and the fields of `phases`. */
 int codec_write_message(const struct field *fields, size_t count, unsigned phases,

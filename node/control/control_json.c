@@ -1,6 +1,5 @@
 #include "node/control/control_json.h"
 
-#include <assert.h>
 #include <stddef.h>
 
 #include "base/macros.h"
@@ -71,8 +70,6 @@ static const struct field PLACING_FIELDS[] = {
         {"number", DIGITS, L(number), 0, 0},
         {"place", PLACES, L(placements), L(placements_count), 0},
 };
-
-static_assert(COUNT_OF(ANNOUNCEMENT) <= FIELDS_MAX, "room for all values");
 
 /* --- messages --- */
 

@@ -163,9 +163,6 @@ static const struct field WANT_FIELDS[] = {
         {"later", BOOLEAN, AT(want.cut.is_deferred), 0, OPTIONAL},
 };
 
-static_assert(COUNT_OF(STATE_FIELDS) <= FIELDS_MAX, "room for all values");
-static_assert(COUNT_OF(VALUE_FIELDS) <= FIELDS_MAX, "room for all values");
-
 /* The fields of each step, and its kind unless the fields show another one. */
 static const struct format {
     const struct field *fields;

@@ -49,6 +49,11 @@ int control_write_epochs(const struct control_epochs *epochs, char *text, size_t
     return codec_write_message(EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), 0, epochs, text, capacity);
 }
 
+bool control_epochs_are_equal(const struct control_epochs *a, const struct control_epochs *b)
+{
+    return codec_are_equal(EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), a, b);
+}
+
 static size_t counts_texts_bytes(const struct control_stage_count *counts, size_t count)
 {
     size_t bytes = 0;

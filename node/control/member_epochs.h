@@ -77,6 +77,9 @@ static inline const struct control_epochs *control_epochs_of(const struct shuffl
     return member->epochs != NULL ? member->epochs : &unknown;
 }
 
+/* Returns whether both records would be published as the same text. */
+bool control_epochs_are_equal(const struct control_epochs *a, const struct control_epochs *b);
+
 /* Returns a deep copy in a single allocation, which the caller frees. */
 struct control_epochs *control_epochs_copy(const struct control_epochs *epochs);
 

@@ -40,7 +40,6 @@ int node_commit_init(struct node *n, struct error *err)
 
     n->options.commits = bytes_of(NULL, 0);
     n->forget_ms = UINT64_MAX;
-    n->published_epochs = (struct control_epochs){.is_known = false};
     control_memory_init(&n->parse.commit);
     control_memory_init(&n->parse.epochs);
     code = commit_init(&n->commit, &options, &n->streams.members, err);
@@ -58,6 +57,8 @@ int node_commit_init(struct node *n, struct error *err)
 void node_commit_close(struct node *n)
 {
     commit_close(&n->commit);
+    free(n->published_epochs);
+    n->published_epochs = NULL;
     control_memory_close(&n->parse.commit);
     control_memory_close(&n->parse.epochs);
 }
@@ -111,27 +112,18 @@ void node_update_commit_eligibility(struct node *n)
 void node_publish_epochs(struct node *n)
 {
     if (n->options.checkpoint.has_disk) {
-        n->published_epochs = *commit_self(&n->commit)->epochs;
-        n->published_links_version = n->commit.links.version;
+        free(n->published_epochs);
+        n->published_epochs = control_epochs_copy(commit_self(&n->commit)->epochs);
         (void)control_write_epochs(
-                &n->published_epochs, n->scratch->value, sizeof(n->scratch->value));
+                n->published_epochs, n->scratch->value, sizeof(n->scratch->value));
         node_publish(n, NODE_EPOCHS_KEY, n->scratch->value);
     }
 }
 
-static void publish_epochs_if_changed(struct node *n)
+void node_publish_epochs_if_changed(struct node *n)
 {
-    const struct control_epochs *own = commit_self(&n->commit)->epochs;
-    const struct control_epochs *last = &n->published_epochs;
-
-    if (last->is_known &&
-            (own->keeper != last->keeper || own->epoch != last->epoch || own->disk != last->disk ||
-                    own->history != last->history ||
-                    own->partitions_epoch != last->partitions_epoch ||
-                    own->is_disk_failing != last->is_disk_failing ||
-                    own->has_slow_disk != last->has_slow_disk ||
-                    n->commit.links.version != n->published_links_version ||
-                    own->can_lead != last->can_lead || own->is_waiting != last->is_waiting)) {
+    if (n->published_epochs != NULL &&
+            !control_epochs_are_equal(n->published_epochs, commit_self(&n->commit)->epochs)) {
         node_publish_epochs(n);
     }
 }
@@ -212,7 +204,7 @@ void node_commit_tick(struct node *n)
         /* Only an active node can lead, and none is left. */
         shuffle_streams_end_confirmed_sources(&n->streams, n->now_ms);
     }
-    publish_epochs_if_changed(n);
+    node_publish_epochs_if_changed(n);
     node_log_commit_changes(n);
 }
 

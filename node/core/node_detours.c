@@ -32,9 +32,8 @@ void node_publish_detours(struct node *n)
                     (struct control_stage_count){bytes_text(s->stage->name), s->stage->job.want};
         }
     }
-    commit_detours_publish(&n->commit, n->now_ms, &local);
-    if (n->published_epochs.is_known && n->commit.links.version != n->published_links_version) {
-        node_publish_epochs(n);
+    if (commit_detours_publish(&n->commit, n->now_ms, &local)) {
+        node_publish_epochs_if_changed(n);
     }
 }
 

@@ -124,6 +124,9 @@ bool node_perform_checkpoint_action(
 /* Publishes this node's history, latest epoch and ability to lead, if it has a data_dir. */
 void node_publish_epochs(struct node *n);
 
+/* Publishes `weft:epochs` again if it has been published before and has changed since. */
+void node_publish_epochs_if_changed(struct node *n);
+
 /* Starts the commit core from the stored state. Fails as commit_init does. */
 int node_commit_init(struct node *n, struct error *err);
 

@@ -1,7 +1,5 @@
 #include "node/commit/state/detours.h"
 
-#include <string.h>
-
 #include "base/array.h"
 #include "base/macros.h"
 #include "node/commit/state/links.h"
@@ -93,28 +91,7 @@ static size_t merge_sources(const struct control_detours *local, const struct co
     return count;
 }
 
-static bool are_counts_equal(
-        const struct control_stage_count *a, const struct control_stage_count *b, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (a[i].count != b[i].count || !bytes_equal(a[i].stage, b[i].stage)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool are_equal(const struct control_detours *a, const struct control_detours *b)
-{
-    return a->unanswering_count == b->unanswering_count && a->avoided_count == b->avoided_count &&
-           a->sources_count == b->sources_count && a->jobs_count == b->jobs_count &&
-           memcmp(a->unanswering, b->unanswering, a->unanswering_count * sizeof(uint64_t)) == 0 &&
-           memcmp(a->avoided, b->avoided, a->avoided_count * sizeof(uint64_t)) == 0 &&
-           are_counts_equal(a->sources, b->sources, a->sources_count) &&
-           are_counts_equal(a->jobs, b->jobs, a->jobs_count);
-}
-
-void commit_detours_publish(struct commit *c, uint64_t now_ms, const struct control_detours *local)
+bool commit_detours_publish(struct commit *c, uint64_t now_ms, const struct control_detours *local)
 {
     struct control_epochs own = *commit_self(c)->epochs;
     uint64_t unanswering[COMMIT_REPORTS_MAX];
@@ -142,12 +119,13 @@ void commit_detours_publish(struct commit *c, uint64_t now_ms, const struct cont
     if (next.avoided_count > 0) {
         next.sources_count = merge_sources(local, &own.detours, sources);
     }
-    if (!are_equal(&next, &own.detours)) {
-        own.detours = next;
-        control_epochs_set(&c->own, c->options.id, &own);
-        c->links.version++;
-        commit_agenda_add(c, COMMIT_DUE_PLAN);
+    own.detours = next;
+    if (control_epochs_are_equal(&own, commit_self(c)->epochs)) {
+        return false;
     }
+    control_epochs_set(&c->own, c->options.id, &own);
+    commit_agenda_add(c, COMMIT_DUE_PLAN);
+    return true;
 }
 
 /* --- choosing sinks --- */

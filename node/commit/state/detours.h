@@ -14,8 +14,9 @@
 
 #include "node/commit/state/state.h"
 
-/* Updates this node's facts. `local` contains its present `sources` and `jobs`. */
-void commit_detours_publish(struct commit *c, uint64_t now_ms, const struct control_detours *local);
+/* Updates this node's facts, and returns whether they have changed. `local` contains its present
+ * `sources` and `jobs`. */
+bool commit_detours_publish(struct commit *c, uint64_t now_ms, const struct control_detours *local);
 
 /* Returns whether that node publishes that this node does not answer its probes. */
 bool commit_detours_is_missed_by(const struct commit *c, uint64_t id);

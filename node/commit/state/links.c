@@ -156,22 +156,16 @@ void commit_links_publish(struct commit *c)
     struct control_epochs own = *commit_self(c)->epochs;
     uint64_t ids[COMMIT_REPORTS_MAX];
     size_t count = 0;
-    bool is_in_use;
 
     for (size_t i = 0; i < c->links.count && count < COMMIT_REPORTS_MAX; i++) {
         if (c->links.items[i].is_reported) {
             ids[count++] = c->links.items[i].id;
         }
     }
-    count = count > 0 && commit_links_can_be_served(c) ? count : 0;
-    is_in_use = count > 0 && commit_links_is_in_use(c);
-    if (count == own.unreachable_count && is_in_use == own.is_in_use &&
-            (count == 0 || memcmp(ids, own.unreachable, count * sizeof(ids[0])) == 0)) {
-        return;
-    }
     own.unreachable = ids;
-    own.unreachable_count = count;
-    own.is_in_use = is_in_use;
-    control_epochs_set(&c->own, c->options.id, &own);
-    c->links.version++;
+    own.unreachable_count = count > 0 && commit_links_can_be_served(c) ? count : 0;
+    own.is_in_use = own.unreachable_count > 0 && commit_links_is_in_use(c);
+    if (!control_epochs_are_equal(&own, commit_self(c)->epochs)) {
+        control_epochs_set(&c->own, c->options.id, &own);
+    }
 }

@@ -359,8 +359,6 @@ struct commit_links {
     bool has_reports;
     /* Another participant says that it cannot lead, although its disk works. */
     bool has_isolated_member;
-    /* Rises whenever the reports in this node's facts change. */
-    uint64_t version;
 };
 
 /* The state of a Paxos acceptor. `promised` and `accepted` are stored on disk. */

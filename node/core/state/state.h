@@ -188,8 +188,7 @@ struct node {
     struct addr shuffle_addr; /* The advertised address; ADDR_NONE until the node listens. */
 
     /* node_commit.c */
-    struct control_epochs published_epochs;
-    uint64_t published_links_version;
+    struct control_epochs *published_epochs; /* NULL until the node publishes `weft:epochs`. */
 
     /* node_detours.c */
     uint64_t reviewed_round_ms; /* Identifies the latest round of probes that was reviewed. */

@@ -376,7 +376,7 @@ CLUSTER_TEST(claim_beyond_the_full_table_is_refused_until_a_stage_is_forgotten)
 CLUSTER_TEST(claim_waits_until_an_older_node_is_upgraded)
 {
     struct cluster *c = *state;
-    struct control_epochs epochs = world_node(c->w, 3)->published_epochs;
+    struct control_epochs epochs = *world_node(c->w, 3)->published_epochs;
     struct world_recv *worker;
     char json[512];
 

@@ -1077,6 +1077,27 @@ FIXTURE_TEST(reports_of_unreachable_nodes_are_published_in_ascending_order)
             *state, bytes_text(EPOCHS_WITH(",\"unreachable\":[\"7\",\"1\"]")), &epochs));
 }
 
+FIXTURE_TEST(records_of_epochs_are_equal_only_if_their_texts_are)
+{
+    static const char *const texts[] = {EPOCHS_WITH(""), EPOCHS_WITH(",\"disk\":\"7\""),
+            EPOCHS_WITH(",\"is_in_use\":true"), EPOCHS_WITH(",\"avoided\":[\"3\",\"7\"]"),
+            EPOCHS_WITH(",\"avoided\":[\"3\",\"8\"]"), EPOCHS_WITH(",\"jobs\":{\"a\":\"1\"}"),
+            EPOCHS_WITH(",\"jobs\":{\"a\":\"2\"}"), EPOCHS_WITH(",\"jobs\":{\"b\":\"1\"}")};
+    struct control_epochs epochs;
+
+    for (size_t i = 0; i < COUNT_OF(texts); i++) {
+        struct control_epochs *copy;
+
+        assert_true(control_read_epochs(*state, bytes_text(texts[i]), &epochs));
+        copy = control_epochs_copy(&epochs);
+        for (size_t k = 0; k < COUNT_OF(texts); k++) {
+            assert_true(control_read_epochs(*state, bytes_text(texts[k]), &epochs));
+            assert_int_equal(control_epochs_are_equal(copy, &epochs), i == k);
+        }
+        free(copy);
+    }
+}
+
 FIXTURE_TEST(detours_are_published_with_their_sources_and_jobs)
 {
     static const char golden[] =
