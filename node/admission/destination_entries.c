@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/macros.h"
+#include "node/control/compat.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/sink_reports.h"
@@ -67,7 +68,7 @@ bool node_destination_is_persistent(struct bytes key)
 
 bool node_member_knows_claims(const struct gossip_member *m)
 {
-    return node_member_value(m, CAPABILITY_KEY).size > 0;
+    return compat_knows_claims(node_member_value(m, CAPABILITY_KEY));
 }
 
 /* --- reading --- */

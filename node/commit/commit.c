@@ -367,7 +367,7 @@ void commit_report_blocked(struct commit *c, uint64_t now_ms, const struct stage
     stage_reasons_set(&c->local_cut.blocked, blocked->items, blocked->count);
     /* A new leader may hold an earlier report before gossip shows this node that it leads. */
     if (elected != NULL && elected != entry && elected->facts.live &&
-            control_epochs_of(&elected->facts)->can_isolate) {
+            compat_knows_selection(&elected->facts)) {
         commit_local_cut_send_blocked(c, elected->facts.id);
     }
     if (entry != NULL && compat_knows_blocked(&entry->facts)) {

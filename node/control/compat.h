@@ -9,7 +9,7 @@
  *   0.3       the removal of source names, voters, and partitions
  *   0.4       probes, and a choice of the leader that considers broken links and slow disks
  *   0.5       sources that survive a missed cut, and cuts that list only their own stages
- *   0.6       detours of services around broken links
+ *   0.6       detours of services around broken links, and claims of tables
  *   0.7       the reopening of finished source names
  *
  * Release 0.1 takes no part in commits at all. node/commit/policy/keeper.h has the quorum rule of
@@ -90,6 +90,20 @@ static inline bool compat_knows_probes(const struct shuffle_member *node)
 static inline bool compat_knows_selection(const struct shuffle_member *node)
 {
     return control_epochs_of(node)->can_isolate;
+}
+
+/* Returns whether the node leads the records of services around broken links. Releases up to 0.6 do
+ * not. */
+static inline bool compat_knows_detours(const struct shuffle_member *node)
+{
+    return control_epochs_of(node)->detours.is_supported;
+}
+
+/* Returns whether a node with this value of `weft:needs` has gossiped claims of tables since it
+ * started, which release 0.6 never does. */
+static inline bool compat_knows_claims(struct bytes needs)
+{
+    return needs.size > 0;
 }
 
 /* Returns whether the node lets a finished source name become unfinished without new records. */

@@ -4,6 +4,7 @@
 #include "base/macros.h"
 #include "node/commit/state/links.h"
 #include "node/commit/state/participants.h"
+#include "node/control/compat.h"
 
 enum {
     HOLD_MIN_MS = 10000,
@@ -33,7 +34,8 @@ static bool may_take_detour(const struct commit *c, struct bytes stage)
         const struct control_detours *d = &control_epochs_of(&entry->facts)->detours;
 
         if (commit_participants_include(c, entry) &&
-                (!d->is_supported || find_count(d->jobs, d->jobs_count, stage) != NULL)) {
+                (!compat_knows_detours(&entry->facts) ||
+                        find_count(d->jobs, d->jobs_count, stage) != NULL)) {
             return false;
         }
     }
