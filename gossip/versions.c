@@ -5,6 +5,7 @@
 
 #include "base/error.h"
 #include "gossip/targets.h"
+#include "kv/node_keys.h"
 
 /* --- records ------------------------------------------------------------ */
 
@@ -212,7 +213,7 @@ static bool wants_v1(const struct gossip_versions *v, const struct gossip_versio
     return record != NULL && now_ms >= record->fallback_until_ms &&
            (v->protocol == GOSSIP_PROTOCOL_V1 ||
                    (v->protocol == GOSSIP_PROTOCOL_AUTO &&
-                           (record->has_sent_v1 || publishes(record, "weft:protocol"))));
+                           (record->has_sent_v1 || publishes(record, NODE_PROTOCOL_KEY))));
 }
 
 enum gossip_version gossip_versions_peek(
@@ -276,7 +277,7 @@ enum gossip_form gossip_versions_form(const struct gossip_versions *v, const str
     if (record->latest == NULL || record->latest->state.max_version == 0) {
         return GOSSIP_FORM_UNKNOWN;
     }
-    return publishes(record, "weft:gossip") ? GOSSIP_FORM_SPANS : GOSSIP_FORM_WHOLE;
+    return publishes(record, NODE_GOSSIP_KEY) ? GOSSIP_FORM_SPANS : GOSSIP_FORM_WHOLE;
 }
 
 bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to)
@@ -310,7 +311,7 @@ enum gossip_reader gossip_versions_reader(
 {
     const struct gossip_version_record *record = find_address(v, from);
 
-    if (m->has_trailer || (record != NULL && publishes(record, "weft:protocol"))) {
+    if (m->has_trailer || (record != NULL && publishes(record, NODE_PROTOCOL_KEY))) {
         return GOSSIP_READER_WEFT;
     }
     if (m->digest_count == 0 || (record != NULL && is_state_incomplete(record, m))) {

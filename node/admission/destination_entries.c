@@ -10,15 +10,8 @@
 #include "node/core/state/output.h"
 #include "node/monitor/programs/sink_reports.h"
 
-#define CLAIM_PREFIX "weft:tables:"
-#define WORKERS_PREFIX "weft:destination:"
-#define NEEDS_PREFIX "weft:needs:"
-#define LOCATION_PREFIX "weft:location:"
-#define CONTESTED_PREFIX "weft:contested:"
-#define CAPABILITY_KEY "weft:needs"
-
 enum {
-    KEY_BYTES = sizeof(WORKERS_PREFIX) + SHUFFLE_STAGE_MAX,
+    KEY_BYTES = sizeof(NODE_WORKERS_PREFIX) + SHUFFLE_STAGE_MAX,
     VALUE_BYTES = 5 * sizeof("18446744073709551615"),
     LIST_BYTES = 4096, /* The destinations that do not fit are left out of the list. */
 };
@@ -49,7 +42,7 @@ static bool has_number(
 struct bytes node_destination_stage_of(struct bytes key)
 {
     static const char *const prefixes[] = {
-            CLAIM_PREFIX, WORKERS_PREFIX, NEEDS_PREFIX, CONTESTED_PREFIX};
+            NODE_CLAIM_PREFIX, NODE_WORKERS_PREFIX, NODE_NEEDS_PREFIX, NODE_CONTESTED_PREFIX};
 
     for (size_t i = 0; i < COUNT_OF(prefixes); i++) {
         if (bytes_starts_with(key, bytes_text(prefixes[i]))) {
@@ -62,13 +55,13 @@ struct bytes node_destination_stage_of(struct bytes key)
 bool node_destination_is_persistent(struct bytes key)
 {
     return bytes_equal_text(key, NODE_DESTINATIONS_KEY) ||
-           bytes_starts_with(key, bytes_text(CLAIM_PREFIX)) ||
-           bytes_starts_with(key, bytes_text(CONTESTED_PREFIX));
+           bytes_starts_with(key, bytes_text(NODE_CLAIM_PREFIX)) ||
+           bytes_starts_with(key, bytes_text(NODE_CONTESTED_PREFIX));
 }
 
 bool node_member_knows_claims(const struct gossip_member *m)
 {
-    return compat_knows_claims(node_member_value(m, CAPABILITY_KEY));
+    return compat_knows_claims(node_member_value(m, NODE_NEEDS_KEY));
 }
 
 /* --- reading --- */
@@ -136,7 +129,7 @@ static struct stage_claim claim_of_released_node(
 {
     struct stage_claim claim;
 
-    if (decode_workers(value_of(m, WORKERS_PREFIX, stage), &claim) >= NODE_WORKERS_RUNNING &&
+    if (decode_workers(value_of(m, NODE_WORKERS_PREFIX, stage), &claim) >= NODE_WORKERS_RUNNING &&
             (!best->is_held || best->tables == 0)) {
         claim.generation = best->generation;
     }
@@ -150,7 +143,7 @@ struct stage_claim node_merge_claims(
         const struct gossip_member *m = n->gossip.members.list[i];
 
         if (node_member_knows_claims(m)) {
-            own = greater(own, decode_claim(value_of(m, CLAIM_PREFIX, stage)));
+            own = greater(own, decode_claim(value_of(m, NODE_CLAIM_PREFIX, stage)));
         }
     }
     for (size_t i = 0; i < n->gossip.members.count; i++) {
@@ -170,9 +163,9 @@ struct node_remote_use node_read_remote_use(const struct node *n, const struct n
 
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *m = n->gossip.members.list[i];
-        bool is_needed = value_of(m, NEEDS_PREFIX, stage).size > 0;
+        bool is_needed = value_of(m, NODE_NEEDS_PREFIX, stage).size > 0;
         struct stage_claim claim;
-        enum node_workers workers = decode_workers(value_of(m, WORKERS_PREFIX, stage), &claim);
+        enum node_workers workers = decode_workers(value_of(m, NODE_WORKERS_PREFIX, stage), &claim);
 
         if (!is_other_node(n, m)) {
             continue;
@@ -183,7 +176,7 @@ struct node_remote_use node_read_remote_use(const struct node *n, const struct n
         }
         if (node_may_be_same_tables(claim.tables, d->claim.tables)) {
             use.workers = MAX(use.workers, workers);
-            use.is_at_location |= has_number(m, LOCATION_PREFIX, stage, d->claim.location);
+            use.is_at_location |= has_number(m, NODE_LOCATION_PREFIX, stage, d->claim.location);
         }
         use.is_needed |= is_needed || (!node_member_knows_claims(m) &&
                                               node_member_value(m, NODE_COMMITS_KEY).size > 0);
@@ -194,7 +187,7 @@ struct node_remote_use node_read_remote_use(const struct node *n, const struct n
 bool node_is_destination_contested(const struct node *n, const struct node_destination *d)
 {
     for (size_t i = 0; i < n->gossip.members.count; i++) {
-        if (has_number(n->gossip.members.list[i], CONTESTED_PREFIX, bytes_text(d->stage),
+        if (has_number(n->gossip.members.list[i], NODE_CONTESTED_PREFIX, bytes_text(d->stage),
                     d->claim.generation)) {
             return true;
         }
@@ -206,7 +199,7 @@ bool node_is_destination_contested(const struct node *n, const struct node_desti
  * rollback. That move counts as a replacement. */
 struct stage_claim node_stored_claim(const struct node *n, struct bytes stage, struct bytes listed)
 {
-    struct bytes stored = value_of(n->gossip.self, CLAIM_PREFIX, stage);
+    struct bytes stored = value_of(n->gossip.self, NODE_CLAIM_PREFIX, stage);
     struct stage_claim claim = decode_claim(stored);
     struct stage_claim former;
 
@@ -251,13 +244,13 @@ static void set_number(
 
 void node_publish_contest(struct node *n, const struct node_destination *d, bool is_contested)
 {
-    set_number(
-            n, CONTESTED_PREFIX, d->stage, d->claim.is_held && is_contested, d->claim.generation);
+    set_number(n, NODE_CONTESTED_PREFIX, d->stage, d->claim.is_held && is_contested,
+            d->claim.generation);
 }
 
 void node_publish_location(struct node *n, const struct node_destination *d, uint64_t location)
 {
-    set_number(n, LOCATION_PREFIX, d->stage, d->claim.is_held && location != 0, location);
+    set_number(n, NODE_LOCATION_PREFIX, d->stage, d->claim.is_held && location != 0, location);
 }
 
 void node_publish_destination(
@@ -268,17 +261,17 @@ void node_publish_destination(
     char key[KEY_BYTES];
     char value[VALUE_BYTES] = "";
 
-    set_entry(n, key_of(NEEDS_PREFIX, stage, key), claim->is_held && is_needed ? "1" : "");
-    set_entry(n, CAPABILITY_KEY, "1");
+    set_entry(n, key_of(NODE_NEEDS_PREFIX, stage, key), claim->is_held && is_needed ? "1" : "");
+    set_entry(n, NODE_NEEDS_KEY, "1");
     if (claim->is_held) {
         (void)snprintf(value, sizeof(value), "%" PRIu64 " %" PRIu64 " %d", claim->tables,
                 claim->epoch, (int)MAX(workers, NODE_WORKERS_AWAY));
     }
-    set_entry(n, key_of(WORKERS_PREFIX, stage, key), value);
+    set_entry(n, key_of(NODE_WORKERS_PREFIX, stage, key), value);
     (void)snprintf(value, sizeof(value), "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %d",
             claim->generation, claim->location, claim->tables, claim->epoch, claim->is_held);
-    if (!bytes_equal_text(value_of(n->gossip.self, CLAIM_PREFIX, stage), value)) {
-        set_entry(n, key_of(CLAIM_PREFIX, stage, key), value);
+    if (!bytes_equal_text(value_of(n->gossip.self, NODE_CLAIM_PREFIX, stage), value)) {
+        set_entry(n, key_of(NODE_CLAIM_PREFIX, stage, key), value);
         node_list_destinations(n); /* Both entries must reach the disk in the same write. */
     }
 }
@@ -287,7 +280,7 @@ void node_withdraw_destination(struct node *n, const struct node_destination *d)
 {
     char key[KEY_BYTES];
 
-    set_entry(n, key_of(CLAIM_PREFIX, bytes_text(d->stage), key), "");
+    set_entry(n, key_of(NODE_CLAIM_PREFIX, bytes_text(d->stage), key), "");
 }
 
 void node_list_destinations(struct node *n)

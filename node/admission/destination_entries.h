@@ -7,9 +7,6 @@
 
 #include "node/core/state/state.h"
 
-/* Release 0.6 restores its destinations from this persistent entry. */
-#define NODE_DESTINATIONS_KEY "weft:destinations"
-
 /* What the entries of the other members say about a stage. */
 struct node_remote_use {
     enum node_workers workers; /* The workers of the claimed tables, on live nodes. */

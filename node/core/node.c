@@ -44,7 +44,7 @@ static void set_state(struct node *n, enum node_state state)
     /* States only advance, except that an active node may rejoin (see node.h). */
     assert(state > n->state || (state == NODE_JOINING && n->state == NODE_ACTIVE));
     n->state = state;
-    node_publish(n, "node:state", node_state_name(state));
+    node_publish(n, NODE_STATE_KEY, node_state_name(state));
 }
 
 /* Publishes the same KV entries as a member of a LaminarDB cluster, in the same order. LaminarDB
@@ -56,18 +56,18 @@ static void publish_self(struct node *n)
     char number[24];
 
     if (!n->options.gossip.is_plain) {
-        node_publish(n, "weft:gossip", "1");
+        node_publish(n, NODE_GOSSIP_KEY, "1");
     }
     node_publish_keys(n);
-    node_publish(n, "node:state", node_state_name(n->state));
-    node_publish(n, "node:rpc_addr", "");
-    node_publish(n, "node:raft_addr", "");
-    node_publish(n, "node:name", n->options.name);
+    node_publish(n, NODE_STATE_KEY, node_state_name(n->state));
+    node_publish(n, NODE_RPC_ADDR_KEY, "");
+    node_publish(n, NODE_RAFT_ADDR_KEY, "");
+    node_publish(n, NODE_NAME_KEY, n->options.name);
     (void)snprintf(number, sizeof(number), "%u", n->options.cores);
-    node_publish(n, "load:cores", number);
+    node_publish(n, NODE_CORES_KEY, number);
     (void)snprintf(number, sizeof(number), "%" PRIu64, n->options.memory_bytes);
-    node_publish(n, "load:memory_bytes", number);
-    node_publish(n, "node:version", n->options.version);
+    node_publish(n, NODE_MEMORY_KEY, number);
+    node_publish(n, NODE_VERSION_KEY, n->options.version);
 }
 
 /* Peers receive KV entries in the order in which they were written. A peer that has
@@ -86,9 +86,9 @@ void node_publish_shuffle(struct node *n)
         node_publish_committing_sinks(n);
         node_publish_epochs(n);
         node_publish_session(n);
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text("weft:protocol"), NULL);
-        node_publish(n, "weft:protocol", "1");
-        node_publish(n, "shuffle:addr", addr_format(&n->shuffle_addr, text));
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(NODE_PROTOCOL_KEY), NULL);
+        node_publish(n, NODE_PROTOCOL_KEY, "1");
+        node_publish(n, NODE_SHUFFLE_ADDR_KEY, addr_format(&n->shuffle_addr, text));
     }
 }
 

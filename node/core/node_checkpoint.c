@@ -25,9 +25,9 @@ enum {
 };
 
 static const char *const KEYS[KEYS_COUNT] = {
-        [EPOCH_FLOOR] = "weft:epoch",
-        [SHUFFLE_CONTROL_ANNOUNCEMENT] = "control:barrier",
-        [SHUFFLE_CONTROL_ACK] = "control:barrier-ack",
+        [EPOCH_FLOOR] = NODE_EPOCH_FLOOR_KEY,
+        [SHUFFLE_CONTROL_ANNOUNCEMENT] = NODE_ANNOUNCEMENT_KEY,
+        [SHUFFLE_CONTROL_ACK] = NODE_ACK_KEY,
 };
 
 enum {

@@ -35,7 +35,7 @@ static void update_pool(
             .key = node_common_key(n, m),
     };
 
-    (void)addr_parse(node_value_of(n, id, "shuffle:addr"), &facts.address);
+    (void)addr_parse(node_value_of(n, id, NODE_SHUFFLE_ADDR_KEY), &facts.address);
     (void)shuffle_pool_peer(&n->pool, n->now_ms, &facts);
 }
 
@@ -158,8 +158,8 @@ void node_report_silence(struct node *n)
 /* Returns true for the KV entries that the shuffle depends on. */
 static bool is_shuffle_entry(struct bytes key)
 {
-    return bytes_starts_with(key, bytes_text("weft:")) || bytes_equal_text(key, "shuffle:addr") ||
-           bytes_equal_text(key, "node:state");
+    return bytes_starts_with(key, bytes_text("weft:")) ||
+           bytes_equal_text(key, NODE_SHUFFLE_ADDR_KEY) || bytes_equal_text(key, NODE_STATE_KEY);
 }
 
 static void log_member(struct node *n, const struct gossip_member *m, const char *what)
@@ -180,7 +180,7 @@ static void log_leaving(struct node *n, const struct gossip_action *event)
     const struct gossip_member *m = event->member;
 
     if (!m->is_self && gossip_member_is_live(m) && node_member_has_left(m) &&
-            bytes_equal_text(event->entry->node.key, "node:state")) {
+            bytes_equal_text(event->entry->node.key, NODE_STATE_KEY)) {
         log_member(n, m, "has left");
     }
 }
@@ -338,7 +338,8 @@ static void report_death(struct node *n, const struct gossip_member *m)
 /* Returns true for the KV entries that `weft members` shows. */
 static bool is_shown_in_members(struct bytes key)
 {
-    return bytes_starts_with(key, bytes_text("node:")) || bytes_equal_text(key, "shuffle:addr");
+    return bytes_starts_with(key, bytes_text("node:")) ||
+           bytes_equal_text(key, NODE_SHUFFLE_ADDR_KEY);
 }
 
 void node_gossip_early(struct node *n)
@@ -359,12 +360,12 @@ static bool is_urgent(const struct node *n, const struct gossip_member *m, struc
     if (n->state == NODE_DRAINING) {
         return false;
     }
-    if (bytes_equal_text(key, "node:state")) {
+    if (bytes_equal_text(key, NODE_STATE_KEY)) {
         return m->is_self || n->state == NODE_JOINING;
     }
     return m->is_self &&
-           (bytes_equal_text(key, "weft:protocol") || bytes_equal_text(key, NODE_COMMITS_KEY) ||
-                   bytes_starts_with(key, bytes_text("weft:sinks")) ||
+           (bytes_equal_text(key, NODE_PROTOCOL_KEY) || bytes_equal_text(key, NODE_COMMITS_KEY) ||
+                   bytes_starts_with(key, bytes_text(NODE_SINKS_KEY)) ||
                    bytes_starts_with(key, bytes_text(NODE_GROUP_PREFIX)) ||
                    node_destination_stage_of(key).size > 0);
 }

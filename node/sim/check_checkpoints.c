@@ -269,9 +269,9 @@ void world_check_key(struct world *w, struct world_node *n, const struct kv_entr
     if (w->shares_ids || !kv_entry_is_visible(e)) {
         return;
     }
-    if (bytes_equal_text(e->node.key, "control:barrier")) {
+    if (bytes_equal_text(e->node.key, NODE_ANNOUNCEMENT_KEY)) {
         read_announcement(w, n, e->value);
-    } else if (bytes_equal_text(e->node.key, "control:barrier-ack")) {
+    } else if (bytes_equal_text(e->node.key, NODE_ACK_KEY)) {
         read_ack(w, n, e->value);
     }
 }

@@ -11,8 +11,6 @@
 #include "shuffle/link/info.h"
 #include "shuffle/wire/wire.h"
 
-#define KEYS "weft:keys"
-#define OBSTACLE "weft:keys-obstacle"
 #define FIXED "fixed"
 
 enum {
@@ -69,7 +67,7 @@ void node_publish_keys(struct node *n)
     if (!n->options.checkpoint.has_disk) {
         (void)snprintf(text + size, sizeof(text) - size, " %s", FIXED);
     }
-    node_publish(n, KEYS, text);
+    node_publish(n, NODE_CLUSTER_KEYS_KEY, text);
 }
 
 static struct bytes take_word(struct bytes *text)
@@ -84,7 +82,7 @@ static struct bytes take_word(struct bytes *text)
 
 enum node_key_relation node_key_relation(const struct gossip_member *m, uint64_t key)
 {
-    struct bytes keys = node_member_value(m, KEYS);
+    struct bytes keys = node_member_value(m, NODE_CLUSTER_KEYS_KEY);
     enum node_key_relation relation = NODE_KEY_USED;
     uint64_t id;
 
@@ -99,7 +97,7 @@ enum node_key_relation node_key_relation(const struct gossip_member *m, uint64_t
 
 bool node_key_at(const struct gossip_member *m, size_t index, uint64_t *key)
 {
-    struct bytes keys = node_member_value(m, KEYS);
+    struct bytes keys = node_member_value(m, NODE_CLUSTER_KEYS_KEY);
 
     for (size_t i = 0; i < index; i++) {
         (void)take_word(&keys);
@@ -109,7 +107,7 @@ bool node_key_at(const struct gossip_member *m, size_t index, uint64_t *key)
 
 static bool is_fixed(const struct gossip_member *m)
 {
-    struct bytes keys = node_member_value(m, KEYS);
+    struct bytes keys = node_member_value(m, NODE_CLUSTER_KEYS_KEY);
 
     while (keys.size > 0) {
         if (bytes_equal_text(take_word(&keys), FIXED)) {
@@ -136,7 +134,7 @@ const struct gossip_member *node_next_key_holder(const struct node *n, size_t *n
         uint64_t id;
 
         if ((m->is_self || gossip_member_is_live(m)) && gossip_member_node_id(m, &id) &&
-                node_member(n, id) == m && node_member_value(m, KEYS).size > 0) {
+                node_member(n, id) == m && node_member_value(m, NODE_CLUSTER_KEYS_KEY).size > 0) {
             return m;
         }
     }
@@ -424,7 +422,7 @@ void node_receive_key_order(
 void node_note_keys_write_failed(struct node *n, const char *why)
 {
     node_log(n, NODE_ERROR, "%s", why);
-    node_publish(n, OBSTACLE, why);
+    node_publish(n, NODE_KEYS_OBSTACLE_KEY, why);
     n->key_changes.retry_ms = n->now_ms + RETRY_MS;
 }
 
@@ -432,7 +430,7 @@ void node_note_keys_written(struct node *n)
 {
     if (n->key_changes.retry_ms != 0) {
         n->key_changes.retry_ms = 0;
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(OBSTACLE), NULL);
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(NODE_KEYS_OBSTACLE_KEY), NULL);
         node_log(n, NODE_NOTICE, "the cluster keys are now stored in node.data_dir");
     }
 }
@@ -495,7 +493,7 @@ static const char *connection_error(const struct node *n, uint64_t id)
 void node_key_obstacle(
         const struct node *n, const struct gossip_member *m, char text[static NODE_OBSTACLE_BYTES])
 {
-    struct bytes reason = node_member_value(m, OBSTACLE);
+    struct bytes reason = node_member_value(m, NODE_KEYS_OBSTACLE_KEY);
     char peer[NODE_PEER_BYTES];
     char took[FORMAT_TEXT_BYTES];
     const char *error;

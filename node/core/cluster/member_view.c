@@ -31,12 +31,12 @@ struct bytes node_value_of(const struct node *n, uint64_t id, const char *key)
 
 bool node_is_active(const struct node *n, uint64_t id)
 {
-    return bytes_equal_text(node_value_of(n, id, "node:state"), "active");
+    return bytes_equal_text(node_value_of(n, id, NODE_STATE_KEY), "active");
 }
 
 const char *node_peer_text(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
 {
-    struct bytes name = node_value_of(n, id, "node:name");
+    struct bytes name = node_value_of(n, id, NODE_NAME_KEY);
     size_t max = NODE_PEER_BYTES - sizeof("node 18446744073709551615 ()");
 
     if (name.size == 0 || name.size > max || !bytes_is_utf8(name)) {
@@ -50,7 +50,7 @@ const char *node_peer_text(const struct node *n, uint64_t id, char text[static N
 
 bool node_member_is_in_state(const struct gossip_member *m, const char *state)
 {
-    return bytes_equal_text(node_member_value(m, "node:state"), state);
+    return bytes_equal_text(node_member_value(m, NODE_STATE_KEY), state);
 }
 
 bool node_member_has_left(const struct gossip_member *m)

@@ -28,27 +28,6 @@ struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);
 bool node_member_is_in_state(const struct gossip_member *m, const char *state);
 bool node_member_has_left(const struct gossip_member *m);
 
-/* This entry holds the generation with which the node's session began. */
-#define NODE_SESSION_KEY "weft:session"
-
-/* A node publishes this entry to promise that its shuffle port stays open until it exits. */
-#define NODE_PORT_KEY "weft:port"
-
-/* This entry lists a node's exactly-once sinks. Every node that takes part in commits has it. */
-#define NODE_COMMITS_KEY "weft:commits"
-
-/* This entry holds what a node that takes part in commits knows about the epochs. */
-#define NODE_EPOCHS_KEY "weft:epochs"
-
-/* A node publishes this entry if it takes part in the placement of at-most-once stages. */
-#define NODE_PLACING_KEY "weft:placing"
-
-/* A member waits for the group whose name follows this prefix (shuffle/group/forming.h). */
-#define NODE_GROUP_PREFIX "weft:group:"
-
-/* The protocol level of the node, in decimal. */
-#define NODE_LEVEL_KEY "weft:level"
-
 /* Returns the newest known generation of a node, or NULL if the node is unknown. */
 const struct gossip_member *node_member(const struct node *n, uint64_t id);
 

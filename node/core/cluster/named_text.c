@@ -11,7 +11,7 @@ static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
         uint64_t other;
 
         if (gossip_member_node_id(m, &other) && other != id &&
-                bytes_equal(node_member_value(m, "node:name"), name)) {
+                bytes_equal(node_member_value(m, NODE_NAME_KEY), name)) {
             return false;
         }
     }
@@ -21,7 +21,7 @@ static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
 /* Only a single word is inserted, because released clients search messages for certain phrases. */
 const char *node_name_suffix(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
 {
-    struct bytes name = node_value_of(n, id, "node:name");
+    struct bytes name = node_value_of(n, id, NODE_NAME_KEY);
     bool is_word =
             name.size > 0 && name.size + sizeof(" ()") <= NODE_PEER_BYTES && bytes_is_utf8(name);
 

@@ -8,10 +8,8 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 
-#define PLACE_PREFIX "weft:place:"
-
 static const char *const KEYS[NODE_SINK_LISTS] = {
-        "weft:sinks", "weft:sinks:2", "weft:sinks:3", "weft:sinks:4"};
+        NODE_SINKS_KEY, (NODE_SINKS_KEY ":2"), (NODE_SINKS_KEY ":3"), (NODE_SINKS_KEY ":4")};
 
 static_assert((int)NODE_SINK_LISTS * CONTROL_STAGES_MAX >= (int)LOCAL_LONG_LIVED_MAX &&
                       (int)SHUFFLE_STAGES_MAX >= (int)LOCAL_LONG_LIVED_MAX,
@@ -102,9 +100,9 @@ size_t node_read_sinks(struct node *n, const struct gossip_member *m,
 
 void node_publish_placement(struct node *n, const struct shuffle_streams_action *action)
 {
-    char key[sizeof(PLACE_PREFIX) + SHUFFLE_STAGE_MAX];
+    char key[sizeof(NODE_PLACE_PREFIX) + SHUFFLE_STAGE_MAX];
 
-    (void)snprintf(key, sizeof(key), PLACE_PREFIX "%.*s", (int)action->stage.size,
+    (void)snprintf(key, sizeof(key), NODE_PLACE_PREFIX "%.*s", (int)action->stage.size,
             (const char *)action->stage.data);
     if (!action->has_placement) {
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
@@ -119,7 +117,7 @@ void node_publish_placement(struct node *n, const struct shuffle_streams_action 
 size_t node_read_placements(struct node *n, const struct gossip_member *m)
 {
     struct writer w = writer_of(n->scratch->place_sinks, sizeof(n->scratch->place_sinks));
-    struct bytes prefix = bytes_text(PLACE_PREFIX);
+    struct bytes prefix = bytes_text(NODE_PLACE_PREFIX);
     size_t count = 0;
 
     for (const struct kv_entry *e = kv_state_first(&m->state, prefix);

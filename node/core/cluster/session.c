@@ -8,7 +8,7 @@
 
 bool node_member_speaks_weft(const struct gossip_member *m)
 {
-    return bytes_equal_text(node_member_value(m, "weft:protocol"), "1");
+    return bytes_equal_text(node_member_value(m, NODE_PROTOCOL_KEY), "1");
 }
 
 void node_publish_session(struct node *n)
@@ -35,7 +35,7 @@ static uint64_t published_session(const struct gossip_member *m)
 static bool is_session_unknown(const struct gossip_member *m)
 {
     return !node_member_speaks_weft(m) && (kv_state_first(&m->state, bytes_text("")) == NULL ||
-                                                  node_member_value(m, "weft:gossip").size > 0);
+                                                  node_member_value(m, NODE_GOSSIP_KEY).size > 0);
 }
 
 /* Returns the next older generation of the same node, or NULL. */

@@ -56,10 +56,10 @@ static uint64_t member_checksum(const struct node *n, const struct gossip_member
     const uint64_t parts[] = {m->id.generation, gossip_member_is_live(m),
             gossip_member_node_id(m, &id) && checkpoint_health(&n->checkpoint, id).is_suspended,
             hash_xxh3(bytes_text(addr_format(&m->id.addr, addr))),
-            hash_xxh3(node_member_value(m, "node:name")),
-            hash_xxh3(node_member_value(m, "node:state")),
-            hash_xxh3(node_member_value(m, "node:version")),
-            hash_xxh3(node_member_value(m, "shuffle:addr"))};
+            hash_xxh3(node_member_value(m, NODE_NAME_KEY)),
+            hash_xxh3(node_member_value(m, NODE_STATE_KEY)),
+            hash_xxh3(node_member_value(m, NODE_VERSION_KEY)),
+            hash_xxh3(node_member_value(m, NODE_SHUFFLE_ADDR_KEY))};
 
     return hash_words(parts, COUNT_OF(parts));
 }

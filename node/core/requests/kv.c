@@ -479,7 +479,7 @@ static void send_entries(struct node *n, uint32_t client, struct bytes prefix)
     struct gossip_kv_cursor cursor = {.index = 0};
     struct gossip_kv_found found;
 
-    while (gossip_kv_scan(&n->gossip, bytes_text("node:state"), &cursor, &found)) {
+    while (gossip_kv_scan(&n->gossip, bytes_text(NODE_STATE_KEY), &cursor, &found)) {
         const struct gossip_member *m = node_member(n, found.node_id);
 
         for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;

@@ -12,6 +12,7 @@
 #include "gossip/kv.h"
 #include "gossip/sealing.h"
 #include "gossip/wire/id.h"
+#include "kv/node_keys.h"
 #include "node/checkpoint/checkpoint.h"
 #include "node/commit/commit.h"
 #include "node/core/state/parts.h"

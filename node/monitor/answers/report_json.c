@@ -51,7 +51,7 @@ char *report_owner(const struct node *n, struct bytes stage,
         const struct shuffle_partition *partition, uint64_t node)
 {
     struct json_object *object = json_object_new_object();
-    struct bytes name = node_value_of(n, node, "node:name");
+    struct bytes name = node_value_of(n, node, NODE_NAME_KEY);
 
     json_add_bytes(object, "stage", stage);
     if (partition != NULL) {

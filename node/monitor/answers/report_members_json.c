@@ -32,7 +32,7 @@ static void add_value(struct json_object *object, const char *name, const struct
 
 static void add_shuffle_addr(struct json_object *object, const struct gossip_member *m)
 {
-    const struct kv_entry *entry = kv_state_get(&m->state, bytes_text("shuffle:addr"));
+    const struct kv_entry *entry = kv_state_get(&m->state, bytes_text(NODE_SHUFFLE_ADDR_KEY));
     struct addr addr = {.family = ADDR_NONE};
 
     if (entry != NULL) {
@@ -79,9 +79,9 @@ static void add_member(
     json_add_digits(object, "generation", m->id.generation);
     json_add_addr(object, "gossip_addr", &m->id.addr);
     json_add_text_or_null(object, "protocol", m->is_self ? "" : (is_v1 ? "v1" : "v0"));
-    add_value(object, "name", m, "node:name");
-    add_value(object, "state", m, "node:state");
-    add_value(object, "version", m, "node:version");
+    add_value(object, "name", m, NODE_NAME_KEY);
+    add_value(object, "state", m, NODE_STATE_KEY);
+    add_value(object, "version", m, NODE_VERSION_KEY);
     add_shuffle_addr(object, m);
     add_liveness(object, n, m);
     json_add_number(object, "keys", m->state.visible);

@@ -9,8 +9,6 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 
-#define FORGET_PREFIX "weft:forget:"
-
 enum {
     REMEMBERED_MS = 7 * 24 * 3600 * 1000,
 };
@@ -59,12 +57,12 @@ static void dismiss(struct node *n, uint64_t id)
 
 static bool has_name(const struct gossip_member *m, struct bytes name)
 {
-    return name.size > 0 && bytes_equal(node_member_value(m, "node:name"), name);
+    return name.size > 0 && bytes_equal(node_member_value(m, NODE_NAME_KEY), name);
 }
 
 static bool has_live_namesake(const struct node *n, const struct gossip_member *m)
 {
-    struct bytes name = node_member_value(m, "node:name");
+    struct bytes name = node_member_value(m, NODE_NAME_KEY);
 
     for (size_t i = 0; i < n->gossip.members.count; i++) {
         const struct gossip_member *other = n->gossip.members.list[i];
@@ -105,7 +103,7 @@ static bool has_new_id(const struct node *n, const struct gossip_member *m, uint
  * decides. */
 static uint64_t find_replaced(const struct node *n, const struct gossip_member *newcomer)
 {
-    struct bytes name = node_member_value(newcomer, "node:name");
+    struct bytes name = node_member_value(newcomer, NODE_NAME_KEY);
     uint64_t heard_ms = newcomer->added_ms;
     const struct node_gone *gone;
     uint64_t found = 0;
@@ -139,10 +137,10 @@ void node_gone_read_entry(
     if (!kv_entry_is_visible(entry)) {
         return;
     }
-    if (bytes_starts_with(key, bytes_text(FORGET_PREFIX)) &&
-            bytes_to_u64(bytes_skip(key, strlen(FORGET_PREFIX)), &id)) {
+    if (bytes_starts_with(key, bytes_text(NODE_FORGET_MEMBER_PREFIX)) &&
+            bytes_to_u64(bytes_skip(key, strlen(NODE_FORGET_MEMBER_PREFIX)), &id)) {
         dismiss(n, id);
-    } else if (bytes_equal_text(key, "node:name") && gossip_member_node_id(m, &id) &&
+    } else if (bytes_equal_text(key, NODE_NAME_KEY) && gossip_member_node_id(m, &id) &&
                has_new_id(n, m, id)) {
         uint64_t replaced = find_replaced(n, m);
 
@@ -154,12 +152,12 @@ void node_gone_read_entry(
 
 void node_forget_member(struct node *n, uint64_t id)
 {
-    char key[sizeof(FORGET_PREFIX) + FORMAT_TEXT_BYTES];
+    char key[sizeof(NODE_FORGET_MEMBER_PREFIX) + FORMAT_TEXT_BYTES];
     char value[FORMAT_TEXT_BYTES];
     struct error err;
 
     dismiss(n, id);
-    (void)snprintf(key, sizeof(key), FORGET_PREFIX "%" PRIu64, id);
+    (void)snprintf(key, sizeof(key), NODE_FORGET_MEMBER_PREFIX "%" PRIu64, id);
     /* The value differs each time, so that a repeated order is gossiped again. */
     (void)snprintf(value, sizeof(value), "%" PRIu64, n->now_ms);
     if (gossip_kv_set_with_ttl(&n->gossip, n->now_ms, bytes_text(key), bytes_text(value), &err) !=
@@ -172,7 +170,7 @@ void node_forget_member(struct node *n, uint64_t id)
 
 void node_note_removed(struct node *n, const struct gossip_member *m)
 {
-    struct bytes name = node_member_value(m, "node:name");
+    struct bytes name = node_member_value(m, NODE_NAME_KEY);
     struct node_gone *gone;
     uint64_t id;
 

@@ -160,7 +160,7 @@ enum {
 
 static size_t state_of(const struct node *n, const struct gossip_member *m)
 {
-    struct bytes value = node_member_value(m, "node:state");
+    struct bytes value = node_member_value(m, NODE_STATE_KEY);
     size_t state = NODE_JOINING;
     uint64_t id;
 
@@ -204,7 +204,7 @@ static void put_member(struct writer *w, const struct node *n, const struct goss
         (void)snprintf(number, sizeof(number), "%" PRIu64, value);
         id = bytes_text(number);
     }
-    put_member_state(w, n, id, node_member_value(m, "node:name"), state_of(n, m));
+    put_member_state(w, n, id, node_member_value(m, NODE_NAME_KEY), state_of(n, m));
 }
 
 /* Writes a series for each dead or suspended member. Unconfirmed members are omitted, because any

@@ -23,9 +23,6 @@
 #include "shuffle/stream/stalled.h"
 #include "shuffle/wire/released_texts.h"
 
-/* An order to forget reports is an entry named "load:forget:STAGE" or "load:forget:STAGE/INDEX". */
-#define FORGET_PREFIX "load:forget:"
-
 enum {
     CHECK_MS = 1000,
     CHANGE_MS = 5000, /* The shortest interval between updates that add or remove reports. */
@@ -375,7 +372,7 @@ static void forget_locally(struct node *n, struct bytes stage, uint64_t partitio
 
 void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition)
 {
-    char key[sizeof(FORGET_PREFIX) + SHUFFLE_STAGE_MAX + FORMAT_TEXT_BYTES];
+    char key[sizeof(NODE_FORGET_REPORTS_PREFIX) + SHUFFLE_STAGE_MAX + FORMAT_TEXT_BYTES];
     char number[FORMAT_TEXT_BYTES] = "";
     struct error err;
 
@@ -383,7 +380,7 @@ void node_forget_reports(struct node *n, struct bytes stage, uint64_t partition)
     if (partition != ROW_UNKNOWN) {
         (void)snprintf(number, sizeof(number), "/%" PRIu64, partition);
     }
-    (void)snprintf(key, sizeof(key), FORGET_PREFIX "%.*s%s", (int)stage.size,
+    (void)snprintf(key, sizeof(key), NODE_FORGET_REPORTS_PREFIX "%.*s%s", (int)stage.size,
             (const char *)stage.data, number);
     /* The value differs each time, so that a repeated order is gossiped again. */
     (void)snprintf(number, sizeof(number), "%zu", n->backlog.forgotten_count);
@@ -401,10 +398,10 @@ void node_backlog_read_entry(
     struct bytes stage;
 
     if (!kv_entry_is_visible(entry) ||
-            !bytes_starts_with(entry->node.key, bytes_text(FORGET_PREFIX))) {
+            !bytes_starts_with(entry->node.key, bytes_text(NODE_FORGET_REPORTS_PREFIX))) {
         return;
     }
-    rest = bytes_skip(entry->node.key, strlen(FORGET_PREFIX));
+    rest = bytes_skip(entry->node.key, strlen(NODE_FORGET_REPORTS_PREFIX));
     stage = bytes_cut(&rest, '/');
     if (stage.size == 0) {
         stage = rest;

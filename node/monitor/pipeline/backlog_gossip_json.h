@@ -14,10 +14,6 @@
 
 #include "node/core/state/state.h"
 
-#define NODE_BACKLOG_KEY "load:backlog"
-#define NODE_FAULTS_KEY "load:faults"
-#define NODE_DATABASES_KEY "load:databases"
-
 enum {
     NODE_REPORT_ENTRY_BYTES = 1024,
     NODE_BACKLOG_OLD_MS = 10000, /* Younger backlogs are not published. */

@@ -48,7 +48,7 @@ static void add_once(struct json_object *array, const char *text)
 /* Nodes on one machine may share its name, and are then listed as one. */
 static void add_node(struct json_object *nodes, const struct node *n, uint64_t id)
 {
-    struct bytes name = node_value_of(n, id, "node:name");
+    struct bytes name = node_value_of(n, id, NODE_NAME_KEY);
     char text[NODE_PEER_BYTES];
 
     if (name.size > 0 && name.size < sizeof(text) && bytes_is_utf8(name)) {

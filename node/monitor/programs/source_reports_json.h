@@ -23,8 +23,6 @@
 #include "node/core/state/state.h"
 #include "node/monitor/programs/rows_json.h"
 
-#define NODE_SOURCES_KEY "load:sources"
-
 enum {
     NODE_SOURCES_MAX = 2 * CONTROL_NAMES_MAX,
     NODE_SOURCES_ENTRY_BYTES = 4096,

@@ -14,8 +14,6 @@
 
 #include "node/core/state/state.h"
 
-#define NODE_SAMPLING_KEY "weft:sampling"
-
 enum {
     /* A larger cluster is not sampled, because the sampler's two connections with each member would
      * leave too few for records. */
