@@ -288,7 +288,7 @@ static bool give_up_overtaken_sinks(struct shuffle_streams *st, const struct shu
     struct shuffle_placement next;
     bool is_overtaken = false;
 
-    shuffle_placement_init(&next, st->options.vnodes, sinks);
+    shuffle_placement_init(&next, st->owner_tables, sinks);
     for (uint32_t vnode = 0; vnode < MIN(source->placement.vnodes, next.vnodes); vnode++) {
         struct shuffle_outstream *out = source->streams[source->placement.owners[vnode]];
 

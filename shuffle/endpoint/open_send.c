@@ -450,7 +450,7 @@ void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source
     size_t most = shuffle_wire_sinks_count(sinks) + source->streams_count;
     struct plan plan = {.streams = xcalloc(most, sizeof(*plan.streams))};
 
-    shuffle_placement_init(&plan.placement, st->options.vnodes, sinks);
+    shuffle_placement_init(&plan.placement, st->owner_tables, sinks);
     if (shuffle_source_is_direct(source)) {
         plan.placement.id = SHUFFLE_PLACEMENT_DIRECT;
     }

@@ -95,6 +95,7 @@ struct shuffle_streams {
     struct stage_reasons without_epochs; /* exactly-once stages that get no epochs at present */
     struct stage_reasons sink_faults; /* stages with a sink that cannot write, on any node */
     struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */
+    struct shuffle_owner_tables *owner_tables; /* a cache, which queries may also fill */
 
     /* Streams. */
     uint32_t last_stream_number; /* the number of the newest outgoing stream */

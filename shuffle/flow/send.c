@@ -93,13 +93,15 @@ void shuffle_notify_waiting(
 static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
 {
     bool is_named[SHUFFLE_SINKS_MAX] = {false};
+    size_t named_count = 0;
     char number[16];
 
-    for (uint32_t vnode = 0; vnode < place->vnodes; vnode++) {
+    for (uint32_t vnode = 0; vnode < place->vnodes && named_count < place->sinks_count; vnode++) {
         uint16_t owner = place->owners[vnode];
 
         if (!is_named[owner]) {
             is_named[owner] = true;
+            named_count++;
             (void)snprintf(number, sizeof(number), "%u ", vnode);
             writer_put(w, bytes_text(number));
         }

@@ -11,9 +11,9 @@
  * numbers of the sinks. Two nodes with the same id send every key to the same sink
  * (docs/internals/wire.md, "Placement").
  *
- * A placement is immutable. Its table of owners is computed once, which takes 2 bytes for each
- * vnode and one hash for each pair of vnode and sink. Routing a record then costs one hash and one
- * look-up. */
+ * A placement is immutable. Its table of owners takes 2 bytes for each vnode, and one hash for each
+ * pair of vnode and sink. The table depends only on the ids of the sinks' nodes, so all placements
+ * with the same nodes share it. Routing a record costs one hash and one look-up. */
 #pragma once
 
 #include "shuffle/wire/wire.h"
@@ -21,6 +21,15 @@
 enum {
     /* The id in the OPEN of a stream that is outside its stage's placement (endpoint/direct.h). */
     SHUFFLE_PLACEMENT_DIRECT = 0,
+    SHUFFLE_UNUSED_TABLES_MAX = 16,
+};
+
+/* A node's cache of the tables of owners. A table outlives its placements, so that short-lived
+ * sources need not compute it again. Whenever a table is added, the unused tables beyond the
+ * SHUFFLE_UNUSED_TABLES_MAX newest are freed. */
+struct shuffle_owner_tables {
+    uint32_t vnodes;
+    struct shuffle_owner_table *newest;
 };
 
 struct shuffle_placement {
@@ -32,12 +41,16 @@ struct shuffle_placement {
     size_t sinks_count;
     uint8_t *packed; /* the sinks in their wire encoding */
     uint16_t *owners; /* for each vnode, the index of the sink that owns it */
+    struct shuffle_owner_table *table; /* contains `owners`; NULL with fixed partitions */
 };
+
+/* All placements that use the tables must have been closed. */
+void shuffle_owner_tables_close(struct shuffle_owner_tables *tables);
 
 /* Builds a placement from a copy of `sinks`, which must contain 1 to SHUFFLE_SINKS_MAX sinks in
  * ascending order of node id. */
-void shuffle_placement_init(
-        struct shuffle_placement *p, uint32_t vnodes, const struct shuffle_wire_sinks *sinks);
+void shuffle_placement_init(struct shuffle_placement *p, struct shuffle_owner_tables *tables,
+        const struct shuffle_wire_sinks *sinks);
 void shuffle_placement_close(struct shuffle_placement *p);
 
 /* Computes the id of a placement without building its table of owners. */
@@ -49,6 +62,9 @@ struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p,
 
 /* Returns the index of that node's sink, or `sinks_count` if the node has none. */
 size_t shuffle_placement_find(const struct shuffle_placement *p, uint64_t node);
+
+/* Returns the most vnodes that one sink owns, in percent of an equal share and rounded up. */
+uint64_t shuffle_placement_fullest_percent(const struct shuffle_placement *p);
 
 /* Returns the vnode that a key's hash belongs to. */
 static inline uint32_t shuffle_placement_vnode(const struct shuffle_placement *p, uint64_t hash)

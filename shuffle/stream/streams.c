@@ -94,9 +94,11 @@ void shuffle_streams_init(
             .at_most_once = &shuffle_at_most_once,
             .exactly_once = &shuffle_exactly_once,
             .fanout = {shuffle_workers_notify, shuffle_workers_notify_close},
+            .owner_tables = xcalloc(1, sizeof(*st->owner_tables)),
             .laminar = xcalloc(1, sizeof(*st->laminar)),
             .barriers = xcalloc(1, sizeof(*st->barriers)),
             .commit = xcalloc(1, sizeof(*st->commit))};
+    st->owner_tables->vnodes = options->vnodes;
     st->barriers->cut.mode = &shuffle_at_most_once;
     st->commit->cut.mode = &shuffle_exactly_once;
     strcpy(st->laminar->stage.name, "laminar");
@@ -133,6 +135,8 @@ void shuffle_streams_close(struct shuffle_streams *st)
     shuffle_stage_close_all(st);
     block_pool_close(&st->windows);
     block_pool_close(&st->granted);
+    shuffle_owner_tables_close(st->owner_tables);
+    free(st->owner_tables);
     free(st->laminar);
     free(st->barriers);
     free(st->commit);

@@ -13,7 +13,7 @@ enum {
     SINKS_MAX = 1000,
 };
 
-static double place(struct shuffle_placement *p, size_t count)
+static double place(struct shuffle_placement *p, struct shuffle_owner_tables *tables, size_t count)
 {
     uint8_t packed[SINKS_MAX * SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
@@ -28,28 +28,31 @@ static double place(struct shuffle_placement *p, size_t count)
     assert(!w.failed);
     sinks.packed = writer_bytes(&w);
     start_us = growth_cpu_us();
-    shuffle_placement_init(p, VNODES, &sinks);
+    shuffle_placement_init(p, tables, &sinks);
     assert(p->sinks_count == count);
     return growth_cpu_us() - start_us;
 }
 
 static double placement_us(size_t sinks)
 {
+    struct shuffle_owner_tables tables = {.vnodes = VNODES};
     struct shuffle_placement p;
-    double us = place(&p, sinks);
+    double us = place(&p, &tables, sinks);
 
     shuffle_placement_close(&p);
+    shuffle_owner_tables_close(&tables);
     return us;
 }
 
 static double owner_ns(size_t sinks)
 {
+    struct shuffle_owner_tables tables = {.vnodes = VNODES};
     struct shuffle_placement p;
     size_t sum = 0;
     double start_us;
     double us;
 
-    (void)place(&p, sinks);
+    (void)place(&p, &tables, sinks);
     start_us = growth_cpu_us();
     for (uint64_t key = 0; key < KEYS; key++) {
         sum += shuffle_placement_owner(&p, hash_xxh3(bytes_of(&key, sizeof(key))));
@@ -57,6 +60,7 @@ static double owner_ns(size_t sinks)
     us = growth_cpu_us() - start_us;
     assert(sum < (size_t)KEYS * sinks);
     shuffle_placement_close(&p);
+    shuffle_owner_tables_close(&tables);
     return us * 1e3 / KEYS;
 }
 

@@ -15,6 +15,7 @@ enum {
 struct fixture {
     uint8_t packed[SINKS_MAX * SHUFFLE_SINK_BYTES];
     struct shuffle_wire_sinks sinks;
+    struct shuffle_owner_tables tables;
     struct shuffle_placement place;
 };
 
@@ -29,12 +30,19 @@ static void set_sinks(struct fixture *f, const uint64_t *nodes, size_t count)
     }
     assert_false(w.failed);
     f->sinks = (struct shuffle_wire_sinks){.epoch = 0, .packed = writer_bytes(&w)};
+    f->tables = (struct shuffle_owner_tables){.vnodes = VNODES};
+}
+
+static void close_fixture(struct fixture *f)
+{
+    shuffle_placement_close(&f->place);
+    shuffle_owner_tables_close(&f->tables);
 }
 
 static void place(struct fixture *f, const uint64_t *nodes, size_t count)
 {
     set_sinks(f, nodes, count);
-    shuffle_placement_init(&f->place, VNODES, &f->sinks);
+    shuffle_placement_init(&f->place, &f->tables, &f->sinks);
 }
 
 static uint64_t owner_of(const struct shuffle_placement *p, uint32_t vnode)
@@ -97,7 +105,7 @@ TEST(keys_hash_as_laminardb_hashes_them)
         assert_int_equal(hash % 16, rows[i].of_16);
         assert_int_equal(shuffle_placement_vnode(&f.place, hash), rows[i].of_256);
     }
-    shuffle_placement_close(&f.place);
+    close_fixture(&f);
 }
 
 TEST(vnodes_need_not_be_a_power_of_two)
@@ -108,13 +116,14 @@ TEST(vnodes_need_not_be_a_power_of_two)
 
     set_sinks(&f, &node, 1);
     for (size_t i = 0; i < COUNT_OF(vnodes); i++) {
-        shuffle_placement_init(&f.place, vnodes[i], &f.sinks);
+        f.tables.vnodes = vnodes[i];
+        shuffle_placement_init(&f.place, &f.tables, &f.sinks);
         for (uint64_t k = 0; k < 1000; k++) {
             uint64_t hash = hash_xxh3(bytes_of(&k, sizeof(k)));
 
             assert_int_equal(shuffle_placement_vnode(&f.place, hash), hash % vnodes[i]);
         }
-        shuffle_placement_close(&f.place);
+        close_fixture(&f);
     }
 }
 
@@ -150,7 +159,7 @@ TEST(each_vnode_belongs_to_the_largest_score)
     for (uint32_t v = 0; v < VNODES; v++) {
         assert_true(owner_of(&f.place, v) == rendezvous_again(v, nodes, 5));
     }
-    shuffle_placement_close(&f.place);
+    close_fixture(&f);
 }
 
 TEST(every_node_owns_some_vnodes)
@@ -166,7 +175,7 @@ TEST(every_node_owns_some_vnodes)
     for (size_t i = 0; i < 3; i++) {
         assert_in_range(owned[i], VNODES / 6, VNODES / 2);
     }
-    shuffle_placement_close(&f.place);
+    close_fixture(&f);
 }
 
 TEST(a_new_node_takes_over_only_its_own_vnodes)
@@ -183,8 +192,8 @@ TEST(a_new_node_takes_over_only_its_own_vnodes)
 
         assert_true(now == 3 || now == owner_of(&a.place, v));
     }
-    shuffle_placement_close(&a.place);
-    shuffle_placement_close(&b.place);
+    close_fixture(&a);
+    close_fixture(&b);
 }
 
 TEST(the_id_is_a_hash_of_epoch_vnodes_and_sinks)
@@ -195,13 +204,13 @@ TEST(the_id_is_a_hash_of_epoch_vnodes_and_sinks)
 
     set_sinks(&f, nodes, 2);
     f.sinks.epoch = 5;
-    shuffle_placement_init(&f.place, VNODES, &f.sinks);
+    shuffle_placement_init(&f.place, &f.tables, &f.sinks);
     memcpy(text, "weft-place-1", 12);
     memcpy(text + 12, "\1\0\0\1\0\0", 6);
     memcpy(text + 18, "\5\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0", 16);
     memcpy(text + 34, f.sinks.packed.data, f.sinks.packed.size);
     assert_true(f.place.id == hash_xxh3(bytes_of(text, sizeof(text))));
-    shuffle_placement_close(&f.place);
+    close_fixture(&f);
 }
 
 TEST(any_difference_changes_the_id)
@@ -242,12 +251,12 @@ TEST(fixed_partitions_are_the_vnodes_and_part_of_the_id)
 
     set_sinks(&f, nodes, 2);
     f.sinks.owners = bytes_of(owners, sizeof(owners));
-    shuffle_placement_init(&f.place, VNODES, &f.sinks);
+    shuffle_placement_init(&f.place, &f.tables, &f.sinks);
     assert_true(f.place.id == hash_xxh3(bytes_of(text, size)));
     for (uint64_t hash = UINT64_MAX - 9; hash != 10; hash++) {
         assert_int_equal(shuffle_placement_owner(&f.place, hash), owners[hash % 3]);
     }
-    shuffle_placement_close(&f.place);
+    close_fixture(&f);
 }
 
 TEST(a_sink_is_found_by_its_node)
@@ -262,5 +271,59 @@ TEST(a_sink_is_found_by_its_node)
     assert_int_equal(shuffle_placement_find(&f.place, 1), 5);
     assert_int_equal(shuffle_placement_find(&f.place, 7), 5);
     assert_int_equal(shuffle_placement_find(&f.place, 14), 5);
+    close_fixture(&f);
+}
+
+TEST(placements_with_the_same_nodes_share_a_table_that_outlives_them)
+{
+    static const uint64_t nodes[] = {7, 9};
+    struct shuffle_placement later;
+    struct shuffle_owner_table *table;
+    struct fixture f;
+
+    place(&f, nodes, 2);
+    table = f.place.table;
+    f.sinks.epoch++;
+    f.packed[SHUFFLE_SINK_BYTES - 1]++; /* Node 7 has another sink now. */
+    shuffle_placement_init(&later, &f.tables, &f.sinks);
+    assert_ptr_equal(later.owners, f.place.owners);
+    assert_true(later.id != f.place.id);
+    shuffle_placement_close(&later);
     shuffle_placement_close(&f.place);
+    assert_ptr_equal(f.tables.newest, table);
+    close_fixture(&f);
+}
+
+TEST(a_table_in_use_survives_many_placements_with_other_nodes)
+{
+    static const uint64_t nodes[] = {7, 9};
+    struct fixture f;
+
+    place(&f, nodes, 2);
+    for (uint64_t i = 0; i < 3 * SHUFFLE_UNUSED_TABLES_MAX; i++) {
+        const uint64_t other_nodes[] = {7, 10 + i};
+        struct fixture other;
+
+        set_sinks(&other, other_nodes, 2);
+        shuffle_placement_init(&other.place, &f.tables, &other.sinks);
+        for (uint32_t v = 0; v < VNODES; v++) {
+            assert_true(owner_of(&other.place, v) == rendezvous_again(v, other_nodes, 2));
+            assert_true(owner_of(&f.place, v) == rendezvous_again(v, nodes, 2));
+        }
+        shuffle_placement_close(&other.place);
+    }
+    close_fixture(&f);
+}
+
+TEST(the_fullest_share_is_rounded_up)
+{
+    static const uint64_t nodes[] = {7, 9};
+    static const uint8_t owners[] = {1, 0, 1};
+    struct fixture f;
+
+    set_sinks(&f, nodes, 2);
+    f.sinks.owners = bytes_of(owners, sizeof(owners));
+    shuffle_placement_init(&f.place, &f.tables, &f.sinks);
+    assert_int_equal(shuffle_placement_fullest_percent(&f.place), 134);
+    close_fixture(&f);
 }
