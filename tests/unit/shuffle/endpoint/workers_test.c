@@ -12,7 +12,8 @@ enum {
     WORKERS = 4, /* clients 1 to 3, and one that joins later */
     SOURCE = 10,
     KEYS = 100,
-    VNODE = 7, /* in place of a header's hash */
+    VNODES = 16384,
+    VNODE = VNODES - 1, /* in place of a header's hash */
     CREDIT = 1 << 20,
     BODY_BYTES = 30000,
     RECORDS_MAX = 4000,
@@ -293,6 +294,7 @@ static int set_up_with(void **state, uint32_t workers)
     struct shuffle_streams_options options = streams_options(NODE, 1, 256 << 20);
 
     f->credit = workers > 1 ? CREDIT : 0;
+    options.vnodes = VNODES;
     options.can_commit = true;
     options.window_bytes = 16 << 20;
     shuffle_streams_init(&f->st, &options, 0);
