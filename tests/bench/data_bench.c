@@ -3,7 +3,7 @@
  * of whole nodes, only the local sockets are missing. The source packs records, which are
  * routed by a key of 8 bytes to one sink, or to one of 3 or 16, each on its own node. The
  * sinks count and acknowledge each record. The sizes are those of records without their
- * headers. */
+ * headers. As for a node, the variable WEFT_SHUFFLE_VNODES sets the number of vnodes. */
 #include <assert.h>
 #include <signal.h>
 #include <stdio.h>
@@ -229,14 +229,18 @@ static void open_node(struct node *node, uint64_t id, const struct addr *at)
 {
     struct shuffle_pool_options pool = shuffle_pool_defaults();
     struct shuffle_streams_options streams = shuffle_streams_defaults();
+    const char *vnodes = getenv("WEFT_SHUFFLE_VNODES");
 
+    if (vnodes != NULL) {
+        streams.vnodes = (uint32_t)strtoul(vnodes, NULL, 10);
+    }
     memset(node, 0, sizeof(*node));
     node->budget.max_bytes = (size_t)256 << 20;
     block_pool_init(&node->blocks, &node->budget, 8 << 20);
     pool.id = id;
     pool.generation = 1;
     pool.cluster = "bench";
-    pool.vnodes = 256;
+    pool.vnodes = streams.vnodes;
     pool.blocks = &node->blocks;
     shuffle_pool_init(&node->pool, &pool, uv_now(&loop));
     streams.id = id;
