@@ -19,6 +19,8 @@ enum {
     /* A program whose counter changes reports every second. If it has been quiet for this long, its
      * counter has not changed. */
     QUIET_MS = 2000,
+    /* A node that owns more than this percentage of an equal share of the keys is reported. */
+    UNEVEN_PERCENT = 125,
 };
 
 typedef const char *formatter(uint64_t number, char text[static FORMAT_TEXT_BYTES]);
@@ -594,6 +596,13 @@ void stages_show_one(struct json_object *answer, const struct columns_style *sty
     }
     if (json_count(json_field(stage, "source_rows")) > 0) {
         put_sources(out, json_field(stage, "source_rows"), style);
+    }
+    if (json_number(stage, "fullest_percent") > UNEVEN_PERCENT) {
+        (void)fprintf(out,
+                "\nThe fullest sink owns %.2f times an equal share of the keys, because "
+                "shuffle.vnodes is %" PRIu64 ".\nA higher number divides keys more evenly. "
+                "Change it only while all nodes are stopped.\n",
+                (double)json_number(stage, "fullest_percent") / 100, json_number(stage, "vnodes"));
     }
     if (json_number(stage, "rows_left_out") > 0) {
         (void)fprintf(out, "\nrows left out: %s\n",

@@ -9,6 +9,8 @@
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/faults_json.h"
 #include "node/monitor/pipeline/groups_json.h"
+#include "shuffle/endpoint/open_send.h"
+#include "shuffle/endpoint/placements.h"
 
 static void add_identity(struct json_object *row, const struct node *n, uint64_t id)
 {
@@ -216,6 +218,26 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
     json_add_number(object, "rows_left_out", left_out);
 }
 
+/* Reports how evenly the vnodes are divided among the stage's sinks. Fixed partitions are left out,
+ * because the operator divides them. */
+static void add_balance(struct json_object *object, const struct node *n, struct bytes stage)
+{
+    const struct shuffle_wire_sinks *placed = shuffle_placements_in_force(&n->streams, stage);
+    struct shuffle_wire_sinks sinks = placed != NULL
+                                              ? *placed
+                                              : shuffle_open_send_list_sinks(&n->streams, stage,
+                                                        &(struct shuffle_excluded){0});
+    struct shuffle_placement placement;
+
+    if (sinks.packed.size == 0 || sinks.owners.size > 0) {
+        return;
+    }
+    shuffle_placement_init(&placement, n->streams.owner_tables, &sinks);
+    json_add_number(object, "vnodes", placement.vnodes);
+    json_add_number(object, "fullest_percent", shuffle_placement_fullest_percent(&placement));
+    shuffle_placement_close(&placement);
+}
+
 static void add_commits(struct json_object *object, const struct node *n)
 {
     const struct commit_roster *roster = &n->commit.decided.roster;
@@ -259,7 +281,10 @@ char *pipeline_answer(const struct node *n, const struct pipeline_view *view, st
     stages = json_add_array(object, "stages");
     faults = json_add_array(object, "faults");
     if (only != NULL) {
-        add_stage(json_append_object(stages), faults, n, view, only, PIPELINE_ANSWER_ROWS_MAX);
+        struct json_object *stage = json_append_object(stages);
+
+        add_stage(stage, faults, n, view, only, PIPELINE_ANSWER_ROWS_MAX);
+        add_balance(stage, n, name);
     }
     for (size_t i = 0; name.size == 0 && i < view->stages_count; i++) {
         add_stage(json_append_object(stages), faults, n, view, view->stages[i],

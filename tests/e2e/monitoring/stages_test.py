@@ -11,8 +11,9 @@ import urllib.error
 import urllib.request
 
 from support import PYTHON_LIBRARY
-from support.cluster import DEFAULT_PHI, WEFT, ClusterTest, agree, wait_until
+from support.cluster import DEFAULT_PHI, LIMIT_S, WEFT, ClusterTest, agree, wait_until
 from support.disks import on_small_disk
+from support.files import lines_in
 from support.machine import needs
 from support.released import THIRD, released_weft
 
@@ -194,6 +195,38 @@ class Healthy(StagesTest):
         text = self.text(one)
         self.assertIn("node 2 did not answer", text)
         self.assertRegex(text, r"(?m)^s .* \?$")
+
+
+class UnevenKeys(StagesTest):
+    def run_job(self, vnodes, count):
+        """Runs a named source on a cluster with this many vnodes, and then stops the cluster.
+        Returns the text of `weft stages` for an exactly-once and an at-most-once stage."""
+        nodes = self.start_nodes(2, **{"shuffle.vnodes": vnodes})
+        sinks = [self.start(command) for node in nodes for command in (
+            self.recv_command(node, "files", f"out{node.number}", "--follow"),
+            node.command("recv", "plain", "--follow"))]
+        lines = b"".join(b"%d\n" % i for i in range(count))
+        for args in (["files", "--name", "import"], ["plain"]):
+            nodes[0].run("send", *args, "--sinks", "2", input=lines).check_returncode()
+        texts = [self.text(nodes[0], stage) for stage in ("files", "plain")]
+        wait_until("all records are published", lambda: count <= sum(
+            len(lines_in(self.path(name))) for name in ("out1", "out2")))
+        for sink in sinks:
+            sink.terminate()
+            sink.wait(LIMIT_S)
+        for node in nodes:
+            self.assertEqual(node.stop(), 0)
+        return texts
+
+    def test_uneven_keys_are_reported_until_the_stopped_cluster_gets_more_vnodes(self):
+        for text in self.run_job(1, 100):
+            self.assertIn("2.00 times an equal share of the keys, because shuffle.vnodes is 1.",
+                          text)
+        for text in self.run_job(16384, 1000):
+            self.assertNotIn("vnodes", text)
+        first, second = (lines_in(self.path(name)) for name in ("out1", "out2"))
+        self.assertEqual(sorted(map(int, first + second)), list(range(1000)))
+        self.assertGreater(min(len(first), len(second)), 400)
 
 
 @needs("releases")
