@@ -2,11 +2,14 @@
 
 import os
 import pathlib
+import signal
 import subprocess
+import time
 
 from support import ROOT
 from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.files import Files, final_names, lines_in
+from support.flow import KEYS, Flow
 from support.machine import needs
 from support.programs import DONE, NO, Stories, joined, words
 from support.released import FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD, released_weft
@@ -107,6 +110,121 @@ class RollingUpgradeFromSecond(RollingUpgrade):
 
 class RollingUpgradeFromSecondWithExpect(RollingUpgradeWithExpect):
     release = SECOND
+
+
+@needs("releases")
+class RollingUpgradeOfTwelve(ClusterTest, Stories):
+    """A service with three sinks and two sources, on twelve nodes of which most have no program.
+    Its programs stop before their node does, and start again afterwards."""
+
+    usual_seconds = 100
+    NUMBERS = range(1, 13)
+    SINKS, SOURCES = (2, 7, 9), (3, 8)
+    IDLE_S = 6  # Upgraded nodes without a program have stepped aside from cuts after this time.
+
+    def start(self, number, weft):
+        self.nodes[number] = self.start_node(
+            number, weft=weft, **{"checkpoint.expect": 12, "admin.bind": ""})
+
+    def directory(self, number):
+        return self.path(f"files{number}")
+
+    def start_sink(self, number):
+        os.makedirs(self.directory(number), exist_ok=True)
+        self.sinks[number] = self.recv(self.nodes[number], "--follow", "--commit-interval", "100ms",
+                                       "--commit-to", self.directory(number))
+
+    def start_source(self, number):
+        self.sources[number] = Flow(self, self.nodes[number], self.stage(), rate=1000)
+        self.flows.append(self.sources[number])
+
+    def finish_source(self, number):
+        self.assertEqual(self.sources[number].finish(), DONE, self.sources[number].said())
+
+    def await_commits(self):
+        """Waits until every sink has a further committed record of every running source."""
+        for number in self.SINKS:
+            directory = pathlib.Path(self.directory(number))
+            seen, waiting = set(final_names(directory)), set(self.sources.values())
+
+            def has_all(directory=directory, seen=seen, waiting=waiting):
+                for name in set(final_names(directory)) - seen:
+                    seen.add(name)
+                    lines = (directory / name).read_bytes().splitlines()
+                    waiting -= {flow for flow in waiting if flow.numbers(lines)}
+                return not waiting
+
+            wait_until(f"all sources commit to node {number}", has_all, quiet=True)
+
+    def replace(self, number, weft):
+        if number in self.sources:
+            self.finish_source(number)
+        if number in self.sinks:
+            self.assertEqual(self.sinks[number].stop(), -signal.SIGTERM, self.sinks[number].said())
+        self.assertEqual(self.nodes[number].stop(), DONE)
+        self.start(number, weft)
+        agree(self.nodes.values(), self.NUMBERS)
+        if number in self.sinks:
+            self.start_sink(number)
+        if number in self.sources:
+            self.start_source(number)
+        self.await_commits()
+
+    def idle_numbers(self):
+        voters = {int(voter["id"]) for voter in commits_of(self.nodes[1])["voters"]}
+        return sorted(set(self.NUMBERS) - voters - {*self.sinks, *self.sources})
+
+    def check_order(self):
+        """Each record is committed once. Each key has one sink in an epoch, and its records from
+        one source are in order across all epochs and sinks."""
+        files = sorted((int(path.name.split("-")[-2]), number, path)
+                       for number in self.SINKS
+                       for path in pathlib.Path(self.directory(number)).glob("[!.]*"))
+        owners, by_key = {}, {}
+        for epoch, number, path in files:
+            for line in path.read_bytes().splitlines():
+                key = line.partition(b"\t")[0]
+                self.assertEqual(owners.setdefault((epoch, key), number), number, line)
+                by_key.setdefault(key, []).append(line)
+        self.assertEqual(len(by_key), KEYS)
+        for flow in self.flows:
+            numbers = [flow.numbers(lines) for lines in by_key.values()]
+            for of_key in numbers:
+                self.assertEqual(of_key, sorted(of_key))
+            self.assertEqual(sorted(n for of_key in numbers for n in of_key),
+                             list(range(flow.written)))
+
+    def test_each_key_stays_in_order_through_an_upgrade_and_a_rollback(self):
+        old = released_weft(SEVENTH)
+        self.nodes, self.sinks, self.sources, self.flows = {}, {}, {}, []
+        for number in self.NUMBERS:
+            self.start(number, old)
+        agree(self.nodes.values(), self.NUMBERS)
+        for number in self.SINKS:
+            self.start_sink(number)
+        for number in self.SOURCES:
+            self.start_source(number)
+        self.await_commits()
+        history = commits_of(self.nodes[1])["history"]
+
+        for number in self.NUMBERS:
+            self.replace(number, WEFT)
+        time.sleep(self.IDLE_S)
+        self.await_commits()
+        idle = self.idle_numbers()
+        self.assertGreaterEqual(len(idle), 2)
+        self.start_source(idle[-2])
+        self.await_commits()
+
+        for number in reversed(self.NUMBERS):
+            self.replace(number, old)
+        for number in self.sources:
+            self.finish_source(number)
+        written = sum(flow.written for flow in self.flows)
+        wait_until("all records are published", lambda: written <= sum(
+            len(lines_in(self.directory(number))) for number in self.SINKS))
+        self.assertEqual({commits_of(node)["history"] for node in self.nodes.values()}, {history})
+        self.check_order()
 
 
 @needs("releases")
