@@ -28,7 +28,7 @@
 #include "base/bytes.h"
 
 enum {
-    CONF_SETTINGS = 45, /* The number of rows in conf_table. */
+    CONF_SETTINGS = 46, /* The number of rows in conf_table. */
     /* Buffer sizes, including the NUL. The first four are small enough to fit on a line of the
      * file. */
     CONF_NAME_BYTES = 129,
@@ -101,6 +101,7 @@ struct conf {
         /* If 0, the id is read from data_dir, generated at random, or derived from the name. */
         uint64_t id;
         char name[CONF_NAME_BYTES]; /* If empty, the host name is used. */
+        char zone[CONF_NAME_BYTES]; /* If empty, the node has no zone. */
         char data_dir[CONF_DIR_BYTES]; /* If empty, the node keeps its state only in memory. */
         char socket[CONF_SOCKET_BYTES]; /* If empty, the user's default path is used. */
         char socket_group[CONF_NAME_BYTES]; /* A group's name or number, or empty for none. */

@@ -24,6 +24,8 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The id of this node, which must be unique in the cluster. If it is empty, the node uses the id stored in data_dir, or generates a random one at its first start. Without data_dir, the id is derived from the node's name."},
     {"node", "name", CONF_TEXT, AT(node.name), 0, CONF_NAME_BYTES - 1, "", "alpha",
      "A name for this node, which commands accept in place of its id if it is unique. If it is empty, the host name is used."},
+    {"node", "zone", CONF_TEXT, AT(node.zone), 0, CONF_NAME_BYTES - 1, "", "eu-west-1a",
+     "A name for the machines that can fail together with this one, such as an availability zone or a rack. The voters are spread evenly over the zones, so that exactly-once commits survive the loss of one of three zones. All nodes without a zone count as one zone."},
     {"node", "data_dir", CONF_PATH, AT(node.data_dir), 0, CONF_DIR_BYTES - 1, "", "/var/lib/weft",
      "The directory in which the node stores its identity, the results of commits and checkpoints, KV entries set with --keep, and changed cluster keys. Exactly-once delivery requires it on every node. If it is empty, nothing survives a restart."},
     {"node", "socket", CONF_PATH, AT(node.socket), 0, CONF_SOCKET_BYTES - 1, "", "/run/weft/weft.sock",

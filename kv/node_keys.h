@@ -18,6 +18,7 @@
 #define NODE_GOSSIP_KEY "weft:gossip" /* The node reads spans in gossip. */
 #define NODE_PROTOCOL_KEY "weft:protocol" /* The node speaks Weft's own frames. */
 #define NODE_LEVEL_KEY "weft:level" /* Its protocol level, in decimal. */
+#define NODE_ZONE_KEY "weft:zone" /* The value of node.zone, unless that is empty. */
 #define NODE_SESSION_KEY "weft:session" /* The generation with which its session began. */
 #define NODE_PORT_KEY "weft:port" /* Its shuffle port stays open until it exits. */
 #define NODE_CLUSTER_KEYS_KEY "weft:keys"

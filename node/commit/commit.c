@@ -59,6 +59,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                                          .can_commit = options->has_disk});
     control_epochs_set(&c->own, options->id,
             &(struct control_epochs){.is_known = true,
+                    .zone = options->zone,
                     .can_lead = true,
                     .can_forget = true,
                     .can_partition = true,

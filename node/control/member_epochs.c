@@ -3,6 +3,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 
+#include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/control/codec.h"
@@ -52,6 +53,11 @@ int control_write_epochs(const struct control_epochs *epochs, char *text, size_t
 bool control_epochs_are_equal(const struct control_epochs *a, const struct control_epochs *b)
 {
     return codec_are_equal(EPOCHS_FIELDS, COUNT_OF(EPOCHS_FIELDS), a, b);
+}
+
+uint64_t control_zone_id(struct bytes name)
+{
+    return name.size > 0 ? hash_xxh3(name) : 0;
 }
 
 static size_t counts_texts_bytes(const struct control_stage_count *counts, size_t count)

@@ -66,7 +66,12 @@ struct control_epochs {
     size_t unreachable_count;
     bool is_in_use;
     struct control_detours detours;
+    /* The member's zone (control_zone_id), which it publishes in the separate entry `weft:zone`. */
+    uint64_t zone;
 };
+
+/* Returns the id that stands for the name of a zone. Nodes without a zone share the id 0. */
+uint64_t control_zone_id(struct bytes name);
 
 /* Returns the member's record, which is empty if the member has published none. The pointer is valid
  * until the record is set again, or the member is removed. */

@@ -68,6 +68,10 @@ static void publish_self(struct node *n)
     (void)snprintf(number, sizeof(number), "%" PRIu64, n->options.memory_bytes);
     node_publish(n, NODE_MEMORY_KEY, number);
     node_publish(n, NODE_VERSION_KEY, n->options.version);
+    /* The zone precedes `weft:epochs`, so a leader knows it before it can choose this node. */
+    if (n->options.zone != NULL && n->options.zone[0] != '\0') {
+        node_publish(n, NODE_ZONE_KEY, n->options.zone);
+    }
 }
 
 /* Peers receive KV entries in the order in which they were written. A peer that has

@@ -69,6 +69,7 @@ static struct checkpoint_options checkpoint_of(const struct conf *conf)
 struct node_options node_options_of(const struct conf *conf)
 {
     return (struct node_options){
+            .zone = conf->node.zone,
             .cluster = conf->cluster.name,
             .has_seeds = conf->cluster.seed.count > 0,
             .is_cluster_new = conf->cluster.is_new == CONF_YES,

@@ -1,5 +1,6 @@
 /* Processes, hosts and disks of simulated nodes. */
 #include "node/core/identity.h"
+#include "base/macros.h"
 #include "node/sim/internal.h"
 
 enum {
@@ -28,9 +29,11 @@ static void on_gossip(void *owner, const struct gossip_action *event)
 
 void world_create_node(struct world *w, uint64_t number)
 {
+    static const char *const zones[] = {"a", "b", "c", "d"};
     struct world_node *n = xcalloc(1, sizeof(*n));
     struct node_options *o = &n->settings;
 
+    assert(w->options.zones <= COUNT_OF(zones));
     n->world = w;
     n->number = number;
     n->address = number;
@@ -41,6 +44,8 @@ void world_create_node(struct world *w, uint64_t number)
     *o = *w->options.node_template;
     o->id = number;
     o->name = "loom";
+    o->zone =
+            w->options.zones > 0 ? zones[(number - 1) * w->options.zones / w->options.nodes] : NULL;
     o->cluster = "weft";
     o->version = "0";
     o->cores = 2;

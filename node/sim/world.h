@@ -106,6 +106,7 @@ struct world_options {
     size_t seeds;
     struct world_link link; /* The initial link between every pair of nodes. */
     size_t buffer_bytes; /* The buffer size of each socket, in each direction. */
+    size_t zones; /* Consecutive nodes share one of that many zones, from 0 to 4. */
     bool has_disk; /* Nodes have a data_dir. */
     uint64_t store_us; /* The maximum duration of a write to the data_dir. */
     double store_fails; /* The fraction of those writes that fails. */

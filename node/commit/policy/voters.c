@@ -69,36 +69,68 @@ static struct candidates count_candidates(const struct commit *c)
     return found;
 }
 
+/* Inserts the node into the list, which ascends by id. */
 static void add_voter(struct commit_roster *next, const struct shuffle_member *facts)
 {
-    assert(next->voters_count < CONTROL_VOTERS_MAX);
-    next->voters[next->voters_count++] =
+    size_t at = next->voters_count++;
+
+    assert(at < CONTROL_VOTERS_MAX);
+    for (; at > 0 && next->voters[at - 1].id > facts->id; at--) {
+        next->voters[at] = next->voters[at - 1];
+    }
+    next->voters[at] =
             (struct control_node){.id = facts->id, .disk = control_epochs_of(facts)->disk};
 }
 
-/* A single voter is the leader. A longer list keeps the current voters, and is filled up with the
- * candidates that have the lowest ids. */
-static void pick_voters(const struct commit *c, struct commit_roster *next,
-        struct candidates candidates, size_t size)
+static bool is_in_zone(const struct commit *c, uint64_t id, uint64_t zone)
 {
-    size_t kept = candidates.voters < size ? candidates.voters : size;
-    size_t added = size - kept;
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, id);
 
-    next->voters_count = 0;
-    if (size == 1) {
-        add_voter(next, commit_self(c));
-        return;
+    return entry != NULL && control_epochs_of(&entry->facts)->zone == zone;
+}
+
+static size_t count_in_zone(
+        const struct commit *c, const struct commit_roster *roster, uint64_t zone)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < roster->voters_count; i++) {
+        count += is_in_zone(c, roster->voters[i].id, zone) ? 1 : 0;
     }
+    return count;
+}
+
+/* Returns the best candidate that the list lacks. Its zone has the fewest voters in the list. Among
+ * such candidates, a current voter is the best, and then the node with the lowest id. */
+static const struct shuffle_member *find_next_voter(
+        const struct commit *c, const struct commit_roster *next)
+{
+    const struct shuffle_member *best = NULL;
+    size_t best_rank = SIZE_MAX;
+
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
-        size_t *wanted = is_voter(c, entry) ? &kept : &added;
+        size_t rank = 2 * count_in_zone(c, next, control_epochs_of(&entry->facts)->zone) +
+                      (is_voter(c, entry) ? 0 : 1);
 
-        if (*wanted > 0 && is_candidate(c, entry)) {
-            --*wanted;
-            add_voter(next, &entry->facts);
+        if (rank < best_rank && commit_roster_find_voter(next, entry->facts.id) == NULL &&
+                is_candidate(c, entry)) {
+            best = &entry->facts;
+            best_rank = rank;
         }
     }
-    assert(next->voters_count == size);
+    assert(best != NULL);
+    return best;
+}
+
+/* A single voter is the leader. A longer list is spread over the zones as evenly as the candidates
+ * allow. If the current list is already that even, it is chosen again. */
+static void pick_voters(const struct commit *c, struct commit_roster *next, size_t size)
+{
+    next->voters_count = 0;
+    while (next->voters_count < size) {
+        add_voter(next, size == 1 ? commit_self(c) : find_next_voter(c, next));
+    }
 }
 
 /* Returns whether a list that cannot be refilled has to shrink to the leader. */
@@ -194,7 +226,7 @@ enum commit_change commit_voters_choose(const struct commit *c, struct commit_ro
     }
     *next = c->decided.roster;
     if (size > 0) {
-        pick_voters(c, next, candidates, size);
+        pick_voters(c, next, size);
     }
     has_new_leaving = list_leaving(c, next);
     if (is_founding) {

@@ -6,6 +6,9 @@
  * three candidates the list stays as it is, unless a graceful departure would cost the majority or
  * an operator has removed a voter. Then the leader becomes the only voter.
  *
+ * The voters are spread over the zones as evenly as the candidates allow, even if that replaces a
+ * healthy voter. Zones never affect the number of voters.
+ *
  * The roster is chosen at the end of an election, among the nodes that have promised. A node that
  * is live in gossip but cannot be reached, or cannot write to its disk, is thus never made a
  * voter. Gossip only tells the leader that an election is worth holding. */

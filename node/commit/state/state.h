@@ -55,6 +55,8 @@ struct commit_options {
     uint32_t expect;
     /* The most voters that the leader chooses, from 1 to CONTROL_VOTERS_MAX. */
     uint32_t voters_max;
+    /* The zone of this node (control_zone_id). */
+    uint64_t zone;
     /* A random number that differs at each start. */
     uint64_t seed;
     /* The node has a data_dir. Without one, it takes no part in commits. */

@@ -36,6 +36,7 @@ struct node_options {
     /* The generation that last ran with this id from the same data directory, or 0. */
     uint64_t previous_generation;
     const char *name;
+    const char *zone; /* NULL or empty if the node has no zone. */
     const char *cluster;
     const char *version; /* The version of Weft. */
     struct addr gossip_addr; /* The advertised address. */

@@ -294,6 +294,24 @@ class OneVoter(VotersTest):
         self.assertEqual(trouble_of(voter), "")
 
 
+class Zones(VotersTest):
+    def test_commits_survive_the_loss_of_the_zone_with_the_lowest_ids(self):
+        def start(number):
+            settings = {"node.zone": "aaabc"[number - 1], "checkpoint.voters_max": 3}
+            return self.start_node(number, **settings, **served(self.cluster))
+
+        nodes = [start(number) for number in range(1, 6)]
+        agree(nodes, range(1, 6))
+        survivor = nodes[4]
+        self.commit_record(survivor, b"first")
+        voters_are(nodes, 1, 4, 5)
+        for node in nodes[:3]:
+            node.kill()
+        self.assertEqual(lines_in(self.commit_record(survivor, b"second")), [b"second"])
+        start(2)
+        voters_are([survivor], 2, 4, 5)
+
+
 class DefaultCluster(Files):
     def test_commits_continue_when_the_machine_of_the_leader_vanishes(self):
         sinks = [self.sink(2), self.sink(3)]

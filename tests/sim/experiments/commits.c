@@ -96,7 +96,8 @@ static void run_faults(struct trial *t)
     end(t, &c);
 }
 
-/* The cluster starts with some of the row's nodes, and grows to all of them. */
+/* The cluster starts with some of the row's nodes, and grows to all of them. It has up to three
+ * zones. */
 static void run_members(struct trial *t)
 {
     const struct experiment_row *row = trial_row(t);
@@ -104,9 +105,11 @@ static void run_members(struct trial *t)
     uint64_t procedure = prng_below(trial_chance(t), 3);
     struct node_options settings = any_settings(t, initial);
     struct world_options options = options_of(t, &settings);
-    struct world *w = trial_world(t, &options);
+    struct world *w;
     struct commits c;
 
+    options.zones = prng_below(trial_chance(t), 4);
+    w = trial_world(t, &options);
     for (uint64_t i = 0, first = trial_any_node(t); i < row->nodes - initial; i++) {
         world_hold(w, 1 + (first + i) % row->nodes);
     }
