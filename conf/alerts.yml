@@ -93,6 +93,11 @@ groups:
           summary: >-
             {{ $labels.instance }} has a fault that affects exactly-once commits
             ({{ $labels.cause }}); run `weft health` there to see what to do
+      - alert: WeftZoneCritical
+        expr: max by (job, cluster) (weft_zone_critical) == 1
+        for: 15m
+        annotations:
+          summary: The loss of one zone would stop all commits; run `weft members` to see which
       - alert: WeftDiskSlow
         expr: max by (job, instance) (weft_disk_slow or weft_stage_sink_slow) == 1
         for: 5m

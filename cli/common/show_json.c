@@ -242,6 +242,27 @@ static void cell_heard(struct columns *c, struct json_object *member, const char
                                                         : text_of(member, field, text));
 }
 
+/* Names each critical zone once. */
+static void put_critical_zones(struct json_object *members, FILE *out)
+{
+    for (size_t i = 0; i < json_count(members); i++) {
+        struct json_object *member = json_item(members, i);
+        bool is_first = json_flag(member, "zone_critical");
+
+        for (size_t k = 0; is_first && k < i; k++) {
+            is_first = !bytes_equal(
+                    json_text(json_item(members, k), "zone"), json_text(member, "zone"));
+        }
+        if (is_first) {
+            print_template(out, member,
+                    has_value(member, "zone") ? "\nLosing zone {zone}"
+                                              : "\nLosing the nodes without a zone");
+            (void)fputs(" would stop commits, because too few voters are present in other zones.\n",
+                    out);
+        }
+    }
+}
+
 void show_members(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     static const struct table_column shown[] = {
@@ -256,9 +277,15 @@ void show_members(struct json_object *answer, const struct columns_style *style,
             {{"SYN", false, 2}, "protocol", NULL},
             {{"VERSION", false, 5}, "version", NULL},
             {{"KEYS", true, 1}, "keys", NULL},
+            {{"ZONE", false, 0}, "zone", NULL},
     };
+    bool has_zones = false;
 
-    put_table(out, answer, shown, COUNT_OF(shown), style);
+    for (size_t i = 0; i < json_count(answer); i++) {
+        has_zones |= has_value(json_item(answer, i), "zone");
+    }
+    put_table(out, answer, shown, COUNT_OF(shown) - (has_zones ? 0 : 1), style);
+    put_critical_zones(answer, out);
 }
 
 static bool is_active(struct json_object *member)

@@ -259,3 +259,34 @@ bool commit_voters_need_force(const struct commit *c)
 {
     return c->forgetting.mode == COMMIT_FORGETS_BY_FORCE && !commit_quorum_is_possible(c);
 }
+
+bool commit_voters_need_zone(const struct commit *c, uint64_t zone)
+{
+    const struct commit_roster *roster = &c->decided.roster;
+    bool has_zones = false;
+    size_t present = 0;
+    size_t elsewhere = 0;
+
+    for (size_t i = 0; i < roster->voters_count; i++) {
+        if (commit_voter_is_present(c, &roster->voters[i])) {
+            has_zones |= !is_in_zone(c, roster->voters[i].id, 0);
+            present++;
+            elsewhere += is_in_zone(c, roster->voters[i].id, zone) ? 0 : 1;
+        }
+    }
+    return has_zones && commit_roster_is_majority(roster, present) &&
+           !commit_roster_is_majority(roster, elsewhere);
+}
+
+bool commit_voters_need_any_zone(const struct commit *c)
+{
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        const struct shuffle_member_entry *entry =
+                commit_participants_find_node(c, c->decided.roster.voters[i].id);
+
+        if (entry != NULL && commit_voters_need_zone(c, control_epochs_of(&entry->facts)->zone)) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -27,3 +27,8 @@ bool commit_voters_need_node(const struct commit *c);
 
 /* Returns whether a forced recovery is requested and necessary. */
 bool commit_voters_need_force(const struct commit *c);
+
+/* Returns whether a zone (control_zone_id) is critical: the present voters are a majority, but would
+ * be none without that zone. No zone is critical unless a present voter has a zone. */
+bool commit_voters_need_zone(const struct commit *c, uint64_t zone);
+bool commit_voters_need_any_zone(const struct commit *c);

@@ -9,6 +9,8 @@
 #include "base/text/build_json.h"
 #include "base/text/write_json.h"
 #include "base/xmalloc.h"
+#include "node/commit/policy/voters.h"
+#include "node/core/cluster/member_view.h"
 
 enum {
     ENTRY_FIELDS_BYTES = 128, /* The room for an entry's JSON, apart from its name and value. */
@@ -64,6 +66,18 @@ static void add_liveness(
     json_add(object, "last_heard_ms", silence);
 }
 
+static void add_zone(
+        struct json_object *object, const struct node *n, const struct gossip_member *m)
+{
+    struct bytes zone = node_member_value(m, NODE_ZONE_KEY);
+    bool is_critical = commit_voters_need_zone(&n->commit, control_zone_id(zone));
+
+    if (zone.size > 0 || is_critical) {
+        json_add_bytes_or_null(object, "zone", zone);
+        json_add_flag(object, "zone_critical", is_critical);
+    }
+}
+
 static void add_member(
         struct json_object *object, const struct node *n, const struct gossip_member *m)
 {
@@ -82,6 +96,7 @@ static void add_member(
     add_value(object, "name", m, NODE_NAME_KEY);
     add_value(object, "state", m, NODE_STATE_KEY);
     add_value(object, "version", m, NODE_VERSION_KEY);
+    add_zone(object, n, m);
     add_shuffle_addr(object, m);
     add_liveness(object, n, m);
     json_add_number(object, "keys", m->state.visible);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
+#include "node/commit/policy/voters.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/health/fault_log.h"
@@ -521,6 +522,11 @@ static void put_commits(struct writer *w, const struct node *n)
                 label(bytes_text(n->options.cluster), cluster), (int)stage.size,
                 (const char *)stage.data);
     }
+    put_family(w, "zone_critical",
+            "1 if the loss of one zone would stop commits; weft members names that zone.");
+    put(w, "weft_zone_critical{cluster=\"%s\"} %d\n",
+            label(bytes_text(n->options.cluster), cluster),
+            commit_voters_need_any_zone(&n->commit));
 }
 
 /* --- checkpoints --- */

@@ -295,6 +295,13 @@ class OneVoter(VotersTest):
 
 
 class Zones(VotersTest):
+    def assert_critical(self, node, *zones):
+        table = node.run("members", text=True).stdout
+        self.assertRegex(table, r"KEYS +ZONE\n")
+        self.assertEqual(re.findall("Losing (.*) would stop commits", table), list(zones))
+        self.assertIn(f"}} {int(bool(zones))}", re.search(
+            r"^weft_zone_critical.*", ask(node, "GET", "/metrics").text, re.M).group())
+
     def test_commits_survive_the_loss_of_the_zone_with_the_lowest_ids(self):
         def start(number):
             settings = {"node.zone": "aaabc"[number - 1], "checkpoint.voters_max": 3}
@@ -305,11 +312,24 @@ class Zones(VotersTest):
         survivor = nodes[4]
         self.commit_record(survivor, b"first")
         voters_are(nodes, 1, 4, 5)
+        self.assert_critical(survivor)
         for node in nodes[:3]:
             node.kill()
         self.assertEqual(lines_in(self.commit_record(survivor, b"second")), [b"second"])
+        agree(nodes[3:], (4, 5))
+        self.assert_critical(survivor, "zone b", "zone c")
         start(2)
         voters_are([survivor], 2, 4, 5)
+        self.assert_critical(survivor)
+
+    def test_nodes_without_a_zone_share_one(self):
+        nodes = self.start_voters(**served(self.cluster))
+        self.assertNotIn("zone", nodes[0].run("members", text=True).stdout.lower())
+        self.assertNotIn("zone", nodes[0].call("members")[1][0])
+        self.assertRegex(ask(nodes[0], "GET", "/metrics").text, r"weft_zone_critical\{.*\} 0")
+        self.start_node(4, **{"node.zone": "a"})
+        voters_are(nodes, 1, 2, 4)
+        self.assert_critical(nodes[0], "the nodes without a zone")
 
 
 class DefaultCluster(Files):

@@ -184,6 +184,11 @@ class AlertRules(unittest.TestCase):
                         "weft_record_memory_limit_bytes": 7 * f" {5 << 20}"},
                        WeftRecordMemoryFull=minutes)
 
+    def test_critical_zone_is_reported_unless_it_passes(self):
+        series = 'weft_zone_critical{job="weft",instance="a",cluster="c"}'
+        self.check({series: "0" + 17 * " 1" + " 0"}, WeftZoneCritical=(16, 17))
+        self.check({series: 10 * "1 " + "0" + 10 * " 1"})
+
     def test_lack_of_any_target_is_reported(self):
         """Prometheus does not discover a pod that has no address, so `up` is absent and not 0."""
         up = 'up{job="weft",instance="a"}'
