@@ -73,6 +73,8 @@ BENCHES = {
     "job-postgres-soak": ("PostgreSQL workers for an hour, and during a long snapshot",
                           nodes("postgres", "soak")),
     "keys": ("costly calls in order for each key, compared with Procrastinate", nodes("keys")),
+    "large": ("100 real nodes: membership compared with Serf, and the cost of a commit",
+              nodes("large")),
     "static": ("processor time and memory of the static executable, beside the dynamic one",
                nodes("static")),
     "laminar": ("one process to another, beside LaminarDB's own shuffle",
@@ -80,8 +82,8 @@ BENCHES = {
 }
 
 # These run only by name: LaminarDB compiles for minutes, "static" needs ./dev package, the soak
-# takes an hour, "keys" takes minutes for each round, and the others are parts of "job".
-BY_NAME = {"laminar", "static", "job-postgres-soak", "keys", "job-totals", "job-latency",
+# takes an hour, "keys" and "large" take minutes for each round, and the others are parts of "job".
+BY_NAME = {"laminar", "static", "job-postgres-soak", "keys", "large", "job-totals", "job-latency",
            "job-members", "job-awk", "job-start"}
 
 

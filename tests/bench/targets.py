@@ -39,6 +39,7 @@ TARGETS = {
     "round of a group, 1,000 records": AtMost(3, 3.9),
     "round of a group, 1,000,000 records": AtMost(3, 3.9),
     "memory of a node after those rounds": AtMost(64, 64),
+    "100 nodes: a commit of 3 busy nodes, frames": AtMost(50, 55),
     "frames of 64 B": AtLeast(0.85, 0.52),
     "frames of 256 B": AtLeast(0.85, 0.59),
     "frames of 1 KiB": AtLeast(0.85, 0.59),
