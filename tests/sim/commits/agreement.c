@@ -9,7 +9,7 @@ void agreement_init(struct agreement *a)
 
 void agreement_close(struct agreement *a)
 {
-    for (size_t i = 0; i <= WORLD_SMALL_NODES; i++) {
+    for (size_t i = 0; i <= AGREEMENT_NODES_MAX; i++) {
         commit_journal_reader_close(&a->nodes[i].journal);
     }
     free(a->terms);

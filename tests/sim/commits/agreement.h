@@ -16,9 +16,13 @@
 
 #include "node/sim/internal.h"
 
+enum {
+    AGREEMENT_NODES_MAX = 40,
+};
+
 /* The disk id with which each node has stored something, by node number; 0 if it has not. */
 struct agreement_votes {
-    uint64_t disks[WORLD_SMALL_NODES + 1];
+    uint64_t disks[AGREEMENT_NODES_MAX + 1];
 };
 
 struct agreement_term {
@@ -73,7 +77,7 @@ struct agreement {
     size_t terms_count;
     struct agreement_proposal *proposals;
     size_t proposals_count;
-    struct agreement_node nodes[WORLD_SMALL_NODES + 1];
+    struct agreement_node nodes[AGREEMENT_NODES_MAX + 1];
     struct control_memory state_memory;
     struct control_memory value_memory;
 };

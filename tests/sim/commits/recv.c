@@ -710,7 +710,7 @@ static void on_node_end(void *owner, uint64_t node, enum world_fault why)
 
 void recvs_open(struct recvs *all, struct world *w)
 {
-    assert(w->options.owner == NULL && w->options.nodes <= WORLD_SMALL_NODES);
+    assert(w->options.owner == NULL && w->options.nodes <= AGREEMENT_NODES_MAX);
     *all = (struct recvs){.w = w};
     agreement_init(&all->agreement);
     w->options.owner = all;

@@ -89,7 +89,7 @@ struct recvs {
     struct world_decision *decisions;
     size_t decisions_count;
     /* The latest decided epoch that was checked, by node. */
-    uint64_t heads[WORLD_SMALL_NODES + 1];
+    uint64_t heads[AGREEMENT_NODES_MAX + 1];
     struct agreement agreement;
     /* Set by a test once this stage has that many partitions. No other kind of worker may then
      * receive its records, and no worker of the right kind may be refused. */
