@@ -55,17 +55,19 @@ static uint64_t sum_heartbeats(const struct gossip *g, const struct addr *addr)
     return sum;
 }
 
+static bool is_joining(const struct gossip_early *e)
+{
+    return e->audience == GOSSIP_AUDIENCE_ALL;
+}
+
 /* A joining node also asks the members that have its own name, to find out whether they run. */
 static bool is_in_audience(const struct gossip *g, const struct gossip_member *m)
 {
     bool has_own_name = bytes_equal(m->id.node_id, g->self->id.node_id);
     bool is_current = !has_own_name && !gossip_member_is_superseded(&g->members, m);
 
-    switch (g->early.audience) {
-    case GOSSIP_AUDIENCE_LIVE:
+    if (!is_joining(&g->early)) {
         return is_current && m->is_live;
-    case GOSSIP_AUDIENCE_ALL:
-        break;
     }
     return (is_current || has_own_name) && !gossip_member_is_unconfirmed(m);
 }
@@ -82,17 +84,40 @@ static void list_peer(const struct gossip *g, const struct addr *addr,
     }
 }
 
+/* Returns true if the series asks only some of the live members. */
+static bool is_sampled(const struct gossip *g)
+{
+    switch (g->early.audience) {
+    case GOSSIP_AUDIENCE_FEW:
+        return gossip_live_count(g) > GOSSIP_EARLY_FEW;
+    case GOSSIP_AUDIENCE_LIVE:
+        return gossip_live_count(g) > GOSSIP_EARLY_PEERS_MAX;
+    case GOSSIP_AUDIENCE_ALL:
+        break;
+    }
+    return false;
+}
+
 static void update_peers(struct gossip *g)
 {
     struct gossip_early_peer peers[GOSSIP_EARLY_PEERS_MAX];
+    size_t count_max = GOSSIP_EARLY_PEERS_MAX;
     size_t count = 0;
+    size_t first = 0;
 
-    for (size_t i = 0; g->early.audience == GOSSIP_AUDIENCE_ALL && i < g->seed_count; i++) {
+    for (size_t i = 0; is_joining(&g->early) && i < g->seed_count; i++) {
         list_peer(g, &g->seeds[i], peers, &count);
     }
-    for (size_t i = 0; i < g->members.count; i++) {
-        if (is_in_audience(g, g->members.list[i])) {
-            list_peer(g, &g->members.list[i]->id.addr, peers, &count);
+    if (is_sampled(g)) {
+        count_max = GOSSIP_EARLY_FEW;
+        first = prng_below(&g->prng, g->members.count);
+        list_peer(g, &g->early.leader, peers, &count);
+    }
+    for (size_t i = 0; i < g->members.count && count < count_max; i++) {
+        const struct gossip_member *m = g->members.list[(first + i) % g->members.count];
+
+        if (is_in_audience(g, m)) {
+            list_peer(g, &m->id.addr, peers, &count);
         }
     }
     memcpy(g->early.peers, peers, count * sizeof(peers[0]));
@@ -109,14 +134,21 @@ static uint64_t step_ms(const struct gossip *g, unsigned round)
     return MIN(first_ms << round, last_ms);
 }
 
-void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience)
+void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience,
+        const struct gossip_member *leader)
 {
     struct gossip_early *e = &g->early;
 
-    if (g->options.is_plain || g->members.count > GOSSIP_EARLY_PEERS_MAX) {
+    if (g->options.is_plain) {
         return;
     }
+    /* The peers of a running series may still be waiting for its change. */
+    if (audience == GOSSIP_AUDIENCE_FEW && e->audience != audience &&
+            e->next_round_ms != DEADLINE_NEVER) {
+        audience = GOSSIP_AUDIENCE_LIVE;
+    }
     e->audience = audience;
+    e->leader = leader != NULL ? leader->id.addr : (struct addr){.family = ADDR_NONE};
     e->urgent_version = g->self->state.max_version;
     e->round = 0;
     e->next_round_ms = MAX(now_ms, e->last_round_ms + step_ms(g, 0));
@@ -132,7 +164,10 @@ static bool is_pending(const struct gossip *g, const struct gossip_early_peer *p
     bool is_done = m != NULL && m->is_live && peer->confirmed_version >= g->early.urgent_version &&
                    peer->confirmed_version > 0;
 
-    return g->self->is_hidden || (!is_done && peer->answers < GOSSIP_EARLY_ANSWERS_MAX);
+    if (!is_joining(&g->early)) {
+        return peer->asked_version < g->early.urgent_version || peer->is_awaited || peer->is_behind;
+    }
+    return g->self->is_hidden || (!is_done && peer->answers < GOSSIP_EARLY_TRIES);
 }
 
 /* A seed about which nothing is known may be overloaded by a large cluster that is starting. It is
@@ -154,7 +189,7 @@ static void measure_silence(const struct gossip *g, struct gossip_early_peer *pe
         peer->heartbeats = heartbeats;
         peer->silent_ms = 0;
     } else if (e->round > 0 && e->has_answer && peer->asked_version > 0) {
-        peer->silent_ms += step_ms(g, e->round - 1);
+        peer->silent_ms += MIN(g->members.now_ms - e->last_round_ms, e->pause_ms);
     }
 }
 
@@ -163,6 +198,7 @@ static void ask(struct gossip *g, struct gossip_early_peer *peer)
     if (gossip_send_syn(g, &(struct gossip_pending_syn){.to = peer->addr, .is_early = true}) == 0) {
         g->early.tokens--;
         peer->is_awaited = true;
+        peer->is_behind = false;
         peer->asked_version = g->self->state.max_version;
     }
 }
@@ -171,8 +207,11 @@ static void ask(struct gossip *g, struct gossip_early_peer *peer)
 static bool run_round(struct gossip *g)
 {
     struct gossip_early *e = &g->early;
+    bool is_discovering = is_joining(e) && g->members.count > e->members_count;
+    size_t asked = 0;
     bool any = false;
 
+    e->members_count = g->members.count;
     gossip_send_discard(g); /* A cached span would show the previous heartbeat and version. */
     g->self->heartbeat++;
     for (size_t i = 0; i < e->count; i++) {
@@ -181,12 +220,23 @@ static bool run_round(struct gossip *g)
         measure_silence(g, peer);
         if (is_pending(g, peer)) {
             any = true;
-            if (is_due(g, peer)) {
+            if (is_due(g, peer) && (!is_discovering || asked++ < GOSSIP_EARLY_FEW)) {
                 ask(g, peer);
             }
         }
     }
     return any;
+}
+
+/* Returns how long the node waits for the answers that are still missing from the latest round. */
+static uint64_t patience_ms(const struct gossip *g)
+{
+    size_t awaited = 0;
+
+    for (size_t i = 0; i < g->early.count; i++) {
+        awaited += g->early.peers[i].is_awaited ? 1 : 0;
+    }
+    return awaited * step_ms(g, 0);
 }
 
 void gossip_early_tick(struct gossip *g)
@@ -197,27 +247,37 @@ void gossip_early_tick(struct gossip *g)
     if (now_ms < e->next_round_ms) {
         return;
     }
-    e->next_round_ms = DEADLINE_NEVER;
-    if (g->members.count > GOSSIP_EARLY_PEERS_MAX) {
+    if (now_ms < e->last_round_ms + patience_ms(g)) {
+        e->next_round_ms = now_ms + step_ms(g, 0);
+        e->pause_ms = MAX(e->pause_ms, patience_ms(g));
         return;
     }
-    update_peers(g);
+    e->next_round_ms = DEADLINE_NEVER;
+    if (is_joining(e) && g->members.count > GOSSIP_EARLY_PEERS_MAX) {
+        return;
+    }
+    if (is_joining(e) || e->round == 0) {
+        update_peers(g);
+    }
     if (e->tokens < e->count || !run_round(g)) {
         return;
     }
     e->has_answer = false;
     e->last_round_ms = now_ms;
-    if (e->round + 1 < GOSSIP_EARLY_ROUNDS) {
-        e->next_round_ms = now_ms + step_ms(g, e->round++);
+    e->pause_ms = step_ms(g, e->round++);
+    if (e->round < (is_joining(e) ? GOSSIP_EARLY_ROUNDS : GOSSIP_EARLY_TRIES)) {
+        e->next_round_ms = now_ms + e->pause_ms;
     }
 }
 
 /* --- answers ------------------------------------------------------------- */
 
 void gossip_early_reply_received(
-        struct gossip_early *e, const struct gossip_message *m, const struct addr *from)
+        struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
+    struct gossip_early *e = &g->early;
     size_t i = find_peer(e->peers, e->count, from);
+    const struct gossip_digest_entry *own;
     struct gossip_early_peer *peer;
 
     if (i == e->count) {
@@ -228,6 +288,8 @@ void gossip_early_reply_received(
     peer->has_answered = true;
     peer->answers += peer->is_awaited ? 1 : 0;
     peer->is_awaited = false;
+    own = gossip_digest_find(m, &g->self->id);
+    peer->is_behind |= own != NULL && own->max_version < e->urgent_version;
     if (m->has_trailer && m->trailer.is_in_sync) {
         peer->confirmed_version = peer->asked_version;
     }

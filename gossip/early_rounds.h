@@ -1,7 +1,7 @@
 /* Early rounds: exchanges that carry urgent changes without waiting for the next regular round.
  *
  * When this node starts, or writes an entry that other nodes are waiting for, its owner calls
- * gossip_early_start. The node then sends a Syn to every peer at once, and repeats it at short,
+ * gossip_early_start. The node then sends a Syn to its audience at once, and repeats it at short,
  * growing intervals to the peers that have not confirmed:
  *
  *   this node                               peer
@@ -15,16 +15,22 @@
  * nodes that have just met consider each other live after three of them. A peer confirms by setting
  * `is_in_sync` in its trailer, which means that it considers this node live, that it has all of
  * this node's entries, and that this node lacks none of the entries that the peer has. Earlier
- * releases never confirm, and are asked until they have answered GOSSIP_EARLY_ANSWERS_MAX times.
+ * releases never confirm, and are asked until they have answered GOSSIP_EARLY_TRIES times. Only a
+ * joining node needs a confirmation. Any other node is content with an answer that shows that the
+ * peer has the urgent entries, and asks each peer at most GOSSIP_EARLY_TRIES times.
  * chitchat gets no early Syns once it is recognized, because its failure detector would take their
  * rate for the usual one.
  *
  * Nothing depends on early rounds. Whatever they fail to deliver, regular rounds deliver later.
  *
- * Bounds. A node sends its changes to all peers itself, and peers do not pass them on early. That
- * suits only a small cluster, so there are no early rounds while the table holds more than
- * GOSSIP_EARLY_PEERS_MAX members. One series has at most GOSSIP_EARLY_ROUNDS rounds, which take
- * less than an interval, and a token bucket limits the Syns of all series together. */
+ * Pacing. When many nodes start together, their own Syns slow them down, and repeating those Syns
+ * would make that worse. Each unanswered Syn therefore delays the next round. In addition, every
+ * peer that is asked at the same time sends the same missing entries, so a joining node asks only
+ * GOSSIP_EARLY_FEW peers in a round that follows the discovery of a member.
+ *
+ * Bounds. Peers do not pass changes on early, and a series has at most GOSSIP_EARLY_PEERS_MAX peers.
+ * A joining node needs all members, so it runs no early rounds in a larger cluster. One series has
+ * at most GOSSIP_EARLY_ROUNDS rounds, and a token bucket limits the Syns of all series together. */
 #pragma once
 
 #include "gossip/members/members.h"
@@ -32,8 +38,9 @@
 
 enum {
     GOSSIP_EARLY_PEERS_MAX = 32,
+    GOSSIP_EARLY_FEW = 4,
     GOSSIP_EARLY_ROUNDS = 17,
-    GOSSIP_EARLY_ANSWERS_MAX = 5,
+    GOSSIP_EARLY_TRIES = 5,
     /* The time between two rounds of a series doubles from the first fraction of the interval to
      * the second. */
     GOSSIP_EARLY_FIRST_STEPS = 128,
@@ -45,7 +52,11 @@ enum {
 
 /* The addresses to which a series sends its Syns. */
 enum gossip_audience {
-    GOSSIP_AUDIENCE_LIVE, /* The live members. */
+    /* The leader and random live members, GOSSIP_EARLY_FEW in all. This is meant for changes that
+     * many nodes can make at once. */
+    GOSSIP_AUDIENCE_FEW,
+    /* All live members, or only a few if there are more than GOSSIP_EARLY_PEERS_MAX. */
+    GOSSIP_AUDIENCE_LIVE,
     /* The seeds, and all members of which more than the identity is known. This is meant for a node
      * that is joining, and so cannot tell yet which members are live. */
     GOSSIP_AUDIENCE_ALL,
@@ -56,6 +67,7 @@ struct gossip_early_peer {
     struct addr addr;
     bool has_answered;
     bool is_awaited; /* No answer has arrived since the latest early Syn. */
+    bool is_behind; /* An answer to that Syn has shown that the peer lacks urgent entries. */
     unsigned answers; /* The number of rounds of the current series that it has answered. */
     uint64_t asked_version; /* This node's max_version when it last sent an early Syn there. */
     uint64_t confirmed_version; /* The `asked_version` at the latest confirmation, or 0. */
@@ -67,9 +79,12 @@ struct gossip_early {
     struct gossip_early_peer peers[GOSSIP_EARLY_PEERS_MAX];
     size_t count;
     enum gossip_audience audience;
+    struct addr leader;
+    size_t members_count; /* The size of the member table in the latest round. */
     uint64_t urgent_version; /* The version of this node's state that peers have to confirm. */
     unsigned round; /* The number of rounds that the current series has run. */
     uint64_t last_round_ms;
+    uint64_t pause_ms; /* The time that the schedule has put after the latest round. */
     uint64_t next_round_ms; /* DEADLINE_NEVER if no series is running. */
     bool has_answer; /* Some peer has answered since the latest early round. */
     size_t tokens;
@@ -80,8 +95,10 @@ struct gossip;
 void gossip_early_init(struct gossip_early *e);
 
 /* Starts a series, which replaces a running one. Its first round is due at once, unless an early
- * round has just run. Has no effect with the option `is_plain`. */
-void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience);
+ * round has just run. `leader` is the member that needs the change most, or NULL. Has no effect with
+ * the option `is_plain`. */
+void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience,
+        const struct gossip_member *leader);
 
 /* Runs the next early round if it is due. */
 void gossip_early_tick(struct gossip *g);
@@ -94,7 +111,7 @@ void gossip_early_forget_peers(struct gossip_early *e);
 
 /* Records a SynAck. */
 void gossip_early_reply_received(
-        struct gossip_early *e, const struct gossip_message *m, const struct addr *from);
+        struct gossip *g, const struct gossip_message *m, const struct addr *from);
 
 /* True if the reply to this Syn may set `is_in_sync`, provided that its delta is empty. Call this
  * after applying the Syn's digest. */

@@ -28,7 +28,7 @@
  * Failure detection. Each round checks all members, and between rounds each live member is checked
  * at its own deadline. A member that is not live is also checked when its own message arrives.
  *
- * Urgent changes. In a small cluster, gossip_early_start sends this node's changes to all peers
+ * Urgent changes. gossip_early_start sends this node's changes to the peers that need them,
  * without waiting for the next round (gossip/early_rounds.h).
  *
  * Pauses. If a call arrives more than `late_intervals` after gossip_deadline_ms, this node assumes

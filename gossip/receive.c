@@ -337,7 +337,7 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
             return;
         }
         gossip_reach_reply_received(&g->reach, g->members.now_ms, from);
-        gossip_early_reply_received(&g->early, m, from);
+        gossip_early_reply_received(g, m, from);
         apply_digest(g, m, from);
         gossip_suspects_message(g, m, from);
         count_reply(g, m);

@@ -265,7 +265,7 @@ void node_seeds(struct node *n, const struct addr *addrs, size_t count)
 {
     gossip_seeds(&n->gossip, addrs, count);
     if (n->state == NODE_JOINING) {
-        node_gossip_early(n);
+        node_gossip_early(n, GOSSIP_AUDIENCE_ALL);
     }
 }
 
@@ -411,7 +411,7 @@ bool node_advance(struct node *n)
     case NODE_JOINING:
         if (n->gossip.self->is_hidden && node_may_announce(n)) {
             gossip_announce(&n->gossip, n->now_ms);
-            node_gossip_early(n);
+            node_gossip_early(n, GOSSIP_AUDIENCE_ALL);
         }
         if (is_ready(n)) {
             become_active(n);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "node/admission/destinations.h"
+#include "node/commit/state/leadership.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/named_text.h"
@@ -39,6 +40,15 @@ static void update_pool(
     (void)shuffle_pool_peer(&n->pool, n->now_ms, &facts);
 }
 
+/* A node that has closed a connection with the word `leaving` has left, even if gossip has yet to
+ * report that. */
+static bool is_in_state(
+        const struct node *n, uint64_t id, const struct gossip_member *m, const char *state)
+{
+    return node_member_is_in_state(m, state) &&
+           !shuffle_info_has_left(&n->pool, id, m->id.generation);
+}
+
 /* `session_member` is the generation whose KV entries describe the node (see session.h). */
 static void update_streams(struct node *n, uint64_t id, const struct gossip_member *newest,
         const struct gossip_member *session_member)
@@ -50,8 +60,8 @@ static void update_streams(struct node *n, uint64_t id, const struct gossip_memb
             .id = id,
             .generation = node_session_of(n, session_member),
             .live = node_session_is_live(n, newest),
-            .active = node_member_is_in_state(session_member, "active"),
-            .draining = node_member_is_in_state(session_member, "draining"),
+            .active = is_in_state(n, id, session_member, "active"),
+            .draining = is_in_state(n, id, session_member, "draining"),
             .speaks_weft = speaks_weft,
             .can_place =
                     speaks_weft && node_member_value(session_member, NODE_PLACING_KEY).size > 0,
@@ -82,8 +92,8 @@ static void update_checkpoint(struct node *n, uint64_t id, const struct gossip_m
             .id = id,
             .generation = session,
             .live = node_session_is_live(n, newest),
-            .active = node_member_is_in_state(session_member, "active"),
-            .draining = node_member_is_in_state(session_member, "draining"),
+            .active = is_in_state(n, id, session_member, "active"),
+            .draining = is_in_state(n, id, session_member, "draining"),
             .speaks_weft = node_member_speaks_weft(session_member),
             .declared_dead = newest->was_declared_dead ||
                              shuffle_members_was_declared_dead(&n->streams.members, id, session),
@@ -343,23 +353,40 @@ static bool is_shown_in_members(struct bytes key)
            bytes_equal_text(key, NODE_SHUFFLE_ADDR_KEY);
 }
 
-void node_gossip_early(struct node *n)
+void node_gossip_early(struct node *n, enum gossip_audience audience)
 {
+    uint64_t leader;
+
+    /* A leader that has just begun to drain must tell its successor. */
+    node_update_commit_eligibility(n);
+    leader = commit_leadership_find_leader(&n->commit);
+    if (leader == 0) {
+        leader = n->checkpoint.leader;
+    }
     gossip_early_start(&n->gossip, n->now_ms,
-            n->state == NODE_JOINING ? GOSSIP_AUDIENCE_ALL : GOSSIP_AUDIENCE_LIVE);
+            n->state == NODE_JOINING ? GOSSIP_AUDIENCE_ALL : audience,
+            leader != 0 ? node_member(n, leader) : NULL);
+}
+
+/* Only the leader needs the exactly-once sinks at once, and they change on all nodes together when a
+ * node with a source is lost. A program on any node may be waiting for the other urgent entries. */
+static enum gossip_audience audience_of(struct bytes key)
+{
+    return bytes_equal_text(key, NODE_COMMITS_KEY) ? GOSSIP_AUDIENCE_FEW : GOSSIP_AUDIENCE_LIVE;
 }
 
 /* Returns true if a change of this KV entry must not wait for the next gossip round. Programs on
  * other nodes wait for this node's state, address and sinks. A joining node also has to greet each
  * member that it learns of.
  *
- * Draining often lasts only a moment, so the node reports it together with the state `left`.
- * Otherwise its successor as the leader would begin a checkpoint that includes it, just before it
- * leaves. */
+ * Without commits, draining often lasts only a moment, so the node reports it together with the
+ * state `left`. Otherwise its successor as the leader would begin a checkpoint that includes it,
+ * just before it leaves. Commits, however, wait until the leader knows that the node is draining. */
 static bool is_urgent(const struct node *n, const struct gossip_member *m, struct bytes key)
 {
     if (n->state == NODE_DRAINING) {
-        return false;
+        return m->is_self && bytes_equal_text(key, "node:state") &&
+               commit_knows_history(&n->commit);
     }
     if (bytes_equal_text(key, NODE_STATE_KEY)) {
         return m->is_self || n->state == NODE_JOINING;
@@ -416,7 +443,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         break;
     case GOSSIP_KEY:
         if (is_urgent(n, m, event->entry->node.key)) {
-            node_gossip_early(n);
+            node_gossip_early(n, audience_of(event->entry->node.key));
         }
         log_leaving(n, event);
         node_notify_kv_changed(n, event);

@@ -48,8 +48,9 @@ bool node_advance(struct node *n);
 
 /* --- node_gossip.c: from gossip to the other cores --- */
 
-/* Sends the state of this node to its peers without waiting for the next gossip round. */
-void node_gossip_early(struct node *n);
+/* Sends the state of this node to the audience without waiting for the next gossip round. A joining
+ * node always asks everyone. */
+void node_gossip_early(struct node *n, enum gossip_audience audience);
 
 /* Handles any gossip event other than GOSSIP_SEND. */
 void node_on_gossip(struct node *n, const struct gossip_action *event);

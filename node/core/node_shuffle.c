@@ -106,6 +106,9 @@ static void on_link_down(struct node *n, const struct shuffle_pool_action *actio
         node_check_port(n, action->peer);
     }
     shuffle_streams_on_link_down(&n->streams, n->now_ms, action->link);
+    if (action->reason == SHUFFLE_CLOSE_LEAVING) {
+        node_update_member(n, action->peer);
+    }
     if (action->outgoing) {
         const struct shuffle_laminar_loss loss = {action->unsent_frames, action->unacked_frames};
 

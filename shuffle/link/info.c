@@ -107,3 +107,10 @@ uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer
     }
     return received_ms;
 }
+
+bool shuffle_info_has_left(const struct shuffle_pool *pool, uint64_t id, uint64_t generation)
+{
+    const struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
+
+    return peer != NULL && generation != 0 && peer->left_generation == generation;
+}

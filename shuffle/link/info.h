@@ -30,3 +30,6 @@ bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuff
 
 /* Returns when data last arrived from the peer on any connection, or 0 if it has no connection. */
 uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer);
+
+/* Returns true if this generation of the peer has closed a connection because it is leaving. */
+bool shuffle_info_has_left(const struct shuffle_pool *pool, uint64_t id, uint64_t generation);

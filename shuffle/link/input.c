@@ -137,7 +137,11 @@ static void handle_close(
     char text[SHUFFLE_TEXT_BYTES];
     struct shuffle_ending ending = {shuffle_close_reason_parse(reason), SHUFFLE_DROP_COUNT, text};
     int size = reason.size < sizeof(text) ? (int)reason.size : (int)sizeof(text) - 1;
+    struct shuffle_peer *peer = shuffle_link_peer(pool, link);
 
+    if (ending.reason == SHUFFLE_CLOSE_LEAVING && peer != NULL) {
+        peer->left_generation = link->generation;
+    }
     (void)snprintf(
             text, sizeof(text), "%.*s", size, reason.size == 0 ? "" : (const char *)reason.data);
     shuffle_link_end(pool, link, &ending);

@@ -51,6 +51,7 @@ enum {
 struct shuffle_peer {
     uint64_t id;
     uint64_t generation; /* 0 if unknown */
+    uint64_t left_generation; /* the generation that has sent a Close with `leaving`, or 0 */
     bool is_member; /* known from gossip */
     bool speaks_weft;
     uint64_t key; /* see struct shuffle_peer_facts */

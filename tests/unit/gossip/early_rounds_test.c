@@ -51,7 +51,7 @@ static size_t count_early_syns(struct world *w, struct gossip *g, bool keeps_cha
 
     for (; w->now_ms + 1 < g->next_round_ms; w->now_ms++) {
         if (keeps_changing) {
-            gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE);
+            gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE, NULL);
         }
         gossip_tick(g, w->now_ms);
         while (gossip_next(g, &action)) {
@@ -67,11 +67,20 @@ CUT_WORLD_TEST(series_to_silent_peers_ends_within_an_interval)
     struct gossip *g = add_node_among(w, 3);
     unsigned sent = g->reach.sent;
 
-    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE);
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE, NULL);
     assert_int_equal(gossip_deadline_ms(g), w->now_ms);
-    assert_int_equal(count_early_syns(w, g, false), 2 * GOSSIP_EARLY_ROUNDS);
+    assert_int_equal(count_early_syns(w, g, false), 2 * GOSSIP_EARLY_TRIES);
     assert_int_equal(gossip_deadline_ms(g), g->next_round_ms);
     assert_int_equal(g->reach.sent, sent);
+}
+
+CUT_WORLD_TEST(each_unanswered_syn_delays_the_next_round)
+{
+    struct world *w = *state;
+    struct gossip *g = add_node_among(w, 21);
+
+    /* The rounds are 20 times 4 ms apart. */
+    assert_int_equal(count_early_syns(w, g, true), 20 * (1 + INTERVAL_MS / 80));
 }
 
 CUT_WORLD_TEST(silence_does_not_count_while_no_peer_answers)
@@ -79,7 +88,7 @@ CUT_WORLD_TEST(silence_does_not_count_while_no_peer_answers)
     struct world *w = *state;
     struct gossip *g = add_node_among(w, 3);
 
-    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE);
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE, NULL);
     assert_true(count_early_syns(w, g, false) > 0);
     assert_int_equal(gossip_early_silence_ms(g, &g->members.list[1]->id.addr), 0);
 }
@@ -89,7 +98,8 @@ CUT_WORLD_TEST(constant_changes_are_limited_by_the_token_bucket)
     struct world *w = *state;
     struct gossip *g = add_node_among(w, 9);
 
-    assert_int_equal(count_early_syns(w, g, true), 8 * (INTERVAL_MS / 4));
+    g->early.tokens = 40;
+    assert_int_equal(count_early_syns(w, g, true), 40);
     for (int round = 0; round < 3; round++) {
         size_t count;
 
@@ -99,12 +109,24 @@ CUT_WORLD_TEST(constant_changes_are_limited_by_the_token_bucket)
     }
 }
 
-CUT_WORLD_TEST(large_cluster_has_no_early_rounds)
+CUT_WORLD_TEST(joining_node_of_a_large_cluster_has_no_early_rounds)
 {
     struct world *w = *state;
     struct gossip *g = add_node_among(w, GOSSIP_EARLY_PEERS_MAX + 1);
 
-    assert_int_equal(count_early_syns(w, g, true), 0);
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_ALL, NULL);
+    assert_int_equal(count_early_syns(w, g, false), 0);
+}
+
+CUT_WORLD_TEST(active_node_of_a_large_cluster_asks_the_leader_and_three_others)
+{
+    struct world *w = *state;
+    struct gossip *g = add_node_among(w, GOSSIP_EARLY_PEERS_MAX + 2);
+    const struct gossip_member *leader = g->members.list[20];
+
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_LIVE, leader);
+    assert_int_equal(count_early_syns(w, g, false), 4 * GOSSIP_EARLY_TRIES);
+    assert_true(addr_equal(&g->early.peers[0].addr, &leader->id.addr));
 }
 
 CUT_WORLD_TEST(members_that_a_stranger_mentions_get_no_early_syns)
@@ -115,7 +137,7 @@ CUT_WORLD_TEST(members_that_a_stranger_mentions_get_no_early_syns)
     tick(w, g, w->now_ms);
     receive_heartbeats(w, g, 20, 1);
     assert_int_equal(g->members.count, 20);
-    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_ALL);
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_ALL, NULL);
     assert_int_equal(count_early_syns(w, g, false), 0);
 }
 
@@ -127,7 +149,7 @@ CUT_WORLD_TEST(unknown_seed_is_asked_less_and_less_often)
 
     gossip_seeds(g, &seed, 1);
     tick(w, g, w->now_ms);
-    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_ALL);
+    gossip_early_start(g, w->now_ms, GOSSIP_AUDIENCE_ALL, NULL);
     assert_int_equal(count_early_syns(w, g, false), 6);
 }
 
