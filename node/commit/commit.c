@@ -33,6 +33,7 @@
 #include "node/commit/state/stages.h"
 #include "node/commit/state/state.h"
 #include "node/control/compat.h"
+#include "node/commit/acceptor/presence.h"
 
 enum {
     /* How long a node waits for a missing placement before it requests the leader's state. */
@@ -76,6 +77,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
     c->blocked.next_check_ms = DEADLINE_NEVER;
     c->histories.request_ms = DEADLINE_NEVER;
     c->claims.review_ms = DEADLINE_NEVER;
+    c->presence.send_ms = DEADLINE_NEVER;
     actions_init(&c->actions, sizeof(struct commit_action));
     c->text = malloc(COMMIT_TEXT_BYTES);
     c->log_text = malloc((size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
@@ -137,6 +139,8 @@ static void members_changed(struct commit *c, uint64_t now_ms)
             commit_participants_find_without_feature(c, compat_knows_intervals) == 0;
     c->supports_selection =
             commit_participants_find_without_feature(c, compat_knows_selection) == 0;
+    c->supports_stepping_aside =
+            commit_participants_find_without_feature(c, compat_knows_stepping_aside) == 0;
     commit_links_on_members_changed(c);
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     commit_agenda_add(c, COMMIT_DUE_ROSTER);
@@ -168,6 +172,15 @@ void commit_set_sinks(
     facts.sinks_count = count;
     shuffle_members_set(&c->own, &facts);
     members_changed(c, now_ms);
+}
+
+bool commit_set_program_use(struct commit *c, uint64_t now_ms, bool has_programs)
+{
+    if (c->options.has_disk) {
+        commit_presence_review(c, now_ms, has_programs);
+        commit_presence_tick(c, now_ms);
+    }
+    return c->presence.state == COMMIT_PRESENT;
 }
 
 void commit_set_claims(struct commit *c, uint64_t now_ms, const struct shuffle_partitions *claims)
@@ -448,6 +461,7 @@ void commit_tick(struct commit *c, uint64_t now_ms)
     }
     commit_acceptor_keep_alive(c, now_ms);
     commit_local_cut_keep_alive(c, now_ms);
+    commit_presence_tick(c, now_ms);
     commit_partition_claims_tick(c, now_ms);
 }
 
@@ -460,7 +474,7 @@ uint64_t commit_deadline_ms(const struct commit *c)
     }
     return deadline_earlier(deadline_earlier(commit_leader_deadline_ms(c), disk_ms),
             deadline_earlier(deadline_earlier(c->local_cut.keepalive_ms, c->claims.review_ms),
-                    commit_probes_deadline_ms(c)));
+                    deadline_earlier(commit_probes_deadline_ms(c), c->presence.send_ms)));
 }
 
 bool commit_knows_history(const struct commit *c)

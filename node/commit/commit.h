@@ -32,8 +32,8 @@
  * (keeper.h).
  *
  * Participants. Every live node that has a disk and belongs to this node's history (history.h)
- * takes part in elections and cuts and holds the whole state, whether or not it votes. A stage
- * gets its first placement only when no live, active node lacks a `data_dir`.
+ * takes part in elections and holds the whole state, whether or not it votes. It also takes part in
+ * cuts, unless it is idle and has stepped aside (presence.h). A stage gets its first placement only when no live, active node lacks a `data_dir`.
  *
  * Blocked stages (blocked.h). A member that does not answer within a second is left out of cuts
  * until it answers again. Cuts skip a stage while a member reports it as blocked or one of its
@@ -97,6 +97,11 @@ void commit_set_node_state(struct commit *c, uint64_t now_ms, bool active, bool 
 /* Replaces the list of this node's committing sinks, except for those with partitions. */
 void commit_set_sinks(
         struct commit *c, uint64_t now_ms, const struct shuffle_member_sink *sinks, size_t count);
+
+/* Reports whether a local program needs commits, and returns whether this node takes part in cuts.
+ * While it does not, no source may open an exactly-once stream. Call it periodically, and at once
+ * when a source is waiting for that reason or a message has arrived. */
+bool commit_set_program_use(struct commit *c, uint64_t now_ms, bool has_programs);
 
 /* Replaces the list of partitions for which a local worker is attached, whether it holds the
  * partition or waits for it. The holder of each entry is the worker's sink. The list has at most

@@ -14,6 +14,17 @@
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
+#include "node/commit/leader/idlers.h"
+#include "node/commit/acceptor/presence.h"
+
+/* The decision of a cut may omit the voters, which are then the current ones. */
+static void apply_decision(struct commit *c, uint64_t now_ms, struct epoch_value value)
+{
+    if (value.roster.history != 0 && value.roster.voters_count == 0) {
+        commit_roster_write(&c->decided.roster, &value.roster);
+    }
+    commit_learner_apply(c, now_ms, &value);
+}
 
 static void on_decided(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_value *value)
@@ -25,7 +36,7 @@ static void on_decided(
         commit_leadership_yield(c, value->term.round);
     }
     if (commit_acceptor_is_next(c, value)) {
-        commit_learner_apply(c, now_ms, value);
+        apply_decision(c, now_ms, *value);
     } else if (is_newer) {
         commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
     }
@@ -66,9 +77,11 @@ static void dispatch(
     switch (msg->kind) {
     case EPOCH_ELECT:
         commit_acceptor_on_elect(c, now_ms, from, &msg->elect);
+        commit_presence_on_asked(c, now_ms);
         break;
     case EPOCH_PREPARE_CUT:
         commit_acceptor_on_prepare(c, now_ms, from, &msg->prepare_cut);
+        commit_presence_on_asked(c, now_ms);
         break;
     case EPOCH_ACCEPT:
         commit_acceptor_on_accept(c, now_ms, from, &msg->accept);
@@ -126,6 +139,15 @@ static void dispatch(
         break;
     case EPOCH_PROBE_REPLY:
         commit_probes_on_reply(c, from);
+        break;
+    case EPOCH_ASIDE:
+        commit_idlers_on_aside(c, from, &msg->presence);
+        break;
+    case EPOCH_RETURN:
+        commit_idlers_on_return(c, from, &msg->presence);
+        break;
+    case EPOCH_WELCOME:
+        commit_presence_on_welcome(c, from, &msg->presence);
         break;
     }
 }

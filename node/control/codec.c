@@ -19,11 +19,12 @@ enum {
 };
 
 /* The words for enumerations, indexed by kind and by enumerator. */
-static const char *const WORDS[][16] = {
+static const char *const WORDS[][19] = {
         [PHASE] = {"Prepare", "Commit", "Abort"},
         [WHY] = {"barrier", "drain", "outcome", "probe", "well", "awake", "alive", "buried"},
         [STEP] = {"elect", "prepare", "accept", "decided", "cancel", "promise", "written",
-                "accepted", "refuse", "want", "state", "blocked", "probe", "reply", "storing"},
+                "accepted", "refuse", "want", "state", "blocked", "probe", "reply", "storing",
+                "aside", "return", "welcome"},
         [PLACING] = {"ask", "list", "sink", "reject", "placed"},
 };
 

@@ -74,6 +74,9 @@ enum step {
     STEP_PROBE,
     STEP_REPLY,
     STEP_STORING,
+    STEP_ASIDE,
+    STEP_RETURN,
+    STEP_WELCOME,
 };
 
 struct field {

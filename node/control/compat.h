@@ -10,7 +10,7 @@
  *   0.4       probes, and a choice of the leader that considers broken links and slow disks
  *   0.5       sources that survive a missed cut, and cuts that list only their own stages
  *   0.6       detours of services around broken links, and claims of tables
- *   0.7       the reopening of finished source names
+ *   0.7       the reopening of finished source names, and cuts without idle members
  *
  * Release 0.1 takes no part in commits at all. node/commit/policy/keeper.h has the quorum rule of
  * 0.2 and 0.3. */
@@ -108,6 +108,13 @@ static inline bool compat_knows_claims(struct bytes needs)
 
 /* Returns whether the node lets a finished source name become unfinished without new records. */
 static inline bool compat_reopens_names(const struct shuffle_member *node)
+{
+    return node->level >= SHUFFLE_LEVEL_0_8;
+}
+
+/* Returns whether the node knows that idle members step aside from cuts. An earlier release takes
+ * every node that a cut omits for a failed one. */
+static inline bool compat_knows_stepping_aside(const struct shuffle_member *node)
 {
     return node->level >= SHUFFLE_LEVEL_0_8;
 }

@@ -69,6 +69,9 @@ static const struct field VALUE_FIELDS[] = {
         {"members", ASCENDING_IDS, AT(msg.prepare_cut.members), AT(msg.prepare_cut.members_count),
                 IN_PREPARE},
         {"wait_ms", NUMBER, AT(msg.prepare_cut.sink_timeout_ms), 0, IN_PREPARE | OPTIONAL},
+        {"aside", DIGITS, AT(msg.prepare_cut.aside_checksum), 0, IN_PREPARE | OPTIONAL},
+        {"absent", ASCENDING_IDS, AT(msg.prepare_cut.absent), AT(msg.prepare_cut.absent_count),
+                IN_PREPARE | OPTIONAL},
         {"without", REASONS, V(skipped_stages), V(skipped_stages_count), OPTIONAL},
         {"codes", CODES, V(skipped_stages), V(skipped_stages_count), OPTIONAL},
         {"only", STAGES, V(only_stages), V(only_stages_count), OPTIONAL},
@@ -144,6 +147,15 @@ static const struct field BLOCKED_FIELDS[] = {
         {"codes", CODES, AT(msg.blocked.stages), AT(msg.blocked.stages_count), OPTIONAL},
 };
 
+static const struct field PRESENCE_FIELDS[] = {
+        {"step", STEP, AT(step), 0, 0},
+        {"round", DIGITS, AT(msg.presence.term.round), 0, 0},
+        {"by", DIGITS, AT(msg.presence.term.leader), 0, 0},
+        {"epoch", DIGITS, AT(msg.presence.epoch), 0, 0},
+        {"generation", DIGITS, AT(msg.presence.generation), 0, 0},
+        {"number", DIGITS, AT(msg.presence.number), 0, 0},
+};
+
 static const struct field WANT_FIELDS[] = {
         {"step", STEP, AT(step), 0, 0},
         {"round", RESERVED, 0, 0, 0},
@@ -184,6 +196,9 @@ static const struct format {
         [STEP_PROBE] = {&STEP_FIELD, 1, EPOCH_PROBE},
         [STEP_REPLY] = {&STEP_FIELD, 1, EPOCH_PROBE_REPLY},
         [STEP_STORING] = {&STEP_FIELD, 1, EPOCH_STORING},
+        [STEP_ASIDE] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS), EPOCH_ASIDE},
+        [STEP_RETURN] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS), EPOCH_RETURN},
+        [STEP_WELCOME] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS), EPOCH_WELCOME},
 };
 
 /* --- reading --- */
@@ -210,7 +225,8 @@ static struct epoch_message classify_want(struct wants want)
     return (struct epoch_message){EPOCH_WANT_CUT, .want_cut = want.cut};
 }
 
-/* A roster must have both a history and voters, or neither. */
+/* A roster must have both a history and voters, or neither. Only the decision of a cut may omit the
+ * voters. */
 static bool has_valid_roster(const struct wire *wire)
 {
     const struct field *fields = FORMATS[wire->step].fields;
@@ -218,6 +234,10 @@ static bool has_valid_roster(const struct wire *wire)
                                         : fields == STATE_FIELDS ? &wire->msg.state.roster
                                                                  : NULL;
 
+    if (wire->step == STEP_DECIDED && wire->msg.decided.has_cut &&
+            wire->msg.decided.roster.voters_count == 0) {
+        return true;
+    }
     return roster == NULL || (roster->history != 0) == (roster->voters_count > 0);
 }
 
@@ -289,6 +309,12 @@ static struct wire wire_of(const struct epoch_message *msg)
         return (struct wire){STEP_REPLY, .msg = *msg};
     case EPOCH_STORING:
         return (struct wire){STEP_STORING, .msg = *msg};
+    case EPOCH_ASIDE:
+        return (struct wire){STEP_ASIDE, .msg = *msg};
+    case EPOCH_RETURN:
+        return (struct wire){STEP_RETURN, .msg = *msg};
+    case EPOCH_WELCOME:
+        return (struct wire){STEP_WELCOME, .msg = *msg};
     case EPOCH_STATE_REQUEST:
         return (struct wire){STEP_REFUSE, .msg.refuse = {.state = msg->state_request}};
     case EPOCH_WANT_CUT:

@@ -135,7 +135,18 @@ struct epoch_prepare_cut {
     size_t members_count;
     /* The time that sinks have to sync their records, or COMPAT_NO_SINK_TIMEOUT (compat.h). */
     uint64_t sink_timeout_ms;
+    /* The checksum of the ids of the nodes that have stepped aside, or 0 if there are none. If there
+     * are, `absent` lists the nodes that the cut omits for another reason, in ascending order. */
+    uint64_t aside_checksum;
+    const uint64_t *absent;
+    size_t absent_count;
 };
+
+/* Adds an id to the checksum of an ascending list. The checksum of an empty list is 0. */
+static inline uint64_t epoch_add_to_checksum(uint64_t checksum, uint64_t id)
+{
+    return checksum * UINT64_C(1099511628211) + id;
+}
 
 /* Abandons the running cut. */
 struct epoch_cancel {
@@ -242,6 +253,17 @@ struct epoch_want_voter_removal {
     bool is_forced;
 };
 
+/* A member's request to step aside from cuts or to return to them, or the leader's answer to a
+ * return. */
+struct epoch_presence {
+    /* The term that the member has promised, and its latest decided epoch. */
+    struct epoch_term term;
+    uint64_t epoch;
+    /* These two order the requests of a member. */
+    uint64_t generation;
+    uint64_t number;
+};
+
 /* --- any message --- */
 
 enum epoch_kind {
@@ -249,7 +271,8 @@ enum epoch_kind {
     EPOCH_PREPARE_CUT,
     /* The leader asks the voters to store a value (phase 2 of Paxos). */
     EPOCH_ACCEPT,
-    /* The leader announces that a quorum has accepted the value. */
+    /* The leader announces that a quorum has accepted the value. A cut never changes the roster, so
+     * its roster may consist of the history alone. */
     EPOCH_DECIDED,
     EPOCH_CANCEL,
     /* A member answers ELECT with its state. */
@@ -274,6 +297,10 @@ enum epoch_kind {
     EPOCH_PROBE_REPLY,
     /* A member's PROMISE or ACCEPTED is still waiting for its disk. The message has no fields. */
     EPOCH_STORING,
+    /* These three use the member `presence` of the union. */
+    EPOCH_ASIDE,
+    EPOCH_RETURN,
+    EPOCH_WELCOME,
 };
 
 /* Each kind uses the member of the union that has its name. */
@@ -298,6 +325,7 @@ struct epoch_message {
         struct epoch_want_partitions want_partitions;
         struct epoch_want_new_sinks want_new_sinks;
         struct epoch_want_voter_removal want_voter_removal;
+        struct epoch_presence presence;
     };
 };
 

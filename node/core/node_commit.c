@@ -36,6 +36,7 @@ int node_commit_init(struct node *n, struct error *err)
             .seed = n->options.seed + NODE_SEED_OFFSET_COMMIT,
             .has_disk = n->options.checkpoint.has_disk,
             .journal_room_bytes = n->options.journal_room_bytes,
+            .idle_ms = n->options.idle_ms,
             .stored = n->options.commits};
     int code;
 
@@ -190,8 +191,17 @@ static void report_source_stages(struct node *n)
     stage_set_clear(&stages);
 }
 
+void node_review_presence(struct node *n)
+{
+    bool has_programs = shuffle_streams_has_committing_program(&n->streams);
+
+    shuffle_streams_set_aside(
+            &n->streams, n->now_ms, !commit_set_program_use(&n->commit, n->now_ms, has_programs));
+}
+
 void node_commit_tick(struct node *n)
 {
+    node_review_presence(n);
     node_repeat_forgetting(n);
     report_source_stages(n);
     if (n->now_ms >= n->commit.links.round_ms) {
@@ -216,7 +226,7 @@ static void send_commit_message(struct node *n, const struct commit_action *acti
     struct bytes text = bytes_text(action->text);
 
     if (action->peer == n->options.id) {
-        (void)commit_receive(&n->commit, n->now_ms, action->peer, &n->parse.commit, text);
+        node_receive_commit(n, action->peer, text);
     } else {
         (void)shuffle_pool_control(
                 &n->pool, n->now_ms, action->peer, SHUFFLE_CONTROL_COMMIT, text, NULL);
@@ -373,8 +383,10 @@ bool node_perform_commit_action(
 
 void node_receive_commit(struct node *n, uint64_t peer, struct bytes text)
 {
-
     if (!commit_receive(&n->commit, n->now_ms, peer, &n->parse.commit, text)) {
         node_count_invalid_control(n);
+    }
+    if (n->streams.is_aside && n->commit.presence.state == COMMIT_PRESENT) {
+        node_review_presence(n);
     }
 }

@@ -137,6 +137,9 @@ void node_commit_close(struct node *n);
 /* Runs the commit core's timers, and passes changes on to the streams, gossip and the log. */
 void node_commit_tick(struct node *n);
 
+/* Lets this node step aside from cuts or return to them, and tells the streams the result. */
+void node_review_presence(struct node *n);
+
 /* Returns when node_commit_tick is next due, or when the node may begin to take part in commits. */
 uint64_t node_commit_deadline_ms(const struct node *n);
 

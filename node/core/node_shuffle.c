@@ -405,6 +405,9 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
     case SHUFFLE_STREAMS_NAME_WANTED:
         request_source_name(n, action);
         break;
+    case SHUFFLE_STREAMS_RETURN_WANTED:
+        node_review_presence(n);
+        break;
     case SHUFFLE_STREAMS_RERUN:
         report_rerun(n, action->number);
         break;

@@ -459,6 +459,26 @@ void shuffle_streams_install_placements(struct shuffle_streams *st, uint64_t now
     start_next_epoch(st, placements, count);
 }
 
+bool shuffle_streams_has_committing_program(const struct shuffle_streams *st)
+{
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->mode->is_exactly_once || s->name.text[0] != '\0') {
+            return true;
+        }
+    }
+    return shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once) != NULL;
+}
+
+void shuffle_streams_set_aside(struct shuffle_streams *st, uint64_t now_ms, bool is_aside)
+{
+    if (st->is_aside && !is_aside) {
+        shuffle_streams_enter(st, now_ms);
+        st->must_recheck = true;
+        shuffle_streams_request_turn(st);
+    }
+    st->is_aside = is_aside;
+}
+
 void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool supports_intervals)
 {
     if (st->commit->supports_intervals != supports_intervals) {

@@ -144,6 +144,14 @@ void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t no
 void shuffle_streams_set_cut_members(
         struct shuffle_streams *st, uint64_t now_ms, const uint64_t *members, size_t count);
 
+/* True if this node has an exactly-once sink, or a source that has a name or has chosen an
+ * exactly-once stage. */
+bool shuffle_streams_has_committing_program(const struct shuffle_streams *st);
+
+/* Reports whether cuts omit this node because it is idle. A source that needs commits then waits,
+ * and causes RETURN_WANTED. */
+void shuffle_streams_set_aside(struct shuffle_streams *st, uint64_t now_ms, bool is_aside);
+
 /* Reports whether all nodes that take part in commits support commit intervals. */
 void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool supports_intervals);
 

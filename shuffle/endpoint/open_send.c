@@ -599,6 +599,20 @@ static void open_direct(struct shuffle_streams *st, struct shuffle_source *sourc
     shuffle_open_send_notify(st, source, &why);
 }
 
+/* The leader usually takes an idle node back within a round trip, so the client is told of the wait
+ * only if something holds up the cluster. */
+static void wait_for_return(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct shuffle_reason why;
+
+    source->opening.asked_ms = 0;
+    shuffle_streams_emit(
+            st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_RETURN_WANTED});
+    if (shuffle_stage_why_no_epochs(st, source->stage, &why)) {
+        shuffle_open_send_notify(st, source, &why);
+    }
+}
+
 void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_excluded none = {0};
@@ -623,6 +637,10 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     }
     placed = shuffle_placements_in_force(st, stage);
     source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
+    if (placed != NULL && st->is_aside) {
+        wait_for_return(st, source);
+        return;
+    }
     if (shuffle_partitions_of(&st->partitions, stage) != NULL) {
         open_partitions(st, source, placed);
         return;

@@ -81,6 +81,7 @@ struct shuffle_streams {
     bool must_recheck; /* the next turn must check all sources and sinks against the members */
     bool is_unsettled; /* another turn must run before the node waits for input */
     bool is_fenced; /* sinks are sent nothing, because this node may have been declared dead */
+    bool is_aside; /* cuts omit this idle node, so its sources open no exactly-once stream */
     bool has_slow_disk; /* set by the node while the writes of its own state are slow */
 
     /* Stages and their clients. */

@@ -62,6 +62,8 @@ enum shuffle_streams_action_type {
     /* Ask the leader to reopen the name of the source whose number is `count`, or to finish it if that
      * source's input has ended. shuffle_named_rerun_request returns the request. */
     SHUFFLE_STREAMS_RERUN,
+    /* A source is waiting until this node, which has stepped aside, takes part in cuts again. */
+    SHUFFLE_STREAMS_RETURN_WANTED,
     /* Report the list of blocked stages, which has changed or is due to be repeated. */
     SHUFFLE_STREAMS_COMMIT_BLOCKED,
     /* Handle the `event` of the checkpoint in `barrier`. After a failure, `text` is the reason and

@@ -1,6 +1,7 @@
 #include "node/commit/acceptor/local_cut.h"
 
 #include <assert.h>
+#include <stdlib.h>
 
 #include "base/deadline.h"
 #include "node/commit/acceptor/messenger.h"
@@ -11,6 +12,7 @@
 #include "node/commit/state/stages.h"
 #include "node/control/compat.h"
 #include "shuffle/state/unfinished.h"
+#include "node/commit/acceptor/presence.h"
 
 enum {
     /* The interval at which a failing disk is reported to the leader. */
@@ -63,6 +65,8 @@ void commit_local_cut_begin(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_prepare_cut *prepare)
 {
     const struct epoch_value *value = &prepare->value;
+    size_t members_count;
+    uint64_t *members = commit_presence_list_members(c, prepare, &members_count);
 
     assert(value->epoch == commit_head(c) + 1);
     assert(commit_compare_terms(value->term, c->acceptor.promised) == 0);
@@ -80,9 +84,10 @@ void commit_local_cut_begin(
             c->local_cut.can_skip_stages ? now_ms + COMMIT_KEEPALIVE_MS : DEADLINE_NEVER;
     commit_action_queue_push(c, (struct commit_action){.type = COMMIT_CUT,
                                         .value = value,
-                                        .members = prepare->members,
-                                        .members_count = prepare->members_count,
+                                        .members = members,
+                                        .members_count = members_count,
                                         .sink_timeout_ms = prepare->sink_timeout_ms});
+    free(members);
 }
 
 /* A source that has reported no position yet keeps the position that it resumed from. */

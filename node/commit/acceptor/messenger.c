@@ -8,21 +8,25 @@
 #include "base/xmalloc.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/leadership.h"
+#include "base/array.h"
 
 /* --- postponed decisions --- */
 
-void commit_messenger_postpone(struct commit *c, uint64_t now_ms, uint64_t peer)
+void commit_messenger_postpone(
+        struct commit *c, uint64_t now_ms, const uint64_t *peers, size_t count)
 {
     struct commit_postponed *p = &c->postponed;
+    size_t size = strlen(c->text) + 1;
 
-    if (p->peers_count == 0) {
-        size_t size = strlen(c->text) + 1;
-
-        p->text = memcpy(xcalloc(size, 1), c->text, size);
+    assert(count > 0);
+    if (count != p->peers_count || memcmp(peers, p->peers, count * sizeof(*peers)) != 0) {
+        commit_messenger_flush(c);
+        p->peers = memcpy(xcalloc(count, sizeof(*peers)), peers, count * sizeof(*peers));
+        p->peers_count = count;
         p->due_ms = now_ms + COMMIT_POSTPONE_MS;
     }
-    p->peers = xreallocarray(p->peers, p->peers_count + 1, sizeof(*p->peers));
-    p->peers[p->peers_count++] = peer;
+    p->texts = array_grow(p->texts, p->texts_count, sizeof(*p->texts));
+    p->texts[p->texts_count++] = memcpy(xmalloc(size), c->text, size);
 }
 
 void commit_messenger_flush(struct commit *c)
@@ -30,20 +34,13 @@ void commit_messenger_flush(struct commit *c)
     const struct commit_postponed *p = &c->postponed;
 
     for (size_t i = 0; i < p->peers_count; i++) {
-        commit_action_queue_push(c,
-                (struct commit_action){.type = COMMIT_SEND, .peer = p->peers[i], .text = p->text});
-    }
-    commit_messenger_drop_postponed(c);
-}
-
-static bool is_postponed_for(const struct commit *c, uint64_t peer)
-{
-    for (size_t i = 0; i < c->postponed.peers_count; i++) {
-        if (c->postponed.peers[i] == peer) {
-            return true;
+        for (size_t k = 0; k < p->texts_count; k++) {
+            commit_action_queue_push(
+                    c, (struct commit_action){
+                               .type = COMMIT_SEND, .peer = p->peers[i], .text = p->texts[k]});
         }
     }
-    return false;
+    commit_messenger_drop_postponed(c);
 }
 
 uint64_t commit_messenger_deadline_ms(const struct commit *c)
@@ -53,9 +50,12 @@ uint64_t commit_messenger_deadline_ms(const struct commit *c)
 
 void commit_messenger_drop_postponed(struct commit *c)
 {
-    free(c->postponed.text);
+    for (size_t i = 0; i < c->postponed.texts_count; i++) {
+        free(c->postponed.texts[i]);
+    }
+    free(c->postponed.texts);
     free(c->postponed.peers);
-    c->postponed = (struct commit_postponed){.text = NULL};
+    c->postponed = (struct commit_postponed){.texts = NULL};
 }
 
 /* --- sending --- */
@@ -67,7 +67,7 @@ bool commit_messenger_encode(struct commit *c, const struct epoch_message *msg)
 
 void commit_messenger_send_encoded(struct commit *c, uint64_t peer)
 {
-    if (is_postponed_for(c, peer)) {
+    if (array_has_u64(c->postponed.peers, c->postponed.peers_count, peer)) {
         commit_messenger_flush(c);
     }
     commit_action_queue_push(

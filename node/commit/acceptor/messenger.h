@@ -37,13 +37,11 @@ void commit_messenger_report_lost_sink(
 
 /* --- postponed decisions --- */
 
-/* Piggybacking of decisions for members that had no part in a commit.
+/* Batching of decisions for the members that have stepped aside.
  *
  * A stage with a short interval commits up to a hundred times a second, and each commit would wake
- * every member twice. The leader therefore delays DECIDED for the members that do not need it.
- * It sends the decision directly before its next message to one of them, usually PREPARE_CUT, so
- * that both share a packet. If there is no such message, it sends the decision after
- * COMMIT_POSTPONE_MS.
+ * every member. The leader therefore collects the decisions for idle members. It sends them after
+ * COMMIT_POSTPONE_MS, or directly before any other message to one of these members.
  *
  * The messages to a member keep their order, so to the member this is only a slow network. */
 
@@ -51,11 +49,11 @@ enum {
     COMMIT_POSTPONE_MS = 50,
 };
 
-/* Postpones the encoded decision in `c->text` for this peer. Call commit_messenger_flush before the
- * first call for another decision. */
-void commit_messenger_postpone(struct commit *c, uint64_t now_ms, uint64_t peer);
+/* Postpones the encoded decision in `c->text` for these peers, of which there is at least one. */
+void commit_messenger_postpone(
+        struct commit *c, uint64_t now_ms, const uint64_t *peers, size_t count);
 
-/* Sends the postponed decision, if there is one, to all of its peers. `c->text` is unchanged. */
+/* Sends the postponed decisions, if there are any. `c->text` is unchanged. */
 void commit_messenger_flush(struct commit *c);
 
 /* Returns when commit_messenger_flush must be called. */

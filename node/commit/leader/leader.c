@@ -23,6 +23,7 @@
 #include "node/commit/state/participants.h"
 #include "node/commit/state/stages.h"
 #include "node/control/compat.h"
+#include "node/commit/leader/idlers.h"
 
 enum {
     /* A tick that is this late shows that the process was paused. */
@@ -401,6 +402,7 @@ void commit_leader_tick(struct commit *c, uint64_t now_ms)
         follow(c, now_ms, leader);
         return;
     }
+    commit_idlers_welcome(c);
     watch_waiting(c, now_ms);
     commit_schedule_tick(c, now_ms);
     if (now_ms >= c->forgetting.until_ms) {

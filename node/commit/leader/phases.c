@@ -18,6 +18,7 @@
 #include "node/commit/state/state.h"
 #include "node/control/compat.h"
 #include "shuffle/state/unfinished.h"
+#include "node/commit/leader/idlers.h"
 
 enum {
     ROUND_RANDOM_BITS = 24,
@@ -34,24 +35,16 @@ static void begin_phase(struct commit *c, uint64_t now_ms, enum commit_leader_ph
     commit_blocked_schedule_check(c, now_ms);
 }
 
-static void send_encoded_to_unanswered(struct commit *c, bool are_idle)
-{
-    for (size_t i = 0; i < c->lead.participants_count; i++) {
-        const struct commit_participant *participant = &c->lead.participants[i];
-
-        if (!participant->has_answered && participant->is_idle == are_idle) {
-            commit_messenger_send_encoded(c, participant->id);
-        }
-    }
-}
-
 /* Sends the message to the participants that have not answered. The message, or its answer, may be
- * lost with a connection, so it is repeated. Idle members answer at once, so they come last. */
+ * lost with a connection, so it is repeated. */
 static void send_to_unanswered(struct commit *c, uint64_t now_ms, const struct epoch_message *msg)
 {
-    if (commit_messenger_encode(c, msg)) {
-        send_encoded_to_unanswered(c, false);
-        send_encoded_to_unanswered(c, true);
+    bool is_encoded = commit_messenger_encode(c, msg);
+
+    for (size_t i = 0; is_encoded && i < c->lead.participants_count; i++) {
+        if (!c->lead.participants[i].has_answered) {
+            commit_messenger_send_encoded(c, c->lead.participants[i].id);
+        }
     }
     c->lead.retransmit_ms = now_ms + COMMIT_RETRANSMIT_MS;
 }
@@ -91,7 +84,7 @@ void commit_phases_begin_election(struct commit *c, uint64_t now_ms)
     c->highest_round = next_round(c);
     c->lead.term = (struct epoch_term){c->highest_round, c->options.id};
     c->lead.is_forced = commit_voters_need_force(c);
-    begin_phase(c, now_ms, COMMIT_PHASE_ELECTING, COMMIT_WITH_SILENT);
+    begin_phase(c, now_ms, COMMIT_PHASE_ELECTING, COMMIT_ASKS_ALL);
     send_elect(c, now_ms);
 }
 
@@ -201,13 +194,14 @@ static void send_prepare(struct commit *c, uint64_t now_ms)
 {
     struct epoch_prepare_cut prepare = {.value = c->lead.value.decoded};
     size_t count = c->lead.participants_count;
-    uint64_t *ids = xcalloc(count, sizeof(*ids));
+    uint64_t *ids = xcalloc(count + c->members->count, sizeof(*ids));
 
     for (size_t i = 0; i < count; i++) {
         ids[i] = c->lead.participants[i].id;
     }
     prepare.members = ids;
     prepare.members_count = count;
+    commit_idlers_describe_omitted(c, &prepare, ids + count);
     prepare.sink_timeout_ms = commit_participants_can_skip_stages(c) ? c->lead.sink_timeout_ms
                                                                      : COMPAT_NO_SINK_TIMEOUT;
     send_to_unanswered(
@@ -218,7 +212,8 @@ static void send_prepare(struct commit *c, uint64_t now_ms)
 void commit_phases_begin_cut(struct commit *c, uint64_t now_ms)
 {
     assert(c->lead.phase == COMMIT_PHASE_IDLE && c->lead.term_progress == COMMIT_ESTABLISHED);
-    begin_phase(c, now_ms, COMMIT_PHASE_CUTTING, COMMIT_WITHOUT_SILENT);
+    commit_idlers_find_name_holders(c);
+    begin_phase(c, now_ms, COMMIT_PHASE_CUTTING, COMMIT_ASKS_PRESENT);
     c->lead.sink_timeout_ms = commit_blocked_sink_timeout_ms(c);
     c->lead.stream_checksum = 0;
     shuffle_names_clear(&c->lead.named_sources);
@@ -292,18 +287,6 @@ static bool is_current(const struct commit *c, struct epoch_term term, uint64_t 
     return commit_compare_terms(term, c->lead.term) == 0 && epoch == commit_head(c) + 1;
 }
 
-/* The marks of a node's sources and sinks can cancel out in its checksum, so a node with sinks is
- * never idle. A wrong result only changes when the node learns of the decision. */
-static bool shows_idle_member(
-        const struct commit *c, uint64_t from, const struct epoch_written *written)
-{
-    const struct shuffle_member_entry *entry = commit_participants_find_node(c, from);
-
-    return written->stream_checksum == 0 && written->names_count == 0 &&
-           written->partitions_count == 0 && from != c->options.id && entry != NULL &&
-           entry->facts.sinks_count == 0;
-}
-
 /* A cut is consistent only if the checksums of all participants add up to 0. Otherwise some records
  * are still in transit, or were lost with their sink. The cut is also retried if the new counts of
  * the named sources, or the partitions with records, cannot be added to the epoch. */
@@ -317,7 +300,6 @@ void commit_phases_on_written(
             !commit_participants_count_answer(lead, from, 0)) {
         return;
     }
-    commit_participants_find(lead, from)->is_idle = shows_idle_member(c, from, written);
     lead->stream_checksum += written->stream_checksum;
     commit_schedule_on_written(c, written);
     collect_names(c, written);
@@ -335,26 +317,27 @@ void commit_phases_on_written(
 
 /* --- acceptance --- */
 
-/* Tells the other participants the decision. If the cut covers only stages with intervals of their
- * own, the next cut probably follows soon, and idle members without a vote can wait for it. */
+/* Tells the other participants the decision. */
 static void announce(struct commit *c, uint64_t now_ms, const struct epoch_value *value)
 {
-    bool may_postpone = value->has_cut && c->lead.is_cut_selective;
+    uint64_t *idle;
+    size_t idle_count = 0;
 
-    commit_messenger_flush(c);
-    commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
     if (!commit_messenger_encode(c, &(struct epoch_message){EPOCH_DECIDED, .decided = *value})) {
         return;
     }
-    for (size_t i = 0; i < c->lead.participants_count; i++) {
-        const struct commit_participant *participant = &c->lead.participants[i];
+    idle = xcalloc(c->members->count + 1, sizeof(*idle));
+    for (size_t i = 0; i < c->members->count; i++) {
+        const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (may_postpone && participant->is_idle && !commit_quorum_must_ask(c, participant->id)) {
-            commit_messenger_postpone(c, now_ms, participant->id);
-        } else if (participant->id != c->options.id) {
-            commit_messenger_send_encoded(c, participant->id);
+        if (commit_participants_is_aside(c, entry)) {
+            idle[idle_count++] = entry->facts.id;
+        } else if (commit_participants_include(c, entry)) {
+            commit_messenger_send_encoded(c, entry->facts.id);
         }
     }
+    commit_idlers_announce(c, now_ms, value, idle, idle_count);
+    free(idle);
 }
 
 void commit_phases_decide(struct commit *c, uint64_t now_ms)
@@ -402,7 +385,7 @@ void commit_phases_begin_accepting(struct commit *c, uint64_t now_ms)
     assert(c->lead.phase == COMMIT_PHASE_IDLE ||
             (c->lead.phase == COMMIT_PHASE_CUTTING &&
                     c->lead.answers == c->lead.participants_count && c->lead.stream_checksum == 0));
-    begin_phase(c, now_ms, COMMIT_PHASE_ACCEPTING, COMMIT_WITH_SILENT);
+    begin_phase(c, now_ms, COMMIT_PHASE_ACCEPTING, COMMIT_ASKS_ALL);
     send_accept(c, now_ms);
 }
 
@@ -450,7 +433,7 @@ void commit_phases_retransmit(struct commit *c, uint64_t now_ms)
     }
     c->lead.has_retransmitted = true;
     c->lead.participants = NULL;
-    commit_participants_rebuild(c, now_ms, COMMIT_WITH_SILENT);
+    commit_participants_rebuild(c, now_ms, COMMIT_ASKS_ALL);
     for (size_t i = 0; i < count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_find_node(c, before[i].id);
 

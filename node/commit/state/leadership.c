@@ -95,6 +95,7 @@ uint64_t commit_leadership_find_leader(const struct commit *c)
 void commit_leadership_close(struct commit_lead *lead)
 {
     free(lead->participants);
+    free(lead->idlers);
     commit_value_clear(&lead->value);
     shuffle_names_clear(&lead->named_sources);
     shuffle_partitions_clear(&lead->written_partitions);

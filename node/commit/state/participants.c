@@ -5,6 +5,7 @@
 #include "base/xmalloc.h"
 #include "node/commit/state/history.h"
 #include "node/control/compat.h"
+#include "base/sort.h"
 
 /* --- nodes --- */
 
@@ -97,6 +98,24 @@ bool commit_participants_is_silent(const struct commit *c, uint64_t id)
     return false;
 }
 
+struct commit_idler *commit_participants_find_idler(const struct commit *c, uint64_t id)
+{
+    struct commit_idler *all = c->lead.idlers;
+    size_t at = sort_position(&id, all, c->lead.idlers_count, sizeof(*all), sort_compare_id);
+
+    return at < c->lead.idlers_count && all[at].id == id ? &all[at] : NULL;
+}
+
+/* The leader places the sinks that gossip shows, possibly before their node has asked to return. */
+bool commit_participants_is_aside(const struct commit *c, const struct shuffle_member_entry *entry)
+{
+    const struct commit_idler *idler = commit_participants_find_idler(c, entry->facts.id);
+
+    return c->supports_stepping_aside && idler != NULL && idler->is_aside && !idler->holds_name &&
+           idler->request.generation == entry->facts.generation && entry->facts.sinks_count == 0 &&
+           commit_participants_include(c, entry);
+}
+
 bool commit_participants_can_skip_stages(const struct commit *c)
 {
     return commit_participants_find_without_feature(c, compat_knows_blocked) == 0;
@@ -112,44 +131,37 @@ bool commit_participants_hold_name(const struct commit *c, const struct shuffle_
 
 /* --- participants --- */
 
-/* Both lists are in ascending order of id. */
-static void copy_idle_flags(
-        struct commit_lead *lead, const struct commit_participant *before, size_t count)
+static bool is_asked(const struct commit *c, const struct shuffle_member_entry *entry,
+        enum commit_audience audience)
 {
-    size_t k = 0;
-
-    for (size_t i = 0; i < lead->participants_count; i++) {
-        struct commit_participant *participant = &lead->participants[i];
-
-        while (k < count && before[k].id < participant->id) {
-            k++;
-        }
-        participant->is_idle = k < count && before[k].id == participant->id && before[k].is_idle;
+    if (entry == c->own.items) {
+        return true;
     }
+    if (!commit_participants_include(c, entry)) {
+        return false;
+    }
+    return audience == COMMIT_ASKS_ALL || (!commit_participants_is_silent(c, entry->facts.id) &&
+                                                  !commit_participants_is_aside(c, entry));
 }
 
 void commit_participants_rebuild(struct commit *c, uint64_t now_ms, enum commit_audience audience)
 {
     struct commit_lead *lead = &c->lead;
-    struct commit_participant *before = lead->participants;
-    size_t before_count = before == NULL ? 0 : lead->participants_count;
 
+    free(lead->participants);
     lead->participants = xcalloc(c->members->count + 1, sizeof(*lead->participants));
     lead->participants_count = 0;
     lead->answers = 0;
     for (size_t i = 0; i <= c->members->count; i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);
-        uint64_t id = entry->facts.id;
 
-        if (entry == c->own.items || (commit_participants_include(c, entry) &&
-                                             (audience == COMMIT_WITH_SILENT ||
-                                                     !commit_participants_is_silent(c, id)))) {
-            lead->participants[lead->participants_count++] = (struct commit_participant){
-                    .id = id, .generation = entry->facts.generation, .heard_ms = now_ms};
+        if (is_asked(c, entry, audience)) {
+            lead->participants[lead->participants_count++] =
+                    (struct commit_participant){.id = entry->facts.id,
+                            .generation = entry->facts.generation,
+                            .heard_ms = now_ms};
         }
     }
-    copy_idle_flags(lead, before, before_count);
-    free(before);
 }
 
 struct commit_participant *commit_participants_find(const struct commit_lead *lead, uint64_t id)

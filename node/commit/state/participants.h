@@ -3,10 +3,10 @@
 
 #include "node/commit/state/state.h"
 
-/* Whether a phase also asks the members that have stopped answering the leader. */
+/* Whether a phase also asks the members that are silent or have stepped aside. */
 enum commit_audience {
-    COMMIT_WITHOUT_SILENT,
-    COMMIT_WITH_SILENT,
+    COMMIT_ASKS_PRESENT,
+    COMMIT_ASKS_ALL,
 };
 
 /* Returns whether the node is live, has a disk, and can belong to this node's history. Once there
@@ -40,6 +40,12 @@ uint64_t commit_participants_find_unable_node(const struct commit *c);
 
 /* Returns whether the member has stopped answering this leader. */
 bool commit_participants_is_silent(const struct commit *c, uint64_t id);
+
+/* Returns the leader's entry for a member that has stepped aside or returned, or NULL. */
+struct commit_idler *commit_participants_find_idler(const struct commit *c, uint64_t id);
+
+/* Returns whether this leader omits the member from cuts because it is idle. */
+bool commit_participants_is_aside(const struct commit *c, const struct shuffle_member_entry *entry);
 
 /* Returns whether the releases of all participants allow a cut to skip stages. */
 bool commit_participants_can_skip_stages(const struct commit *c);

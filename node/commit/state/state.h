@@ -36,6 +36,8 @@ enum {
     /* The number of epochs for which a request to forget a source name waits for the name to be
      * released. If the name is still held after that, its source is considered to be running. */
     COMMIT_FORGET_EPOCHS = 4,
+    /* A node steps aside from cuts when it has not been needed in them for this long. */
+    COMMIT_IDLE_MS = 3000,
 };
 
 /* A keeper id that no node has. Values that carry a roster use it as their keeper. A leader of Weft
@@ -63,6 +65,8 @@ struct commit_options {
     bool has_disk;
     /* The minimum room for entries in a new journal, or 0 for COMMIT_JOURNAL_ROOM_BYTES. */
     size_t journal_room_bytes;
+    /* The time after which an idle node steps aside from cuts, or 0 for COMMIT_IDLE_MS. */
+    uint64_t idle_ms;
     /* The file `commits` that an earlier run has left. Its `data` is NULL if there is none. */
     struct bytes stored;
 };
@@ -154,13 +158,23 @@ struct commit_participant {
     uint64_t disk;
     /* When it last sent a keepalive in this phase, or else when it was listed. */
     uint64_t heard_ms;
-    /* Its latest WRITTEN showed that it had no records in the cut. This outlasts the phase. */
-    bool is_idle;
 };
 
-/* An encoded DECIDED that `peers` receive later (messenger.c). */
+/* The latest request of a member to step aside from cuts or to return to them. */
+struct commit_idler {
+    uint64_t id;
+    struct epoch_presence request;
+    bool is_aside;
+    /* The request is a return that has not been answered yet. */
+    bool awaits_welcome;
+    /* The node holds a source name, so the latest cut includes it in any case. */
+    bool holds_name;
+};
+
+/* The encoded decisions that `peers` receive later (messenger.c). */
 struct commit_postponed {
-    char *text;
+    char **texts;
+    size_t texts_count;
     uint64_t *peers;
     size_t peers_count;
     uint64_t due_ms;
@@ -190,6 +204,10 @@ struct commit_lead {
     size_t participants_count;
     /* How many of the participants have answered. */
     size_t answers;
+    /* The members that have stepped aside or returned in this term, in ascending order of id
+     * (idlers.c). */
+    struct commit_idler *idlers;
+    size_t idlers_count;
     /* The number of values that this generation has proposed. It identifies the latest cut. */
     uint64_t attempts;
     enum commit_term_progress term_progress;
@@ -452,6 +470,28 @@ struct commit_local_cut {
     uint64_t disk_report_ms;
 };
 
+/* Whether this node takes part in cuts (presence.c):
+ *
+ *   PRESENT ──idle for some time──► ASIDE ──needed──► RETURNING ──welcomed──► PRESENT
+ */
+struct commit_presence {
+    enum {
+        COMMIT_PRESENT,
+        COMMIT_ASIDE,
+        COMMIT_RETURNING,
+    } state;
+    /* The number of the latest request. */
+    uint64_t number;
+    /* The leader that has answered the latest request to return. */
+    uint64_t welcomed_by;
+    /* A local program needs commits. */
+    bool has_programs;
+    /* The latest time at which this node was needed in cuts. */
+    uint64_t needed_ms;
+    /* When the request is next sent, or DEADLINE_NEVER. */
+    uint64_t send_ms;
+};
+
 /* How a node that has just started finds out whether its state is current. */
 struct commit_startup {
     /* The node has been active, so leaders include it in their cuts. Until then epochs may be
@@ -537,6 +577,7 @@ struct commit {
     struct commit_disk disk;
     struct commit_disk_speed disk_speed;
     struct commit_local_cut local_cut;
+    struct commit_presence presence;
     struct commit_startup startup;
     struct commit_histories histories;
     struct commit_claims claims;
@@ -546,6 +587,8 @@ struct commit {
     bool supports_intervals;
     /* They all understand a cut that lists only the stages that it includes. */
     bool supports_selection;
+    /* They all understand a cut without the idle members. */
+    bool supports_stepping_aside;
     /* When this node sent the oldest request that the leader has not answered, or 0. */
     uint64_t unanswered_since_ms;
 

@@ -61,6 +61,7 @@ struct node_options {
     struct bytes commits;
     const char *values;
     size_t journal_room_bytes; /* As in struct commit_options. */
+    uint64_t idle_ms; /* As in struct commit_options. */
     size_t memory_budget_bytes;
     /* The cluster keys, which are copied. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;

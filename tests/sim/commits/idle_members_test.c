@@ -6,6 +6,7 @@
  *   node 4   idle */
 #include "node/commit/acceptor/messenger.h"
 #include "tests/sim/commits/cluster.h"
+#include "node/commit/state/participants.h"
 
 enum {
     LEADER = 1,
@@ -15,6 +16,7 @@ enum {
     NODES = 4,
     SETTLE_MS = 4000,
     OUTAGE_MS = 15000,
+    IDLE_MS = 300,
 };
 
 static int set_up(void **context)
@@ -24,6 +26,7 @@ static int set_up(void **context)
 
     c->settings = commits_settings(NODES, SETTLE_MS);
     c->settings.voters_max = 1;
+    c->settings.idle_ms = IDLE_MS;
     cluster_open(c, (struct world_options){.nodes = NODES, .seed = 1, .store_us = 1000});
     *context = c;
     sink = world_recv_add(c->w, "fast", 0, 0);
@@ -39,8 +42,32 @@ static void start_source(struct cluster *c, uint64_t pace_us)
     const struct world_source_options options = {
             .node = SOURCE, .stage = "fast", .sinks = 1, .pace_us = pace_us, .keys = 20};
 
-    (void)world_checked_source(c->w, &options);
     world_run(c->w, SETTLE_MS);
+    (void)world_checked_source(c->w, &options);
+    world_run(c->w, 2 * IDLE_MS);
+}
+
+static bool is_aside(struct cluster *c, uint64_t node)
+{
+    const struct commit *leader = commit_at(c->w, leader_at(c->w, SINK));
+
+    return commit_participants_is_aside(leader, commit_participants_find_node(leader, node));
+}
+
+static uint64_t count_aborted_cuts(struct cluster *c)
+{
+    return commit_at(c->w, LEADER)->lead.attempts - epoch_at(c->w, LEADER);
+}
+
+/* Sends one record from the idle node, and returns whether it is committed within the time. */
+static bool idle_node_commits(struct cluster *c, const char *name, uint64_t ms)
+{
+    const struct world_source_options options = {
+            .node = IDLE, .stage = "fast", .name = name, .sinks = 1, .records = 1, .keys = 1};
+    size_t source = world_checked_source(c->w, &options);
+
+    return world_within(c->w, world_program_has_ended, source, ms) &&
+           world_program(c->w, source)->state == WORLD_DONE;
 }
 
 static uint64_t count_epochs(struct cluster *c, uint64_t ms)
@@ -73,20 +100,141 @@ FIXTURE_TEST(slow_disk_of_an_idle_member_delays_no_commit)
     assert_true(usual > 50);
     world_slow_disk(c->w, IDLE, 5000);
     assert_true(count_epochs(c, 3000) >= usual * 9 / 10);
-    assert_true(epoch_at(c->w, IDLE) + 2 >= epoch_at(c->w, LEADER));
+    assert_true(epoch_at(c->w, IDLE) + COMMIT_POSTPONE_MS / 7 + 1 >= epoch_at(c->w, LEADER));
 }
 
-FIXTURE_TEST(idle_member_learns_each_decision_with_the_next_cut)
+FIXTURE_TEST(only_the_node_without_a_vote_or_a_program_steps_aside)
 {
     struct cluster *c = *state;
 
-    start_source(c, 30000);
-    for (int i = 0; i < 10; i++) {
-        await_decision(c);
-        assert_int_equal(epoch_at(c->w, SINK), epoch_at(c->w, LEADER));
-        assert_int_equal(epoch_at(c->w, SOURCE), epoch_at(c->w, LEADER));
-        assert_int_equal(epoch_at(c->w, IDLE), epoch_at(c->w, LEADER) - 1);
+    start_source(c, 5000);
+    for (uint64_t node = 1; node <= NODES; node++) {
+        assert_int_equal(is_aside(c, node), node == IDLE);
     }
+}
+
+FIXTURE_TEST(paused_idle_member_delays_no_commit)
+{
+    struct cluster *c = *state;
+
+    start_source(c, 5000);
+    world_apply(c->w, IDLE, WORLD_PAUSE);
+    for (int i = 0; i < 30; i++) {
+        assert_true(count_epochs(c, 50) > 0);
+    }
+}
+
+FIXTURE_TEST(idle_member_gets_its_decisions_in_batches)
+{
+    struct cluster *c = *state;
+    uint64_t before;
+    uint64_t batches = 0;
+
+    start_source(c, 5000);
+    before = epoch_at(c->w, IDLE);
+    for (int ms = 0; ms < 1000; ms += 5) {
+        uint64_t known = epoch_at(c->w, IDLE);
+
+        world_run(c->w, 5);
+        batches += epoch_at(c->w, IDLE) > known ? 1 : 0;
+    }
+    assert_true(epoch_at(c->w, IDLE) - before > 2 * batches);
+    assert_true(batches >= 1000 / (2 * COMMIT_POSTPONE_MS));
+}
+
+FIXTURE_TEST(idle_member_returns_for_a_record_without_an_aborted_cut)
+{
+    struct cluster *c = *state;
+    uint64_t aborted;
+
+    start_source(c, 5000);
+    aborted = count_aborted_cuts(c);
+    for (int i = 0; i < 4; i++) {
+        assert_true(is_aside(c, IDLE));
+        assert_true(idle_node_commits(c, i == 1 ? "once" : NULL, 50));
+        world_run(c->w, 4 * IDLE_MS + (uint64_t)i);
+    }
+    await_decision(c);
+    assert_true(count_aborted_cuts(c) <= aborted + 1); /* One cut may be running. */
+}
+
+FIXTURE_TEST(idle_member_returns_while_the_cluster_is_quiet)
+{
+    struct cluster *c = *state;
+
+    world_run(c->w, 2 * SETTLE_MS);
+    assert_true(is_aside(c, IDLE));
+    assert_true(idle_node_commits(c, NULL, 50));
+}
+
+FIXTURE_TEST(idle_member_steps_aside_again_after_an_election)
+{
+    struct cluster *c = *state;
+
+    start_source(c, 5000);
+    world_apply(c->w, LEADER, WORLD_KILL);
+    world_run(c->w, SETTLE_MS / 4);
+    world_restart(c->w, LEADER, true);
+    world_run(c->w, SETTLE_MS);
+    assert_true(count_epochs(c, 100) > 0);
+    assert_true(is_aside(c, IDLE));
+    assert_true(idle_node_commits(c, NULL, 50));
+}
+
+/* The source is quiet, so its node requests nothing that would show the leader that it is back. */
+FIXTURE_TEST(member_that_another_node_has_welcomed_tells_the_leader)
+{
+    struct cluster *c = *state;
+    struct commit_presence *presence = &world_node_at(c->w, IDLE)->core.commit.presence;
+    const struct world_source_options quiet = {
+            .node = IDLE, .stage = "fast", .sinks = 1, .pace_us = 60000000, .keys = 1};
+
+    start_source(c, 5000);
+    *presence = (struct commit_presence){.state = COMMIT_PRESENT,
+            .number = presence->number + 1,
+            .welcomed_by = SINK,
+            .needed_ms = world_clock_ms(world_node_at(c->w, IDLE)),
+            .send_ms = UINT64_MAX};
+    (void)world_checked_source(c->w, &quiet);
+    world_run(c->w, 1000);
+    assert_int_equal(presence->welcomed_by, LEADER);
+    assert_false(is_aside(c, IDLE));
+}
+
+FIXTURE_TEST(new_sink_of_an_idle_member_is_placed)
+{
+    struct cluster *c = *state;
+
+    start_source(c, 5000);
+    (void)world_recv(c->w, IDLE, "fast");
+    world_run(c->w, SETTLE_MS);
+    assert_false(is_aside(c, IDLE));
+    assert_int_equal(shuffle_wire_sinks_count(commit_find_unpartitioned_sinks(
+                             commit_at(c->w, LEADER), bytes_text("fast"))),
+            2);
+    assert_true(count_epochs(c, 2000) > 0);
+}
+
+/* No cut follows the failure, so the node steps aside while it still holds the name. */
+FIXTURE_TEST(idle_member_releases_the_name_of_its_failed_source)
+{
+    struct cluster *c = *state;
+    struct world_source_options options = {
+            .node = IDLE, .stage = "fast", .name = "import", .sinks = 2, .records = 3, .keys = 3};
+    size_t source;
+
+    world_run(c->w, SETTLE_MS);
+    source = world_source(c->w, &options);
+    world_run(c->w, SETTLE_MS);
+    world_kill_program(c->w, source);
+    world_run(c->w, 2 * SETTLE_MS);
+    assert_int_equal(commit_at(c->w, IDLE)->presence.state, COMMIT_ASIDE);
+    assert_int_equal(commit_at(c->w, LEADER)->decided.named_sources.items[0].node, IDLE);
+    options.node = SOURCE;
+    options.sinks = 1;
+    source = world_checked_source(c->w, &options);
+    assert_true(world_within(c->w, world_program_has_ended, source, SETTLE_MS));
+    assert_int_equal(world_program(c->w, source)->state, WORLD_DONE);
 }
 
 FIXTURE_TEST(idle_member_learns_a_decision_that_no_cut_follows)

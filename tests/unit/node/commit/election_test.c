@@ -146,7 +146,7 @@ TEST(leader_that_steps_down_sends_its_state_to_its_successor)
 /* Begins a phase without the silent members, in which only the nodes up to `last` answer. */
 static void hear_only_up_to(struct leader *l, uint64_t last)
 {
-    commit_participants_rebuild(&l->commit, 0, COMMIT_WITHOUT_SILENT);
+    commit_participants_rebuild(&l->commit, 0, COMMIT_ASKS_PRESENT);
     for (uint64_t id = 1; id <= last; id++) {
         assert_true(commit_participants_count_answer(&l->commit.lead, id, 0));
     }
