@@ -688,6 +688,7 @@ static void on_core(void *owner, uint64_t node)
     struct recvs *all = owner;
 
     agreement_check_node(&all->agreement, all->w, all->w->nodes[node]);
+    presence_check_node(&all->presence, all->w, all->w->nodes[node]);
     world_check_log(all->w, all->w->nodes[node]);
 }
 

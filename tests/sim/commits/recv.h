@@ -24,6 +24,7 @@
 #include "clients/c/lifecycle/lifecycle.h"
 #include "tests/sim/commits/agreement.h"
 #include "tests/sim/commits/directory.h"
+#include "tests/sim/commits/presence.h"
 
 enum {
     WORLD_LISTED_MAX = 8, /* The most sources that a simulated command can list. */
@@ -90,6 +91,7 @@ struct recvs {
     size_t decisions_count;
     /* The latest decided epoch that was checked, by node. */
     uint64_t heads[AGREEMENT_NODES_MAX + 1];
+    struct presence presence;
     struct agreement agreement;
     /* Set by a test once this stage has that many partitions. No other kind of worker may then
      * receive its records, and no worker of the right kind may be refused. */

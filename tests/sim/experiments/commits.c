@@ -10,9 +10,12 @@
 enum {
     ALIGN_MS = 3000,
     STORE_US = 20000,
+    SHORT_IDLE_MS = 100,
+    /* The partitioned runs have no listed jobs, so those events come last. */
+    FIRST_LISTED = LASTING_EVENTS + PRESENCE_EVENTS,
 };
 
-static const char *const event_names[LASTING_EVENTS + LISTED_EVENTS] = {
+static const char *const event_names[FIRST_LISTED + LISTED_EVENTS] = {
         [LASTING_SLOW_NODE] = "times one node's disk was slow",
         [LASTING_SLOW_NODES] = "times all nodes' disks were slow",
         [LASTING_SLOW_SINK] = "times one sink's disk was slow",
@@ -25,21 +28,26 @@ static const char *const event_names[LASTING_EVENTS + LISTED_EVENTS] = {
         [LASTING_CHECKED_SLOW_DISKS] = "checks of progress with slow disks",
         [LASTING_CHECKED_SPLIT] = "checks of progress during a split",
         [LASTING_CHECKED_SEEDS] = "checks of progress after a replacement",
-        [LASTING_EVENTS + LISTED_JOB_ENDED] = "listed jobs that all their sinks ended",
-        [LASTING_EVENTS + LISTED_PARTITIONED_JOB_ENDED] = "such jobs with fixed partitions",
-        [LASTING_EVENTS + LISTED_LATE_SINK] =
-                "sinks that started after a listed source had finished",
-        [LASTING_EVENTS + LISTED_LATE_SOURCE] =
+        [LASTING_EVENTS + PRESENCE_STEPPED_ASIDE] = "times an idle node stepped aside",
+        [LASTING_EVENTS + PRESENCE_RETURNED] = "times such a node returned",
+        [LASTING_EVENTS + PRESENCE_ELECTION] = "elections while a node was aside",
+        [LASTING_EVENTS + PRESENCE_NEW_VOTERS] = "changes of the voters while a node was aside",
+        [LASTING_EVENTS + PRESENCE_SPLIT] = "requests to step aside or return during a split",
+        [FIRST_LISTED + LISTED_JOB_ENDED] = "listed jobs that all their sinks ended",
+        [FIRST_LISTED + LISTED_PARTITIONED_JOB_ENDED] = "such jobs with fixed partitions",
+        [FIRST_LISTED + LISTED_LATE_SINK] = "sinks that started after a listed source had finished",
+        [FIRST_LISTED + LISTED_LATE_SOURCE] =
                 "listed sources that started after a sink had attached",
-        [LASTING_EVENTS + LISTED_SINK_RESTARTED] = "restarts of failed sinks of jobs",
-        [LASTING_EVENTS + LISTED_SOURCE_RESTARTED] = "restarts of failed listed sources",
-        [LASTING_EVENTS + LISTED_BESIDE_OTHER_SOURCE] = "jobs that ended beside another source",
-        [LASTING_EVENTS + LISTED_EMPTY_RERUN] = "reruns that finished without a new record",
-        [LASTING_EVENTS + LISTED_LONGER_RERUN] = "reruns that finished with new records",
-        [LASTING_EVENTS + LISTED_FAILED_RERUN] = "reruns that failed",
+        [FIRST_LISTED + LISTED_SINK_RESTARTED] = "restarts of failed sinks of jobs",
+        [FIRST_LISTED + LISTED_SOURCE_RESTARTED] = "restarts of failed listed sources",
+        [FIRST_LISTED + LISTED_BESIDE_OTHER_SOURCE] = "jobs that ended beside another source",
+        [FIRST_LISTED + LISTED_EMPTY_RERUN] = "reruns that finished without a new record",
+        [FIRST_LISTED + LISTED_LONGER_RERUN] = "reruns that finished with new records",
+        [FIRST_LISTED + LISTED_FAILED_RERUN] = "reruns that failed",
 };
 
-/* Half of the clusters set `expect` to their initial size, and half limit the number of voters. */
+/* Half of the clusters set `expect` to their initial size, and half limit the number of voters. In
+ * half of them, idle nodes step aside much sooner than usual, so that they do so more often. */
 static struct node_options any_settings(struct trial *t, uint64_t initial)
 {
     static const uint32_t limits[] = {1, 3, 5, 5};
@@ -49,6 +57,7 @@ static struct node_options any_settings(struct trial *t, uint64_t initial)
 
     settings.voters_max = limits[prng_below(chance, 4)];
     settings.is_cluster_new = false;
+    settings.idle_ms = prng_below(chance, 2) == 0 ? SHORT_IDLE_MS : 0;
     return settings;
 }
 
@@ -70,13 +79,16 @@ static void check_lasting_faults(struct trial *t, struct trouble *trouble,
     for (size_t i = 0; i < LASTING_EVENTS; i++) {
         trial_count(t, i, counts->of[i]);
     }
+    for (size_t i = 0; i < PRESENCE_EVENTS; i++) {
+        trial_count(t, LASTING_EVENTS + i, recvs_of(trouble->w)->presence.counts[i]);
+    }
 }
 
 static void end(struct trial *t, struct commits *c)
 {
     commits_end(c);
     for (size_t i = 0; i < LISTED_EVENTS; i++) {
-        trial_count(t, LASTING_EVENTS + i, c->jobs.counts[i]);
+        trial_count(t, FIRST_LISTED + i, c->jobs.counts[i]);
     }
     check_lasting_faults(t, &c->trouble, &c->counts, false);
     trial_heal(t, c->w);
@@ -161,7 +173,7 @@ const struct experiment commit_experiments[] = {
                          "in order, and commits resume after any fault",
                 .run = run_faults,
                 .events = event_names,
-                .events_count = LASTING_EVENTS + LISTED_EVENTS,
+                .events_count = FIRST_LISTED + LISTED_EVENTS,
                 EXPERIMENT_ROWS(rows)},
         {.name = "voters",
                 .promise = "P15",
@@ -169,7 +181,7 @@ const struct experiment commit_experiments[] = {
                          "removed, emptied and given up",
                 .run = run_members,
                 .events = event_names,
-                .events_count = LASTING_EVENTS + LISTED_EVENTS,
+                .events_count = FIRST_LISTED + LISTED_EVENTS,
                 EXPERIMENT_ROWS(rows)},
         {.name = "partitions",
                 .promise = "P17",
@@ -179,7 +191,7 @@ const struct experiment commit_experiments[] = {
                 .share = 1,
                 .run = run_partitions,
                 .events = event_names,
-                .events_count = LASTING_EVENTS,
+                .events_count = FIRST_LISTED,
                 EXPERIMENT_ROWS(partition_rows)},
         {.name = NULL},
 };

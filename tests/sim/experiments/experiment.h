@@ -31,7 +31,7 @@
 
 enum {
     SETTLING_MS = 120000, /* for a cluster to agree on its members */
-    EXPERIMENT_EVENTS_MAX = 24,
+    EXPERIMENT_EVENTS_MAX = 32,
     /* A row with this many trials holds only if each of the experiment's events has happened. */
     EXPERIMENT_THOROUGH_TRIALS = 100,
 };
