@@ -385,7 +385,7 @@ static enum gossip_audience audience_of(struct bytes key)
 static bool is_urgent(const struct node *n, const struct gossip_member *m, struct bytes key)
 {
     if (n->state == NODE_DRAINING) {
-        return m->is_self && bytes_equal_text(key, "node:state") &&
+        return m->is_self && bytes_equal_text(key, NODE_STATE_KEY) &&
                commit_knows_history(&n->commit);
     }
     if (bytes_equal_text(key, NODE_STATE_KEY)) {
