@@ -146,8 +146,10 @@ static void write_next_cut(struct member *m)
 {
     static const uint64_t ids[] = {LEADER, MEMBER};
 
-    receive(m,
-            (struct epoch_message){EPOCH_PREPARE_CUT, .prepare_cut = {next_cut(m), ids, 2, 500}});
+    receive(m, (struct epoch_message){EPOCH_PREPARE_CUT, .prepare_cut = {.value = next_cut(m),
+                                                                 .members = ids,
+                                                                 .members_count = 2,
+                                                                 .sink_timeout_ms = 500}});
     commit_on_cut_written(&m->commit, m->now_ms, m->commit.local_cut.cut_id, 0,
             &(struct shuffle_names){.items = NULL}, true,
             &(struct shuffle_partitions){.items = NULL});
