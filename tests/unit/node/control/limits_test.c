@@ -198,7 +198,7 @@ static void check_commits(struct parts *p)
     const struct epoch_state state = make_state(p);
     const struct epoch_message messages[] = {
             {EPOCH_ELECT, .elect = {v.term, n, n}},
-            {EPOCH_PREPARE_CUT, .prepare_cut = {v, p->ids, members, n}},
+            {EPOCH_PREPARE_CUT, .prepare_cut = {v, p->ids, members, n, .aside_checksum = n}},
             {EPOCH_ACCEPT, .accept = v},
             {EPOCH_DECIDED, .decided = v},
             {EPOCH_CANCEL, .cancel = {v, p->reason}},

@@ -1232,6 +1232,45 @@ FIXTURE_TEST(node_can_forget_only_if_it_says_so)
             "\"attempt\":\"" attempt "\",\"keeper\":\"0\",\"place\":{},"                           \
             "\"cut_epoch\":\"0\",\"log\":\"\",\"accepted\":\"\",\"reason\":\"\"")
 
+#define PRESENCE(step) STEP(step, "8", "\"generation\":\"7\",\"number\":\"3\"")
+#define VALUE(step, cut, fields)                                                                   \
+    STEP(step, "8",                                                                                \
+            "\"leader\":\"1\",\"generation\":\"7\",\"attempt\":\"2\",\"cut\":" cut                 \
+            ",\"keeper\":\"0\",\"place\":{}," fields)
+
+FIXTURE_TEST(messages_of_idle_members_carry_the_number_of_their_request)
+{
+    const struct epoch_message aside = read_golden_commit(*state, PRESENCE("aside"));
+
+    assert_int_equal(aside.kind, EPOCH_ASIDE);
+    assert_int_equal(aside.presence.generation, 7);
+    assert_int_equal(aside.presence.number, 3);
+    assert_int_equal(read_golden_commit(*state, PRESENCE("return")).kind, EPOCH_RETURN);
+    assert_int_equal(read_golden_commit(*state, PRESENCE("welcome")).kind, EPOCH_WELCOME);
+}
+
+FIXTURE_TEST(prepare_distinguishes_idle_from_absent_nodes)
+{
+    const struct epoch_message r = read_golden_commit(*state,
+            VALUE("prepare", "true", "\"members\":[\"1\"],\"aside\":\"9\",\"absent\":[\"4\"]"));
+
+    assert_int_equal(r.prepare_cut.aside_checksum, 9);
+    assert_int_equal(r.prepare_cut.absent_count, 1);
+    assert_int_equal(r.prepare_cut.absent[0], 4);
+}
+
+FIXTURE_TEST(only_the_decision_of_a_cut_may_omit_the_voters)
+{
+    struct epoch_message r =
+            read_golden_commit(*state, VALUE("decided", "true", "\"history\":\"5\""));
+
+    assert_int_equal(r.decided.roster.history, 5);
+    assert_false(epoch_message_read(
+            *state, bytes_text(VALUE("decided", "false", "\"history\":\"5\"")), &r));
+    assert_false(epoch_message_read(
+            *state, bytes_text(VALUE("accept", "true", "\"history\":\"5\"")), &r));
+}
+
 FIXTURE_TEST(kinds_that_share_a_step_are_told_apart)
 {
     static const struct {
