@@ -63,7 +63,8 @@ struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p,
 /* Returns the index of that node's sink, or `sinks_count` if the node has none. */
 size_t shuffle_placement_find(const struct shuffle_placement *p, uint64_t node);
 
-/* Returns the most vnodes that one sink owns, in percent of an equal share and rounded up. */
+/* Returns the largest share of the vnodes that any sink owns, where 100 means an equal share. The
+ * result is rounded up. */
 uint64_t shuffle_placement_fullest_percent(const struct shuffle_placement *p);
 
 /* Returns the vnode that a key's hash belongs to. */

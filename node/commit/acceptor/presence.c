@@ -42,7 +42,8 @@ static struct epoch_message make_request(const struct commit *c, enum epoch_kind
                                                 .number = c->presence.number}};
 }
 
-/* A leader that has not asked this node yet would ignore the request. */
+/* Sends the request only if this node has promised a term to the current leader, because a leader
+ * ignores requests for any other term. */
 static void ask_to_step_aside(struct commit *c)
 {
     const struct epoch_message request = make_request(c, EPOCH_ASIDE);
@@ -54,7 +55,8 @@ static void ask_to_step_aside(struct commit *c)
     }
 }
 
-/* A leader of an earlier release asks every node in every cut. */
+/* Asks the leader to include this node in cuts. No request is needed if there is no leader, or if
+ * the leader runs an earlier release, which includes every node in every cut. */
 static void ask_to_return(struct commit *c, uint64_t now_ms)
 {
     const struct epoch_message request = make_request(c, EPOCH_RETURN);
