@@ -18,6 +18,8 @@ enum {
     DISTURBANCE_MS = 30000,
     /* How long a replaced seed is down at most. */
     DOWNTIME_MS = 15000,
+    /* How long a story waits for a node without programs to step aside. */
+    IDLE_WAIT_MS = 2 * COMMIT_IDLE_MS,
     PATIENCE_MS = 60000,
 };
 
@@ -422,10 +424,11 @@ static void start_job_source(struct story *s, struct stage *job)
                                        .records = JOB_RECORDS});
 }
 
-static struct stage start_job(struct story *s, uint64_t node)
+static struct stage start_job(struct story *s, const char *name, uint64_t node)
 {
-    struct stage job = {.name = "job", .feeds_count = 1, .sinks_count = 1};
+    struct stage job = {.feeds_count = 1, .sinks_count = 1};
 
+    (void)snprintf(job.name, sizeof(job.name), "%s", name);
     job.feeds[0].node = node;
     job.sinks[0] = world_recv_add(s->w, job.name, 0, 0);
     world_recv_start(s->w, job.sinks[0], node);
@@ -464,7 +467,7 @@ static void sync_directories(struct world *w)
 /* All seeds return at once with empty disks, and one of them repeats a job that is finished. */
 static void check_replaced_seeds(struct story *s)
 {
-    struct stage job = start_job(s, trouble_any_node(s->t));
+    struct stage job = start_job(s, "job", trouble_any_node(s->t));
     struct operator_seeds seeds;
 
     finish_job(s, &job);
@@ -481,10 +484,68 @@ static void check_replaced_seeds(struct story *s)
     operator_replace_seeds(s->t, &seeds);
     s->counts->of[LASTING_SEED_REPLACED]++;
     s->counts->of[LASTING_EXPECT_TOO_LOW] += seeds.has_low_expect ? 1 : 0;
-    job = start_job(s, seeds.first);
+    job = start_job(s, "job", seeds.first);
     watch(s, LASTING_GAP_MS / 3, LASTING_CHECKED_SEEDS);
     finish_job(s, &job);
     finish(s);
+}
+
+/* Returns a running node that has stepped aside, or 0. */
+static uint64_t find_idle_node(struct world *w)
+{
+    for (uint64_t node = 1; node <= w->options.nodes; node++) {
+        const struct node *n = world_node(w, node);
+
+        if (n != NULL && n->commit.presence.state == COMMIT_ASIDE) {
+            return node;
+        }
+    }
+    return 0;
+}
+
+static bool has_idle_node(struct world *w, uint64_t unused)
+{
+    (void)unused;
+    return find_idle_node(w) != 0;
+}
+
+/* The sinks of earlier stages would keep their nodes from stepping aside. */
+static void stop_settled_sinks(struct world *w)
+{
+    const struct recvs *all = recvs_of(w);
+
+    for (size_t i = 0; i < all->count; i++) {
+        if (all->items[i]->is_running && world_recv_is_settled(all->items[i])) {
+            world_recv_kill(w, all->items[i]);
+        }
+    }
+}
+
+/* A job starts on a node that has stepped aside, while the network is split. In half of the stories
+ * another node has just been stopped, which causes an election or a change of the voters. */
+static void check_return_during_split(struct story *s)
+{
+    struct split split = split_choose(s->t);
+    uint64_t stopped = trouble_victim(s->t);
+    uint64_t node;
+    struct stage job;
+
+    stop_settled_sinks(s->w);
+    if (!world_within(s->w, has_idle_node, 0, IDLE_WAIT_MS)) {
+        return;
+    }
+    node = find_idle_node(s->w);
+    s->stages_count = 0;
+    if (stopped != node && below(s->t, 2) == 0) {
+        world_apply(s->w, stopped, WORLD_STOP);
+        world_run(s->w, trouble_some_ms(s->t));
+    }
+    begin_split(s->t, s->counts, &split);
+    world_run(s->w, trouble_some_ms(s->t));
+    job = start_job(s, "return", node);
+    world_run(s->w, trouble_some_ms(s->t));
+    trouble_end(s->t);
+    finish_job(s, &job);
 }
 
 void lasting_check(
@@ -496,5 +557,6 @@ void lasting_check(
     check_split(&s);
     check_slow_disks(&s);
     check_replaced_seeds(&s);
+    check_return_during_split(&s);
     counts->of[LASTING_TORN_ENTRY] = t->w->torn_entries;
 }

@@ -48,8 +48,8 @@ struct lasting_counts {
  * trouble_end_some. The caller must reset the `sync_us` of the sinks when all faults end. */
 void lasting_disturb(struct trouble *t, struct lasting_counts *counts);
 
-/* Checks progress during a split, with slow disks, and after seeds were replaced. It starts stages
- * of its own, which have fixed partitions if `has_partitions` is set, and finishes them. The cluster
+/* Checks progress during a split, with slow disks, and after seeds were replaced, and lets an idle
+ * node return during a split. It starts stages of its own, which have fixed partitions if `has_partitions` is set, and finishes them. The cluster
  * must have a history, two or more nodes, no faults, and no source of another exactly-once stage.
  * `loss` is the share of datagrams that are lost meanwhile. */
 void lasting_check(
