@@ -6,9 +6,8 @@
 #include <strings.h>
 #include <sys/resource.h>
 
-#include "base/addr_posix.h"
-#include "base/macros.h"
 #include "base/xmalloc.h"
+#include "node/http/access_posix.h"
 #include "node/http/call_uv.h"
 #include "node/monitor/answers/report_json.h"
 
@@ -157,69 +156,13 @@ static enum MHD_Result respond_answer(struct admin_call *call)
 
 /* --- access --- */
 
-/* Returns true for a header that proxies add to the requests that they forward. */
-static bool is_proxy_header(const char *name)
-{
-    static const char *const names[] = {"Forwarded", "Via", "X-Real-IP"};
-    static const char prefix[] = "X-Forwarded-";
-
-    for (size_t i = 0; i < COUNT_OF(names); i++) {
-        if (strcasecmp(name, names[i]) == 0) {
-            return true;
-        }
-    }
-    return strncasecmp(name, prefix, sizeof(prefix) - 1) == 0;
-}
-
-/* Ends the iteration at a header that a proxy has added. */
-static enum MHD_Result check_header(
-        void *found, enum MHD_ValueKind kind, const char *name, const char *value)
-{
-    (void)kind;
-    (void)value;
-    *(bool *)found = is_proxy_header(name);
-    return *(bool *)found ? MHD_NO : MHD_YES;
-}
-
-static bool is_local(const struct admin_call *call)
-{
-    const struct sockaddr *from =
-            admin_call_info(call, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
-    bool is_proxied = false;
-    struct addr addr;
-
-    (void)call->self->mhd.get_connection_values(
-            call->connection, MHD_HEADER_KIND, check_header, &is_proxied);
-    return addr_posix_from_sockaddr(from, &addr) && addr_is_loopback(&addr) &&
-           admin_host_is_safe(header(call, "Host")) && !is_proxied;
-}
-
-/* Checks the bearer token. The comparison takes the same time wherever the tokens differ. */
-static bool has_token(const struct admin_call *call)
-{
-    static const char scheme[] = "Bearer ";
-    const char *token = call->self->token;
-    const char *given = header(call, "Authorization");
-    size_t size = strlen(token);
-    unsigned difference = 0;
-
-    if (size == 0 || given == NULL || strncasecmp(given, scheme, sizeof(scheme) - 1) != 0) {
-        return false;
-    }
-    given += sizeof(scheme) - 1;
-    if (strlen(given) != size) {
-        return false;
-    }
-    for (size_t i = 0; i < size; i++) {
-        difference |= (unsigned char)(given[i] ^ token[i]);
-    }
-    return difference == 0;
-}
-
 static bool is_allowed(const struct admin_call *call, enum admin_access access)
 {
-    return access == ADMIN_PROBE || has_token(call) ||
-           (access == ADMIN_READ && call->self->token[0] == '\0' && is_local(call));
+    const struct admin_http *self = call->self;
+
+    return access == ADMIN_PROBE || access_has_token(&self->mhd, call->connection, self->token) ||
+           (access == ADMIN_READ && self->token[0] == '\0' &&
+                   access_is_local(&self->mhd, call->connection));
 }
 
 static enum MHD_Result respond_denied(struct admin_call *call)

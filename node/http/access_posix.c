@@ -1,0 +1,66 @@
+#include "node/http/access_posix.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "base/addr_posix.h"
+#include "base/macros.h"
+#include "node/http/resource.h"
+
+/* Returns true for a header that proxies add to the requests that they forward. */
+static bool is_proxy_header(const char *name)
+{
+    static const char *const names[] = {"Forwarded", "Via", "X-Real-IP"};
+    static const char prefix[] = "X-Forwarded-";
+
+    for (size_t i = 0; i < COUNT_OF(names); i++) {
+        if (strcasecmp(name, names[i]) == 0) {
+            return true;
+        }
+    }
+    return strncasecmp(name, prefix, sizeof(prefix) - 1) == 0;
+}
+
+/* Ends the iteration at a header that a proxy has added. */
+static enum MHD_Result check_header(
+        void *found, enum MHD_ValueKind kind, const char *name, const char *value)
+{
+    (void)kind;
+    (void)value;
+    *(bool *)found = is_proxy_header(name);
+    return *(bool *)found ? MHD_NO : MHD_YES;
+}
+
+bool access_is_local(const struct microhttpd *mhd, struct MHD_Connection *connection)
+{
+    const struct sockaddr *from =
+            mhd->get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    bool is_proxied = false;
+    struct addr addr;
+
+    (void)mhd->get_connection_values(connection, MHD_HEADER_KIND, check_header, &is_proxied);
+    return addr_posix_from_sockaddr(from, &addr) && addr_is_loopback(&addr) &&
+           admin_host_is_safe(mhd->lookup_connection_value(connection, MHD_HEADER_KIND, "Host")) &&
+           !is_proxied;
+}
+
+bool access_has_token(
+        const struct microhttpd *mhd, struct MHD_Connection *connection, const char *token)
+{
+    static const char scheme[] = "Bearer ";
+    const char *given = mhd->lookup_connection_value(connection, MHD_HEADER_KIND, "Authorization");
+    size_t size = strlen(token);
+    unsigned difference = 0;
+
+    if (size == 0 || given == NULL || strncasecmp(given, scheme, sizeof(scheme) - 1) != 0) {
+        return false;
+    }
+    given += sizeof(scheme) - 1;
+    if (strlen(given) != size) {
+        return false;
+    }
+    for (size_t i = 0; i < size; i++) {
+        difference |= (unsigned char)(given[i] ^ token[i]);
+    }
+    return difference == 0;
+}

@@ -1,0 +1,15 @@
+/* Access control for HTTP requests, which the node and `weft send --listen` share. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "node/http/microhttpd_posix.h"
+
+/* Returns true if the request comes from a loopback address, has not passed through a proxy, and has
+ * no Host header that could result from DNS rebinding. */
+bool access_is_local(const struct microhttpd *mhd, struct MHD_Connection *connection);
+
+/* Returns true if the request contains this bearer token. An empty token matches nothing. The
+ * comparison takes the same time wherever the tokens differ. */
+bool access_has_token(
+        const struct microhttpd *mhd, struct MHD_Connection *connection, const char *token);
