@@ -120,7 +120,7 @@ weft_folder(clients/c CORE weft_node_api
     ADAPTORS weft_node_api_adaptors weft_base_adaptors)
 weft_folder(cli WITHOUT "run/|main_posix"
     CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
-    ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_adaptors)
+    ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_adaptors weft_node_adaptors)
 
 weft_folder(node WITHOUT "api/|sim/" CORE weft_gossip weft_shuffle weft_node_api
     PkgConfig::WEFT_ZLIB

@@ -3,6 +3,7 @@
 
 #include "cli/admin/admin.h"
 #include "cli/common/settings_posix.h"
+#include "cli/listen/cmd_listen_posix.h"
 #include "cli/pipe/pipe_posix.h"
 #include "cli/recv/recv_posix.h"
 #include "cli/run/run.h"
@@ -62,7 +63,10 @@ static int run_command(struct cli *cli)
     struct cli_value *node = &cli->flag[cli->flag[CLI_TO].given ? CLI_TO : CLI_NODE];
     int code = cmd_find_node(cli, node->text, &node->number);
 
-    return code == CLI_EXIT_DONE ? commands[cli->verb](cli) : code;
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    return cli->flag[CLI_LISTEN].given ? cmd_listen(cli) : commands[cli->verb](cli);
 }
 
 int main(int argc, char **argv)

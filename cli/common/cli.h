@@ -105,6 +105,8 @@ enum cli_flag_id {
     CLI_SKIP_BAD,
     CLI_ACCEPT_GAP,
     CLI_JOIN_LINES,
+    CLI_LISTEN,
+    CLI_TOKEN_FILE,
     CLI_NODES,
     CLI_DIR,
     CLI_MAX_BYTES,

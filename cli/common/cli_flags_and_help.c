@@ -98,6 +98,10 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "with --follow, continue with the newer files if a rotated file is missing"},
     [CLI_JOIN_LINES] = {0, "join-lines", NULL, CLI_NOTHING, 0, 0,
         "with --follow, join a line that a rotation has cut in two (automatic with --json)"},
+    [CLI_LISTEN] = {0, "listen", "IP:PORT", CLI_TEXT, 0, 0,
+        "receive records as HTTP requests, and answer each one when it is committed"},
+    [CLI_TOKEN_FILE] = {0, "token-file", "FILE", CLI_TEXT, 0, 0,
+        "with --listen, require the bearer token in FILE (default: accept only local clients)"},
     [CLI_NODES] = {0, "nodes", "N", CLI_NUMBER, 1, CLI_DEV_NODES_MAX, "number of nodes in a new cluster (default: 3)"},
     [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory in which the command keeps its state"},
     [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0,
@@ -203,7 +207,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
             BIT(CLI_CSV) | BIT(CLI_ESCAPE) | BIT(CLI_HEADER) | BIT(CLI_SKIP_LINES) | BIT(CLI_JSON) | BIT(CLI_NULL) |
             BIT(CLI_SKIP_LONG) | BIT(CLI_RAW) | BIT(CLI_TO) | BIT(CLI_NAME) | BIT(CLI_FROM) | BIT(CLI_FOLLOW) |
             BIT(CLI_INCLUDE) | BIT(CLI_BINARY) | BIT(CLI_ROTATED) | BIT(CLI_SKIP_BAD) | BIT(CLI_ACCEPT_GAP) |
-            BIT(CLI_JOIN_LINES),
+            BIT(CLI_JOIN_LINES) | BIT(CLI_LISTEN) | BIT(CLI_TOKEN_FILE),
         "send records to a stage, distributed by key",
         "A stage is a named stream of records. This command is a source of STAGE: it sends each "
         "line as one record, and records with the same key go to the same sink (see weft "
@@ -225,8 +229,12 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "dated names, FILE may be a quoted pattern. Each log needs its own follower.\n\n"
         "With --from, it sends each file in DIR exactly once and then deletes the file. "
         "Temporary files such as *.part and *.tmp are left alone, and a file that is not text is "
-        "refused. Add --follow to wait for new files. Both --name and --from require "
-        "exactly-once sinks, such as weft recv --commit-to.",
+        "refused. Add --follow to wait for new files.\n\n"
+        "With --listen, the body of each POST is one record, or one for each line if its content "
+        "type is application/x-ndjson. The status 200 means that the records are committed, 4xx "
+        "and 503 that none was sent, and 504 that the outcome is unknown. --timeout then limits "
+        "each request (default: 15s).\n\n"
+        "--name, --from and --listen require exactly-once sinks, such as weft recv --commit-to.",
         "printf 'red\\ngreen\\nred\\n' | weft send words"},
     [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_NO_TIMEOUT,
         BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) |

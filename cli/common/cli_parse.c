@@ -400,6 +400,16 @@ static const struct rule {
         {CLI_JOIN_LINES, CLI_FOLLOW, true},
         {CLI_JOIN_LINES, CLI_FROM, false},
         {CLI_SUFFIX, CLI_COMMIT_TO, true},
+        {CLI_TOKEN_FILE, CLI_LISTEN, true},
+        {CLI_LISTEN, CLI_NAME, false},
+        {CLI_LISTEN, CLI_FROM, false},
+        {CLI_LISTEN, CLI_FOLLOW, false},
+        {CLI_LISTEN, CLI_TO, false},
+        {CLI_LISTEN, CLI_RAW, false},
+        {CLI_LISTEN, CLI_HEADER, false},
+        {CLI_LISTEN, CLI_SKIP_LINES, false},
+        {CLI_LISTEN, CLI_SKIP_LONG, false},
+        {CLI_LISTEN, CLI_BINARY, false},
 };
 
 static int check_rules(const struct cli *cli, struct error *err)
@@ -597,6 +607,7 @@ static int check_values(const struct cli *cli, struct error *err)
 {
     const struct cli_value *flag = cli->flag;
     const struct cli_value *delimiter = &flag[CLI_DELIMITER];
+    const struct cli_value *field = &flag[CLI_KEY_FIELD];
     const char *first = cli->arguments_count > 0 ? cli->arguments[0] : "";
     bool follows_file = cli->verb == CLI_SEND && flag[CLI_FOLLOW].given && !flag[CLI_FROM].given;
     bool is_key = cli->verb >= CLI_KV_GET && cli->verb <= CLI_KV_WATCH;
@@ -630,6 +641,15 @@ static int check_values(const struct cli *cli, struct error *err)
             {flag[CLI_FROM].given && cli->arguments_count > 1,
                     "--from sends the files in a directory, and cannot be combined with FILE "
                     "arguments"},
+            {flag[CLI_LISTEN].given && cli->arguments_count > 1,
+                    "--listen receives records over HTTP, and cannot be combined with FILE "
+                    "arguments"},
+            {flag[CLI_LISTEN].given && field->given && field->number == 0 &&
+                            !cli_is_number_list(field),
+                    "requests have no CSV header, so with --listen, --key-field must be a number"},
+            {flag[CLI_LISTEN].given && cli_is_json(cli),
+                    "--listen prints no report, and does not support --output json"},
+            {is_empty(&flag[CLI_TOKEN_FILE]), "--token-file needs a path, but its value is empty"},
             {follows_file && (cli->arguments_count != 2 || strcmp(cli->arguments[1], "-") == 0),
                     "--follow needs exactly one FILE, or --from DIR"},
             {follows_file && !flag[CLI_NAME].given,

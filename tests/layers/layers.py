@@ -83,7 +83,8 @@ ARROWS = {
     "cli/recv": ["cli/common", "clients/c"],
     "cli/pipe": ["cli/send", "cli/recv", "clients/c/batches"],
     "cli/run": ["cli/common", "clients/c", "node/daemon", "node/sim/scenario"],
-    "cli": ["cli/admin", "cli/pipe", "cli/run"],
+    "cli/listen": ["cli/send", "node/http"],
+    "cli": ["cli/admin", "cli/listen", "cli/pipe", "cli/run"],
 }
 
 # Each outside library, and the only files that may include it; one asks them all

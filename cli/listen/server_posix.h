@@ -1,0 +1,54 @@
+/* The HTTP server of `weft send --listen`: libmicrohttpd, driven by the command's loop.
+ *
+ * A request that is refused is still read to its end, and its body is discarded. Answering earlier would
+ * close the connection, and a client that is still sending would see a reset instead of the answer. Only
+ * a client that has sent `Expect: 100-continue` is refused at once.
+ *
+ * Bounds. The first SERVER_SMALL_BYTES of each body are always accepted, so that large and slow uploads
+ * cannot block ordinary requests. All other bytes share SERVER_SHARED_BYTES until their requests are
+ * answered. When all connections are in use, further clients wait in the listen backlog, and the server
+ * makes room for them: it closes each connection after its answer, and evicts clients that are silent. */
+#pragma once
+
+#include "cli/listen/intake_posix.h"
+#include "conf/conf.h"
+#include "node/http/microhttpd_posix.h"
+
+enum {
+    SERVER_CONNECTIONS_MAX = 512,
+    SERVER_BODY_BYTES = 16 << 20,
+    SERVER_SMALL_BYTES = 64 << 10,
+    SERVER_SHARED_BYTES = 64 << 20,
+    SERVER_SILENT_MS = 1000, /* A client can be evicted after it has been silent for this long. */
+};
+
+struct server {
+    /* The owner sets these three fields, and `intake.options`, before server_init. */
+    char token[CONF_TOKEN_BYTES]; /* If it is empty, only local clients are accepted. */
+    uint64_t timeout_ms;
+    bool is_stopping; /* Once the owner has set this, new requests are refused. */
+
+    struct intake intake;
+    struct microhttpd mhd;
+    struct MHD_Daemon *daemon;
+    struct server_client *clients;
+    size_t clients_count;
+    size_t requests_count; /* The requests that have begun, and whose answers are not sent yet. */
+    size_t shared_bytes;
+    bool must_run; /* A connection was resumed, which libmicrohttpd does not notice by itself. */
+};
+
+/* Returns a descriptor that becomes readable when server_advance has work, or ERR_IO. */
+int server_init(struct server *s, struct error *err);
+
+/* No request may be left. */
+void server_close(struct server *s);
+
+/* Serves a new connection, and takes ownership of `fd`. */
+void server_add(struct server *s, int fd, const struct sockaddr *from, socklen_t from_size);
+
+/* Evicts the client that has been silent longest, if there is one, because another client is waiting. */
+void server_evict(struct server *s, uint64_t now_ms);
+
+/* Does all that is possible without waiting, and returns the time of the next call. */
+uint64_t server_advance(struct server *s, uint64_t now_ms);
