@@ -1,6 +1,7 @@
 #include "cli/listen/intake_posix.h"
 
 #include "base/list.h"
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "cli/common/cmd.h"
 #include "clients/c/source_posix.h"
@@ -218,7 +219,7 @@ uint64_t intake_advance(struct intake *in, uint64_t now_ms)
         stop_reading(in); /* A request that is still queued starts again with its first record. */
         weft_source_close(in->source);
         in->source = NULL;
-        return deadline_ms < in->reopen_ms ? deadline_ms : in->reopen_ms;
+        return MIN(deadline_ms, in->reopen_ms);
     }
     return has_more && can_send(in) ? now_ms : deadline_ms;
 }

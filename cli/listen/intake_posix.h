@@ -20,8 +20,9 @@ enum intake_outcome {
     INTAKE_UNKNOWN, /* Any of the records may be committed, now or later. */
 };
 
-/* The owner sets the first three fields. The body must have passed body_check. */
+/* The owner sets the first four fields. The body must have passed body_check. */
 struct intake_request {
+    void *owner;
     struct body body;
     size_t longest_bytes;
     uint64_t deadline_ms;

@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "base/list.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "cli/formats/decompress.h"
 #include "node/api/client_posix.h"
@@ -17,7 +18,6 @@
  *   IDLE ──header──► READING ──valid body──► SUBMITTED ──outcome──► ANSWERING ──sent──► IDLE
  *                       └────────── refusal, or /readyz ───────────────┘                     */
 struct server_client {
-    struct intake_request request; /* This comes first, so that on_outcome can find the client. */
     struct server_client *next;
     struct server *server;
     struct MHD_Connection *connection;
@@ -27,17 +27,13 @@ struct server_client {
         CLIENT_SUBMITTED,
         CLIENT_ANSWERING,
     } state;
+    struct intake_request request;
     uint64_t progress_ms; /* When the client last sent data or was answered. */
     /* The status and the JSON of the answer. The status is 0 until the answer is known. */
     unsigned status;
     char *answer;
     const char *allowed_methods;
 };
-
-static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
-{
-    return a_ms < b_ms ? a_ms : b_ms;
-}
 
 /* Returns the header's value, or "" if the request lacks it. */
 static const char *header(const struct server_client *c, const char *name)
@@ -117,7 +113,7 @@ static enum MHD_Result respond(struct server_client *c)
 static void on_outcome(
         struct intake_request *request, enum intake_outcome outcome, const char *reason)
 {
-    struct server_client *c = (struct server_client *)request;
+    struct server_client *c = request->owner;
     char json[64];
 
     switch (outcome) {
@@ -248,7 +244,8 @@ static void begin_request(struct server_client *c, const char *path, const char 
 
     c->state = CLIENT_READING;
     c->server->requests_count++;
-    c->request = (struct intake_request){.deadline_ms = c->progress_ms + c->server->timeout_ms};
+    c->request = (struct intake_request){
+            .owner = c, .deadline_ms = c->progress_ms + c->server->timeout_ms};
     c->allowed_methods = is_probe ? "GET, HEAD" : "POST";
     if (!is_probe && strcmp(path, "/") != 0) {
         refuse(c, MHD_HTTP_NOT_FOUND, "there is no such resource; post records to /");
@@ -420,7 +417,7 @@ static uint64_t expire_clients(struct server *s, uint64_t now_ms)
         if (now_ms >= c->request.deadline_ms) {
             disconnect(c);
         }
-        deadline_ms = earlier(deadline_ms, c->request.deadline_ms);
+        deadline_ms = MIN(deadline_ms, c->request.deadline_ms);
     }
     return deadline_ms;
 }
@@ -428,13 +425,16 @@ static uint64_t expire_clients(struct server *s, uint64_t now_ms)
 uint64_t server_advance(struct server *s, uint64_t now_ms)
 {
     MHD_UNSIGNED_LONG_LONG wait_ms;
+    uint64_t intake_ms;
     uint64_t deadline_ms;
 
     s->must_run = false;
     (void)s->mhd.run(s->daemon);
-    deadline_ms = earlier(intake_advance(&s->intake, now_ms), expire_clients(s, now_ms));
+    intake_ms = intake_advance(&s->intake, now_ms);
+    deadline_ms = expire_clients(s, now_ms);
+    deadline_ms = MIN(deadline_ms, intake_ms);
     if (s->mhd.get_timeout(s->daemon, &wait_ms) == MHD_YES) {
-        deadline_ms = earlier(deadline_ms, now_ms + wait_ms);
+        deadline_ms = MIN(deadline_ms, now_ms + wait_ms);
     }
     return s->must_run ? now_ms : deadline_ms;
 }
