@@ -1,3 +1,5 @@
+#define _GNU_SOURCE /* struct tcp_info, with musl */
+
 #include "shuffle/link/tcp_uv.h"
 
 #include <assert.h>
