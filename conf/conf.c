@@ -127,6 +127,46 @@ static void assign_list(struct conf *conf, const struct conf_setting *setting, s
     }
 }
 
+static void add_override(struct conf *conf, struct conf_override override)
+{
+    assert(conf->overrides_count < CONF_OVERRIDES_MAX);
+    conf->overrides[conf->overrides_count++] = override;
+}
+
+/* Records each line of the file from which the setting has its value. The setting's origin is the
+ * last of these lines. */
+static void note_overridden_lines(
+        struct conf *conf, const struct conf_setting *setting, enum conf_source source)
+{
+    const struct conf_list *list = conf_value_list(conf, setting);
+    unsigned index = (unsigned)(setting - conf_table);
+    unsigned last = conf->origins[index].line;
+
+    for (size_t i = 0; list != NULL && i < list->count; i++) {
+        unsigned line = list->items[i].line;
+
+        if (line != last && (i == 0 || line != list->items[i - 1].line)) {
+            add_override(conf, (struct conf_override){index, line, source});
+        }
+    }
+    add_override(conf, (struct conf_override){index, last, source});
+}
+
+const char *conf_override_text(
+        const struct conf *conf, size_t i, char text[static CONF_OVERRIDE_BYTES])
+{
+    const struct conf_override *override = &conf->overrides[i];
+    const struct conf_setting *setting = &conf_table[override->setting];
+    char name[CONF_VARIABLE_BYTES];
+
+    (void)snprintf(text, CONF_OVERRIDE_BYTES,
+            "%s:%u: %s.%s is overridden by the environment variable %s%s; unset the variable or "
+            "remove the line",
+            conf->file, override->line, setting->section, setting->key,
+            conf_variable(setting, name), override->source == CONF_ENV ? "" : "_FILE");
+    return text;
+}
+
 void conf_assign(struct conf *conf, const struct conf_setting *setting, struct bytes text,
         struct conf_origin origin, struct conf_report *report)
 {
@@ -138,6 +178,10 @@ void conf_assign(struct conf *conf, const struct conf_setting *setting, struct b
         report_setting_error(report, conf, setting, origin.line,
                 "is already set on line %u; remove one of the two lines", known->line);
         return;
+    }
+    if (known->source == CONF_FILE &&
+            (origin.source == CONF_ENV || origin.source == CONF_ENV_FILE)) {
+        note_overridden_lines(conf, setting, origin.source);
     }
     *known = origin;
     if (conf_is_list(setting)) {

@@ -39,6 +39,9 @@ enum {
     CONF_SEEDS_MAX = 64,
     CONF_PEERS_MAX = 256,
     CONF_ITEMS_MAX = CONF_PEERS_MAX, /* The capacity of a struct conf_list. */
+    /* Each setting has one line, and a list has at most one more for each of its items. */
+    CONF_OVERRIDES_MAX = CONF_SETTINGS + CONF_SEEDS_MAX + CONF_PEERS_MAX,
+    CONF_OVERRIDE_BYTES = CONF_FILE_BYTES + 256, /* The text from conf_override_text. */
     CONF_TOKEN_MIN = 16,
     CONF_TOKEN_BYTES = 257, /* The longest HTTP token, including its NUL. */
 };
@@ -65,6 +68,13 @@ struct conf_item {
     uint16_t port;
     uint64_t id; /* `id` and `addr` are used by a peer. */
     struct addr addr;
+};
+
+/* A line of the settings file that has no effect, because a variable has replaced its value. */
+struct conf_override {
+    unsigned setting; /* The index in conf_table. */
+    unsigned line;
+    enum conf_source source; /* CONF_ENV or CONF_ENV_FILE. */
 };
 
 struct conf_list {
@@ -167,6 +177,8 @@ struct conf {
 
     struct conf_origin origins[CONF_SETTINGS]; /* Indexed like conf_table. */
     char file[CONF_FILE_BYTES]; /* The path of the file that was read, or empty. */
+    struct conf_override overrides[CONF_OVERRIDES_MAX];
+    size_t overrides_count;
 };
 
 /* The configuration errors found so far, in order. Each is one line that gives the origin, the
@@ -207,6 +219,11 @@ bool conf_env_has_effect(const char *variable);
 
 /* Prints a warning for each unknown WEFT_ variable that conf_read_env ignores. */
 void conf_env_warn(char *const variables[], FILE *out);
+
+/* Writes the warning about `conf->overrides[i]`, which names the line and the variable. Returns
+ * `text`. */
+const char *conf_override_text(
+        const struct conf *conf, size_t i, char text[static CONF_OVERRIDE_BYTES]);
 
 /* Applies one flag of the form `section.key=value`. If a scalar is set repeatedly, the last value
  * wins. For a list, each flag appends, and an empty value clears the list. */

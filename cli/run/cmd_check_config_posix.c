@@ -203,6 +203,15 @@ static void warn_of_missing_expect(const struct conf *conf)
     }
 }
 
+static void warn_of_overrides(const struct conf *conf)
+{
+    char text[CONF_OVERRIDE_BYTES];
+
+    for (size_t i = 0; i < conf->overrides_count; i++) {
+        cmd_notice("warning: %s", conf_override_text(conf, i, text));
+    }
+}
+
 /* --- the command --- */
 
 static void print_string(struct bytes text)
@@ -246,6 +255,7 @@ int cmd_check_config(const struct cli *cli)
     }
     s = settings_open(cli, cli->arguments_count > 0 ? cli->arguments[0] : NULL);
     conf_env_warn(environ, stderr);
+    warn_of_overrides(&s->conf);
     conf_check(&s->conf, &s->report);
     check_machine(s);
     warn_of_missing_expect(&s->conf);

@@ -558,12 +558,23 @@ static void raise_descriptors(void)
     }
 }
 
+/* These warnings come first, because an overridden line may explain why the start fails. */
+static void log_overrides(struct process *p)
+{
+    char text[CONF_OVERRIDE_BYTES];
+
+    for (size_t i = 0; i < p->conf->overrides_count; i++) {
+        log_line(&p->log, LOG_WARN, "%s", conf_override_text(p->conf, i, text));
+    }
+}
+
 int process_start(struct process *p, struct error *err)
 {
     int code;
 
     raise_descriptors();
     init_log(&p->log, p->conf);
+    log_overrides(p);
     choose_name(p);
     code = init_loop(p, err);
     if (code == 0) {

@@ -72,6 +72,17 @@ class MixedUpOperator(ClusterTest):
             env={"WEFT_GOSSIP_INTERVALL": "1s"},
         )
 
+    def test_a_line_that_a_variable_overrides_is_named(self):
+        path = self.path("weft.ini", "[cluster]\nname = shop\n")
+        warning = (f"{path}:2: cluster.name is overridden by the environment variable "
+                   "WEFT_CLUSTER_NAME")
+        self.assertEqual(weft("check-config", path).stderr, b"")
+        checked = weft("check-config", path, env={"WEFT_CLUSTER_NAME": "demo"})
+        self.assertEqual(checked.returncode, OK)
+        self.assertIn(warning, checked.stderr.decode())
+        launcher = ["env", f"WEFT_CONFIG={path}", "WEFT_CLUSTER_NAME=demo"]
+        self.assertIn(warning, self.cluster.node(1, launcher=launcher).start().log())
+
     def test_a_verb_that_does_not_exist(self):
         self.refused(USAGE, ["member", "members"], "member")
 

@@ -246,3 +246,37 @@ TEST(a_value_together_with_a_file_is_a_mistake)
                       "also set; unset one of the two variables\n");
     fixture_close(f);
 }
+
+static void expect_override(
+        const struct fixture *f, size_t i, const char *line, const char *variable)
+{
+    char text[CONF_OVERRIDE_BYTES];
+    char expected[CONF_OVERRIDE_BYTES];
+
+    (void)snprintf(expected, sizeof(expected),
+            "%s is overridden by the environment variable %s; unset the variable or remove the "
+            "line",
+            line, variable);
+    assert_string_equal(conf_override_text(&f->conf, i, text), expected);
+}
+
+TEST(each_line_that_a_variable_overrides_is_recorded_once)
+{
+    struct fixture *f = fixture_open();
+    char name[] = "WEFT_CLUSTER_NAME_FILE=/dev/null";
+    char seed[] = "WEFT_CLUSTER_SEED=e:5";
+    char peer[] = "WEFT_SHUFFLE_PEER=8@10.0.0.8:1";
+    char level[] = "WEFT_LOG_LEVEL=warn";
+    char *variables[] = {name, seed, seed, peer, level, NULL};
+
+    fixture_parse(f, "[cluster]\nname = shop\nseed = a:1 b:2\nseed = c:3 d:4\n"
+                     "[shuffle]\npeer =\n[gossip]\nphi = 7\n");
+    conf_read_env(&f->conf, variables, &f->report);
+    conf_set(&f->conf, "gossip.phi=9", &f->report);
+    assert_int_equal(f->conf.overrides_count, 4);
+    expect_override(f, 0, "t.ini:2: cluster.name", "WEFT_CLUSTER_NAME_FILE");
+    expect_override(f, 1, "t.ini:3: cluster.seed", "WEFT_CLUSTER_SEED");
+    expect_override(f, 2, "t.ini:4: cluster.seed", "WEFT_CLUSTER_SEED");
+    expect_override(f, 3, "t.ini:6: shuffle.peer", "WEFT_SHUFFLE_PEER");
+    fixture_close(f);
+}
