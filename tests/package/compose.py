@@ -1,4 +1,4 @@
-"""Runs the stack of compose.yaml through failures, and checks that each order is counted once.
+"""Runs the Compose examples through failures, and checks that their results are exact.
 
 docker/faults starts this script, with the Compose command in $COMPOSE. It works in a copy of the
 source tree without docker/secret, as a user with a fresh clone would."""
@@ -62,8 +62,13 @@ def wait_until(what, condition):
     raise AssertionError(f"timed out waiting until {what}{error}")
 
 
-class Stack(unittest.TestCase):
+class Project(unittest.TestCase):
+    """A Compose project, which is removed after the test."""
+
+    directory = "."
+
     def setUp(self):
+        self.variables = {"CONSOLE_PORT": ""}
         self.project = f"weft-faults-{os.getpid()}"
         self.started = time.monotonic()
         self.tree = Path(tempfile.mkdtemp())
@@ -82,7 +87,7 @@ class Stack(unittest.TestCase):
 
     def compose(self, *arguments):
         return run(*shlex.split(os.environ["COMPOSE"]), "--project-name", self.project, *arguments,
-                   cwd=self.tree, env={**os.environ, "CONSOLE_PORT": ""})
+                   cwd=self.tree / self.directory, env={**os.environ, **self.variables})
 
     def container(self, service):
         return run("docker", "ps", "--all", "--quiet",
@@ -96,6 +101,8 @@ class Stack(unittest.TestCase):
     def execute(self, service, *command):
         return run("docker", "exec", self.container(service), *command)
 
+
+class Stack(Project):
     def totals(self):
         rows = self.execute("postgres", "psql", "-AtU", "shop", "-c", "TABLE totals").split()
         return {name: (int(orders), int(cents))
@@ -132,6 +139,21 @@ class Stack(unittest.TestCase):
         for node in NODES:
             wait_until(f"{node} knows three voters", lambda n=node: re.search(
                 r"voters +1, 2, 3\n", self.execute(n, "weft", "info")))
+
+    def add_fourth_node(self):
+        """Adds the services and volumes that the manual lists."""
+        page = (ROOT / "docs/operate/containers.md").read_text()
+        services, volumes = re.findall(r"(?s)```yaml\n(.*?)```", page)
+        stack, settings = self.tree / "compose.yaml", self.tree / "docker/weft.ini"
+        stack.write_text(stack.read_text().replace("\nservices:\n", f"\nservices:\n{services}")
+                         .replace("\nvolumes:\n", f"\nvolumes:\n{volumes}"))
+        settings.write_text(settings.read_text().replace("expect = 3", "expect = 4"))
+        self.compose("up", "--detach")
+        self.execute("d", "weft", "members", "--wait", "4", "--timeout", "60s")
+        self.assertIn("expect = 4\n", self.execute("d", "weft", "check-config", "--show"))
+        wait_until("the worker on d receives orders", lambda: re.search(
+            r'"records_out": *"?[1-9]', self.execute("d", "weft", "info", "-o", "json")))
+        self.await_progress("adding a fourth node")
 
     def token(self, *flags):
         return self.compose(*flags, "run", "--rm", "-T", "secrets", "token").strip()
@@ -202,6 +224,8 @@ class Stack(unittest.TestCase):
         self.destroy("a")
         self.destroy("b")
 
+        self.add_fourth_node()
+
         for node in NODES:
             wait_until(f"{node} is healthy",
                        lambda n=node: self.inspect(n, ".State.Health.Status") == "healthy")
@@ -214,6 +238,15 @@ class Stack(unittest.TestCase):
         except AssertionError:
             print(self.compose("logs", "--no-color", "--tail", "15"))
             raise
+
+    def test_nodes_use_the_settings_file(self):
+        settings = self.tree / "docker/weft.ini"
+        settings.write_text(settings.read_text().replace("name = demo", "name = shop"))
+        self.compose("--file", "docker/compose.yaml", "up", "--detach")
+        self.execute("a", "weft", "members", "--wait", "3", "--timeout", "60s")
+        log = self.compose("logs", "--no-color", *NODES)
+        self.assertEqual(log.count(", cluster shop;"), len(NODES), log)
+        self.assertNotIn("is overridden", log)
 
     def test_each_image_is_built_by_one_service(self):
         services = re.split(r"(?m)^  (?=\S)", self.compose("config"))
