@@ -12,7 +12,7 @@ RUN packaging/static/build "$(uname -m)" \
     && install -D -m 644 -t /image/usr/share/doc/weft/examples conf/*.ini \
     && install -d -m 0777 -o 999 -g 999 /image/run/weft /image/var/lib/weft
 
-FROM scratch
+FROM scratch AS node
 COPY --from=build /image/ /
 # The user is numeric so that Kubernetes can verify that it is not root. --user may select any
 # other user, because both directories, and new volumes mounted on them, are writable by everyone.
@@ -27,3 +27,22 @@ HEALTHCHECK --interval=5s --timeout=5s --start-period=20s --retries=3 \
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["weft"]
 CMD ["run"]
+
+# The image of docker/pagerank/compose.yaml adds a program and its input. The program is linked
+# statically with the libraries that the first stage has built, because the image has no C library.
+FROM build AS program
+RUN static=build/static/$(uname -m) \
+    && gcc -O2 -specs="$static.specs" -static -fno-lto -I clients/c docs/examples/pagerank.c \
+        -Wl,--start-group "$static"/*.a -Wl,--end-group -s -o pagerank \
+    && install -D -t /program/usr/bin pagerank \
+    && install -d -m 0777 /program/snapshots \
+    && seq 0 499999 | awk '{ print $1 % 5000, int(($1 * $1 % 9973) ^ 2 / 20000) }' \
+        >/program/edges.txt
+
+FROM node AS pagerank
+COPY --from=program /program/ /
+ENV WEFT_NODE_DATA_DIR=
+WORKDIR /snapshots
+
+# The last stage is the default target.
+FROM node

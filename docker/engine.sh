@@ -23,17 +23,18 @@ export compose
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
-# build_image LOG: the image weft, from debian:bookworm-slim; false, and the end
-# of the log, if it does not build. An apt proxy on this machine's loopback is
-# one for the build as well.
+# build_image LOG [TARGET]: builds the image weft, or weft-TARGET from that stage of the Dockerfile.
+# If that fails, prints the end of the log and returns 1. The build uses this machine's network, so
+# that it can reach an apt proxy on the loopback address.
 build_image() {
+    local image=weft${2:+-$2}
     "$root/docker/base"
-    docker build --network host --tag weft \
+    docker build --network host --tag "$image" ${2:+--target "$2"} \
         --file "$root/docker/Dockerfile" "$root" >"$1" 2>&1 || {
         tail -n 20 "$1" >&2
         return 1
     }
-    docker image ls weft --format '  {{.Repository}}:{{.Tag}}  {{.Size}}'
+    docker image ls "$image" --format '  {{.Repository}}:{{.Tag}}  {{.Size}}'
 }
 
 # The key of compose.yaml and twenty.yaml and the token of the admin HTTP server, made when

@@ -272,6 +272,39 @@ class Stack(Project):
                                       "/run/secrets/weft.key").strip(), key)
 
 
+class PageRank(Project):
+    directory = "docker/pagerank"
+
+    def start(self, count):
+        self.variables["MEMBERS"] = str(count)
+        self.compose("up", "--detach", "--no-build")
+        members = self.container("member").split()
+        self.assertEqual(len(members), count)
+        return members
+
+    def await_scores(self, members):
+        wait_until("all members have finished", lambda: "exited 0\n" * len(members) == run(
+            "docker", "inspect", "--format", "{{.State.Status}} {{.State.ExitCode}}", *members))
+        return sorted(line for each in members for line in run("docker", "logs", each).splitlines())
+
+    def test_any_number_of_members_resumes_after_a_kill(self):
+        expected = self.await_scores(self.start(1))
+        self.assertEqual(len(expected), 5000)
+        for count in (3, 12):
+            members = self.start(count)
+            run("docker", "run", "--rm", "--network", "none", "--volumes-from", members[0],
+                "debian:bookworm-slim", "timeout", str(TIMEOUT), "bash", "-c",
+                f"until compgen -G '/snapshots/*-of-{count}.??'; do sleep 0.05; done")
+            run("docker", "kill", members[0])
+            self.start(count)
+            self.assertEqual(self.await_scores(members), expected)
+            log = self.compose("logs", "--no-color", "member")
+            resumed = set(re.findall(r"rank (\d+) starts after step [1-9]", log))
+            self.assertEqual(len(resumed), count)
+            self.assertNotIn("is overridden", log)
+            print(f"{time.monotonic() - self.started:5.0f} s  {count} members have resumed")
+
+
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     unittest.main()
