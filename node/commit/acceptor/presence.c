@@ -68,7 +68,13 @@ static void ask_to_return(struct commit *c, uint64_t now_ms)
         return;
     }
     c->presence.send_ms = now_ms + REPEAT_MS;
-    commit_messenger_ask_leader(c, now_ms, &request);
+    /* A node that awaits the leader counts as in use, and its broken links then weigh on the choice
+     * of the leader (links.h). That is right only if a program is waiting for the welcome. */
+    if (c->presence.state == COMMIT_RETURNING && c->presence.has_programs) {
+        commit_messenger_ask_leader(c, now_ms, &request);
+    } else {
+        commit_messenger_send(c, leader, &request);
+    }
 }
 
 void commit_presence_review(struct commit *c, uint64_t now_ms, bool has_programs)

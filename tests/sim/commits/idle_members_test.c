@@ -287,3 +287,19 @@ FIXTURE_TEST(member_that_missed_an_added_sink_catches_up)
 {
     miss_placement(*state, false);
 }
+
+/* A node that has returned tells each new leader so. With only a quiet sink, it needs no answer. */
+FIXTURE_TEST(quiet_member_that_cannot_reach_the_new_leader_does_not_depose_it)
+{
+    struct cluster *c = *state;
+
+    start_source(c, 5000);
+    assert_true(is_aside(c, IDLE));
+    (void)world_recv(c->w, IDLE, "quiet");
+    world_run(c->w, SETTLE_MS);
+    world_set_tcp_cut(c->w, IDLE, SINK, true);
+    world_apply(c->w, LEADER, WORLD_STOP);
+    world_run(c->w, OUTAGE_MS);
+    assert_int_equal(leader_at(c->w, SOURCE), SINK);
+    assert_true(count_epochs(c, 500) > 0);
+}
