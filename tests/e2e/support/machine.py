@@ -71,6 +71,7 @@ NEEDS = {
                            "python-servers"),
     "orms": Need("SQLAlchemy, Alembic and Django", "test -d build/orms", "orms"),
     "readers": Need("polars, pyarrow, pandas and DuckDB", "test -d build/readers", "readers"),
+    "nodejs": Need("Node.js 18 or newer", "node --eval fetch", "nodejs"),
     "libsqlite3": Need("the headers of SQLite", "pkg-config --exists sqlite3"),
     **{name: Need(f"the program {name}", f"command -v {name}", name)
        for name in ("curl", "duckdb", "logrotate", "nginx", "sqlite3")},
