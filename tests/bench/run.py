@@ -62,6 +62,7 @@ BENCHES = {
     "service": ("a service: its neighbours, what a record waits for, and lost nodes",
                 nodes("service")),
     "follow": ("weft send --follow: a backlog, a single line, and an idle file", nodes("follow")),
+    "listen": ("requests to weft send --listen, compared with Gunicorn", nodes("listen")),
     "job": ("totals per customer on three workers, compared with NATS JetStream", nodes("job")),
     "job-totals": ("the job's time and processor time", nodes("job", "totals")),
     "job-latency": ("the job's latency at 1,000 rows a second", nodes("job", "latency")),

@@ -142,6 +142,7 @@ TARGETS = {
     "a line of a followed file until the node has it, worst": AtMost(50, 100),
     "processor time for 1,000 rotated files": AtMost(15, 20),
     "processor time of an idle follower": AtMost(0.5, 1),
+    "confirmed requests on 64 connections": AtLeast(5, 3.5),
     "job with polars, time": AtMost(0.55, 0.72),
     "job with polars, CPU": AtMost(0.45, 0.59),
     "latency at 1,000 rows/s, p50": AtMost(1, 2.1),
