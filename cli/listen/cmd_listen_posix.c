@@ -96,6 +96,18 @@ static void serve(struct listener *l)
     }
 }
 
+static bool parse_address(const char *text, struct addr *at)
+{
+    static const char name[] = "localhost:";
+    char numeric[ADDR_TEXT_BYTES];
+
+    if (strncmp(text, name, sizeof(name) - 1) == 0) {
+        (void)snprintf(numeric, sizeof(numeric), "127.0.0.1:%.20s", text + sizeof(name) - 1);
+        return addr_parse(bytes_text(numeric), at);
+    }
+    return addr_parse(bytes_text(text), at);
+}
+
 /* Reads the token, and opens the listening socket. Returns an exit code. */
 static int open_socket(struct listener *l, const struct cli *cli, struct addr *bound)
 {
@@ -104,7 +116,7 @@ static int open_socket(struct listener *l, const struct cli *cli, struct addr *b
     struct addr at;
     struct error err;
 
-    if (!addr_parse(bytes_text(address), &at)) {
+    if (!parse_address(address, &at)) {
         return cmd_fail(CLI_EXIT_USAGE,
                 "--listen must be an IP address and a port, such as 127.0.0.1:8080, but is \"%s\"",
                 address);

@@ -19,7 +19,9 @@ enum {
     SERVER_BODY_BYTES = 16 << 20,
     SERVER_SMALL_BYTES = 64 << 10,
     SERVER_SHARED_BYTES = 64 << 20,
-    SERVER_SILENT_MS = 1000, /* A client can be evicted after it has been silent for this long. */
+    /* A client can be evicted after it has been silent for this long. A program that opens many
+     * connections at once can need seconds until it uses them. */
+    SERVER_SILENT_MS = 5000,
 };
 
 struct server {

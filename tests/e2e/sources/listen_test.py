@@ -40,7 +40,8 @@ class Listening(ClusterTest):
     def listen(self, *flags):
         self.listener = self.spawn_logged(
             self.node, "send", "orders", "--listen", "127.0.0.1:0", *flags)
-        found = wait_until("it listens", lambda: re.search(r"http://.*:(\d+)\n", self.listener.said()))
+        found = wait_until("it listens",
+                           lambda: re.search(r"http://.*:(\d+)\n", self.listener.said()))
         self.port = int(found[1])
 
     def start(self, *flags):
@@ -87,7 +88,8 @@ class Listening(ClusterTest):
         self.assertIn(text, answer[1]["error"])
 
     def assert_stored(self, *records):
-        wait_until("the records are stored", lambda: len(lines_in(self.path("out"))) >= len(records))
+        wait_until("the records are stored",
+                   lambda: len(lines_in(self.path("out"))) >= len(records))
         self.assertEqual(sorted(lines_in(self.path("out"))), sorted(records))
 
 
@@ -155,7 +157,8 @@ class Requests(Listening):
         self.start("--token-file", self.path("token", TOKEN + "\r\n"))
         for headers in {}, {"Authorization": f"Bearer {TOKEN}0"}:
             self.assert_refused(self.post(b"no" * MIB, headers), 401, "Bearer")
-        self.assertEqual(self.post(b"yes", {"Authorization": f"Bearer {TOKEN}", "Via": "a"})[0], 200)
+        proxied = {"Authorization": f"Bearer {TOKEN}", "Via": "1.1 proxy"}
+        self.assertEqual(self.post(b"yes", proxied)[0], 200)
         self.assert_stored(b"yes")
 
     def test_wrong_flags_are_refused(self):
@@ -167,7 +170,7 @@ class Requests(Listening):
             (["127.0.0.1:0", "--name", "a"], 2, "--name"),
             (["127.0.0.1:0", "--csv", "--key-field", "city"], 2, "must be a number"),
             (["127.0.0.1:0", "--token-file", self.path("short", "abc")], 1, "16 to 256"),
-            ([f"127.0.0.1:{self.port}"], 1, "in use"),
+            ([f"localhost:{self.port}"], 1, "in use"),
         ]:
             result = self.node.run("send", "orders", "--listen", *flags)
             self.assertEqual(result.returncode, code, result)
@@ -288,7 +291,7 @@ class Limits(Listening):
         allow_files(self, 2048)
         self.listen("--timeout", "1m")
         clients = [self.begin(3, b"%03d" % n) for n in range(600)]
-        time.sleep(1.2)  # A client that awaits its answer for this long is still not evicted.
+        time.sleep(5.5)  # A client that awaits its answer for this long is still not evicted.
         self.start_sink()
         for client in clients:
             self.assertIn(b" 200 ", client.recv(4096))
