@@ -1,5 +1,6 @@
 """How PostgreSQL workers set up their database, and how they survive its errors."""
 
+import hashlib
 import json
 import os
 import pathlib
@@ -69,6 +70,30 @@ class DatabaseSetup(SharedPostgresTest):
         self.send(["a", "bad"])
         self.expect_lines(["a"])
         self.assertEqual(self.count("weft_failed"), 1)
+
+    def test_script_changes_only_with_its_revision(self):
+        from weft.postgres._database import REVISION
+        script = python("-m", "weft.postgres").stdout
+        pinned = pathlib.Path(__file__).with_name("schema_revisions.txt")
+        self.assertEqual(pinned.read_text("ascii").splitlines()[-1],
+                         f"{REVISION} {hashlib.sha256(script.encode()).hexdigest()}",
+                         f"follow the instructions in {pinned}")
+        self.postgres.query(script)
+        self.assertEqual(self.postgres.query("SELECT revision FROM weft_upgrade"), [(REVISION,)])
+
+    def test_worker_replaces_the_functions_of_a_lower_revision_only(self):
+        from weft.postgres._database import REVISION
+        for revision in (REVISION - 1, REVISION, REVISION + 1):
+            self.new_stage()
+            self.postgres.query(python("-m", "weft.postgres").stdout)
+            self.postgres.query(f"UPDATE weft_upgrade SET revision = {revision}; "
+                                "DROP FUNCTION weft_resume")
+            worker = self.worker()
+            self.expect_sinks(1)
+            worker.kill()
+            self.assertEqual(
+                self.postgres.query("SELECT revision, to_regproc('weft_resume') FROM weft_upgrade"),
+                [(max(revision, REVISION), "weft_resume" if revision < REVISION else None)])
 
     def test_unknown_format_is_refused(self):
         self.postgres.query("CREATE TABLE weft_format AS SELECT 2 AS version")

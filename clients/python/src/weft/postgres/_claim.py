@@ -108,7 +108,7 @@ class Claims:
     def following(self, first: Claim, count: int, size: int = 1 << 20) -> list[Claim]:
         """Locks and returns small batches that may be processed directly after `first`."""
         function = (f"weft_claim_further(%s, %s, %s, %b, %s, {size})"
-                    if self._session.database.is_current
+                    if self._session.database.revision
                     else "weft_claim_following(%s, %s, %s, %b, %s)")
         rows = fetch_all(
             self._session.connection, f"SELECT * FROM {function}",

@@ -27,6 +27,10 @@ if TYPE_CHECKING:
     from typing_extensions import TypeAlias
 
 FORMAT = 1  # The version of the tables in the folder schema.
+# The revision of the script in that folder. Release 0.7 has revision 1. A worker may lack the right
+# to upgrade, and older workers may share the tables, so a revision must not change the signature of
+# a function, and a worker must check `Database.revision` before it uses a new function.
+REVISION = 2
 _SCRIPTS = ("tables", "storing", "batches", "queues", "keys", "released", "operators", "plans")
 SERVER_VERSION_MIN = 140000
 ERROR_CHARACTERS = 2000  # A longer error is truncated in reports and in the table weft_failed.
@@ -50,7 +54,9 @@ _IDENTIFY = """
         (SELECT oid FROM pg_database WHERE datname = current_database()), 0),
         (SELECT relnamespace::regnamespace::text FROM pg_class WHERE oid = 'weft_format'::regclass),
         to_regclass('weft_upgrade') IS NOT NULL FROM weft_format f"""
-_IS_CURRENT = "SELECT EXISTS (SELECT FROM weft_upgrade WHERE batches = 'weft_batches'::regclass)"
+_REVISION = """
+    SELECT coalesce(max(coalesce((to_jsonb(u) ->> 'revision')::integer, 1)), 0)
+    FROM weft_upgrade u WHERE batches = 'weft_batches'::regclass"""
 _HAS_QUEUED = "SELECT EXISTS (SELECT FROM weft_queue)"
 # libpq would take a password with an unescaped "@" or "/" for a part of the name of the host or
 # the database, which appear in messages and reports.
@@ -141,7 +147,7 @@ class Database:
         self._may_alter = may_alter
         self.tables_id = 0  # This is 0 until the worker has connected to upgraded tables.
         self.location = 0  # A hash of the tables' host, port, database and schema.
-        self.is_current = False  # This release's script has created or upgraded the tables.
+        self.revision = 0  # This is 0 for tables of release 0.6 or earlier, even restored ones.
         self.has_queues = False
         self.upgrade_at = 0.0  # When a new connection next tries to upgrade the tables.
         self.upgrade_error: Optional[psycopg.Error] = None
@@ -153,6 +159,10 @@ class Database:
     @property
     def is_upgraded(self) -> bool:
         return self.tables_id != 0
+
+    @property
+    def is_current(self) -> bool:
+        return self.revision >= REVISION
 
     def _set_name(self, host: str, port: object, name: str) -> None:
         self.name = f"postgresql://{host}{f':{port}' if port else ''}/{name}"
@@ -238,7 +248,7 @@ class Database:
         if not self.is_current and self._may_alter and time.monotonic() >= self.upgrade_at:
             self._upgrade_tables(connection)
             self._identify_tables(connection)
-        if self.has_queues and not self.is_current and fetch(connection, _HAS_QUEUED)[0]:
+        if self.has_queues and not self.revision and fetch(connection, _HAS_QUEUED)[0]:
             raise WeftError(f"a restore has left later records in the queues of {self.name}; run: "
                             "TRUNCATE weft_queue, weft_keys, weft_queue_sizes")
 
@@ -247,7 +257,7 @@ class Database:
         if version != FORMAT:
             raise WeftError(f"Weft's tables in {self.name} have format {version}, but this library "
                             f"supports only format {FORMAT}; upgrade the library")
-        self.is_current = self.has_queues and fetch(connection, _IS_CURRENT)[0]
+        self.revision = fetch(connection, _REVISION)[0] if self.has_queues else 0
         self.location = _location_of(connection.info, schema)
         self.tables_id = 0 if tables_id is None else tables_id % (1 << 52) or 1
 
@@ -360,11 +370,11 @@ class Session:
         calls of older workers have kept the tables from being upgraded."""
         database, is_new = self.database, self._connection is None
         connection, error = self.connection, database.upgrade_error
-        if not database.is_current and error is not None and is_temporary(error):
+        if not database.revision and error is not None and is_temporary(error):
             database.upgrade_at = 0.0
             raise psycopg.OperationalError("the argument key needs an upgrade of Weft's tables, "
                                            "which waits for the calls of older workers; stop them")
-        if not database.is_current:
+        if not database.revision:
             raise WeftError(f"the argument key needs an upgrade of Weft's tables in {database.name}"
                             "; have their owner run the SQL that `python3 -m weft.postgres` prints")
         if is_new:

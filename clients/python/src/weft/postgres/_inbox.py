@@ -260,7 +260,7 @@ class Inbox:
         with self.session.timed():  # Only a connection reveals the state of the tables.
             database = self.session.database
         values = self.history, self.worker, self._previous_insert
-        if database.is_current:
+        if database.revision:
             row = self._run(_SURVEY + _AND_QUEUES, *values, self._ranges.from_epoch, self._stage,
                             *self._queue_arguments())
         elif database.is_upgraded:

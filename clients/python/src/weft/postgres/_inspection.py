@@ -128,8 +128,8 @@ def waiting(stage: str, address: Address) -> Iterator[Record]:
     with reading(address) as session, session.connection.transaction():
         session.fetch("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         state_of(session, stage)
-        if session.database.is_current and session.fetch("SELECT weft_first_queued(%s)",
-                                                         (stage,))[0] is not None:
+        if session.database.revision and session.fetch("SELECT weft_first_queued(%s)",
+                                                       (stage,))[0] is not None:
             yield from (Record(*row) for row in _rows(session, _QUEUED, stage))
         statement = _WAITING.format(
             progress="next_part, next_byte" if session.database.is_upgraded else "0, 0")

@@ -88,8 +88,10 @@ EXCEPTION WHEN feature_not_supported THEN
 END $$;
 
 -- Records which table this script has upgraded. Restoring a dump of an earlier release replaces
--- that table, so the next worker runs the script again.
+-- that table, so the next worker runs the script again. A worker of release 0.7 accepts any
+-- revision. If someone runs the script of that release, the row gets the default revision.
 CREATE TABLE IF NOT EXISTS weft_upgrade (batches regclass PRIMARY KEY);
+ALTER TABLE weft_upgrade ADD IF NOT EXISTS revision integer NOT NULL DEFAULT 1;
 GRANT SELECT ON weft_upgrade TO PUBLIC;
 DO $$ BEGIN
     IF EXISTS (SELECT FROM weft_upgrade WHERE batches <> 'weft_batches'::regclass)
@@ -101,7 +103,7 @@ DO $$ BEGIN
     END IF;
 END $$;
 DELETE FROM weft_upgrade;
-INSERT INTO weft_upgrade VALUES ('weft_batches');
+INSERT INTO weft_upgrade VALUES ('weft_batches', 2);
 
 -- A generated migration drops every table that has no model. This view makes it fail, and appears
 -- in the error. It depends on no table that pg_restore --clean drops for a dump of release 0.6.
