@@ -191,7 +191,8 @@ class Worker:
         thread.join(LEAVE_S)
 
     def _leave_database(self) -> None:
-        """The next worker may be of release 0.5, which cannot continue a batch."""
+        """Rewrites partly processed batches as whole ones, and measures the last backlog. The next
+        worker may be of release 0.5, which cannot continue a batch."""
         if self._calls.has_left_progress and self._database.is_upgraded:
             with contextlib.suppress(Exception), contextlib.closing(
                     Session(self._database, lambda connection: None)) as session:
