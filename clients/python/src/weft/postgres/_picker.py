@@ -1,13 +1,12 @@
 """The scheduler of a worker with `key`: picks the keys that are due, one for each free thread.
 
-The picker's thread owns all state here. It picks at once after a move or a call, and otherwise
-polls while the stage has keys. It also reports the outcomes of all calls."""
+The picker's thread makes the picks that _pick_policy.py asks for, hands the keys to the calling
+threads, and reports the outcomes of all calls."""
 
 from __future__ import annotations
 
 import collections
 import logging
-import math
 import threading
 import time
 from typing import Any, Callable, Optional
@@ -21,19 +20,12 @@ from . import _failed, _transaction
 from ._database import Session, is_temporary
 from ._inbox import Inbox
 from ._key_calls import Attempt, Caller, Setback, Verdict
+from ._pick_policy import POLL_MAX_S, Phase, Picked, PickPolicy
 from ._record_key import KeyReader, show_key
 from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules
 from ._trouble import Fault, Trouble
 
-# Polls find the keys for which another worker had no free thread, so they are most frequent just
-# after this worker's own activity, and stop after QUIET_S unless the stage has keys.
-POLL_MIN_S, POLL_MAX_S = 0.01, 0.25
-QUIET_S = 2.0
-GATHER_S = 0.01  # With a backlog, calls that end within this time of their pick share the next one.
-RECOVER_S = 1.0  # The interval of the searches without a hint, and of those for lost attempts.
 STORING_S = 0.25  # A sink that waits this long for the database may lack a connection of a pool.
-# After this many failed first attempts in a row, calls begin only every THROTTLED_S.
-FAILURES_MAX, THROTTLED_S = 20, 0.25
 # The stage is failing above this number of failing keys, or of failed first attempts in a row.
 FEW_KEYS, FEW_FAILURES = 10, 2
 LOG_S = 1.0  # The shortest time between two logged failures.
@@ -68,15 +60,10 @@ class Picker:
         self._running: dict[Caller, Attempt] = {}
         self._done: collections.deque[Caller] = collections.deque()
         self._unrecorded: list[Attempt] = []
-        self._last_epoch = math.inf  # While this is finite, the picker ends when nothing is due.
+        self._policy = PickPolicy(threads)
         self._hung = 0
         self._is_failing = False
-        self._active_at = -math.inf
-        self._hint = self._recover_at = self._pick_at = self._logged_at = 0.0
-        self._gathered: set[Caller] = set()  # The next pick waits briefly for these threads.
-        self._gather_until = 0.0
-        self._failures = 0  # The first attempts that have failed since the latest success.
-        self._was_retry = False  # The latest pick was a retry.
+        self._logged_at = 0.0
 
     # --- for other threads ---
 
@@ -88,10 +75,10 @@ class Picker:
     def count_threads(self) -> dict[str, int]:
         """A thread that waits only for the next shared pick counts as busy."""
         return {"threads": len(self._callers), "busy_threads": len(self._running) + (
-            len(self._free) if self._gathered and time.monotonic() < self._gather_until else 0)}
+            len(self._free) if self._policy.is_gathering(time.monotonic()) else 0)}
 
     def on_move(self) -> None:
-        self._active_at = time.monotonic()
+        self._policy.note_activity(time.monotonic())
         self._wakeup.notify()
 
     def _on_done(self, caller: Caller) -> None:
@@ -100,7 +87,7 @@ class Picker:
 
     def stop(self, last_epoch: int = -1) -> None:
         """Lets the picker end once no record up to this epoch is due, and no call is running."""
-        self._last_epoch = min(self._last_epoch, last_epoch)
+        self._policy.stop(last_epoch)
         self._wakeup.notify()
 
     def give_up(self, calls: int, error: BaseException) -> None:
@@ -110,8 +97,8 @@ class Picker:
 
     def join(self) -> None:
         """Waits for the running calls, but only briefly for the picker's own statements."""
-        while self._thread.is_alive() and (
-                len(self._running) > len(self._done) + self._hung or self._last_epoch >= 0):
+        while self._thread.is_alive() and (len(self._running) > len(self._done) + self._hung
+                                           or self._policy.phase is not Phase.STOPPING):
             self._thread.join(POLL_MAX_S)
         if self._thread.is_alive():
             self._thread.join(ABORT_S)
@@ -138,10 +125,8 @@ class Picker:
             except BaseException as error:
                 self._session.close()
                 pause_s = self._survive(error, self._trouble)
-                self._pick_at = time.monotonic() + pause_s
-                if self._last_epoch < math.inf:
-                    self.stop()
-            if self._last_epoch < 0 and len(self._running) <= self._hung:
+                self._policy.fail_pick(time.monotonic() + pause_s)
+            if self._policy.phase is Phase.STOPPING and len(self._running) <= self._hung:
                 return self._session.close()
             self._wakeup.wait(pause_s)
 
@@ -173,29 +158,31 @@ class Picker:
             self._free[:0], self._resting = self._resting, []
             self._thread_trouble.end(is_certain=False)
         self._report_function()
-        is_active = now < self._active_at + QUIET_S
-        if self._last_epoch < 0:
-            if is_active and not self._running:
+        policy, phase = self._policy, self._policy.phase
+        if phase is Phase.STOPPING:
+            if policy.is_active(now) and not self._running:
                 self._fetch("weft_pick", 0, 0, 0, 0, False)  # This deletes the empty keys.
-        elif self._last_epoch < math.inf:
+        elif phase is Phase.FINISHING:
             self._pick(now)
             if not self._running:
                 self.stop()
-        elif not is_active and not self._inbox.queues.has_keys:
+        elif not policy.is_active(now) and not self._inbox.queues.has_keys:
             self._trouble.end(is_certain=True)
-        elif self._gathered and now < self._gather_until:
-            return self._gather_until - now
-        elif self._is_storing_well(now) and now >= self._pick_at:
+        else:
+            self._yield_connections()
             self._pick(now)
-        return min(POLL_MIN_S + max(now - self._active_at, 0) / 16, POLL_MAX_S)
+        return policy.pause_s(now)
 
-    def _is_storing_well(self, now: float) -> bool:
-        """The sources wait for the sink, so it has the first right to a connection."""
+    def _yield_connections(self) -> None:
+        """Disconnects the free threads while the sink has no connection. The sources wait for the
+        sink, so it has the first right to one."""
         if self._inbox.backlog(is_last=False) is None:
             for caller in self._free:
                 caller.disconnect()
-            return False
-        return now < (self._inbox.session.busy_since or now) + STORING_S
+
+    def _is_storing_well(self, now: float) -> bool:
+        return (self._inbox.backlog(is_last=False) is not None
+                and now < (self._inbox.session.busy_since or now) + STORING_S)
 
     # --- picking ---
 
@@ -205,50 +192,33 @@ class Picker:
             self._session.connection, f"{BEGIN}; SELECT * FROM {function}({arguments}); COMMIT"))
 
     def _pick(self, now: float) -> None:
-        if not self._free:
+        pick = self._policy.next_pick(now, len(self._free), self._is_storing_well(now))
+        if pick is None:
             return
-        is_thorough = now >= self._recover_at
-        if is_thorough:
+        if pick.is_thorough:
             own = ",".join(each.key for each in (*self._running.values(), *self._unrecorded))
             self._fetch("weft_recover_keys", f"{{{own}}}", self._rules.max_failed)
-        # Only the oldest keys may be failing, so a throttled worker tries the newest.
-        is_throttled = self._failures >= FAILURES_MAX
-        count = 1 if is_throttled else len(self._free)
-        states = [attempt.state for attempt in self._running.values()]
-        retries = len(self._callers) // 2 - len(states) + states.count("ready")
-        if is_throttled or len(self._callers) == 1:
-            retries = int(not self._was_retry)
-        rows = self._fetch("weft_pick", count, retries, int("lost" not in states),
-                           0 if is_thorough else self._hint, is_throttled)
-        if is_thorough:  # Beside an old snapshot, these searches pass many deleted rows.
-            self._recover_at = now + min(max(RECOVER_S, 20 * (time.monotonic() - now)), 5)
+        rows = [Picked(*row) for row in self._fetch(
+            "weft_pick", pick.keys, pick.retries, pick.lost, pick.hint, pick.is_probe)]
         self._trouble.end(is_certain=True)
-        self._was_retry = False
-        self._gathered = set(self._free if len(rows) == len(self._free) else ())
-        self._gather_until = time.monotonic() + GATHER_S
-        for key, pick, state, due in rows:
+        self._policy.picked(now, time.monotonic(), pick, rows, len(rows) < len(self._free))
+        for row in rows:
             caller = self._free.pop()
-            self._running[caller] = Attempt(key, pick, state)
+            self._running[caller] = Attempt(row.key, row.pick, row.state)
             caller.start_attempt(self._running[caller])
-            self._was_retry = state != "ready"
-            self._hint = self._hint if self._was_retry else due
-        if rows and is_throttled:
-            self._pick_at = now + THROTTLED_S
 
     # --- outcomes ---
 
     def _complete(self, caller: Caller) -> None:
         attempt = self._running.pop(caller)
-        self._gathered.discard(caller)
+        self._policy.end_attempt(attempt.pick, attempt.epoch)
         if attempt.error is None or isinstance(attempt.error, Failure):
             self._free.append(caller)
         else:
             self._resting.append(caller)
             self._rest_until = time.monotonic() + self._survive(attempt.error, self._thread_trouble)
-        if attempt.epoch > self._last_epoch:
-            self.stop()
         if attempt.setback is None:
-            self._failures, self._pick_at = 0, 0.0
+            self._policy.succeed()
             self.processed += attempt.records
             return self._reporter.finish_batch()
         if isinstance(attempt.error, Failure):
@@ -263,7 +233,8 @@ class Picker:
             isinstance(failure, BadBatch) and self._rules.max_failed == 0)
         if is_fatal and not self._rules.is_retrying:
             return self._end(failure.error)
-        self._failures += attempt.state == "ready" and attempt.setback is not Setback.UNREADABLE
+        if attempt.state == "ready" and attempt.setback is not Setback.UNREADABLE:
+            self._policy.fail_first_attempt()
         self._reporter.count_failure("keys")
         self._latest_failure = (
             _failed.fault_of(failure), _failed.describe_fatal(self._database, failure.error))
@@ -271,8 +242,8 @@ class Picker:
 
     def _report_function(self) -> None:
         """The node lists a few failing keys by itself. Only a wider failure is an error."""
-        failing = self._inbox.queues.failing
-        if not (failing > FEW_KEYS or (failing > FEW_FAILURES and self._failures > FEW_FAILURES)):
+        failing, failures = self._inbox.queues.failing, self._policy.failures
+        if not (failing > FEW_KEYS or (failing > FEW_FAILURES and failures > FEW_FAILURES)):
             self._function_trouble.end(is_certain=True)
             self._is_failing = False
         elif self._latest_failure is not None and not self._is_failing:
