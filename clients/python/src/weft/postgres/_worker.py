@@ -272,7 +272,7 @@ class Worker:
         last = max(self._inbox.survey.epoch or 0, self._inbox.latest[1])
         while last and not self._is_stopping and self._try_next(last) in _BUSY:
             pass
-        if last and self._picker is not None and self._database.is_current:
+        if last and self._picker is not None and self._database.revision:
             self._finish_calls(self._picker, last)
         raise error or WeftError("the worker's sink has stopped")
 
