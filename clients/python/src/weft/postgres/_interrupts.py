@@ -1,28 +1,40 @@
 """Interrupts a function that exceeds the batch_timeout, as far as Python can.
 
 In the main thread, a signal also ends a blocking system call. Any other thread receives an
-asynchronous exception, which arrives only when the thread next runs Python code."""
+asynchronous exception, which arrives only when the thread next runs Python code. Under
+gevent, the exception is thrown into the waiting greenlet.
+
+A call is never interrupted at an arbitrary place inside `logging`, where that could leave a lock
+held. It is interrupted at its next message instead, before that message takes any lock."""
 
 from __future__ import annotations
 
 import contextlib
 import ctypes
 import dataclasses
+import logging
 import math
+import os
+import select
 import signal
+import sys
 import threading
 import time
 from types import FrameType
-from typing import Iterator, Optional
+from typing import Any, Iterator, Optional
 
 from .._batch import Batch
+from .._threads import Wakeup
 from ._database import Connection
 from ._transaction import Function, overdue
 
+TICK_S = 0.2
 AGAIN_S = 2.0  # A careless function may catch the exception, so it is raised repeatedly.
 HUNG_S = 5.0  # A call that runs for this long after its deadline cannot be interrupted.
 HUNG = ("the function has exceeded the batch_timeout and cannot be interrupted; give its requests "
         "a timeout, and restart the worker")
+_STUCK = (b"weft: exiting, because the function has exceeded the batch_timeout and is stuck inside "
+          b"logging; give your log handlers a timeout\n")
 
 
 class _Overdue(KeyboardInterrupt):
@@ -32,13 +44,43 @@ class _Overdue(KeyboardInterrupt):
 @dataclasses.dataclass
 class _Call:
     deadline: float
+    greenlet: Any  # None unless gevent has replaced the threads.
     interrupted_at: float = -math.inf
+    is_owed: bool = False  # The latest interruption has found the call inside `logging`.
 
 
 def _raise_in(thread: int, kind: Optional[type[BaseException]]) -> None:
     """None withdraws an exception that has not arrived yet."""
     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread),
                                                kind and ctypes.py_object(kind))
+
+
+def _find_greenlet() -> Any:
+    monkey = sys.modules.get("gevent.monkey")
+    is_patched = monkey is not None and monkey.is_module_patched("threading")
+    return sys.modules["gevent"].getcurrent() if is_patched else None
+
+
+def _is_inside(frame: Optional[FrameType], function: Optional[str] = None) -> bool:
+    """Returns True if the stack contains this function of `logging`, or by default any of them."""
+    while frame is not None:
+        if frame.f_globals is vars(logging) and function in (None, frame.f_code.co_name):
+            return True
+        frame = frame.f_back
+    return False
+
+
+def _is_logging(thread: int, call: _Call) -> bool:
+    return _is_inside(sys._current_frames().get(thread) if call.greenlet is None
+                      else call.greenlet.gr_frame)
+
+
+def _exit_at_once() -> None:
+    """An ordinary exit would wait for the locks of `logging`, and so would any report."""
+    with contextlib.suppress(OSError):
+        if select.select([], [2], [], 1)[1]:
+            os.write(2, _STUCK)
+    os._exit(1)
 
 
 class Interrupts:
@@ -50,29 +92,55 @@ class Interrupts:
         self._calls: dict[int, _Call] = {}
         self._lock = threading.Lock()
         self._signal: Optional[int] = None
+        self._make_record = logging.getLogRecordFactory()
+        self._wakeup = Wakeup()
+        self._is_enabled = False
 
     @contextlib.contextmanager
     def enabled(self) -> Iterator[None]:
-        """In the main thread, takes a real-time signal that the program does not use."""
-        if self._timeout_s < math.inf and threading.current_thread() is threading.main_thread():
+        """Starts a thread that never logs, so that no lock of the program can stop it. In the main
+        thread, this also takes a real-time signal that the program does not use."""
+        if self._timeout_s == math.inf:
+            yield
+            return
+        if threading.current_thread() is threading.main_thread():
             self._signal = next((number for number in range(signal.SIGRTMIN + 8, signal.SIGRTMAX)
                                  if signal.getsignal(number) == signal.SIG_DFL), None)
         if self._signal is not None:
             signal.signal(self._signal, self._on_signal)
+        logging.setLogRecordFactory(self._on_log_record)
+        self._is_enabled = True
         try:
+            threading.Thread(target=self._run, name="weft-timeouts", daemon=True).start()
             yield
         finally:
+            with self._lock:
+                self._is_enabled = False
+            self._wakeup.notify()
+            if logging.getLogRecordFactory() == self._on_log_record:
+                logging.setLogRecordFactory(self._make_record)
             if self._signal is not None:
                 signal.signal(self._signal, signal.SIG_DFL)
 
     def _on_signal(self, number: int, frame: Optional[FrameType]) -> None:
         call = self._calls.get(threading.get_ident())
         if call is not None and time.monotonic() >= call.deadline:
+            call.is_owed = _is_inside(frame)
+            if not call.is_owed:
+                raise _Overdue
+
+    def _on_log_record(self, *arguments: Any, **options: Any) -> logging.LogRecord:
+        """Delivers an interruption that had to wait, unless a handler is logging under its lock."""
+        call = self._calls.get(threading.get_ident())
+        if call is not None and call.is_owed and not _is_inside(sys._getframe(), "callHandlers"):
+            call.is_owed = False
             raise _Overdue
+        return self._make_record(*arguments, **options)
 
     def _call(self, batch: Batch, connection: Connection) -> object:
         """A function that has caught the interruption may have skipped work, so it fails too."""
-        call, thread = _Call(time.monotonic() + self._timeout_s), threading.get_ident()
+        call = _Call(time.monotonic() + self._timeout_s, _find_greenlet())
+        thread = threading.get_ident()
         try:
             try:
                 self._calls[thread] = call
@@ -90,22 +158,45 @@ class Interrupts:
     def _leave(self, thread: int) -> None:
         with self._lock:
             call = self._calls.pop(thread, None)
-            if call is not None and call.interrupted_at > -math.inf:
+            if call is not None and call.interrupted_at > -math.inf and call.greenlet is None:
                 _raise_in(thread, None)
 
+    def _run(self) -> None:
+        while self._is_enabled:
+            self.check()
+            self._wakeup.wait(TICK_S)
+
     def check(self) -> None:
-        """Called by the watchdog. A call is hung only after an interruption has had its time, so
-        a process that was merely paused has no hung calls."""
+        """Interrupts the calls that are overdue. A call is hung only after an interruption has had
+        its time, so a process that was merely paused has no hung calls."""
         with self._lock:
-            now, calls = time.monotonic(), self._calls.copy()
+            now, calls = time.monotonic(), self._calls.copy() if self._is_enabled else {}
             self.hung = self.hung.intersection(calls)
             for thread, call in calls.items():
                 if now < max(call.deadline, call.interrupted_at + AGAIN_S):
                     continue
                 if call.interrupted_at >= call.deadline + HUNG_S - AGAIN_S:
+                    if call.is_owed and _is_logging(thread, call):
+                        _exit_at_once()
                     self.hung = self.hung | {thread}
                 call.interrupted_at = now
-                if self._signal is not None and thread == threading.main_thread().ident:
-                    signal.pthread_kill(thread, self._signal)
-                else:
-                    _raise_in(thread, _Overdue)
+                self._interrupt(thread, call)
+
+    def _interrupt(self, thread: int, call: _Call) -> None:
+        call.is_owed = _is_logging(thread, call)
+        if call.is_owed:
+            return
+        if call.greenlet is not None:
+            sys.modules["gevent"].get_hub().loop.run_callback(self._throw, thread, call)
+        elif self._signal is not None and thread == threading.main_thread().ident:
+            signal.pthread_kill(thread, self._signal)
+        else:
+            _raise_in(thread, _Overdue)
+            if _is_logging(thread, call):  # The thread has run since the first test.
+                _raise_in(thread, None)
+                call.is_owed = True
+
+    def _throw(self, thread: int, call: _Call) -> None:
+        """Runs in gevent's hub, the only greenlet that may switch to a waiting one."""
+        if self._calls.get(thread) is call and not _is_logging(thread, call):
+            call.greenlet.throw(_Overdue)
