@@ -1,5 +1,6 @@
 """The outbox of docs/recipes/two-steps.md, with programs that crash at the worst moments."""
 
+import json
 import pathlib
 import re
 
@@ -25,13 +26,38 @@ class Outbox(PostgresTest):
         result = python("-m", "weft.postgres", "wait", stage, self.postgres.url())
         self.assertEqual(result.returncode, 0, result.stderr)
 
-    def test_crashes_of_the_first_step_and_the_relay_count_nothing_twice(self):
+    def setUp(self):
+        super().setUp()
         for tables in re.findall("'(CREATE [^']*)'", pathlib.Path(ROOT, PAGE).read_text("utf-8")):
             self.postgres.query(tables)
         self.path("steps.py", saved_file(PAGE, "steps.py"))
+
+    def wait_for_relay(self):
+        self.wait_until("the relay is done",
+                        lambda: self.postgres.value("SELECT count(*) FROM outbox") == 0)
+        self.wait_for("products")
+
+    def test_open_transaction_delays_no_other_row_and_each_key_keeps_its_order(self):
+        insert = ("INSERT INTO outbox (record) SELECT json_build_object('product', {}, 'n', n) "
+                  "FROM generate_series({}, {}) n")
+        for _ in range(2):
+            self.worker(options="key='product', threads=2", stage="products")
+        with self.postgres.connect() as slow, slow.transaction():
+            slow.execute(insert.format("'slow'", 0, 0))
+            self.postgres.query(insert.format("(n % 4)::text", 1, 60))
+            self.start("relay.py")
+            self.wait_until("the other rows are processed", lambda: len(self.lines()) == 60)
+        self.wait_for_relay()
+        rows = [json.loads(line) for line in self.lines()]
+        self.assertEqual(rows[60:], [{"product": "slow", "n": 0}])
+        for key in range(4):
+            self.assertEqual([row["n"] for row in rows if row["product"] == str(key)],
+                             [n for n in range(1, 61) if n % 4 == key])
+
+    def test_crashes_of_the_first_step_and_the_relay_count_nothing_twice(self):
         self.start("second.py")
-        first = self.start("first.py", crash_after="len(products) + 1))")
-        orders = self.path("orders", "".join(f"customer-{i} loom yarn\n" for i in range(1100)))
+        first = self.start("first.py", crash_after='{"product": product}),))')
+        orders = self.path("orders", "".join(f"customer-{i} loom yarn\n" for i in range(600)))
         source = self.spawn(self.nodes[0], "send", "orders", orders)
         self.assertEqual(first.wait(), CRASHED)
         self.start("first.py")
@@ -40,8 +66,6 @@ class Outbox(PostgresTest):
         self.assertEqual(self.start("relay.py", "source.wait_for_commit()").wait(), CRASHED)
         self.assertEqual(self.start("relay.py", "source.send(record)").wait(), CRASHED)
         self.start("relay.py")
-        self.wait_until("the outbox is empty",
-                        lambda: self.postgres.value("SELECT count(*) FROM outbox") == 0)
-        self.wait_for("products")
+        self.wait_for_relay()
         self.assertEqual(dict(self.postgres.query("SELECT * FROM sold")),
-                         {"loom": 1100, "yarn": 1100})
+                         {"loom": 600, "yarn": 600})
