@@ -108,6 +108,16 @@ class Keys(KeysTest):
         self.assertEqual([line for line in worker.log().splitlines() if line.startswith("call")],
                          ["call a1 a2 a3", "call a1", "call a2 a3 a4", "call a5"])
 
+    def test_key_whose_large_calls_fail_continues_with_smaller_ones(self):
+        worker = self.worker("""
+            def function(batch, db):
+                print("call", len(list(batch)))
+                assert len(list(batch)) < 20
+                store(batch, db)""", RETRYING + "max_records=20")
+        self.send(lines := [f"a{number}" for number in range(32)])
+        self.expect_stored(lines)
+        self.assertEqual(worker.log().count("call 20\n"), 2)
+
     def test_named_keys_may_be_long_and_records_without_one_fail_without_a_call(self):
         self.worker(options="key='user.id', on_error='retry'")
         good = [json.dumps({"user": {"id": key}}) for key in (7, "\0'" * 9000)]

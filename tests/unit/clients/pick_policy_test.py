@@ -9,6 +9,7 @@ import unittest
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[3]
                     / "clients/python/src/weft/postgres"))
 
+from _pace import KEYS_MAX, KeyPace
 from _pick_policy import FAILURES_MAX, POLL_MAX_S, POLL_MIN_S, Phase, Picked, PickPolicy
 
 NUMBERS = itertools.count(1)
@@ -77,6 +78,31 @@ class Picks(unittest.TestCase):
         self.assertIsNone(policy.next_pick(1.01, 3, True))
         policy.succeed()
         self.assertEqual(policy.next_pick(1.01, 3, True).keys, 3)
+
+
+class SizesOfCalls(unittest.TestCase):
+    def test_second_failure_in_a_row_halves_the_calls_of_one_key_for_a_while(self):
+        pace = KeyPace(100)
+        for expected in (100, 50, 25):
+            pace.fail(0, "a", 1, pace.records("a"))
+            self.assertEqual((pace.records("a"), pace.records("b")), (expected, 100))
+        for now, records, expected in ((5, 25, 25), (60, 3, 25), (60, 25, 50), (61, 50, 100)):
+            pace.succeed(now, "a", records)
+            self.assertEqual(pace.records("a"), expected)
+
+    def test_occasional_failures_do_not_shrink_the_calls(self):
+        pace = KeyPace(100)
+        for now in range(10):
+            pace.fail(now, "a", 1, 100)
+            pace.succeed(now, "a", 100)
+        self.assertEqual(pace.records("a"), 100)
+
+    def test_oldest_limit_is_forgotten_when_too_many_keys_have_one(self):
+        pace = KeyPace(100)
+        for key in range(KEYS_MAX + 1):
+            pace.fail(0, key, 1, 100)
+            pace.fail(0, key, 1, 100)
+        self.assertEqual((pace.records(0), pace.records(1)), (100, 50))
 
 
 class Phases(unittest.TestCase):

@@ -51,9 +51,11 @@ class Attempt:
     key: str
     pick: str
     state: str  # The key's state before the pick.
+    max_records: int
+    began: float
     name: Optional[bytes] = None
     epoch: int = 0
-    records: int = 0  # The number of records that the call has consumed.
+    records: int = 0  # The number of records that the function has received.
     setback: Optional[Setback] = Setback.UNTRIED  # None after a success.
     # A `Failure` of the call, a temporary error of the database, or an error that ends the worker.
     error: Optional[BaseException] = None
@@ -123,7 +125,7 @@ class Caller:
         is_first = attempt.state == "ready"
         rows = self.session.start(lambda: _transaction.begin(
             self.session.connection, "weft_claim_key", attempt.key, attempt.pick,
-            self._rules.max_records if is_first else 1, then="SAVEPOINT weft_call"))
+            attempt.max_records, then="SAVEPOINT weft_call"))
         connection = self.session.connection
         if not rows:
             return connection.rollback()
@@ -131,7 +133,7 @@ class Caller:
         if attempt.name is None:
             attempt.setback = Setback.UNREADABLE
             raise BadBatch(self._explain_unreadable(header, record))
-        attempt.setback = Setback.TEMPORARY
+        attempt.setback, attempt.records = Setback.TEMPORARY, len(rows)
         transaction = Transaction(connection, number, attempt.epoch, self._rules)
         with self._lock_waits.watching(pid, at_once=not is_first) as watch:
             try:
@@ -145,7 +147,7 @@ class Caller:
                 elif len(rows) == 1 and not watch.was_blocked:
                     attempt.setback = Setback.SLOW
                 raise
-        attempt.setback, attempt.records = None, len(rows)
+        attempt.setback = None
 
     def _explain_unreadable(self, header: bytes, record: bytes) -> WeftError:
         try:

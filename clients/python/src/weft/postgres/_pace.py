@@ -9,6 +9,7 @@ with all workers. Times are monotonic seconds."""
 
 from __future__ import annotations
 
+import dataclasses
 import math
 from typing import NamedTuple
 
@@ -21,6 +22,8 @@ SLACK = 1.5  # A call may exceed its limit by this factor, rather than leave a s
 ALONE_S, ALONE_MAX_S = 30.0, 600.0  # How long calls exclude each other after a deadlock.
 # After a merge that did not help, merging pauses for this multiple of its duration.
 BACKOFF_MIN, BACKOFF_MAX = 2, 128
+KEYS_MAX = 10_000  # KeyPace forgets the oldest limit when it has this many.
+KEY_PAUSE_S = 1.0  # The pause of a key after a failed call (weft_next_attempt).
 
 
 class Success(NamedTuple):
@@ -102,3 +105,46 @@ class Pace:
         is_repeated = now < self.alone_until + ALONE_S
         self._alone_s = min(2 * self._alone_s, ALONE_MAX_S) if is_repeated else ALONE_S
         self.alone_until = now + self._alone_s
+
+
+@dataclasses.dataclass
+class _KeyLimit:
+    records: int
+    grow_at: float = -math.inf
+    has_failed: bool = True  # The key's latest first attempt has failed.
+
+
+class KeyPace:
+    """Chooses how many records a first attempt gets, for a worker with `key`.
+
+    A key's calls are halved only from the second failure in a row, because an unreliable service
+    fails calls of any size. They grow so rarely that failures take a fifth of the key's time."""
+
+    def __init__(self, max_records: int) -> None:
+        self._max_records = max_records
+        self._limits: dict[str, _KeyLimit] = {}
+
+    def records(self, key: str) -> int:
+        return self._limits[key].records if key in self._limits else self._max_records
+
+    def fail(self, now: float, key: str, took_s: float, records: int) -> None:
+        limit = self._limits.get(key)
+        if limit is None:
+            if len(self._limits) >= KEYS_MAX:
+                del self._limits[next(iter(self._limits))]
+            self._limits[key] = _KeyLimit(self._max_records)
+            return
+        if limit.has_failed:
+            limit.records = max(records // 2, 1)
+            limit.grow_at = now + 8 * (took_s + KEY_PAUSE_S)
+        limit.has_failed = True
+
+    def succeed(self, now: float, key: str, records: int) -> None:
+        limit = self._limits.get(key)
+        if limit is None:
+            return
+        limit.has_failed = False
+        if now >= limit.grow_at and records >= limit.records:
+            limit.records *= 2
+        if limit.records >= self._max_records:
+            del self._limits[key]

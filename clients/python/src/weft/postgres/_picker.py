@@ -20,6 +20,7 @@ from . import _failed, _transaction
 from ._database import Session, is_temporary
 from ._inbox import Inbox
 from ._key_calls import Attempt, Caller, Setback, Verdict
+from ._pace import KeyPace
 from ._pick_policy import POLL_MAX_S, Phase, Picked, PickPolicy
 from ._record_key import KeyReader, show_key
 from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules
@@ -61,6 +62,7 @@ class Picker:
         self._done: collections.deque[Caller] = collections.deque()
         self._unrecorded: list[Attempt] = []
         self._policy = PickPolicy(threads)
+        self._pace = KeyPace(rules.max_records)
         self._hung = 0
         self._is_failing = False
         self._logged_at = 0.0
@@ -204,25 +206,30 @@ class Picker:
         self._policy.picked(now, time.monotonic(), pick, rows, len(rows) < len(self._free))
         for row in rows:
             caller = self._free.pop()
-            self._running[caller] = Attempt(row.key, row.pick, row.state)
+            records = self._pace.records(row.key) if row.state == "ready" else 1
+            self._running[caller] = Attempt(row.key, row.pick, row.state, records, now)
             caller.start_attempt(self._running[caller])
 
     # --- outcomes ---
 
     def _complete(self, caller: Caller) -> None:
-        attempt = self._running.pop(caller)
+        attempt, now = self._running.pop(caller), time.monotonic()
         self._policy.end_attempt(attempt.pick, attempt.epoch)
         if attempt.error is None or isinstance(attempt.error, Failure):
             self._free.append(caller)
         else:
             self._resting.append(caller)
-            self._rest_until = time.monotonic() + self._survive(attempt.error, self._thread_trouble)
+            self._rest_until = now + self._survive(attempt.error, self._thread_trouble)
         if attempt.setback is None:
             self._policy.succeed()
+            if attempt.state == "ready":
+                self._pace.succeed(now, attempt.key, attempt.records)
             self.processed += attempt.records
             return self._reporter.finish_batch()
         if isinstance(attempt.error, Failure):
             self._note_failure(attempt, attempt.error)
+            if attempt.records > 1:
+                self._pace.fail(now, attempt.key, now - attempt.began, attempt.records)
         if attempt.verdict is Verdict.LOCKED:
             self._unrecorded.append(attempt)
         else:
