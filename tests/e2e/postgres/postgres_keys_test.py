@@ -197,6 +197,15 @@ class FailingKeys(KeysTest):
         self.expect_stored(["good"])
         self.assertLess(self.count("weft_keys WHERE attempts > 0"), 1000)
 
+    def test_throttled_worker_finds_good_keys_between_many_failing_ones(self):
+        self.worker("""
+            def function(batch, db):
+                assert next(iter(batch)).startswith(b"good")
+                store(batch, db)""", "key=bytes, threads=4, on_error='retry'")
+        self.send(f"good{n}" if 2000 <= n < 3000 else str(n) for n in range(5000))
+        self.wait_until("a good key is found", self.lines)
+        self.assertLess(self.count("weft_keys WHERE attempts > 0"), 1000)
+
 
 class CompetingKeys(KeysTest):
     def add_failing_keys(self):

@@ -79,6 +79,15 @@ class Picks(unittest.TestCase):
         policy.succeed()
         self.assertEqual(policy.next_pick(1.01, 3, True).keys, 3)
 
+    def test_throttled_worker_makes_more_first_attempts_than_retries(self):
+        policy, states = throttled(), []
+        for now in (1 + step / 1000 for step in range(990)):
+            if pick := policy.next_pick(now, 4, True):
+                states.append("failed" if pick.retries or pick.lost else "ready")
+                policy.end_attempt(answer(policy, now, 4, states[-1])[0].pick, 1)
+        self.assertEqual(states.count("failed"), 4)
+        self.assertIn(states.count("ready"), range(30, 37))
+
 
 class SizesOfCalls(unittest.TestCase):
     def test_second_failure_in_a_row_halves_the_calls_of_one_key_for_a_while(self):

@@ -15,8 +15,10 @@ POLL_MIN_S, POLL_MAX_S = 0.01, 0.25
 QUIET_S = 2.0
 GATHER_S = 0.01  # With a backlog, calls that end within this time of their pick share the next one.
 RECOVER_S, RECOVER_MAX_S = 1.0, 5.0  # The interval of the thorough picks.
-# After this many failed first attempts in a row, calls begin only every THROTTLED_S.
-FAILURES_MAX, THROTTLED_S = 20, 0.25
+# After this many failed first attempts in a row, the worker is throttled. A first attempt may find
+# a good key, and each record has only one, so first attempts may be more frequent than retries.
+FAILURES_MAX = 20
+THROTTLED_FIRST_S, THROTTLED_RETRY_S = 0.025, 0.25
 
 
 class Phase(enum.Enum):
@@ -57,7 +59,7 @@ class PickPolicy:
         self._states: dict[str, str] = {}  # The former key state of each running pick.
         self._gathered: set[str] = set()  # The next pick waits briefly for these running picks.
         self._active_at = -math.inf
-        self._hint = self._recover_at = self._pick_at = self._gather_until = 0.0
+        self._hint = self._recover_at = self._pick_at = self._retry_at = self._gather_until = 0.0
         self._was_retry = False  # The latest pick was a retry.
 
     @property
@@ -83,6 +85,8 @@ class PickPolicy:
         """Returns the time after which `next_pick` is due again if nothing happens."""
         if self.is_gathering(now):
             return min(self._gather_until - now, GATHER_S)
+        if now < self._pick_at:
+            return min(self._pick_at - now, POLL_MAX_S)
         return min(POLL_MIN_S + max(now - self._active_at, 0) / 16, POLL_MAX_S)
 
     # --- picking ---
@@ -96,12 +100,12 @@ class PickPolicy:
             return None
         states = list(self._states.values())
         retries = self._threads // 2 - len(states) + states.count("ready")
-        # Only the oldest keys may be failing, so a throttled worker tries the newest.
         is_throttled = self.failures >= FAILURES_MAX
+        may_retry = not is_throttled or now >= self._retry_at
         if is_throttled or self._threads == 1:
-            retries = int(not self._was_retry)
+            retries = int(may_retry and not self._was_retry)
         is_thorough = now >= self._recover_at
-        return Pick(1 if is_throttled else free, retries, int("lost" not in states),
+        return Pick(1 if is_throttled else free, retries, int(may_retry and "lost" not in states),
                     0 if is_thorough else self._hint, is_throttled, is_thorough)
 
     def picked(self, began: float, now: float, pick: Pick, rows: Sequence[Picked],
@@ -116,8 +120,10 @@ class PickPolicy:
             self._states[row.pick] = row.state
             self._was_retry = row.state != "ready"
             self._hint = self._hint if self._was_retry else row.due
-        if rows and pick.is_probe:
-            self._pick_at = began + THROTTLED_S
+        if pick.is_probe:
+            self._pick_at = began + THROTTLED_FIRST_S
+        if self._was_retry:
+            self._retry_at = began + THROTTLED_RETRY_S
 
     def fail_pick(self, retry_at: float) -> None:
         """Notes an error of the database. A worker that is finishing does not outwait it."""

@@ -106,7 +106,10 @@ END $$;
 -- Picks up to `count_` keys, and returns their former states. Up to `lost` lost keys come first,
 -- then failed keys until there are `retries` of both, then the ready keys, and then further failed
 -- keys. `hint` is the `due_` of an earlier ready key, below which the search would only find
--- deleted rows, or 0. With `is_probe`, the newest ready keys are picked instead of the oldest.
+-- deleted rows, or 0.
+--
+-- A throttled worker passes `is_probe`, and gets no further failed keys. Its oldest ready keys may
+-- all be failing, so half of its searches begin at the newest key, and half at a random one.
 CREATE OR REPLACE FUNCTION weft_pick(stage_ text, count_ integer, retries integer, lost integer,
     hint double precision, is_probe boolean)
 RETURNS TABLE (key_ text, pick_ text, state_ text, due_ double precision) LANGUAGE plpgsql AS $$
@@ -115,7 +118,8 @@ DECLARE
     from_ timestamptz := least(to_timestamp(hint), recent);
     step integer;
     room integer;
-    has_more_failed boolean := true;
+    has_more_failed boolean := NOT is_probe;
+    sample uuid;
     keys_ refcursor;
 BEGIN
     SET LOCAL synchronous_commit = off;
@@ -131,8 +135,13 @@ BEGIN
             OPEN keys_ FOR SELECT key, date_part('epoch', due) FROM weft_keys WHERE stage = stage_
                 AND state = state_ AND due <= now() ORDER BY due FOR NO KEY UPDATE SKIP LOCKED;
         ELSIF is_probe THEN
-            OPEN keys_ FOR SELECT key, hint FROM weft_keys WHERE stage = stage_
-                AND state = 'ready' ORDER BY due DESC FOR NO KEY UPDATE SKIP LOCKED;
+            sample := CASE WHEN random() < 0.5 THEN gen_random_uuid() END;  -- Keys are hashes.
+            from_ := coalesce((
+                SELECT due FROM (SELECT stage, state, due FROM weft_keys WHERE key >= sample
+                                 ORDER BY key LIMIT 100) k
+                WHERE stage = stage_ AND state = 'ready' LIMIT 1), 'infinity');
+            OPEN keys_ FOR SELECT key, hint FROM weft_keys WHERE stage = stage_ AND state = 'ready'
+                AND due <= from_ ORDER BY due DESC FOR NO KEY UPDATE SKIP LOCKED;
         ELSE
             OPEN keys_ FOR SELECT key, date_part('epoch', due) FROM weft_keys WHERE stage = stage_
                 AND state = 'ready' AND due >= from_ ORDER BY due FOR NO KEY UPDATE SKIP LOCKED;
