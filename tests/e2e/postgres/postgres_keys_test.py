@@ -138,6 +138,19 @@ class Keys(KeysTest):
         self.expect_stored(lines)
 
 
+class CrowdedThreads(KeysTest):
+    def test_calls_leave_a_connection_of_the_pool_for_storing(self):
+        pool = PgBouncer(self.cluster.dir, self.postgres, default_pool_size=4)
+        self.addCleanup(pool.close)
+        worker = self.worker(HOLDING, "key=bytes, threads=16", database=pool.start().url())
+        self.send(lines := list("abcdefghijklmnopqrst"))
+        self.wait_until("three calls are running", lambda: worker.log().count("holding") >= 3)
+        self.send(["z"])
+        self.assertEqual(worker.log().count("holding"), 3)
+        self.release()
+        self.expect_stored([*lines, "z"])
+
+
 class FailingKeys(KeysTest):
     def test_exception_and_misuse_end_the_worker_and_consume_nothing(self):
         for statement, error in (("raise KeyError('x')", "KeyError"),

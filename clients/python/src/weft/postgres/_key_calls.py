@@ -21,8 +21,11 @@ from ._claim import LENGTH
 from ._database import Database, Session, is_temporary
 from ._inbox import Part
 from ._lock_waits import LockWaits
+from ._pool import Pool
 from ._record_key import KeyReader
 from ._transaction import BadBatch, Failure, Misuse, Rules, TimeLimit, Transaction
+
+_UNDO = "ROLLBACK TO weft_call"
 
 
 class Setback(enum.Enum):
@@ -61,13 +64,15 @@ class Attempt:
     error: Optional[BaseException] = None
     verdict: Verdict = Verdict.LOCKED
 
-    def record_setback(self, session: Session, rules: Rules, beginning: str) -> None:
-        """`beginning` is the statement that provides a usable transaction."""
+    def record_setback(self, session: Session, rules: Rules, beginning: str,
+                       reason: str = "") -> None:
+        """`beginning` is the statement that provides a usable transaction. `reason` explains a
+        setback without an error."""
         assert self.setback is not None
         error = self.error.error if isinstance(self.error, Failure) else self.error
         values = _transaction.literals(
             session.connection, self.key, self.pick, self.setback.value,
-            "" if error is None else _failed.storable(session, error), rules.max_failed,
+            reason if error is None else _failed.storable(session, error), rules.max_failed,
             _calls.TIME_LIMIT_S)
         self.verdict = Verdict(_transaction.execute(
             session.connection, f"{beginning}; SELECT weft_fail_key({values}); COMMIT")[0][0])
@@ -77,12 +82,13 @@ class Caller:
     """Its connection is opened for its first call."""
 
     def __init__(self, database: Database, rules: Rules, read_key: KeyReader, lock_waits: LockWaits,
-                 on_done: Callable[[Caller], None]) -> None:
+                 pool: Pool, on_done: Callable[[Caller], None]) -> None:
         self.session = Session(database, _transaction.configure)
         self.thread = threading.Thread(target=self._run, name="weft-calls", daemon=True)
         self._rules = rules
         self._read_key = read_key
         self._lock_waits = lock_waits
+        self._pool = pool
         self._on_done = on_done
         self._tasks: queue.SimpleQueue[Optional[Callable[[], None]]] = queue.SimpleQueue()
 
@@ -111,7 +117,7 @@ class Caller:
             attempt.error = failure
             if not isinstance(failure, Misuse):
                 with contextlib.suppress(psycopg.Error):
-                    attempt.record_setback(self.session, self._rules, "ROLLBACK TO weft_call")
+                    attempt.record_setback(self.session, self._rules, _UNDO)
         except psycopg.Error as error:
             attempt.error = error if is_temporary(error) else self.session.database.failure(error)
         except BaseException as error:
@@ -119,6 +125,7 @@ class Caller:
         finally:
             if attempt.error is not None and attempt.verdict is Verdict.LOCKED:
                 self.session.close()
+            self._pool.release(attempt)
             self._on_done(self)
 
     def _claim_and_call(self, attempt: Attempt) -> None:
@@ -130,6 +137,9 @@ class Caller:
         if not rows:
             return connection.rollback()
         number, pid, attempt.name, done, _, attempt.epoch, header, record = rows[0]
+        # A pool reports a process id of its own when a client connects.
+        if pid != connection.info.backend_pid and not self._pool.admit(attempt):
+            return attempt.record_setback(self.session, self._rules, _UNDO, "the pool is full")
         if attempt.name is None:
             attempt.setback = Setback.UNREADABLE
             raise BadBatch(self._explain_unreadable(header, record))

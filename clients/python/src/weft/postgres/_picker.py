@@ -22,6 +22,7 @@ from ._inbox import Inbox
 from ._key_calls import Attempt, Caller, Setback, Verdict
 from ._pace import KeyPace
 from ._pick_policy import POLL_MAX_S, Phase, Picked, PickPolicy
+from ._pool import Pool
 from ._record_key import KeyReader, show_key
 from ._transaction import BEGIN, BadBatch, Failure, Misuse, Rules
 from ._trouble import Fault, Trouble
@@ -53,8 +54,9 @@ class Picker:
         self._latest_failure: Optional[tuple[Fault, str]] = None
         self._thread = threading.Thread(target=self._run, name="weft-picker", daemon=True)
         self._wakeup = Wakeup()
-        self._callers = [Caller(self._database, rules, read_key, inbox.lock_waits, self._on_done)
-                         for _ in range(threads)]
+        self._pool = Pool(threads, self._wakeup.notify)
+        self._callers = [Caller(self._database, rules, read_key, inbox.lock_waits, self._pool,
+                                self._on_done) for _ in range(threads)]
         self._free = list(self._callers)  # The last is used first, so few need a connection.
         self._resting: list[Caller] = []  # They could not use the database, and wait a little.
         self._rest_until = 0.0
@@ -148,6 +150,8 @@ class Picker:
 
     def _turn(self) -> float:
         """Returns the time until the next turn."""
+        self._pool.answer_questions(lambda: self._session.start(
+            lambda: _transaction.execute(self._session.connection, "SELECT")))
         while self._done:
             self._complete(self._done.popleft())
         for attempt in list(self._unrecorded):
@@ -194,7 +198,8 @@ class Picker:
             self._session.connection, f"{BEGIN}; SELECT * FROM {function}({arguments}); COMMIT"))
 
     def _pick(self, now: float) -> None:
-        pick = self._policy.next_pick(now, len(self._free), self._is_storing_well(now))
+        free = min(len(self._free), self._pool.room(now) - len(self._running))
+        pick = self._policy.next_pick(now, free, self._is_storing_well(now))
         if pick is None:
             return
         if pick.is_thorough:
@@ -203,7 +208,7 @@ class Picker:
         rows = [Picked(*row) for row in self._fetch(
             "weft_pick", pick.keys, pick.retries, pick.lost, pick.hint, pick.is_probe)]
         self._trouble.end(is_certain=True)
-        self._policy.picked(now, time.monotonic(), pick, rows, len(rows) < len(self._free))
+        self._policy.picked(now, time.monotonic(), pick, rows, len(rows) < free)
         for row in rows:
             caller = self._free.pop()
             records = self._pace.records(row.key) if row.state == "ready" else 1
