@@ -139,6 +139,23 @@ class Keys(KeysTest):
 
 
 class CrowdedThreads(KeysTest):
+    def expect_advice(self, text):
+        """Skips the time after which the stage is behind."""
+        self.wait_until("records are queued", lambda: self.count("weft_queue"))
+        self.postgres.query("""
+            UPDATE weft_queue SET committed = now() - interval '1 minute'
+            WHERE id IN (SELECT id FROM weft_queue FOR UPDATE SKIP LOCKED)""")
+        self.expect_report(text)
+
+    def test_short_waits_for_a_shared_row_are_reported(self):
+        self.postgres.query("CREATE TABLE counter AS SELECT 0 AS n")
+        self.worker("""
+            def function(batch, db):
+                db.execute("UPDATE counter SET n = n + 1")
+                time.sleep(0.1)""", "key=bytes, threads=4")
+        self.send(map(str, range(1000)))
+        self.expect_advice("waiting for locks, so more threads would not help")
+
     def test_calls_leave_a_connection_of_the_pool_for_storing(self):
         pool = PgBouncer(self.cluster.dir, self.postgres, default_pool_size=4)
         self.addCleanup(pool.close)
@@ -147,6 +164,7 @@ class CrowdedThreads(KeysTest):
         self.wait_until("three calls are running", lambda: worker.log().count("holding") >= 3)
         self.send(["z"])
         self.assertEqual(worker.log().count("holding"), 3)
+        self.expect_advice("pool has room for only 3 of this worker's 16 threads")
         self.release()
         self.expect_stored([*lines, "z"])
 

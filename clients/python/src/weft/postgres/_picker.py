@@ -30,6 +30,7 @@ from ._trouble import Fault, Trouble
 STORING_S = 0.25  # A sink that waits this long for the database may lack a connection of a pool.
 # The stage is failing above this number of failing keys, or of failed first attempts in a row.
 FEW_KEYS, FEW_FAILURES = 10, 2
+BEHIND_S = 10.0  # The node shows a stage as behind when its records have waited this long.
 LOG_S = 1.0  # The shortest time between two logged failures.
 ABORT_S = 2.0  # How long an aborted worker waits for its threads.
 
@@ -51,6 +52,7 @@ class Picker:
         self._trouble = Trouble(reporter, "picking", stage)
         self._thread_trouble = Trouble(reporter, "connecting", stage)
         self._function_trouble = Trouble(reporter, "failing", stage)
+        self._crowding_trouble = Trouble(reporter, "crowding", stage)
         self._latest_failure: Optional[tuple[Fault, str]] = None
         self._thread = threading.Thread(target=self._run, name="weft-picker", daemon=True)
         self._wakeup = Wakeup()
@@ -164,6 +166,7 @@ class Picker:
             self._free[:0], self._resting = self._resting, []
             self._thread_trouble.end(is_certain=False)
         self._report_function()
+        self._report_crowding(now)
         policy, phase = self._policy, self._policy.phase
         if phase is Phase.STOPPING:
             if policy.is_active(now) and not self._running:
@@ -261,6 +264,18 @@ class Picker:
         elif self._latest_failure is not None and not self._is_failing:
             self._function_trouble.show(*self._latest_failure)
             self._is_failing = True
+
+    def _report_crowding(self, now: float) -> None:
+        """Reports the cause of a backlog if the node's advice, to add threads, would not help."""
+        delay_s, text = self._inbox.queues.delay_s or 0, None
+        self._inbox.lock_waits.is_watching_all = delay_s > BEHIND_S / 2
+        if delay_s > BEHIND_S and self._inbox.lock_waits.is_contended:
+            text = ("the calls spend much of their time waiting for locks, so more threads would "
+                    "not help; let keys share no rows, or update shared rows at the end of a call")
+        elif delay_s > BEHIND_S and self._pool.was_full(now):
+            text = (f"the connection pool has room for only {self._pool.limit} of this worker's "
+                    f"{len(self._callers)} threads; enlarge the pool")
+        self._crowding_trouble.show(Fault.STATED, text)
 
     def _log(self, attempt: Attempt, error: BaseException, has_traceback: bool = False) -> None:
         if time.monotonic() >= self._logged_at + LOG_S:
