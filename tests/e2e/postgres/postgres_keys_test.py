@@ -118,6 +118,21 @@ class Keys(KeysTest):
         self.expect_stored(lines)
         self.assertEqual(worker.log().count("call 20\n"), 2)
 
+    def test_forked_child_exits_when_it_leaves_the_function_with_and_without_key(self):
+        for options in (RETRYING, "on_error='retry'"):
+            self.new_stage()
+            worker = self.worker("""
+                def function(batch, db):
+                    codes = []
+                    for leave in (lambda: sys.exit(7), lambda: sys.exit("why"), [].pop, list):
+                        if os.fork() == 0:
+                            return leave()
+                        codes.append(os.waitstatus_to_exitcode(os.wait()[1]))
+                    print("codes", codes)""", options)
+            self.send(["a1"])
+            self.expect_log(worker, "codes")
+            self.assertRegex(worker.log(), r"(?s)why.*IndexError.*codes \[7, 1, 1, 0\]")
+
     def test_named_keys_may_be_long_and_records_without_one_fail_without_a_call(self):
         self.worker(options="key='user.id', on_error='retry'")
         good = [json.dumps({"user": {"id": key}}) for key in (7, "\0'" * 9000)]

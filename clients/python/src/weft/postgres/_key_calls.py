@@ -17,6 +17,7 @@ import psycopg
 
 from .._protocol import WeftError
 from . import _calls, _failed, _transaction
+from ._children import call_in_parent
 from ._claim import LENGTH
 from ._database import Database, Session, is_temporary
 from ._inbox import Part
@@ -148,8 +149,8 @@ class Caller:
         with self._lock_waits.watching(pid, at_once=not is_first) as watch:
             try:
                 transaction.call(Part(header, _encode(rows)))
-                transaction.commit(
-                    "SET CONSTRAINTS ALL IMMEDIATE", "RELEASE weft_call",
+                call_in_parent(  # The commit runs an ORM's hooks, which may fork too.
+                    transaction.commit, "SET CONSTRAINTS ALL IMMEDIATE", "RELEASE weft_call",
                     f"SELECT weft_consume_key('{attempt.key}', {done}, {rows[-1][4]})")
             except (BadBatch, TimeLimit) as failure:
                 if len(rows) == 1 and isinstance(failure, BadBatch):

@@ -19,6 +19,7 @@ seen committed batches."""
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
 import os
 import signal
@@ -37,6 +38,7 @@ from .._shared import Shared
 from .._threads import Wakeup
 from . import _failed, _transaction
 from ._calls import Calls, Result
+from ._children import call_in_parent
 from ._claim import Found
 from ._database import Database, Session, is_temporary
 from ._inbox import Inbox, stopped_error
@@ -70,7 +72,8 @@ class Worker:
         self._database = database
         self._is_retrying = rules.is_retrying
         self._stop = stop
-        self._interrupts = Interrupts(rules.function, rules.timeout_s)
+        self._interrupts = Interrupts(functools.partial(call_in_parent, rules.function),
+                                      rules.timeout_s)
         rules = rules._replace(function=self._interrupts.function)
         self._session = Session(database, _transaction.configure)
         # The wait for other workers does not count towards the batch_timeout.
