@@ -163,10 +163,10 @@ class Interrupts:
 
     def _run(self) -> None:
         while self._is_enabled:
-            self.check()
+            self._check()
             self._wakeup.wait(TICK_S)
 
-    def check(self) -> None:
+    def _check(self) -> None:
         """Interrupts the calls that are overdue. A call is hung only after an interruption has had
         its time, so a process that was merely paused has no hung calls."""
         with self._lock:

@@ -236,10 +236,9 @@ class Worker:
             self._session.abort()
         if self._stop.is_set():
             self._begin_stopping()
-        self._interrupts.check()
-        self._hang_trouble.show(Fault.STATED, HUNG if self._interrupts.hung else None)
         if self._interrupts.hung and self._picker is not None:
             self._picker.give_up(len(self._interrupts.hung), WeftError(HUNG))
+        self._hang_trouble.show(Fault.STATED, HUNG if self._interrupts.hung else None)
         is_held_up = self._picker is None and self._inbox.queues.has_keys
         self._queue_trouble.show(Fault.STATED,
                                  _NO_KEY if is_held_up and self._inbox.survey.batches else None)
