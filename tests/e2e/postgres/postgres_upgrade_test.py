@@ -1,4 +1,4 @@
-"""The tables and the workers of releases 0.5 and 0.6 beside today's workers."""
+"""The tables and the workers of releases 0.5 to 0.7 beside today's workers."""
 
 import signal
 import threading
@@ -6,7 +6,7 @@ import threading
 from support.machine import needs
 from support.postgres import PYTHONPATH
 from support.postgres_workers import GRANT, SharedPostgresTest, python
-from support.released import FIFTH, SIXTH, released_python
+from support.released import FIFTH, SEVENTH, SIXTH, released_python
 
 PICKY = """
 weft.postgres._inbox.PART_BYTES = 1
@@ -15,6 +15,15 @@ def function(batch, db):
     store(batch, db)
     assert b"bad" not in batch
 """
+HOLDING_ONE_KEY = PICKY + """
+    if next(iter(batch)).endswith(b"0") and not os.path.exists(f"{stage}.released"):
+        raise TimeoutError
+def key_of(record):
+    if record == b"bad":
+        raise ValueError
+    return record[-1:]
+"""
+KEYED = "key=key_of, threads=4, max_records=4, max_failed=9999, temporary=(TimeoutError,)"
 SIGNALLING = """
 def function(batch, db):
     store(batch, db)
@@ -58,6 +67,14 @@ class UpgradeTest(SharedPostgresTest):
                             f"GRANT ALL ON lines, lines_id_seq TO app; {GRANT.format('app')}")
         return self.postgres.url(user="app", password="word")
 
+    def upgrade_tables(self):
+        from psycopg import errors
+        try:
+            self.postgres.query(python("-m", "weft.postgres").stdout)
+        except (errors.LockNotAvailable, errors.DeadlockDetected):
+            return False
+        return True
+
     def start_load(self):
         """Returns a function that ends the load, and checks that each record was processed once
         and in the order of its key."""
@@ -69,11 +86,57 @@ class UpgradeTest(SharedPostgresTest):
         def finish():
             stop.set()
             source.join()
-            self.wait_until("all are processed", lambda: self.count("weft_batches") == 0)
+            total = len(sent) + len(sent) // 20
+            self.wait_until("all are processed", lambda: self.count("weft_batches") == 0
+                            and self.count("lines") + self.count("weft_failed") >= total)
             self.assertEqual(*(sorted(each, key=lambda r: r[-1]) for each in (self.lines(), sent)))
             self.assertEqual(self.count("weft_failed"), len(sent) / 20)
 
         return finish
+
+
+class FromSeventh(UpgradeTest):
+    release = SEVENTH
+
+    def revision(self):
+        return self.postgres.value("SELECT to_jsonb(u) -> 'revision' FROM weft_upgrade u")
+
+    def test_queued_records_survive_an_upgrade_and_a_rollback_under_load(self):
+        """Follows docs/operate/upgrading.md. Until the last step, the calls for one key fail, so
+        that every worker meets records that a worker of the other release has queued."""
+        from weft.postgres._database import REVISION
+        url = self.user_with_the_released_grant()
+        self.postgres.query("GRANT ALL ON weft_queue, weft_keys, weft_queue_sizes TO app")
+        options = dict(code=HOLDING_ONE_KEY, options=KEYED)
+        finish = self.start_load()
+        old = self.working(self.worker(**options, library=self.library))
+        new = self.working(self.worker(**options, database=url))
+        self.expect_log(new, "cannot upgrade Weft's tables")
+        self.assertIsNone(self.revision())
+        self.assertIn("0\n", python("-m", "weft.postgres", "waiting", self.name, url).stdout)
+
+        owner = self.working(self.worker(**options))
+        self.wait_until("the tables are upgraded", lambda: self.revision() == REVISION)
+        self.working(old).kill()
+        self.working(new)
+
+        old = self.working(self.worker(**options, library=self.library))
+        self.stop(new)
+        owner.kill()
+        self.working(old)
+        self.assertEqual(self.revision(), REVISION)
+        self.assertEqual(self.count("lines WHERE line LIKE '%0'"), 0)
+        self.path(f"{self.name}.released", "")
+        self.assertEqual(python("-m", "weft.postgres", "keys", self.name, url, "0", "--retry",
+                                path=[self.library, *PYTHONPATH]).stderr, "")
+        finish()
+
+    def test_worker_repeats_the_upgrade_after_the_released_script_was_run(self):
+        self.upgrade_tables()
+        self.postgres.query(python("-m", "weft.postgres", path=[self.library, *PYTHONPATH]).stdout)
+        self.assertEqual(self.revision(), 1)
+        self.worker()
+        self.wait_until("the tables are upgraded", lambda: self.revision() > 1)
 
 
 class FromSixth(UpgradeTest):
@@ -99,14 +162,6 @@ class FromSixth(UpgradeTest):
         restarted.kill()
         self.working(old)
         finish()
-
-    def upgrade_tables(self):
-        from psycopg import errors
-        try:
-            self.postgres.query(python("-m", "weft.postgres").stdout)
-        except (errors.LockNotAvailable, errors.DeadlockDetected):
-            return False
-        return True
 
     def test_released_worker_resumes_the_batch_of_a_killed_worker(self):
         killed = self.worker(SIGNALLING.format("SIGKILL"), "max_records=1, commit_interval=60")
