@@ -264,6 +264,20 @@ class DatabaseOutages(SharedPostgresTest):
         self.expect_lines(["a"])
         self.assertEqual(self.count("weft_failed"), 0)
 
+    def test_temporary_error_stays_temporary_inside_another_exception(self):
+        with self.postgres.connect(autocommit=False) as migration:
+            migration.execute("LOCK lines")
+            worker = self.worker("""
+                def function(batch, db):
+                    db.execute("SET LOCAL lock_timeout = 10")
+                    try:
+                        store(batch, db)
+                    except psycopg.Error:
+                        raise RuntimeError("cannot store")""", "max_failed=5")
+            self.send(["a"])
+            self.expect_log(worker, "is retrying: RuntimeError: cannot store")
+        self.expect_lines(["a"])
+
     def test_worker_waits_for_a_free_connection(self):
         self.postgres.query("CREATE USER limited PASSWORD 'other-word' CONNECTION LIMIT 0; "
                             "GRANT ALL ON SCHEMA public TO limited; "

@@ -75,25 +75,18 @@ def read_schema() -> str:
 
 
 def causes(error: Optional[BaseException]) -> Iterator[BaseException]:
-    """Yields the error, and the errors from which it was explicitly raised."""
-    for _ in range(100):
-        if error is None:
-            return
-        yield error
-        error = error.__cause__
-
-
-def involves(error: BaseException, kinds: tuple[type[Exception], ...]) -> bool:
-    """Returns True if the error is of one of these kinds, or wraps such an error. HTTP libraries
-    raise their own exceptions while they handle those of the socket."""
-    found = [error]
+    """Yields the error, and the errors that it wraps. Functions and libraries often raise their own
+    exceptions while they handle those of the database or a socket, without naming a cause."""
+    found = [] if error is None else [error]
     for each in itertools.islice(found, 1000):
-        if isinstance(each, kinds):
-            return True
+        yield each
         members = getattr(each, "exceptions", ())  # An exception group has a tuple of them.
         inner = [each.__cause__, each.__context__, *(members if type(members) is tuple else ())]
         found += {id(one): one for one in inner if isinstance(one, BaseException)}.values()
-    return False
+
+
+def involves(error: BaseException, kinds: tuple[type[Exception], ...]) -> bool:
+    return any(isinstance(cause, kinds) for cause in causes(error))
 
 
 def has_state(error: BaseException, prefixes: Union[str, tuple[str, ...]]) -> bool:
