@@ -95,6 +95,13 @@ class DatabaseSetup(SharedPostgresTest):
                 self.postgres.query("SELECT revision, to_regproc('weft_resume') FROM weft_upgrade"),
                 [(max(revision, REVISION), "weft_resume" if revision < REVISION else None)])
 
+    def test_worker_completes_tables_that_were_copied_without_their_rows(self):
+        self.postgres.query(python("-m", "weft.postgres").stdout)
+        self.postgres.query("TRUNCATE weft_format, weft_upgrade")
+        self.worker(options="key=bytes")
+        self.send(["a"])
+        self.expect_lines(["a"])
+
     def test_unknown_format_is_refused(self):
         self.postgres.query("CREATE TABLE weft_format AS SELECT 2 AS version")
         self.expect_exit(self.worker(), "have format 2, but this library supports only format 1")

@@ -235,7 +235,9 @@ class Database:
         if connection.info.server_version < SERVER_VERSION_MIN:
             raise WeftError(f"{self.name} runs PostgreSQL {connection.info.server_version // 10000}"
                             f", but Weft needs version {SERVER_VERSION_MIN // 10000} or later")
-        if fetch(connection, "SELECT to_regclass('weft_format')::text")[0] is None:
+        # A copy that was made with pg_dump --schema-only has the table, but not its row.
+        if (fetch(connection, "SELECT to_regclass('weft_format')::text")[0] is None
+                or not fetch(connection, "SELECT 1 FROM weft_format")):
             self._create_tables(connection)
         self._identify_tables(connection)
         if not self.is_current and self._may_alter and time.monotonic() >= self.upgrade_at:
