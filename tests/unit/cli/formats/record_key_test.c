@@ -2,6 +2,7 @@
 #include "cli/formats/record_key.h"
 
 #include "base/macros.h"
+#include "base/text/json_walk.h"
 #include "cli/formats/csv_end.h"
 #include "tests/cmocka.h"
 
@@ -160,4 +161,64 @@ TEST(files_with_different_columns_are_rejected)
             record_key_take_header(&keys, bytes_of("i\0d\0,\0", 6), &is_first, &err), ERR_INVALID);
     assert_contains(err.text, "UTF-16");
     record_key_close(&keys);
+}
+
+/* Decodes the next item of an array into `text`. Returns false if that item is null. */
+static bool next_text(struct json_walk *walk, char text[static RECORD_MAX])
+{
+    struct writer w = writer_of((uint8_t *)text, RECORD_MAX - 1);
+    struct bytes value;
+    bool is_text;
+
+    assert_true(json_walk_next(walk, NULL, &value));
+    is_text = json_walk_text(value, &w);
+    text[w.size] = '\0';
+    return is_text;
+}
+
+/* A line of the corpus is an array of the key's name, the delimiter, the header, the record, and the
+ * key or null. A JSON record has neither a delimiter nor a header. */
+static bool has_key_of_corpus(const char *line)
+{
+    char name[RECORD_MAX];
+    char delimiter[RECORD_MAX];
+    char header[RECORD_MAX];
+    char record[RECORD_MAX];
+    char expected[RECORD_MAX];
+    struct record_key_options options = {.name = name};
+    struct record_key_finder keys;
+    struct json_walk walk;
+    struct error err;
+    struct bytes key;
+    bool is_first;
+    bool has_key;
+    bool is_right;
+
+    assert_true(json_walk_enter(bytes_text(line), '[', &walk));
+    assert_true(next_text(&walk, name) && next_text(&walk, delimiter) && next_text(&walk, header) &&
+                next_text(&walk, record));
+    options.kind = header[0] == '\0' ? RECORD_KEY_JSON : RECORD_KEY_CSV;
+    options.format.delimiter = header[0] == '\0' ? ',' : (uint8_t)delimiter[0];
+    record_key_init(&keys, &options);
+    has_key = (header[0] == '\0' ||
+                      record_key_take_header(&keys, bytes_text(header), &is_first, &err) == 0) &&
+              find(&keys, record, &key) <= RECORD_KEY_UNEVEN;
+    is_right = next_text(&walk, expected) ? has_key && bytes_equal_text(key, expected) : !has_key;
+    record_key_close(&keys);
+    return is_right;
+}
+
+/* postgres_key_reading_test.py checks the workers against the same corpus. */
+TEST(keys_are_those_that_postgresql_workers_read)
+{
+    FILE *corpus = fopen("tests/unit/cli/formats/record_keys.jsonl", "r");
+    char line[RECORD_MAX];
+
+    assert_non_null(corpus);
+    while (fgets(line, sizeof(line), corpus) != NULL) {
+        if (!has_key_of_corpus(line)) {
+            fail_msg("the key differs for %s", line);
+        }
+    }
+    assert_int_equal(fclose(corpus), 0);
 }

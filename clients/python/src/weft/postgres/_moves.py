@@ -6,12 +6,12 @@ same order, and consumed in the same transaction that queues their records."""
 from __future__ import annotations
 
 import time
-from typing import Callable
+from typing import Callable, Optional, Sequence
 
 from .._encoded import decode
 from ._calls import Result
 from ._claim import Claim, Claims, Found
-from ._database import Session
+from ._database import Session, fetch_all
 from ._inbox import Inbox
 from ._record_key import KeyReader
 from ._transaction import execute, literals
@@ -20,7 +20,17 @@ RECORDS_MAX = 2000  # A transaction takes this many records of a batch, or more 
 BATCHES_MAX = 200
 READING_S = 0.25  # A slow key function gets fewer records, because other workers are waiting.
 # The transaction does not wait for the disk. If a crash undoes it, the batch is moved again.
-_BEGIN = "SET LOCAL weft.is_moving = on; SELECT weft_begin_write(false);"
+_BEGIN = ("SET LOCAL weft.is_moving = on; SET LOCAL weft.trims_keys = on; "
+          "SET LOCAL enable_seqscan = off; SELECT weft_begin_write(false);")
+_NEXT_RECORDS = """
+    SELECT n, header, record FROM unnest(%b::bytea[]) n JOIN weft_keys k ON key = weft_key(%s, n),
+        LATERAL (SELECT * FROM weft_queue WHERE key = k.key AND id > done ORDER BY id LIMIT 1) q"""
+
+
+def _array(values: Sequence[Optional[bytes]]) -> str:
+    """Returns an SQL array of hexadecimal texts."""
+    elements = ",".join("NULL" if value is None else f'"{value.hex()}"' for value in values)
+    return f"'{{{elements}}}'"
 
 
 class Moves:
@@ -64,16 +74,31 @@ class Moves:
             if time.monotonic() >= deadline:
                 break
         end = claim.skip(place.offset, len(names))
-        texts = ",".join(f'"{record.hex()}"' for record in records[:len(names)])
+        records = records[:len(names)]
+        if claim.header:
+            names = self._follow_released(claim.header, records, names)
         statements += [
             f"SELECT weft_enqueue({literals(self._session.connection, self._stage, place.epoch)}, "
-            f"'{claim.header.hex()}', '{{{','.join(names)}}}', '{{{texts}}}')",
+            f"'{claim.header.hex()}', {_array(names)}, {_array(records)})",
             self._claims.consume(claim, end)]
         return claim.ends_at(end)
 
-    def _name_of(self, header: bytes, record: bytes) -> str:
-        """Returns an element of an SQL array. An error is reported when the record's turn comes."""
+    def _name_of(self, header: bytes, record: bytes) -> Optional[bytes]:
+        """Returns None for an unreadable key, which is logged when the record's turn comes."""
         try:
-            return f'"{self._read_key(header, record).hex()}"'
+            return self._read_key(header, record)
         except Exception:
-            return "NULL"
+            return None
+
+    def _follow_released(self, header: bytes, records: list[bytes],
+                         names: list[Optional[bytes]]) -> list[Optional[bytes]]:
+        """Release 0.7 may have queued a key under another name. A record joins that queue for as
+        long as the queue has records of its key, so that it does not overtake them."""
+        released = [None if name is None else self._read_key.released(header, record, name)
+                    for record, name in zip(records, names)]
+        differing = list({old for old, name in zip(released, names) if old != name})
+        if not differing:
+            return names
+        rows = fetch_all(self._session.connection, _NEXT_RECORDS, (differing, self._stage), True)
+        key_of = {old: self._name_of(*first) for old, *first in rows}
+        return [old if key_of.get(old) == name else name for old, name in zip(released, names)]

@@ -97,6 +97,7 @@ CREATE OR REPLACE FUNCTION weft_enqueue(stage_ text, epoch_ bigint, header_ text
 DECLARE
     committed_ timestamptz := (
         SELECT recorded FROM weft_commits WHERE stage = stage_ AND epoch = epoch_);
+    is_released boolean := current_setting('weft.trims_keys', true) IS DISTINCT FROM 'on';
     name_ bytea;
     record_ bytea;
     key_ uuid;
@@ -106,6 +107,9 @@ BEGIN
     FOR name_, record_ IN SELECT decode(n, 'hex'), decode(r, 'hex')
         FROM unnest(names, records_) u (n, r)
     LOOP
+        IF is_released AND header_ <> '' THEN
+            name_ := weft_released_name(stage_, name_);
+        END IF;
         key_ := weft_key(stage_, name_);
         size := size + 4 + octet_length(record_);
         INSERT INTO weft_queue VALUES (key_, DEFAULT, epoch_, committed_, stage_,
@@ -116,6 +120,21 @@ BEGIN
         END IF;
     END LOOP;
     INSERT INTO weft_queue_sizes VALUES (stage_, cardinality(records_), size);
+END $$;
+
+-- Returns the next records of a key, up to 16 MiB of them, without locking anything.
+CREATE OR REPLACE FUNCTION weft_peek(key_ uuid, count_ integer)
+RETURNS TABLE (id_ bigint, header_ bytea, record_ bytea) LANGUAGE plpgsql AS $$
+DECLARE
+    room integer := 16 << 20;
+BEGIN
+    FOR id_, header_, record_ IN SELECT id, header, record FROM weft_queue WHERE key = key_
+        AND id > (SELECT done FROM weft_keys WHERE key = key_) ORDER BY id LIMIT count_
+    LOOP
+        RETURN NEXT;
+        room := room - octet_length(record_);
+        EXIT WHEN room <= 0;
+    END LOOP;
 END $$;
 
 -- Measures the queues, and merges the rows of weft_queue_sizes. The caller passes the previous

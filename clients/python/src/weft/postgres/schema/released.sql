@@ -1,4 +1,18 @@
--- The functions that keep workers of releases 0.5 and 0.6 working.
+-- The functions that keep workers of releases 0.5 to 0.7 working.
+
+-- Workers of 0.7 keep the spaces around an unquoted CSV field. Returns the name without them if
+-- only that name has queued records, which the new record must not overtake.
+CREATE OR REPLACE FUNCTION weft_released_name(stage_ text, name_ bytea) RETURNS bytea
+LANGUAGE plpgsql AS $$
+DECLARE
+    trimmed bytea := decode(regexp_replace(
+        encode(name_, 'escape'), E'[ \t]*(^|\x1f|$)[ \t]*', E'\\1', 'g'), 'escape');
+BEGIN
+    RETURN CASE WHEN trimmed <> name_
+        AND EXISTS (SELECT FROM weft_peek(weft_key(stage_, trimmed), 1))
+        AND NOT EXISTS (SELECT FROM weft_peek(weft_key(stage_, name_), 1))
+        THEN trimmed ELSE name_ END;
+END $$;
 
 CREATE OR REPLACE FUNCTION weft_claim_following(stage_ text, claimed_epoch bigint,
     claimed_attachment bigint, header_ bytea, count_ integer)
