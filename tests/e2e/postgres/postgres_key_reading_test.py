@@ -31,6 +31,17 @@ class Corpus(unittest.TestCase):
 
 
 class KeyReading(SharedPostgresTest):
+    def test_workers_warn_only_if_their_key_is_not_the_key_of_the_sources(self):
+        for _ in range(2):
+            self.worker("weft.postgres._moves.COMPARING_SHARE = 1", "key='user', max_records=99")
+        self.expect_sinks(2)
+        lines = [json.dumps({"user": number % 20, "n": number}) for number in range(200)]
+        self.send(lines, "--json", "user")
+        self.wait_until("the results are stored", lambda: self.count("lines") == 200)
+        self.assertEqual(self.logs().strip(), "")
+        self.send(lines, "--json", "n")
+        self.wait_until("a worker warns", lambda: "is not the key of its sources" in self.logs())
+
     @needs("releases")
     def test_csv_key_with_spaces_stays_in_one_queue_through_an_upgrade_and_a_rollback(self):
         """All calls fail until the end, and the workers of the two releases take turns."""

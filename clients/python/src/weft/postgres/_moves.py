@@ -5,6 +5,8 @@ same order, and consumed in the same transaction that queues their records."""
 
 from __future__ import annotations
 
+import contextlib
+import logging
 import time
 from typing import Callable, Optional, Sequence
 
@@ -13,18 +15,25 @@ from ._calls import Result
 from ._claim import Claim, Claims, Found
 from ._database import Session, fetch_all
 from ._inbox import Inbox
-from ._record_key import KeyReader
+from ._record_key import KeyReader, show_key
 from ._transaction import execute, literals
 
 RECORDS_MAX = 2000  # A transaction takes this many records of a batch, or more from small batches.
 BATCHES_MAX = 200
 READING_S = 0.25  # A slow key function gets fewer records, because other workers are waiting.
+COMPARING_SHARE = 0.02  # The share of its time for which a worker compares the batches of an epoch.
+WARN_AGAIN_S = 600.0
 # The transaction does not wait for the disk. If a crash undoes it, the batch is moved again.
 _BEGIN = ("SET LOCAL weft.is_moving = on; SET LOCAL weft.trims_keys = on; "
           "SET LOCAL enable_seqscan = off; SELECT weft_begin_write(false);")
 _NEXT_RECORDS = """
     SELECT n, header, record FROM unnest(%b::bytea[]) n JOIN weft_keys k ON key = weft_key(%s, n),
         LATERAL (SELECT * FROM weft_queue WHERE key = k.key AND id > done ORDER BY id LIMIT 1) q"""
+_OTHER_BATCHES = """
+    SELECT header, substr(records, 1, 65536) FROM weft_batches
+    WHERE (stage, epoch, cut, part) = (%s, %s, %s, 0) AND attachment <> %s LIMIT 2"""
+
+_log = logging.getLogger("weft")
 
 
 def _array(values: Sequence[Optional[bytes]]) -> str:
@@ -42,6 +51,7 @@ class Moves:
         self._read_key = read_key
         self._on_move = on_move
         self._claims = Claims(session, stage, _BEGIN)
+        self._compare_at = 0.0
         self.has_left_progress = False
 
     def lock(self) -> tuple[Found, int]:
@@ -75,6 +85,8 @@ class Moves:
                 break
         end = claim.skip(place.offset, len(names))
         records = records[:len(names)]
+        if time.monotonic() >= self._compare_at:
+            self._compare_batches(claim, names)
         if claim.header:
             names = self._follow_released(claim.header, records, names)
         statements += [
@@ -102,3 +114,23 @@ class Moves:
         rows = fetch_all(self._session.connection, _NEXT_RECORDS, (differing, self._stage), True)
         key_of = {old: self._name_of(*first) for old, *first in rows}
         return [old if key_of.get(old) == name else name for old, name in zip(released, names)]
+
+    def _compare_batches(self, claim: Claim, names: list[Optional[bytes]]) -> None:
+        """The batches of one epoch have no key of their sources in common. Looks for the worker's
+        keys at the beginning of other batches."""
+        began, own = time.monotonic(), set(names)
+        rows = fetch_all(self._session.connection, _OTHER_BATCHES,
+                         (self._stage, *claim.place[:3]), True)
+        for header, record in ((row[0], each) for row in rows for each in decode(row[1])[0]):
+            with contextlib.suppress(Exception):
+                if (name := self._read_key(header, record)) in own:
+                    _log.warning("the argument key of stage %s is not the key of its sources, "
+                                 "because two workers have received the key %s in epoch %d; the "
+                                 "records of such a key can be processed out of order, so give the "
+                                 "sources the same key", self._stage, show_key(name)[:60],
+                                 claim.place.epoch)
+                    self._compare_at = began + WARN_AGAIN_S
+                    return
+            if time.monotonic() >= began + READING_S:
+                break
+        self._compare_at = began + (time.monotonic() - began) / COMPARING_SHARE
