@@ -100,7 +100,7 @@ if(TARGET weft)
     set(docs_live-log_tools postgresql)
     set(docs_tutorial_tools postgresql)
     set(docs_python_tools postgresql)
-    set(docs_remote-calls_tools postgresql)
+    set(docs_remote-calls_tools postgresql pv)
     set(docs_testing-workers_tools postgresql)
     set(docs_two-steps_tools postgresql)
     foreach(page README.md clients/python/README.md docs/learn/tutorial.md docs/reference/kv.md

@@ -37,7 +37,8 @@ TIMEOUT_S = 400
 SKIPPED = 77
 # A page whose commands contain one of these words has that need (tests/e2e/support/machine.py).
 NEEDS = {"curl": "curl", "duckdb": "duckdb", "sqlite3": "sqlite3", "DATABASE_URL": "postgresql",
-         "gunicorn": "flask", "django": "orms", "sqlalchemy": "orms", ".mjs": "nodejs"}
+         "gunicorn": "flask", "django": "orms", "sqlalchemy": "orms", ".mjs": "nodejs",
+         "pv --": "pv"}
 BLOCK = re.compile(r"^(?:<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<code>.*?)^```\n"
                    r"(?:\n```text\n(?P<output>.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 REDIRECTIONS = {"file": ">", "append": ">>"}

@@ -178,7 +178,7 @@ class Scoring(PostgresTest):
                 time.sleep(pause_s)
 
     def test_backfill_delays_live_payments_unless_it_is_paced(self):
-        pause_s = float(re.search(r"sleep (\S+); done < old.jsonl", self.page)[1])
+        pause_s = 1 / int(re.search(r"--rate-limit (\d+)", self.page)[1])
         with self.live_traffic():
             with self.during("paced backfill", 30):
                 self.backfill("paced", 600, pause_s)
