@@ -56,6 +56,13 @@ class Picks(unittest.TestCase):
         self.assertEqual(policy.next_pick(2.9, 2, True)[3:], (ready.due, False, False))
         self.assertEqual(policy.next_pick(3.1, 2, True)[3:], (0, False, True))
 
+    def test_hint_is_ignored_while_batches_are_moved_late(self):
+        policy = PickPolicy(4)
+        (ready,) = answer(policy, 1, 4, "ready")
+        for age_s, hint in ((0.1, ready.due), (2, 0), (0, 0)):
+            policy.note_oldest_batch(1.5, age_s)
+            self.assertEqual(policy.next_pick(1.5, 3, True).hint, hint)
+
     def test_short_calls_share_the_next_pick_but_a_long_call_is_not_awaited(self):
         policy = PickPolicy(2)
         first, second = answer(policy, 1, 2, "ready", "ready")

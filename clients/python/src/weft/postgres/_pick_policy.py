@@ -15,6 +15,8 @@ POLL_MIN_S, POLL_MAX_S = 0.01, 0.25
 QUIET_S = 2.0
 GATHER_S = 0.01  # With a backlog, calls that end within this time of their pick share the next one.
 RECOVER_S, RECOVER_MAX_S = 1.0, 5.0  # The interval of the thorough picks.
+# A key that is moved late is due before the hint, so picks have none after a batch this old.
+LATE_S, UNHINTED_S = 0.25, 1.0
 # After this many failed first attempts in a row, the worker is throttled. A first attempt may find
 # a good key, and each record has only one, so first attempts may be more frequent than retries.
 FAILURES_MAX = 20
@@ -58,7 +60,7 @@ class PickPolicy:
         self._last_epoch = math.inf
         self._states: dict[str, str] = {}  # The former key state of each running pick.
         self._gathered: set[str] = set()  # The next pick waits briefly for these running picks.
-        self._active_at = -math.inf
+        self._active_at = self._late_at = -math.inf
         self._hint = self._recover_at = self._pick_at = self._retry_at = self._gather_until = 0.0
         self._was_retry = False  # The latest pick was a retry.
 
@@ -74,6 +76,10 @@ class PickPolicy:
     def note_activity(self, now: float) -> None:
         """Notes that the worker has moved records or ended a call."""
         self._active_at = now
+
+    def note_oldest_batch(self, now: float, age_s: float) -> None:
+        if age_s > LATE_S:
+            self._late_at = now
 
     def is_active(self, now: float) -> bool:
         return now < self._active_at + QUIET_S
@@ -105,8 +111,9 @@ class PickPolicy:
         if is_throttled or self._threads == 1:
             retries = int(may_retry and not self._was_retry)
         is_thorough = now >= self._recover_at
+        hint = 0 if is_thorough or now < self._late_at + UNHINTED_S else self._hint
         return Pick(1 if is_throttled else free, retries, int(may_retry and "lost" not in states),
-                    0 if is_thorough else self._hint, is_throttled, is_thorough)
+                    hint, is_throttled, is_thorough)
 
     def picked(self, began: float, now: float, pick: Pick, rows: Sequence[Picked],
                has_free: bool) -> None:

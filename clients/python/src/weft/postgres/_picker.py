@@ -201,6 +201,7 @@ class Picker:
             self._session.connection, f"{BEGIN}; SELECT * FROM {function}({arguments}); COMMIT"))
 
     def _pick(self, now: float) -> None:
+        self._policy.note_oldest_batch(now, self._inbox.survey.age_s)
         free = min(len(self._free), self._pool.room(now) - len(self._running))
         pick = self._policy.next_pick(now, free, self._is_storing_well(now))
         if pick is None:
