@@ -177,11 +177,20 @@ class CrowdedThreads(KeysTest):
         worker = self.worker(HOLDING, "key=bytes, threads=16", database=pool.start().url())
         self.send(lines := list("abcdefghijklmnopqrst"))
         self.wait_until("three calls are running", lambda: worker.log().count("holding") >= 3)
+        self.worker(HOLDING, "key=bytes, threads=16", database=pool.url())
+        self.expect_sinks(2)
         self.send(["z"])
-        self.assertEqual(worker.log().count("holding"), 3)
-        self.expect_advice("pool has room for only 3 of this worker's 16 threads")
+        self.expect_advice("pool has no room for all 16 threads")
+        self.assertEqual(self.logs().count("holding"), 3)
         self.release()
         self.expect_stored([*lines, "z"])
+
+    def test_pool_with_one_connection_serves_one_call_at_a_time(self):
+        pool = PgBouncer(self.cluster.dir, self.postgres, default_pool_size=1)
+        self.addCleanup(pool.close)
+        self.worker(options="key=bytes, threads=4", database=pool.start().url())
+        self.send(lines := list("abcdefghijklmnopqrst"))
+        self.expect_stored(lines)
 
 
 class FailingKeys(KeysTest):

@@ -27,6 +27,11 @@ from ._record_key import KeyReader
 from ._transaction import BadBatch, Failure, Misuse, Rules, TimeLimit, Transaction
 
 _UNDO = "ROLLBACK TO weft_call"
+# Each running call holds the advisory lock of its key (weft_claim_key).
+_IS_ONLY_CALL = """
+    SELECT NOT EXISTS (SELECT FROM pg_locks, weft_keys other JOIN weft_keys own USING (stage)
+        WHERE own.key = '{}' AND other.state = 'picked' AND pid <> pg_backend_pid()
+        AND uuid_hash_extended(other.key, 0) = (classid::bigint << 32 | objid::bigint))"""
 
 
 class Setback(enum.Enum):
@@ -139,7 +144,8 @@ class Caller:
             return connection.rollback()
         number, pid, attempt.name, done, _, attempt.epoch, header, record = rows[0]
         # A pool reports a process id of its own when a client connects.
-        if pid != connection.info.backend_pid and not self._pool.admit(attempt):
+        if pid != connection.info.backend_pid and not self._pool.admit(attempt, lambda: (
+                _transaction.execute(connection, _IS_ONLY_CALL.format(attempt.key))[0][0])):
             return attempt.record_setback(self.session, self._rules, _UNDO, "the pool is full")
         if attempt.name is None:
             attempt.setback = Setback.UNREADABLE

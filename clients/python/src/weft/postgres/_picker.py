@@ -274,8 +274,8 @@ class Picker:
             text = ("the calls spend much of their time waiting for locks, so more threads would "
                     "not help; let keys share no rows, or update shared rows at the end of a call")
         elif delay_s > BEHIND_S and self._pool.was_full(now):
-            text = (f"the connection pool has room for only {self._pool.limit} of this worker's "
-                    f"{len(self._callers)} threads; enlarge the pool")
+            text = (f"the connection pool has no room for all {len(self._callers)} threads of this "
+                    "worker; enlarge the pool")
         self._crowding_trouble.show(Fault.STATED, text)
 
     def _log(self, attempt: Attempt, error: BaseException, has_traceback: bool = False) -> None:
