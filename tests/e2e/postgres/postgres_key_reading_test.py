@@ -11,6 +11,14 @@ from support.postgres import PYTHONPATH
 from support.postgres_workers import SharedPostgresTest, python
 from support.released import SEVENTH, released_python
 
+# The key is a record's first letter, unless a file exists whose name is the record's last letter.
+LOOKING_UP = """
+def key_of(record):
+    if os.path.exists(f"{stage}.{record.decode()[-1]}"):
+        print("cannot look up")
+        raise ConnectionError("no directory")
+    return record[:1]
+"""
 RETRYING = "threads=4, on_error='retry', "
 
 
@@ -31,6 +39,48 @@ class Corpus(unittest.TestCase):
 
 
 class KeyReading(SharedPostgresTest):
+    def send_in_order(self, lines):
+        import weft
+        with weft.connect(self.nodes[0].socket).source(self.name, key=lambda r: "same") as source:
+            source.send_many(lines)
+            source.wait_for_commit(60)
+
+    def break_lookup(self, letter):
+        return pathlib.Path(self.path(f"{self.name}.{letter}", ""))
+
+    def test_record_is_not_overtaken_after_a_temporary_error_of_the_key_function(self):
+        marker = self.break_lookup(1)
+        worker = self.worker(LOOKING_UP, "key=key_of, max_failed=9, temporary=(ConnectionError,)")
+        self.send_in_order(["a1", "a2"])
+        self.expect_log(worker, "is retrying: ConnectionError: no directory")
+        marker.unlink()
+        self.expect_lines(["a1", "a2"])
+
+    def test_retry_reads_the_records_behind_an_unreadable_record_again(self):
+        _, marker = self.break_lookup(1), self.break_lookup(2)
+        self.worker(LOOKING_UP, RETRYING + "key=key_of")
+        self.send_in_order(["a1", "b2", "c3"])
+        self.expect_lines(["c3"])
+        marker.unlink()
+        result = python("-m", "weft.postgres", "keys", self.name, self.postgres.url(),
+                        "(unreadable)", "--retry")
+        self.assertEqual(result.returncode, 0, result.stderr)
+        self.expect_lines(["c3", "b2"])
+        sizes = self.postgres.query("SELECT sum(records), sum(bytes) FROM weft_queue_sizes")
+        self.assertEqual(sizes, [(1, 6)])
+
+    def test_stage_with_a_wrong_key_is_failing_and_keeps_its_order_after_the_correction(self):
+        lines = [json.dumps({"user": "ada", "n": number}) for number in range(30)]
+        wrong = self.worker(options=RETRYING + "key='customer'")
+        self.send_in_order(lines[:20])
+        self.expect_report("most records have no readable key (ValueError: the record has no field")
+        self.assertEqual(self.stage()["state"], "failing")
+        wrong.signal(signal.SIGTERM)
+        wrong.wait()
+        self.worker("weft.postgres._moves.RECORDS_MAX = 3", "threads=4, key='user', max_failed=9")
+        self.send_in_order(lines[20:])
+        self.expect_lines(lines)
+
     def test_workers_warn_only_if_their_key_is_not_the_key_of_the_sources(self):
         for _ in range(2):
             self.worker("weft.postgres._moves.COMPARING_SHARE = 1", "key='user', max_records=99")

@@ -16,7 +16,7 @@ from typing import Any, Callable, Optional
 import psycopg
 
 from .._protocol import WeftError
-from . import _calls, _failed, _transaction
+from . import _calls, _failed, _moves, _transaction
 from ._children import call_in_parent
 from ._claim import LENGTH
 from ._database import Database, Session, is_temporary
@@ -148,6 +148,12 @@ class Caller:
                 _transaction.execute(connection, _IS_ONLY_CALL.format(attempt.key))[0][0])):
             return attempt.record_setback(self.session, self._rules, _UNDO, "the pool is full")
         if attempt.name is None:
+            attempt.setback = Setback.TEMPORARY
+            # With max_failed, each record has an attempt of its own.
+            if _moves.read_again(self.session, attempt.key, self._read_key, self._rules,
+                                 1 if self._rules.max_failed else _moves.RECORDS_MAX):
+                attempt.setback = Setback.UNTRIED
+                return None
             attempt.setback = Setback.UNREADABLE
             raise BadBatch(self._explain_unreadable(header, record))
         attempt.setback, attempt.records = Setback.TEMPORARY, len(rows)

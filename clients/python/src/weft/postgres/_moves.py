@@ -1,26 +1,33 @@
 """Moves the records of committed batches into the queues of their keys (schema/queues.sql).
 
 With `key`, this takes the place of _calls.py in the worker's loop. The batches are claimed in the
-same order, and consumed in the same transaction that queues their records."""
+same order, and consumed in the same transaction that queues their records.
+
+A record whose key cannot be read waits in a queue of its own, where later records of its key
+overtake it. A temporary error therefore stops the move, and a worker that starts reads the waiting
+records again before it moves any others, because its `key` may have been corrected."""
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import logging
 import time
-from typing import Callable, Optional, Sequence
+from typing import Callable, Optional, Sequence, Union
 
 from .._encoded import decode
 from ._calls import Result
 from ._claim import Claim, Claims, Found
-from ._database import Session, fetch_all
+from ._database import Session, fetch_all, has_temporary_state, involves
+from ._failed import describe
 from ._inbox import Inbox
 from ._record_key import KeyReader, show_key
-from ._transaction import execute, literals
+from ._transaction import BEGIN, Rules, Temporary, execute, literals
 
 RECORDS_MAX = 2000  # A transaction takes this many records of a batch, or more from small batches.
 BATCHES_MAX = 200
 READING_S = 0.25  # A slow key function gets fewer records, because other workers are waiting.
+RECENT_RECORDS = 100  # The stage is failing if most of this many records have no readable key.
 COMPARING_SHARE = 0.02  # The share of its time for which a worker compares the batches of an epoch.
 WARN_AGAIN_S = 600.0
 # The transaction does not wait for the disk. If a crash undoes it, the batch is moved again.
@@ -36,6 +43,38 @@ _OTHER_BATCHES = """
 _log = logging.getLogger("weft")
 
 
+def read_again(session: Session, key: str, read_key: KeyReader, rules: Rules, count: int) -> bool:
+    """Reads up to `count` of the oldest records in the queue `key`, which holds those without a
+    readable key. If any of them has a key now, it moves them to their queues, commits the open
+    transaction, and returns True."""
+    if not session.database.is_current:
+        return False
+    ids, names, deadline = [], [], time.monotonic() + READING_S
+    for number, header, record in fetch_all(
+            session.connection, "SELECT * FROM weft_peek(%s::uuid, %s)", (key, count), True):
+        name = _try_reading(read_key, rules, header, record)
+        if isinstance(name, bytes):
+            ids.append(number)
+            names.append(name)
+        if time.monotonic() >= deadline:
+            break
+    if ids:
+        execute(session.connection, f"SELECT weft_requeue('{key}', ARRAY{ids}, {_array(names)}); "
+                                    "COMMIT")
+    return bool(ids)
+
+
+def _try_reading(read_key: KeyReader, rules: Rules, header: bytes,
+                 record: bytes) -> Union[bytes, Exception]:
+    """Returns a record's key, or the reason why it has none. Raises `Temporary`."""
+    try:
+        return read_key(header, record)
+    except Exception as error:
+        if has_temporary_state(error) or involves(error, rules.temporary):
+            raise Temporary(error) from error
+        return error
+
+
 def _array(values: Sequence[Optional[bytes]]) -> str:
     """Returns an SQL array of hexadecimal texts."""
     elements = ",".join("NULL" if value is None else f'"{value.hex()}"' for value in values)
@@ -44,19 +83,41 @@ def _array(values: Sequence[Optional[bytes]]) -> str:
 
 class Moves:
     def __init__(self, session: Session, stage: str, inbox: Inbox, read_key: KeyReader,
-                 on_move: Callable[[], None]) -> None:
+                 rules: Rules, on_move: Callable[[], None]) -> None:
         self._session = session
         self._stage = stage
         self._inbox = inbox
         self._read_key = read_key
+        self._rules = rules
         self._on_move = on_move
         self._claims = Claims(session, stage, _BEGIN)
+        self._has_read_again = False
+        self._were_unreadable: collections.deque[bool] = collections.deque(maxlen=RECENT_RECORDS)
+        self._key_error = ""
         self._compare_at = 0.0
         self.has_left_progress = False
+
+    @property
+    def problem(self) -> Optional[str]:
+        """All records without a readable key count as one failing key, which is not an error of the
+        stage by itself. Any thread may read this property."""
+        recent = self._were_unreadable.copy()
+        if not self._inbox.queues.failing or sum(recent) <= max(len(recent) // 2, 2):
+            return None
+        return (f"most records have no readable key ({self._key_error}); correct the argument key "
+                "and restart the workers, which then read these records again")
 
     def lock(self) -> tuple[Found, int]:
         """Begins a transaction. If it has taken a batch, `call` must follow."""
         self._session.require_queues()
+        if not self._has_read_again:
+            rows = execute(self._session.connection, f"{BEGIN}; SELECT weft_key("
+                           f"{literals(self._session.connection, self._stage)}, NULL)::text")
+            if read_again(self._session, rows[0][0], self._read_key, self._rules, RECORDS_MAX):
+                self._on_move()
+                return Found.LOCKED, 0
+            self._session.connection.rollback()
+            self._has_read_again = True
         return self._claims.lock(self._inbox.attachment, True, 500)
 
     def call(self) -> Result:
@@ -97,10 +158,13 @@ class Moves:
 
     def _name_of(self, header: bytes, record: bytes) -> Optional[bytes]:
         """Returns None for an unreadable key, which is logged when the record's turn comes."""
-        try:
-            return self._read_key(header, record)
-        except Exception:
-            return None
+        name = _try_reading(self._read_key, self._rules, header, record)
+        self._were_unreadable.append(not isinstance(name, bytes))
+        if isinstance(name, bytes):
+            return name
+        if self.problem is None:  # A reported text stays the same, because each change is logged.
+            self._key_error = describe(self._session.database, name)
+        return None
 
     def _follow_released(self, header: bytes, records: list[bytes],
                          names: list[Optional[bytes]]) -> list[Optional[bytes]]:
@@ -112,7 +176,7 @@ class Moves:
         if not differing:
             return names
         rows = fetch_all(self._session.connection, _NEXT_RECORDS, (differing, self._stage), True)
-        key_of = {old: self._name_of(*first) for old, *first in rows}
+        key_of = {old: _try_reading(self._read_key, self._rules, *first) for old, *first in rows}
         return [old if key_of.get(old) == name else name for old, name in zip(released, names)]
 
     def _compare_batches(self, claim: Claim, names: list[Optional[bytes]]) -> None:

@@ -93,7 +93,8 @@ class Worker:
         else:
             self._picker = Picker(options.stage, inbox, self._reporter, rules, read_key, threads,
                                   self._begin_stopping)
-            self._calls = Moves(self._session, options.stage, inbox, read_key, self._picker.on_move)
+            self._calls = Moves(self._session, options.stage, inbox, read_key, rules,
+                                self._picker.on_move)
         self._shared = Shared(0)
         self._shared.on_change = self._changed.notify
         sink = InboxSink(options, inbox, self._shared, self._reporter)
@@ -240,8 +241,9 @@ class Worker:
             self._picker.give_up(len(self._interrupts.hung), WeftError(HUNG))
         self._hang_trouble.show(Fault.STATED, HUNG if self._interrupts.hung else None)
         is_held_up = self._picker is None and self._inbox.queues.has_keys
+        problem = self._calls.problem if isinstance(self._calls, Moves) else None
         self._queue_trouble.show(Fault.STATED,
-                                 _NO_KEY if is_held_up and self._inbox.survey.batches else None)
+                                 _NO_KEY if is_held_up and self._inbox.survey.batches else problem)
 
     # --- the loop ---
 

@@ -5,7 +5,7 @@ DO $$ DECLARE name text; BEGIN
             weft_sweep, weft_end_overdue, weft_lock_batch, weft_claim, weft_claim_further,
             weft_consume, weft_take, weft_take_part, weft_guard_progress, weft_first_queued,
             weft_enqueue, weft_survey_queues, weft_consume_key, weft_set_aside, weft_recover_keys,
-            weft_pick, weft_claim_key, weft_fail_key, weft_peek,
+            weft_pick, weft_claim_key, weft_fail_key, weft_peek, weft_requeue,
             weft_end_overdue_keys}'::text[] LOOP
         EXECUTE format('ALTER FUNCTION %I SET enable_seqscan = off SET enable_bitmapscan = off '
                        'SET jit = off SET plan_cache_mode = force_generic_plan', name);

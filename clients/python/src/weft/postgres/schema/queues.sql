@@ -95,8 +95,8 @@ END $$;
 CREATE OR REPLACE FUNCTION weft_enqueue(stage_ text, epoch_ bigint, header_ text, names text[],
     records_ text[]) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    committed_ timestamptz := (
-        SELECT recorded FROM weft_commits WHERE stage = stage_ AND epoch = epoch_);
+    committed_ timestamptz := coalesce((
+        SELECT recorded FROM weft_commits WHERE stage = stage_ AND epoch = epoch_), now());
     is_released boolean := current_setting('weft.trims_keys', true) IS DISTINCT FROM 'on';
     name_ bytea;
     record_ bytea;
@@ -134,6 +134,30 @@ BEGIN
         RETURN NEXT;
         room := room - octet_length(record_);
         EXIT WHEN room <= 0;
+    END LOOP;
+END $$;
+
+-- Moves records from the queue `key_`, which holds those without a readable key, to the ends of the
+-- queues of their keys. The advisory lock excludes the workers that are moving a batch.
+CREATE OR REPLACE FUNCTION weft_requeue(key_ uuid, ids bigint[], names text[]) RETURNS void
+LANGUAGE plpgsql SET lock_timeout = '2s' AS $$
+DECLARE
+    stage_ text;
+    q record;
+BEGIN
+    SET LOCAL weft.transaction = 'finished';
+    SET LOCAL weft.trims_keys = on;
+    PERFORM weft_begin_write(false);
+    UPDATE weft_keys SET failing_since = NULL,
+        due = CASE state WHEN 'failed' THEN now() ELSE due END
+        WHERE key = key_ RETURNING stage INTO stage_;
+    PERFORM pg_advisory_xact_lock('weft_batches'::regclass::oid::integer, hashtext(stage_));
+    FOR i IN 1..cardinality(ids) LOOP
+        DELETE FROM weft_queue WHERE key = key_ AND id = ids[i] RETURNING * INTO q;
+        CONTINUE WHEN NOT FOUND;
+        INSERT INTO weft_queue_sizes VALUES (stage_, -1, -4 - octet_length(q.record));
+        PERFORM weft_enqueue(stage_, q.epoch, encode(q.header, 'hex'), ARRAY[names[i]],
+                             ARRAY[encode(q.record, 'hex')]);
     END LOOP;
 END $$;
 
