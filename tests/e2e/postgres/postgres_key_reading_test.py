@@ -92,6 +92,12 @@ class KeyReading(SharedPostgresTest):
         self.send(lines, "--json", "n")
         self.wait_until("a worker warns", lambda: "is not the key of its sources" in self.logs())
 
+    def test_worker_without_key_reports_queued_records_while_the_sources_are_quiet(self):
+        keyed = self.holder(["a"], options="key=bytes")
+        keyed.kill()
+        self.worker("weft.postgres._worker.NO_KEY_S = 0")
+        self.expect_report("this worker has no key")
+
     @needs("releases")
     def test_csv_key_with_spaces_stays_in_one_queue_through_an_upgrade_and_a_rollback(self):
         """All calls fail until the end, and the workers of the two releases take turns."""

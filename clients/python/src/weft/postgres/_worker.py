@@ -54,6 +54,7 @@ from ._watchdog import Watchdog
 
 SINK_STOP_S = 1.0  # How long the sink may take to stop before its connection is aborted.
 LEAVE_S = 3.0  # How long a worker that stops waits for its last statements.
+NO_KEY_S = 5.0  # A worker without `key` gives other workers this long to process a queued record.
 _NO_KEY = ("this worker has no key, so it processes nothing while the stage has queued records; "
            "run a worker with the argument key until the queues are empty")
 _BUSY = (Result.FINISHED, Result.ADVANCED, Result.SEARCHING)
@@ -239,11 +240,12 @@ class Worker:
             self._begin_stopping()
         if self._interrupts.hung and self._picker is not None:
             self._picker.give_up(len(self._interrupts.hung), WeftError(HUNG))
-        self._hang_trouble.show(Fault.STATED, HUNG if self._interrupts.hung else None)
-        is_held_up = self._picker is None and self._inbox.queues.has_keys
+        queues = self._inbox.queues
         problem = self._calls.problem if isinstance(self._calls, Moves) else None
-        self._queue_trouble.show(Fault.STATED,
-                                 _NO_KEY if is_held_up and self._inbox.survey.batches else problem)
+        if self._picker is None and queues.has_keys and (
+                self._inbox.survey.batches or queues.age_s > NO_KEY_S):
+            problem = _NO_KEY
+        self._queue_trouble.show(Fault.STATED, problem)
 
     # --- the loop ---
 
