@@ -91,7 +91,8 @@ RETURNS bigint STABLE LANGUAGE plpgsql AS $$ BEGIN
 END $$;
 
 -- Appends records to the queues of their keys. Bytes arrive in hexadecimal. A running call has
--- locked its key's row, so this function only keeps that row from being deleted.
+-- locked its key's row, so this function only keeps that row from being deleted. A new key is due
+-- soon after its commit, so that a late move costs it no turn, and new keys keep their order.
 CREATE OR REPLACE FUNCTION weft_enqueue(stage_ text, epoch_ bigint, header_ text, names text[],
     records_ text[]) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -99,24 +100,27 @@ DECLARE
         SELECT recorded FROM weft_commits WHERE stage = stage_ AND epoch = epoch_), now());
     is_released boolean := current_setting('weft.trims_keys', true) IS DISTINCT FROM 'on';
     name_ bytea;
-    record_ bytea;
-    key_ uuid;
-    id_ bigint;
-    size bigint := 0;
+    first_id bigint;
+    size bigint;
 BEGIN
-    FOR name_, record_ IN SELECT decode(n, 'hex'), decode(r, 'hex')
-        FROM unnest(names, records_) u (n, r)
+    IF is_released AND header_ <> '' THEN
+        names := ARRAY(SELECT encode(weft_released_name(stage_, decode(n, 'hex')), 'hex')
+                       FROM unnest(names) WITH ORDINALITY u (n, place) ORDER BY place);
+    END IF;
+    WITH queued AS (
+        INSERT INTO weft_queue (key, epoch, committed, stage, header, record)
+        SELECT weft_key(stage_, decode(n, 'hex')), epoch_, committed_, stage_,
+            decode(header_, 'hex'), decode(r, 'hex')
+        FROM unnest(names, records_) WITH ORDINALITY u (n, r, place) ORDER BY place
+        RETURNING id, 4 + octet_length(record) AS bytes)
+    SELECT min(id), coalesce(sum(bytes), 0) INTO first_id, size FROM queued;
+    FOR name_ IN SELECT decode(n, 'hex') FROM unnest(names) WITH ORDINALITY u (n, place)
+        GROUP BY n ORDER BY min(place)
     LOOP
-        IF is_released AND header_ <> '' THEN
-            name_ := weft_released_name(stage_, name_);
-        END IF;
-        key_ := weft_key(stage_, name_);
-        size := size + 4 + octet_length(record_);
-        INSERT INTO weft_queue VALUES (key_, DEFAULT, epoch_, committed_, stage_,
-            decode(header_, 'hex'), record_) RETURNING id INTO id_;
-        PERFORM FROM weft_keys WHERE key = key_ FOR KEY SHARE;
+        PERFORM FROM weft_keys WHERE key = weft_key(stage_, name_) FOR KEY SHARE;
         IF NOT FOUND THEN
-            INSERT INTO weft_keys VALUES (key_, stage_, substr(name_, 1, 200), id_ - 1);
+            INSERT INTO weft_keys VALUES (weft_key(stage_, name_), stage_, substr(name_, 1, 200),
+                first_id - 1, DEFAULT, committed_ + (clock_timestamp() - committed_) / 10);
         END IF;
     END LOOP;
     INSERT INTO weft_queue_sizes VALUES (stage_, cardinality(records_), size);
