@@ -240,6 +240,7 @@ class Worker:
             self._begin_stopping()
         if self._interrupts.hung and self._picker is not None:
             self._picker.give_up(len(self._interrupts.hung), WeftError(HUNG))
+        self._hang_trouble.show(Fault.STATED, HUNG if self._interrupts.hung else None)
         queues = self._inbox.queues
         problem = self._calls.problem if isinstance(self._calls, Moves) else None
         if self._picker is None and queues.has_keys and (
