@@ -292,6 +292,33 @@ class CompetingKeys(KeysTest):
                 FROM weft_keys WHERE name = 'closed'""")
         self.expect_stored(["closed", "died"])
 
+    def test_key_that_is_moved_late_does_not_wait_for_another_turn(self):
+        """The only thread stops in its ninth call, when all keys have had a second turn."""
+        worker = self.worker("""
+            def wait_for(name):
+                while not os.path.exists(f"{stage}.{name}"):
+                    time.sleep(0.02)
+            def read_key(record):
+                if record == b"z":
+                    open(f"{stage}.moving", "w").close()
+                    wait_for("ninth")
+                return record[:1]
+            calls = []
+            def function(batch, db):
+                wait_for("moving")
+                time.sleep(0.2)
+                calls.append(store(batch, db))
+                if len(calls) == 9:
+                    open(f"{stage}.ninth", "w").close()
+                    wait_for("released")""", "key=read_key")
+        self.send(lines := [f"{key}{number}" for number in range(3) for key in "abcd"])
+        self.wait_until("the records are queued", lambda: self.count("weft_queue") == 12)
+        self.send(["z"])
+        self.wait_until("z is queued", lambda: self.count("weft_keys WHERE name = 'z'"))
+        self.release()
+        self.expect_stored([*lines, "z"])
+        self.assertEqual(self.lines().index("z"), 9, worker.log())
+
     def test_worker_that_stalls_during_a_move_is_replaced_and_survives(self):
         stalled = self.worker("""
             def read_key(record):
