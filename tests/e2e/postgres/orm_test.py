@@ -46,11 +46,13 @@ raw = lambda: session.connection().connection.dbapi_connection
 DJANGO = """
 import django, weft.django as orm
 from django.conf import settings
-from django.db import close_old_connections, connection, models, transaction
+from django.db import close_old_connections, connection, connections, models, transaction
 
 options = dict(psycopg.conninfo.conninfo_to_dict(database), pool={"min_size": 1, "max_size": 1})
 settings.configure(INSTALLED_APPS=["django.contrib.postgres"], DATABASES={
     "default": {"ENGINE": "django.db.backends.postgresql", "NAME": "shop", "OPTIONS": options},
+    "other": {"ENGINE": "django.db.backends.postgresql", "NAME": "shop", "CONN_MAX_AGE": None,
+              "CONN_HEALTH_CHECKS": True, "OPTIONS": dict(options, pool=False)},
     "small": {"ENGINE": "django.db.backends.sqlite3"}})
 django.setup()
 target = {}
@@ -207,6 +209,19 @@ class Django(EitherOrm, SharedPostgresTest):
         self.assertCountEqual(self.lines(), ["a", "aa", "c", "cc", "d", "dd"])
         self.assertIn("ZeroDivisionError", worker.log())
         self.assertNotIn("DoesNotExist", worker.log())
+
+    def test_lost_connection_of_another_alias_is_replaced_for_calls_and_hooks(self):
+        worker = self.start("""
+            def use_and_break():
+                with connections["other"].cursor() as cursor:
+                    pid = cursor.execute("SELECT pg_backend_pid()").fetchone()[0]
+                sql(f"SELECT pg_terminate_backend({pid}, 10000)")
+            use_and_break()
+            if lines == ["b"]:
+                transaction.on_commit(lambda: (use_and_break(), save("hook")))""", "max_records=1")
+        self.send("ab")
+        self.wait_until("the hook has run", lambda: "hook" in self.lines())
+        self.assertNotIn("terminating", worker.log())
 
 
 class SqlAlchemyWithKey(SqlAlchemy):

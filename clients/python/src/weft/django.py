@@ -7,7 +7,6 @@ example."""
 from __future__ import annotations
 
 import contextlib
-import functools
 from typing import Any, Callable, Iterator, Optional
 
 try:
@@ -86,6 +85,7 @@ def _installed(wrapper: BaseDatabaseWrapper) -> Iterator[None]:
 
 def _call(function: Callable[[Batch], object], batch: Batch, db: Connection,
           wrapper: BaseDatabaseWrapper) -> AfterCommit:
+    _close_old_connections()
     wrapper.run_on_commit = []
     with _installed(wrapper), transaction.atomic(wrapper.alias, savepoint=False):
         try:
@@ -103,11 +103,13 @@ def _call(function: Callable[[Batch], object], batch: Batch, db: Connection,
             raise Misuse(_SWALLOWED)
     hooks = [hook for _, hook, _ in wrapper.run_on_commit]
     if hooks:
-        hooks.append(functools.partial(_release_usual_connection, wrapper.alias))
-    return AfterCommit(result, hooks)
+        hooks.insert(0, _close_old_connections)
+    return AfterCommit(result, [*hooks, _close_old_connections])
 
 
-def _release_usual_connection(using: str) -> None:
-    """Treats the connection that the hooks have used as Django does at the end of a request."""
-    if not connections[using].in_atomic_block:
-        connections[using].close_if_unusable_or_obsolete()
+def _close_old_connections() -> None:
+    """Treats this thread's usual connections as Django does before and after a request. The caller
+    of `retry_failed` may be inside an atomic block, which must stay open."""
+    for usual in connections.all(initialized_only=True):
+        if not usual.in_atomic_block:
+            usual.close_if_unusable_or_obsolete()
