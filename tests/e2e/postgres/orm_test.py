@@ -1,5 +1,6 @@
 """Workers that use SQLAlchemy or Django, including careless ones, with and without `key`."""
 
+import re
 import textwrap
 
 from support.machine import needs
@@ -41,7 +42,7 @@ def save(line):
     session.flush()
 
 nested = lambda: session.begin_nested()
-raw = lambda: session.connection().connection.dbapi_connection
+raw = lambda: session.connection().connection.driver_connection
 """
 DJANGO = """
 import django, weft.django as orm
@@ -184,6 +185,93 @@ sys.exit(str([table.name for _, table in autogenerate.compare_metadata(context, 
                 raise ValueError""", "on_error='retry'")
         self.send("ab")
         self.expect_lines("ab")
+
+    def test_begin_listener_applies_to_every_call_and_its_errors_blame_no_record(self):
+        self.postgres.query("""
+            DROP SCHEMA IF EXISTS tenant CASCADE; CREATE SCHEMA tenant;
+            CREATE TABLE tenant.lines (id serial, line text);
+            CREATE OR REPLACE FUNCTION tenant.copy() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+                INSERT INTO public.lines (line) SELECT line FROM lines WHERE id = NEW.id;
+                RETURN NULL;
+            END $$;
+            CREATE CONSTRAINT TRIGGER copy AFTER INSERT ON tenant.lines INITIALLY DEFERRED
+                FOR EACH ROW EXECUTE FUNCTION tenant.copy()""")
+        worker = self.start("session.commit(); session.rollback()",
+                            "max_records=1, max_failed=5, on_error='retry', temporary=(OSError,)",
+                            first="""
+target["engine"], errors = engine, [KeyError("wrong"), OSError("passing")]
+
+@sa.event.listens_for(engine, "begin")
+def on_begin(connection):
+    connection.exec_driver_sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+    connection.exec_driver_sql("SET LOCAL search_path = tenant")
+    if errors and connection.scalar(sa.text("SELECT current_setting('weft.role', true)")):
+        raise errors.pop()
+""")
+        self.send("abc")
+        self.expect_lines("abc")
+        self.assertEqual((self.count("tenant.lines"), self.count("weft_failed")), (3, 0))
+        self.assertRegex(worker.log(), "a begin listener .*KeyError")
+        self.assertEqual(worker.log().count("isolation level SERIALIZABLE, but"), 1, worker.log())
+
+    def test_listeners_of_a_sessionmaker_surround_the_real_commit(self):
+        self.postgres.query("ALTER TABLE lines ADD UNIQUE (line) INITIALLY DEFERRED")
+        worker = self.start(options="max_records=1, max_failed=1", first="""
+maker = target["engine"] = sa.orm.sessionmaker(engine, info={"suffix": "!"})
+added = []
+
+def function(batch, session):
+    (line,) = batch.text()
+    with session.begin() if line == "block" else suppress():
+        added.append(Line(line=line))
+        session.add(added[-1])
+        session.info["note"] = line
+    if line == "own":
+        session.commit()
+
+@sa.event.listens_for(maker, "before_commit")
+def note(session):
+    if "note" in session.info:
+        session.add(Line(line=session.info.pop("note") + session.info["suffix"]))
+
+@sa.event.listens_for(maker, "after_commit")
+def announce(session):
+    with engine.connect() as other:
+        line = added.pop().line
+        count = other.scalar(sa.select(sa.func.count()).where(Line.line.startswith(line)))
+    print("announced", line, count, len(added), flush=True)
+
+sa.event.listen(maker, "after_rollback", lambda session: added.clear())
+""")
+        self.send(["plain", "own", "own", "block"])
+        self.wait_until("the last line is announced", lambda: "announced block" in worker.log())
+        self.assertEqual(re.findall("announced (.*)", worker.log()),
+                         ["plain 2 0", "own 2 0", "block 2 0"])
+        self.assertEqual(self.count("weft_failed"), 1)
+
+    def test_session_commits_its_changes_in_another_engine(self):
+        self.start("""
+            other = {"bind": engine}
+            session.execute(sa.insert(Line).values(line="first"), bind_arguments=other)
+            session.commit()
+            session.connection(other).execute(sa.insert(Line).values(line="second"))""")
+        self.send("a")
+        self.wait_until("all are stored", lambda: sorted(self.lines()) == ["a", "first", "second"])
+
+    def test_first_connection_is_complete_before_the_second_begins(self):
+        worker = self.start(first="""
+import time
+steps = []
+sa.event.listen(engine, "do_connect", lambda *_: (steps.append("begun"), time.sleep(0.2))[1])
+sa.event.listen(engine, "connect", lambda *_: (steps.append("complete"), print(steps, flush=True)))
+""")
+        self.send("a")
+        self.expect_lines("a")
+        self.assertIn("['begun', 'complete']", worker.log())
+
+    def test_sessionmaker_with_two_phases_is_refused(self):
+        worker = self.start(first="target['engine'] = sa.orm.sessionmaker(engine, twophase=True)")
+        self.expect_exit(worker, "ValueError: the sessionmaker sets twophase")
 
 
 @needs("orms")

@@ -20,7 +20,7 @@ except ImportError as error:
 from . import postgres
 from ._batch import Batch
 from .postgres._database import DEFAULTS, Connection, has_state
-from .postgres._orm import Adaptor
+from .postgres._orm import Adaptor, check_isolation
 from .postgres._transaction import ENDED, AfterCommit, Misuse
 
 __all__ = ["process", "retry_failed", "wait"]
@@ -36,7 +36,8 @@ def process(stage: str, function: Callable[[Batch], object], using: str = "defau
     `function(batch)` inside `transaction.atomic(using)`.
 
     The call's `on_commit` hooks run after its commit, on Django's usual connection and without the
-    `batch_timeout`. A hook's exception is only logged."""
+    `batch_timeout`. A hook's exception is only logged. Only the transactions of a key exclude each
+    other, so a hook can overlap the key's next call, and the hooks of that call can overtake it."""
     adaptor = _adaptor_of(using)
     postgres.process(stage, adaptor.connect, adaptor.adapt(function, _call), **options)
 
@@ -69,6 +70,7 @@ def _connect(using: str) -> tuple[Connection, BaseDatabaseWrapper]:
                            "CONN_MAX_AGE": None, "CONN_HEALTH_CHECKS": False}, using)
     with _installed(wrapper):  # Receivers of the signal connection_created may run queries.
         wrapper.ensure_connection()
+    check_isolation(wrapper.connection)
     return wrapper.connection, wrapper
 
 

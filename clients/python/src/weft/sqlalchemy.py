@@ -7,24 +7,29 @@ own connections with the engine's settings, and takes none from the engine's poo
 from __future__ import annotations
 
 import contextlib
+import copy
+import functools
 import os
+import re
 import socket
-from typing import Any, Callable, Optional
+import threading
+import weakref
+from typing import Any, Callable, Optional, Union
 
 try:
     import sqlalchemy
     from psycopg.pq import TransactionStatus
-    from sqlalchemy import Engine, exc
-    from sqlalchemy.orm import Session
+    from sqlalchemy import Engine, event, exc
+    from sqlalchemy.orm import Session, SessionTransaction, attributes, sessionmaker
 except ImportError as error:
     raise ImportError("weft.sqlalchemy needs SQLAlchemy 2 and psycopg 3; install them with "
                       "`pip install 'sqlalchemy>=2' 'psycopg[binary]'`") from error
 
 from . import postgres
 from ._batch import Batch
-from .postgres._database import DEFAULTS, Connection, has_state
-from .postgres._orm import Adaptor
-from .postgres._transaction import Misuse
+from .postgres._database import DEFAULTS, Connection, fetch, has_state
+from .postgres._orm import Adaptor, check_isolation
+from .postgres._transaction import ENDED, AfterCommit, Function, ListenerError, Misuse
 
 __all__ = ["process", "retry_failed", "wait"]
 
@@ -32,90 +37,250 @@ _SWALLOWED = ("the function has ignored an SQL error, so nothing was stored; to 
               "error, put the statement into a `with session.begin_nested():` block")
 _CLOSED = ("the function has closed its session without committing it, so nothing was stored; "
            "leave the session open")
+_SET_ISOLATION = re.compile(r"(\s*SET\s+TRANSACTION\s+ISOLATION\s+LEVEL\s+)"
+                            r"(SERIALIZABLE|REPEATABLE\s+READ)", re.IGNORECASE)
+
+# A dialect's first connection registers types such as hstore, and the others must wait for that.
+_first_connections: weakref.WeakKeyDictionary[sqlalchemy.Dialect, Optional[threading.Lock]] = (
+    weakref.WeakKeyDictionary())
 
 
-def process(stage: str, engine: Engine, function: Callable[[Batch, Session], object],
-            **options: Any) -> None:
+def process(stage: str, engine: Union[Engine, sessionmaker[Any]],
+            function: Callable[[Batch, Session], object], **options: Any) -> None:
     """Like [`weft.postgres.process`](#weftpostgresprocess), and with the same options, but calls
-    `function(batch, session)`.
+    `function(batch, session)`. `engine` may also be a `sessionmaker` that is bound to an engine.
 
     Each call gets a new session, which Weft commits when the function returns. `session.commit()`
-    and `session.rollback()` affect only a savepoint."""
-    adaptor = _adaptor_of(engine)
-    postgres.process(stage, adaptor.connect, adaptor.adapt(function, _call), **options)
+    and `session.rollback()` affect only a savepoint. The `after_commit` listeners run after the
+    call's real commit, without the `batch_timeout`, and their exceptions are only logged. Only the
+    transactions of a key exclude each other, so these listeners can overlap its next call."""
+    postgres.process(stage, *_adapt(engine, function), **options)
 
 
-def wait(stage: str, engine: Engine, timeout: Optional[float] = None) -> None:
+def wait(stage: str, engine: Union[Engine, sessionmaker[Any]],
+         timeout: Optional[float] = None) -> None:
     """Like [`weft.postgres.wait`](#weftpostgreswait)."""
     postgres.wait(stage, _adaptor_of(engine).connect, timeout)
 
 
-def retry_failed(stage: str, engine: Engine, function: Callable[[Batch, Session], object]) -> int:
+def retry_failed(stage: str, engine: Union[Engine, sessionmaker[Any]],
+                 function: Callable[[Batch, Session], object]) -> int:
     """Like [`weft.postgres.retry_failed`](#weftpostgresretry_failed)."""
+    return postgres.retry_failed(stage, *_adapt(engine, function))
+
+
+def _adapt(engine: Union[Engine, sessionmaker[Any]], function: Callable[[Batch, Session], object]
+           ) -> tuple[Callable[[], Connection], Function]:
+    """Returns the arguments `database` and `function` of weft.postgres."""
     adaptor = _adaptor_of(engine)
-    return postgres.retry_failed(stage, adaptor.connect, adaptor.adapt(function, _call))
+    maker: Any = copy.copy(engine) if isinstance(engine, sessionmaker) else sessionmaker()
+    with maker() as sample:
+        if sample.twophase or "isolation_level" in getattr(sample, "execution_options", ()):
+            raise ValueError("the sessionmaker sets twophase or an isolation_level, but Weft "
+                             "begins and commits the transaction of each call; remove that option")
+    maker.class_ = type(maker.class_.__name__, (_Session, maker.class_), {})
+    event.listen(maker, "after_transaction_create", _Session.redirect_commit)
+    return adaptor.connect, adaptor.adapt(function, functools.partial(_call, maker))
 
 
-def _adaptor_of(engine: Engine) -> Adaptor[sqlalchemy.Connection]:
+def _adaptor_of(source: Union[Engine, sessionmaker[Any]]) -> Adaptor[_Connection]:
+    engine = source().bind if isinstance(source, sessionmaker) else source
     advice = 'use sqlalchemy.create_engine("postgresql+psycopg://...")'
     if not isinstance(engine, Engine):
-        raise TypeError(f"engine must be an Engine, and not {type(engine).__name__}; {advice}")
+        raise TypeError("engine must be an Engine, or a sessionmaker that is bound to one, and not "
+                        f"{type(engine).__name__}; {advice}")
     if (engine.name, engine.driver) != ("postgresql", "psycopg") or engine.dialect.is_async:
         raise ValueError(f"engine uses {engine.name}+{engine.driver}, but Weft needs PostgreSQL "
                          f"and psycopg 3 without asyncio; {advice}")
     return Adaptor(lambda: _connect(engine))
 
 
-def _connect(engine: Engine) -> tuple[Connection, sqlalchemy.Connection]:
+def _connect(engine: Engine) -> tuple[Connection, _Connection]:
     """A copy of the pool has the same connection arguments and event listeners."""
-    wrapper = sqlalchemy.Connection(engine, engine.pool.recreate().connect())
-    db = wrapper.connection.driver_connection
-    assert db is not None
+    lock = _first_connections.setdefault(engine.dialect, threading.Lock())
+    with lock or contextlib.nullcontext():
+        pooled: Any = _Pooled(engine.pool.recreate().connect())
+        _first_connections[engine.dialect] = None
+    wrapper, db = _Connection(engine, pooled), pooled.driver_connection
     wrapper.detach()
     _set_keepalives(db)
-    if not wrapper.in_transaction():
-        wrapper.begin()  # This sends nothing, but makes each session use a savepoint.
+    with wrapper.get_transaction() or wrapper.begin():  # A listener may set the isolation level.
+        if check_isolation(db):
+            event.listen(wrapper, "before_cursor_execute", _lower_isolation, retval=True)
+    (wrapper.search_path,) = fetch(db, "SHOW search_path")
     return db, wrapper
+
+
+def _lower_isolation(wrapper: object, cursor: object, statement: str, parameters: object,
+                     *others: object) -> tuple[str, object]:
+    """The server would refuse to change the level of a transaction that has taken records."""
+    found = _SET_ISOLATION.match(statement)
+    return f"{found[1]}READ COMMITTED{statement[found.end():]}" if found else statement, parameters
 
 
 def _set_keepalives(db: Connection) -> None:
     """Applies Weft's TCP settings to an open connection, except for those that the user has set."""
     options = {"keepalives_idle": socket.TCP_KEEPIDLE, "keepalives_interval": socket.TCP_KEEPINTVL,
                "keepalives_count": socket.TCP_KEEPCNT, "tcp_user_timeout": socket.TCP_USER_TIMEOUT}
-    with socket.socket(fileno=os.dup(db.fileno())) as copy:
-        if copy.family != socket.AF_UNIX:
+    with socket.socket(fileno=os.dup(db.fileno())) as duplicate:
+        if duplicate.family != socket.AF_UNIX:
             for name in options.keys() - db.info.get_parameters().keys():
-                copy.setsockopt(socket.IPPROTO_TCP, options[name], int(DEFAULTS[name]))
+                duplicate.setsockopt(socket.IPPROTO_TCP, options[name], int(DEFAULTS[name]))
+
+
+class _Pooled:
+    """Stands in for a pool's connection, which forgets its driver_connection when it is detached.
+    It also lets SQLAlchemy end a transaction that the worker will end on the server."""
+
+    def __init__(self, pooled: sqlalchemy.PoolProxiedConnection) -> None:
+        self._pooled = pooled
+        self._is_muted = False
+        self.driver_connection = pooled.driver_connection
+
+    def __getattr__(self, name: str) -> Any:
+        if self._is_muted and name in ("commit", "rollback"):
+            return lambda: None
+        return getattr(self._pooled, name)
+
+    def run_muted(self, end: Callable[[], None]) -> None:
+        self._is_muted = True
+        try:
+            end()
+        finally:
+            self._is_muted = False
+
+
+class _Phases:
+    """A session's transaction on one connection, which is a savepoint on the worker's."""
+
+    def __init__(self, transaction: sqlalchemy.Transaction) -> None:
+        self._transaction = transaction
+        self.is_active = True
+
+    def prepare(self) -> None:
+        """SQLAlchemy 2.0 would hide an error in this method, so run_first_phase does the work."""
+
+    def commit(self) -> None:
+        if self.is_active:
+            self._transaction.commit()
+            self.is_active = False
+
+    def rollback(self) -> None:
+        if self.is_active:
+            self.is_active = False
+            self._transaction.rollback()
+
+    close = rollback
+
+
+class _Connection(sqlalchemy.Connection):
+    search_path: str  # The path through which the worker finds its tables.
+    phases: Optional[_Phases] = None  # The latest transaction of a session.
+
+    def begin_twophase(self, xid: object = None) -> Any:
+        self.phases = _Phases(self.begin_nested() if self.in_transaction() else self.begin())
+        return self.phases
 
 
 class _Session(Session):
-    """Notices a `close` that may have discarded changes which Weft was expected to commit."""
+    """A session that commits in two phases, with the worker's real commit between them. The first
+    phase runs before_commit, flushes and releases a savepoint. The second runs after_commit."""
 
-    was_closed_early = False
+    def __init__(self, *, bind: _Connection, **options: Any) -> None:
+        self.weft_connections = {bind.engine: bind}
+        self.weft_expired: list[tuple[Any, dict[str, Any]]] = []  # States and their former values.
+        self.was_closed_early = False
+        super().__init__(bind=bind, **options)
+
+    def get_bind(self, *arguments: Any, **options: Any) -> _Connection:
+        """Other engines get an ordinary transaction, which the first phase commits."""
+        bind = super().get_bind(*arguments, **options)
+        if isinstance(bind, _Connection):
+            return bind
+        if not isinstance(bind, Engine):
+            raise Misuse("the function has bound its session to another connection, so nothing was "
+                         "stored; bind it to that connection's engine instead")
+        if bind not in self.weft_connections:
+            self.weft_connections[bind] = _Connection(bind)
+        return self.weft_connections[bind]
+
+    def connection(self, bind_arguments: Any = None, execution_options: Any = None
+                   ) -> sqlalchemy.Connection:
+        bind = self.get_bind(**bind_arguments or {})
+        return super().connection({"bind": bind}, execution_options)
+
+    def redirect_commit(self, transaction: Any) -> None:
+        """The function's commits, also through `with session.begin()`, omit the second phase."""
+        if transaction.parent is None:
+            transaction.commit = lambda **options: self._commit_savepoint(transaction)
+
+    def _commit_savepoint(self, transaction: SessionTransaction) -> None:
+        self.run_first_phase(transaction)
+        if self.expire_on_commit:
+            self.weft_expired += [(state, dict(state.dict))
+                                  for state in map(attributes.instance_state, self)
+                                  if not state.expired]
+            self.expire_all()
+        transaction.close()
+
+    def run_first_phase(self, transaction: SessionTransaction) -> None:
+        transaction.prepare()
+        for connection in self.weft_connections.values():
+            if connection.phases is not None:
+                connection.phases.commit()
+
+    def run_second_phase(self, transaction: SessionTransaction) -> None:
+        """A listener for after_commit cannot load attributes, so the expired ones are restored."""
+        for state, values in reversed(self.weft_expired):
+            for name, value in values.items():
+                state.dict.setdefault(name, value)
+        with contextlib.closing(self):
+            SessionTransaction.commit(transaction)
+
+    def discard(self) -> None:
+        with contextlib.closing(self), contextlib.suppress(exc.SQLAlchemyError):
+            self.rollback()
 
     def close(self) -> None:
+        """Notices that changes may be discarded which Weft was expected to commit."""
         self.was_closed_early |= self.in_transaction()
         super().close()
 
 
-def _call(function: Callable[[Batch, Session], object], batch: Batch, db: Connection,
-          wrapper: sqlalchemy.Connection) -> object:
-    session = _Session(wrapper, join_transaction_mode="create_savepoint")
+def _call(maker: sessionmaker[_Session], function: Callable[[Batch, Session], object], batch: Batch,
+          db: Connection, wrapper: _Connection) -> AfterCommit:
+    pooled: Any = wrapper.connection
+    try:
+        outer = wrapper.begin()
+    except Exception as error:
+        raise ListenerError("a begin listener of the engine has failed, so the function was not "
+                            f"called: {type(error).__name__}: {error}", error) from error
+    session = maker(bind=wrapper, twophase=True)
     try:
         result = function(batch, session)
         if not session.is_active or db.pgconn.transaction_status == TransactionStatus.INERROR:
             raise Misuse(_SWALLOWED)
         if session.was_closed_early:
             raise Misuse(_CLOSED)
-        session.commit()
-        return result
-    except exc.SQLAlchemyError as error:
+        transaction = session.get_transaction() or session.begin()
+        session.run_first_phase(transaction)
+        if not outer.is_active or wrapper.in_nested_transaction():
+            raise Misuse(ENDED)
+    except BaseException as error:
+        with contextlib.suppress(exc.SQLAlchemyError):  # This must not hide the function's error.
+            session.discard()
+        if wrapper.invalidated or not outer.is_active:
+            db.close()
         if isinstance(error, exc.PendingRollbackError) or has_state(error, "25P02"):
             raise Misuse(_SWALLOWED, error) from error
         raise
+    else:
+        pooled.run_muted(outer.commit)
     finally:
-        with contextlib.suppress(exc.SQLAlchemyError):  # This must not hide the function's error.
-            session.close()
+        pooled.run_muted(wrapper.rollback)
         session.bind = None  # A session that the function has kept must not join a later call.
-        if wrapper.invalidated or not wrapper.in_transaction() or wrapper.get_nested_transaction():
-            db.close()
+        del session.weft_connections[wrapper.engine]
+        for other in session.weft_connections.values():
+            other.close()
+    return AfterCommit(result, [lambda: session.run_second_phase(transaction)], [session.discard],
+                       wrapper.search_path)

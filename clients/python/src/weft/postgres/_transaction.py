@@ -11,7 +11,7 @@ import logging
 import math
 import re
 import time
-from typing import Any, Callable, NamedTuple, Optional
+from typing import Any, Callable, NamedTuple, Optional, Sequence
 
 import psycopg
 from psycopg import adapt, errors, generators, pq, sql
@@ -41,7 +41,9 @@ class AfterCommit(NamedTuple):
     """An ORM's adaptor returns this to have hooks run if the call's transaction commits."""
 
     result: object  # What the user's function has returned.
-    hooks: list[Callable[[], object]]
+    hooks: Sequence[Callable[[], object]] = ()
+    rollback_hooks: Sequence[Callable[[], object]] = ()  # These run instead if the commit fails.
+    search_path: Optional[str] = None  # The path to Weft's tables, if the call may have changed it.
 
 
 class Rules(NamedTuple):
@@ -86,6 +88,10 @@ class Misuse(Failure):
     def __init__(self, text: str, cause: Optional[BaseException] = None) -> None:
         super().__init__(WeftError(text))
         self.error.__cause__ = cause
+
+
+class ListenerError(Misuse):
+    """An ORM's listener has failed before the function was called. Its error may be temporary."""
 
 
 def overdue(timeout_s: float) -> TimeLimit:
@@ -142,17 +148,22 @@ class Transaction:
         self._number = int(number)
         self._rules = rules
         self._deadline = time.monotonic() + rules.timeout_s
-        self._hooks: list[Callable[[], object]] = []
+        self._after = AfterCommit(None)
 
     def call(self, part: Part) -> None:
         try:
             result = self._rules.function(MemoryBatch(self.epoch, *part), self.connection)
+        except ListenerError as misuse:
+            failure = self._classify(misuse.error)
+            if isinstance(failure, Temporary):
+                raise failure from misuse.error
+            raise
         except (KeyboardInterrupt, SystemExit, Failure):
             raise
         except BaseException as error:
             raise self._classify(error) from error
         if isinstance(result, AfterCommit):
-            result, self._hooks = result
+            self._after, result = result, result.result
         if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
             raise TypeError("the function must do its work before it returns, so it cannot be a "
                             "coroutine or a generator")
@@ -164,26 +175,35 @@ class Transaction:
 
     def check_and_roll_back(self) -> None:
         """Raises what `commit` would raise, but changes nothing."""
-        self._run(f"SELECT weft_check_constraints('{self._number}'); ROLLBACK")
+        self._run(*self._finish(), f"SELECT weft_check_constraints('{self._number}')", "ROLLBACK")
+        _run_hooks(self._after.rollback_hooks)
 
     def commit(self, *statements: str) -> None:
         """The statements run as the worker, even if the function has set another role."""
-        finish = (f"SELECT weft_finish('{self._number}'), "
-                  "set_config('role', current_setting('weft.role'), true)")
-        self._run("; ".join([finish, *statements, "COMMIT"]))
-        for hook in self._hooks:
-            try:
-                hook()
-            except (KeyboardInterrupt, SystemExit):
-                raise
-            except BaseException:
-                _log.exception("an on_commit hook has failed; its records remain committed")
+        self._run(*self._finish(), *statements, "COMMIT")
+        _run_hooks(self._after.hooks)
 
-    def _run(self, statements: str) -> None:
+    def _finish(self) -> list[str]:
+        """Returns the statements that disarm the guard, and restore the worker's settings."""
+        finish = f"SELECT weft_finish('{self._number}')"
+        role = "set_config('role', current_setting('weft.role'), true)"
+        if self._after.search_path is None:
+            return [f"{finish}, {role}"]
+        path = literals(self.connection, self._after.search_path)
+        restore = (f"SELECT set_config('search_path', {path}, false) "
+                   f"WHERE current_setting('search_path') <> {path}")
+        # The application's deferred triggers must still run with the search_path of the call.
+        return [f"SELECT {role}, set_config('weft.path', current_setting('search_path'), true)",
+                restore, finish,
+                "SELECT set_config('search_path', current_setting('weft.path'), true)",
+                "SET CONSTRAINTS ALL IMMEDIATE", restore]
+
+    def _run(self, *statements: str) -> None:
         """Runs statements that may fail because of something that the function has done."""
         try:
-            execute(self.connection, statements)
+            execute(self.connection, "; ".join(statements))
         except psycopg.Error as error:
+            _run_hooks(self._after.rollback_hooks)
             raise self._classify(error) from error
 
     def _classify(self, error: BaseException) -> Failure:
@@ -199,3 +219,14 @@ class Transaction:
         if has_state(error, "25P02"):
             return Misuse(_SWALLOWED, error)
         return BadBatch(error)
+
+
+def _run_hooks(hooks: Sequence[Callable[[], object]]) -> None:
+    for hook in hooks:
+        try:
+            hook()
+        except (KeyboardInterrupt, SystemExit):
+            raise
+        except BaseException:
+            _log.exception("an on_commit hook or a listener has failed after the end of its "
+                           "transaction, whose outcome is not affected")
