@@ -52,8 +52,9 @@ def process(stage: str, database: Address, function: Function, *,
     `batch` is a [`Batch`](#weftbatch). `db` is a `psycopg.Connection` inside a transaction, which
     the function must not end. The changes that it makes through `db`, and no others, are committed
     exactly once for each record. Records with the same key are processed in the order in which
-    their source sent them, and never by two calls at once. Any worker may receive any key, so keep
-    all state in the database.
+    their source sent them, in transactions that exclude each other. Other effects are not
+    exclusive, because a call that has lost its connection may still be running during the next call
+    for its key. Any worker may receive any key, so keep all state in the database.
 
     Temporary database errors are logged and retried. If `function` raises any other exception, its
     transaction is rolled back, and by default the exception is raised here.
