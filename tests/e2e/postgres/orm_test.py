@@ -298,6 +298,10 @@ class Django(EitherOrm, SharedPostgresTest):
         self.assertIn("ZeroDivisionError", worker.log())
         self.assertNotIn("DoesNotExist", worker.log())
 
+    def test_lowered_isolation_level_is_reported(self):
+        worker = self.start(first="options['isolation_level'] = 4")
+        self.wait_until("it is logged", lambda: "isolation level SERIALIZABLE, but" in worker.log())
+
     def test_lost_connection_of_another_alias_is_replaced_for_calls_and_hooks(self):
         worker = self.start("""
             def use_and_break():
