@@ -131,8 +131,7 @@ MUTATIONS = {
     "rest_of_a_part_is_skipped": Mutation(
         ["pause_worker"], ("_claim.py", "if end < len(claim.records)", "if False")),
     "good_record_after_a_bad_one_is_kept_twice": Mutation(
-        ["pause_worker"], ("_transaction.py", "weft_check_constraints('{self._number}'); ROLLBACK",
-                           "weft_finish('{self._number}'); COMMIT")),
+        ["pause_worker"], ("_transaction.py", '"ROLLBACK")', '"COMMIT")')),
 }
 
 # The faults of the remaining mutations are those of postgres_exact_keys_test.py.
