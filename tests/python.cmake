@@ -103,20 +103,19 @@ if(TARGET weft)
     set(docs_remote-calls_tools postgresql pv)
     set(docs_testing-workers_tools postgresql)
     set(docs_two-steps_tools postgresql)
-    foreach(page README.md clients/python/README.md docs/learn/tutorial.md docs/reference/kv.md
+    foreach(page clients/python/README.md docs/learn/tutorial.md docs/reference/kv.md
             docs/reference/listening.md tests/docs/procedures.txt ${recipes})
         string(REPLACE /README "" name ${page})
         get_filename_component(name ${name} NAME_WE)
         string(TOLOWER docs_${name} name)
-        set(set extended)
-        if(page STREQUAL README.md)
-            set(set basic)
-        endif()
-        process_test(${name} ${set} 30 docs/commands_test.py ${${set}_build}/weft
+        process_test(${name} extended 30 docs/commands_test.py ${extended_build}/weft
             ${PROJECT_SOURCE_DIR}/${page})
-        label_test(${name} ${set} TARGETS weft TOOLS sqlite3 ${${name}_tools})
+        label_test(${name} extended TARGETS weft TOOLS sqlite3 ${${name}_tools})
     endforeach()
     if(TARGET libweft)
+        process_test(docs_readme basic 30 docs/commands_test.py ${basic_build}/weft
+            ${PROJECT_SOURCE_DIR}/README.md)
+        label_test(docs_readme basic TARGETS weft libweft TOOLS sqlite3 postgresql curl)
         process_test(docs_pagerank extended 30 docs/commands_test.py ${extended_build}/weft
             ${PROJECT_SOURCE_DIR}/docs/learn/pagerank.md)
         label_test(docs_pagerank extended TARGETS weft libweft)
