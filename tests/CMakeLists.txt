@@ -236,15 +236,17 @@ add_dependencies(bench counts_bench)
 
 add_subdirectory(interop)
 
-# `./dev check` works without Python.
-find_package(Python3 COMPONENTS Interpreter)
+find_package(Python3 QUIET COMPONENTS Interpreter)
 if(Python3_FOUND)
     include(python.cmake)
+else()
+    message(STATUS "Only the cmocka tests are included, because the others need Python 3")
 endif()
 
-find_program(MANDOC mandoc)
-if(MANDOC)
-    add_test(NAME manual_lint
-        COMMAND ${MANDOC} -T lint -W warning ${PROJECT_BINARY_DIR}/weft.1)
-    label_test(manual_lint basic TARGETS manual)
-endif()
+# Without mandoc, this test reports that it was skipped, in the words that summary.awk counts.
+add_test(NAME manual_lint COMMAND sh -c [[
+    command -v mandoc >/dev/null && exec mandoc -T lint -W warning "$0"
+    echo "skipped because the test needs the program mandoc"
+    exit 77]] ${PROJECT_BINARY_DIR}/weft.1)
+set_tests_properties(manual_lint PROPERTIES SKIP_RETURN_CODE 77)
+label_test(manual_lint basic TARGETS manual TOOLS mandoc)
