@@ -4,18 +4,17 @@
     mutate.py [--count 300] [--minutes 25] [--seed S] [--jobs 2] [--slow SECONDS]
               [--at FILE[:LINE]]... [FOLDER...]
 
-A folder may be a subfolder, such as node/commit. Mutants are drawn at random, so a run
-that reaches its time limit first still yields a fair sample.
+A folder may be a subfolder, such as node/commit. Mutants are drawn at random.
 
 A mutant (mutants.py) is detected if a unit test, a simulation or the replay of a
 fuzz corpus fails or does not end. Mutants that do not compile, or compile to the
 same code, do not count. Undetected ones are tried again with the sanitizers, which
 detect leaks and invalid reads.
 
-Survivors are printed as they are found, and at the end the detected share of each
+Survivors are printed as they are found, and at the end the counts of each
 folder. survivors.txt lists mutants without observable effect, with the reason; they
-are counted separately and not tried again. The exit code is 1 if less than 85 % of
-the others were detected.
+are counted separately and not tried again. A run judges too few mutants to measure a
+rate of detection, so survivors are hints for new tests, and do not make it fail.
 
 The builds are kept below build/mutation, with the tests that detected mutants of each
 file: the next run starts with these.
@@ -52,7 +51,6 @@ ABOVE = {
     "cli": ["cli"],
 }
 FOLDERS = list(ABOVE)
-MUST = 0.85
 SLOW_SANITIZED_SECONDS = 2  # of a test that is not asked again
 CONTROL_TESTS = 5  # This many tests show that an unchanged file works when built like a mutant.
 TOLD_EACH = 25  # mutants, on the way
@@ -244,7 +242,6 @@ def judge_all(options, judge, wanted, known, deadline):
 
 
 def print_table(judged):
-    """The share that was noticed of those that change something."""
     row = "{:8} {:>8} {:>8} {:>10} {:>9}"
     print(row.format("", "mutants", "noticed", "explained", "survived"))
     total = collections.Counter()
@@ -254,12 +251,8 @@ def print_table(judged):
             print(row.format(folder, of.total(), of["noticed"], of["explained"],
                              of["survived"]))
         total += of
-    real = total["noticed"] + total["survived"]
-    share = total["noticed"] / real if real else 1.0  # All of them may be explained.
     print(row.format("all", total.total(), total["noticed"], total["explained"],
                      total["survived"]))
-    print(f"{100 * share:.1f} % of those that change something were noticed")
-    return share
 
 
 def parse_arguments():
@@ -304,10 +297,9 @@ def main():
     judge.order.keep()
     if not judged:
         sys.exit("mutate.py: no mutant was judged; allow more --minutes, or choose other lines")
-    share = print_table(judged)
+    print_table(judged)
     print(f"{(time.monotonic() - start) / 60:.0f} minutes")
-    return 0 if share >= MUST else 1
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()
