@@ -5,7 +5,7 @@ Reads the counters of a build with --coverage, and prints the line and branch co
 of each folder, separately for its cores and its adaptors. It also lists the unreached
 lines of the named files, or with --missing those of all cores. The simulator and the
 branches inside assert() are not counted. The exit code is 1 if the tests reach less
-than 95 % of the lines in any folder's cores.
+than 95 % of the lines in any folder's cores, or if the build has no data for them.
 """
 
 import argparse
@@ -39,6 +39,8 @@ class Count:
         return part / whole if whole else 1.0
 
     def __str__(self):
+        if not self.lines:
+            return "no data"
         return (f"{self.lines:7} {100 * self.share(self.reached, self.lines):6.1f} %"
                 f" {self.branches:8} {100 * self.share(self.taken, self.branches):6.1f} %")
 
@@ -86,7 +88,7 @@ def main():
     files = measure(options.build)
 
     print(f"{'':22} {'lines':>7} {'reached':>8} {'branches':>8} {'taken':>8}")
-    worst = 1.0
+    failures = []
     for folder in FOLDERS:
         cores, adaptors = Count(), Count()
         for file in files:
@@ -95,11 +97,17 @@ def main():
         print(f"{folder + ', cores':22} {cores}")
         if adaptors.lines:
             print(f"{folder + ', adaptors':22} {adaptors}")
-        worst = min(worst, Count.share(cores.reached, cores.lines))
+        if not cores.lines:
+            failures.append(f"{options.build} has no data for the cores of {folder}")
+        elif cores.reached < MUST * cores.lines:
+            failures.append(f"the tests reach less than {100 * MUST:.0f} % of the lines "
+                            f"in the cores of {folder}")
     for file in files:
         if file["file"] in options.files or (options.missing and not ADAPTOR.search(file["file"])):
             print_missing(file)
-    return 0 if worst >= MUST else 1
+    for failure in failures:
+        print(f"coverage.py: {failure}", file=sys.stderr)
+    return 1 if failures else 0
 
 
 if __name__ == "__main__":
