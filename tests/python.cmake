@@ -55,7 +55,7 @@ if(TARGET weft)
         process_test(${name} ${set} ${seconds} e2e/run.py ${arguments})
         set_property(TEST ${name} PROPERTY LABELS ${labels})
         # PostgreSQL and its workers compute much more than nodes do, so fewer run at once.
-        if(set STREQUAL extended AND tool:postgresql IN_LIST labels)
+        if(NOT set STREQUAL basic AND tool:postgresql IN_LIST labels)
             set_property(TEST ${name} PROPERTY PROCESSORS 2)
         endif()
         label_test(${name} ${set} TARGETS ${programs})

@@ -12,7 +12,7 @@ import pathlib
 import sys
 import unittest
 
-from support import machine
+from support import machine, released
 from support.listing import FOLDER, load
 
 
@@ -25,6 +25,18 @@ def dotted(argument):
     return f"{path.parent.name}.{path.stem}"
 
 
+class Result(unittest.TextTestResult):
+    """Permits each test only the releases that it declares, because they decide where it runs."""
+
+    def startTest(self, test):
+        released.permitted = machine.needs_of(test)
+        super().startTest(test)
+
+    def stopTest(self, test):
+        super().stopTest(test)
+        released.permitted = set()
+
+
 def main(names):
     os.environ.update(LC_ALL="C.UTF-8", LANGUAGE="")  # Tests compare the output of other programs.
     tests = [test for test in load(names) if machine.can_run(machine.needs_of(test))]
@@ -32,7 +44,8 @@ def main(names):
         return 77
     if machine.has("network"):
         machine.isolate_network()
-    result = unittest.TextTestRunner(verbosity=0).run(unittest.TestSuite(tests))
+    released.permitted = set()
+    result = unittest.TextTestRunner(verbosity=0, resultclass=Result).run(unittest.TestSuite(tests))
     for _, reason in result.skipped:
         machine.report_skip(reason)
     return 0 if result.wasSuccessful() else 1

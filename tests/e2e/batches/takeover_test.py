@@ -207,7 +207,7 @@ class PythonWorkers(Workers):
             worker.finish()
             worker.expect(*"abcd"[:count])
 
-    @needs("releases")
+    @needs(FOURTH)
     def test_detached_worker_of_a_released_node_gets_its_batches(self):
         self.test_detached_worker_gets_its_batches(weft=released_weft(FOURTH), **{"admin.bind": ""})
 

@@ -7,7 +7,6 @@ import subprocess
 import weft
 from support.c_programs import CLIENT
 from support.cluster import WEFT, ClusterTest, wait_until
-from support.machine import needs
 from support.programs import DONE, NO, Program, Stories
 from support.released import FOURTH, released_weft
 
@@ -243,7 +242,6 @@ class TwoNodes(Columns):
         self.end_input(bare)
 
 
-@needs("releases")
 class EarlierNode(Columns):
     """A node of release 0.4 delivers the rows of both sources, so the sink must refuse them."""
 

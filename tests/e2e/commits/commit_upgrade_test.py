@@ -18,7 +18,6 @@ from support.voters import Voters, commits_of, trouble_of, voters_are
 EXPECT = {"checkpoint.expect": 3}
 
 
-@needs("releases")
 class RollingUpgrade(Files):
     """Old and new nodes decide epochs together, whichever leads. Until the last node is upgraded,
     each version opens the `data_dir` of the other."""
@@ -112,7 +111,7 @@ class RollingUpgradeFromSecondWithExpect(RollingUpgradeWithExpect):
     release = SECOND
 
 
-@needs("releases")
+@needs(SEVENTH)
 class RollingUpgradeOfTwelve(ClusterTest, Stories):
     """A service with three sinks and two sources, on twelve nodes of which most have no program.
     Its programs stop before their node does, and start again afterwards."""
@@ -227,7 +226,6 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
         self.check_order()
 
 
-@needs("releases")
 class Releases(ClusterTest, Stories, Voters):
     """Jobs that write to one directory on node 2, whichever version runs there."""
 
@@ -267,6 +265,7 @@ class Releases(ClusterTest, Stories, Voters):
 class StoredState(Releases):
     """All nodes of a release are killed, and this version starts on their data directories."""
 
+    @needs(FIRST)
     def test_state_of_the_first_release_keeps_its_checkpoint_epochs(self):
         nodes = self.start_all(released_weft(FIRST))
         wait_until("a checkpoint commits", lambda: nodes[0].call("barrier")[0] == DONE)
@@ -291,6 +290,7 @@ class StoredState(Releases):
                    lambda: int(commits_of(nodes[1])["epoch"]) >= epoch + added)
         return nodes
 
+    @needs(SECOND)
     def test_state_of_the_second_release_keeps_its_epochs(self):
         nodes = self.upgrade_after_job(SECOND)
         self.run_job(nodes[1], words(20)[10:])
@@ -301,18 +301,23 @@ class StoredState(Releases):
         self.run_job(nodes[1], words(20), "--name", "import")
         self.assertCountEqual(lines_in(self.files), words(20))
 
+    @needs(THIRD)
     def test_state_of_the_third_release_keeps_its_named_sources(self):
         self.resume_named_source_of(THIRD)
 
+    @needs(FOURTH)
     def test_state_of_the_fourth_release_keeps_its_named_sources(self):
         self.resume_named_source_of(FOURTH)
 
+    @needs(FIFTH)
     def test_state_of_the_fifth_release_keeps_its_named_sources(self):
         self.resume_named_source_of(FIFTH)
 
+    @needs(SIXTH)
     def test_state_of_the_sixth_release_keeps_its_named_sources(self):
         self.resume_named_source_of(SIXTH)
 
+    @needs(SEVENTH)
     def test_state_of_the_seventh_release_keeps_its_named_sources(self):
         self.resume_named_source_of(SEVENTH)
 
@@ -385,6 +390,7 @@ class RoundTrip(Releases):
         self.assertRegex(old.log(), 'the file "?commits.* move it away')
         self.assertEqual(commits.read_bytes(), stored)
 
+    @needs(SECOND, THIRD, FOURTH)
     def test_nothing_is_lost_and_old_releases_refuse_the_log(self):
         nodes = self.start_all(released_weft(FOURTH))
         self.job(nodes, 10)
@@ -427,6 +433,7 @@ class Rollback(Releases):
         self.move_unfinished_files()
         return self.start_all(released_weft(release), order=(3, 2, 1))
 
+    @needs(SECOND, THIRD)
     def test_old_releases_commit_after_a_rollback_and_can_be_upgraded_again(self):
         lines = words(40)
         for release, first in ((THIRD, 0), (SECOND, 20)):
@@ -444,6 +451,7 @@ class RollbackWithExpect(Rollback):
 
 
 class Obstacles(Releases):
+    @needs(SECOND, THIRD)
     def test_old_leader_that_returns_after_the_switch_decides_nothing(self):
         nodes = self.start_all(WEFT)
         self.run_job(nodes[1], words(10))
@@ -465,6 +473,7 @@ class Obstacles(Releases):
         voters_are(nodes, 1, 2, 3)
         self.assertCountEqual(lines_in(self.files), words(20))
 
+    @needs(THIRD)
     def test_rollback_without_the_procedure_is_recovered_by_force(self):
         nodes = self.start_all(WEFT)
         self.run_job(nodes[1], words(10))
@@ -490,6 +499,7 @@ class Obstacles(Releases):
         with open(path, encoding="utf-8", errors="replace") as f:
             return f.read()
 
+    @needs(THIRD)
     def test_lost_leader_of_an_old_cluster_is_given_up_once_the_others_are_upgraded(self):
         nodes = self.start_all(released_weft(THIRD))
         self.recv(nodes[1], "--commit-to", self.files, "--follow")

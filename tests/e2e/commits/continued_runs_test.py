@@ -153,7 +153,7 @@ class ContinuedFiles(Named):
         self.check_files(self.dirs[0])
 
 
-@needs("releases")
+@needs(SECOND_RELEASE)
 class FilesOfReleasedNode(Files):
     """A node of version 0.2 knows no runs."""
 

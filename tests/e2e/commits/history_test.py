@@ -249,7 +249,6 @@ class StoppedNode(Directories):
         self.assertTrue(any(int(line.split()[1]) > restarted for line in reader.stdout))
 
 
-@needs("releases")
 class Releases(Directories):
     def write_released_batch(self, record, after):
         library = released_python(THIRD, self.path("released"))
@@ -265,6 +264,7 @@ class Releases(Directories):
         self.assertEqual((reader.returncode, received), (DONE, record))
         return int(number)
 
+    @needs(SECOND, THIRD)
     def test_directories_survive_upgrades_and_rollbacks(self):
         records = [b"1", b"2", b"3", b"4"]
         last = 0
@@ -277,6 +277,7 @@ class Releases(Directories):
         self.assertEqual(lines_in(self.path("out")), [*records, b"5"])
         self.assertEqual(lines_in(self.path("piped")), records)
 
+    @needs(SECOND, THIRD)
     def test_directory_without_a_marker_is_compared_by_its_files(self):
         self.reach(20)
         self.write_output(b"a", program=released_weft(SECOND))
@@ -284,6 +285,7 @@ class Releases(Directories):
         self.restart(self.node, is_emptied=True)
         self.expect_refusal(self.output(), BEHIND)
 
+    @needs(THIRD)
     def test_released_node_that_has_lost_its_history_is_refused(self):
         self.reach(40)
         self.write_output(b"a")

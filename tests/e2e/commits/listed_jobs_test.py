@@ -398,7 +398,7 @@ class PartitionedDeadLetters(DeadLetters):
     flags = ("--partition", "0/1")
 
 
-@needs("releases")
+@needs(SEVENTH)
 class OlderNode(Job):
     def test_list_is_refused_at_and_beside_a_node_of_release_0_7(self):
         older = self.start_node(2, weft=released_weft(SEVENTH), **FAST, **{"admin.bind": ""})

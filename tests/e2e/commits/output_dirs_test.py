@@ -187,7 +187,6 @@ class Rotation(Output):
         self.check(flow, [sink], self.out)
 
 
-@needs("releases")
 class EarlierReleases(Output):
     """Node 2 has a sink of this version, which the tests stop in order to delay an epoch."""
 
@@ -228,15 +227,19 @@ class EarlierReleases(Output):
         self.check(flow, [sink, other], self.out, self.path("other"))
         self.assertEqual("unfinished job" in sink.said(), release == THIRD, sink.said())
 
+    @needs(SECOND)
     def test_files_of_0_2_whose_epoch_commits(self):
         self.upgrade(SECOND, True)
 
+    @needs(THIRD)
     def test_files_of_0_3_whose_epoch_commits(self):
         self.upgrade(THIRD, True)
 
+    @needs(THIRD)
     def test_files_of_0_3_whose_epoch_is_undecided(self):
         self.upgrade(THIRD, False)
 
+    @needs(THIRD)
     def test_0_3_settles_files_that_are_moved_out_of_the_subdirectory(self):
         """This is how a user goes back to an earlier release after a crash."""
         sink = self.sink()
@@ -254,6 +257,7 @@ class EarlierReleases(Output):
         self.next_file()
         self.check(flow, [old, other], self.out, self.path("other"))
 
+    @needs(SECOND, THIRD)
     def test_running_recvs_of_both_releases_are_not_disturbed(self):
         olds = [self.sink(weft=released_weft(THIRD)),
                 self.sink(number=2, weft=released_weft(SECOND))]

@@ -90,7 +90,7 @@ class RandomEndsInOneDirectory(RandomEndsOfSharedSinks):
         self.own_dirs = [self.dirs[0]] * 4
 
 
-@needs("releases")
+@needs(SECOND)
 class BesideEarlierNodes(Shared):
     """Nodes 1 and 3 are of version 0.2."""
 

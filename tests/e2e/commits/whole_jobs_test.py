@@ -148,7 +148,7 @@ class Chain(Recv):
         self.downstream = ()
 
 
-@needs("releases")
+@needs(SIXTH)
 class OlderLeader(Recv):
     """The leader, which also has the sources, runs release 0.6."""
 
@@ -222,7 +222,7 @@ class Names(Job):
         self.send_well(self.sender, b"b1\n")
         self.fails_with(sink, "was lost earlier in this job")
 
-    @needs("releases")
+    @needs(SIXTH)
     def test_release_0_6_resumes_an_unfinished_job(self):
         sink = self.sink()
         self.begin(b"a1", "--name", "a").kill()

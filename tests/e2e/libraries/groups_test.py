@@ -189,7 +189,7 @@ class Faults(ClusterTest):
         for member in start_members(self, nodes, "join", "all=10,16", "finish"):
             self.assertEqual(member.wait()[-1], "finished")
 
-    @needs("releases")
+    @needs(SEVENTH)
     def test_node_of_an_earlier_release_is_named(self):
         new = self.cluster.node(1).start()
         old = self.cluster.node(2)

@@ -145,7 +145,7 @@ class LibraryKeysAtOtherNodes(ClusterTest, Stories):
         with weft.connect(node.socket).source("orders", name="import", timeout=30) as source:
             self.assertEqual(source.committed, 1)
 
-    @needs("releases")
+    @needs(FIRST, SECOND, THIRD)
     def test_python_keys_work_with_every_released_node(self):
         async def send_with_asyncio(path):
             async with (await weft.aio.connect(path)).source("aio", bytes.lower) as source:

@@ -92,7 +92,7 @@ class LibraryPositions(ClusterTest):
                 self.assertEqual(self.resume_after_kills(language),
                                  ["None 0", "20 5", "20 7", "40 0"])
 
-    @needs("releases")
+    @needs(THIRD)
     def test_killed_program_resumes_by_count_at_a_released_node(self):
         self.start_node(weft=released_weft(THIRD))
         for language in PROGRAMS:
@@ -135,7 +135,7 @@ class LibraryPositions(ClusterTest):
         with node.source("orders", name="import", timeout=30) as source:
             self.assertEqual((source.position, source.skip), (b"\0", 0))
 
-    @needs("releases")
+    @needs(THIRD)
     def test_released_clients_ignore_positions(self):
         """The released `weft send` contains the released C library."""
         self.start_node()

@@ -20,7 +20,7 @@ from support import PYTHON_LIBRARY, ROOT
 from support.cluster import LIMIT_S, WEFT, ClusterTest, freeze, wait_until
 from support.machine import needs
 from support.programs import Stories
-from support.released import FIFTH, RELEASES, SIXTH, released_python, released_weft
+from support.released import FIFTH, FIRST, LATEST, OLDER, SIXTH, released_python, released_weft
 
 sys.path.insert(0, PYTHON_LIBRARY)
 import weft
@@ -198,7 +198,7 @@ class Restarts(ProducerTest):
         held.result()
         self.expect_records(["before", "held"])
 
-    @needs("releases")
+    @needs(SIXTH)
     def test_a_quiet_producer_ends_its_input_at_a_shutdown(self):
         self.start(released_weft(SIXTH))  # A newer node that is alone may end the source first.
         sink = self.start_sink("--follow")
@@ -232,22 +232,29 @@ class Restarts(ProducerTest):
     def test_a_written_record_is_not_sent_again(self):
         self.check_killed_node(WEFT)
 
-    @needs("releases")
+    @needs(FIFTH)
     def test_it_reconnects_to_a_node_of_release_5(self):
         self.check_killed_node(released_weft(FIFTH))
 
-    @needs("releases")
-    def test_released_sources_ignore_the_notice(self):
+    @needs(*LATEST)
+    def test_sources_of_the_latest_releases_ignore_the_notice(self):
+        self.check_notice_is_ignored(LATEST)
+
+    @needs(*OLDER)
+    def test_sources_of_older_releases_ignore_the_notice(self):
+        self.check_notice_is_ignored(OLDER)
+
+    def check_notice_is_ignored(self, releases):
         self.start()
         sink = self.recv(self.node, "--follow")
         programs = []
-        for release in RELEASES[1:]:  # The first release had no Python library.
+        for release in set(releases) - {FIRST}:  # The first release had no Python library.
             programs.append(self.python("""
                 with weft.connect().source(stage) as source:
                     for line in sys.stdin:
                         source.send(line.strip())
                         source.flush()""", released_python(release, self.path(release))))
-        for release in RELEASES:
+        for release in releases:
             programs.append(self.python(
                 f"os.execl({released_weft(release)!r}, 'weft', 'send', '-q', stage)"))
         for program in programs:

@@ -10,12 +10,7 @@ import weft
 from support.cluster import WEFT, wait_until
 from support.machine import needs
 from support.partitions import PartitionTest
-from support.released import (
-    FOURTH,
-    RELEASES,
-    released_python,
-    released_weft,
-)
+from support.released import FIRST, FOURTH, LATEST, OLDER, released_python, released_weft
 from weft._protocol import SinkStream
 
 # Waits for a sink, and then sends one record.
@@ -26,7 +21,6 @@ with weft.connect(sys.argv[1]).source(sys.argv[2]) as source:
 """
 
 
-@needs("releases")
 class ReasonCodes(PartitionTest):
     def launch(self, *command, **kwargs):
         """Starts a program, whose attribute `said` returns its messages so far."""
@@ -48,29 +42,42 @@ class ReasonCodes(PartitionTest):
                 stream.take()
         return stream.is_rejected
 
-    def test_sources_of_every_release_wait_for_a_sink_and_then_send(self):
+    @needs(*LATEST)
+    def test_sources_of_the_latest_releases_wait_for_a_sink_and_then_send(self):
+        self.check_waiting_sources(LATEST, advised=LATEST[-1])
+
+    @needs(*OLDER)
+    def test_sources_of_older_releases_wait_for_a_sink_and_then_send(self):
+        self.check_waiting_sources(OLDER, advised=FOURTH)
+
+    def check_waiting_sources(self, releases, advised):
         node = self.start_node(1)
         record = self.path("input", "record\n")
         sources = {}
-        for release in RELEASES:
+        for release in releases:
             sources[f"c-{release}"] = self.launch(
                 released_weft(release), "-S", node.socket, "send", f"c-{release}", record)
-        for release in RELEASES[1:]:  # The first release had no Python library.
+        for release in set(releases) - {FIRST}:  # The first release had no Python library.
             sources[f"python-{release}"] = self.launch(
                 sys.executable, "-c", PYTHON_SOURCE, node.socket, f"python-{release}",
                 env={"PYTHONPATH": released_python(release, self.path(release))})
         wait_until("all sources are waiting", lambda: len(node.info()["stages"]) == len(sources))
         wait_until("send suggests a sink",
-                   lambda: "start one with" in sources[f"c-{FOURTH}"].said())
+                   lambda: "start one with" in sources[f"c-{advised}"].said())
         for stage, source in sources.items():
             self.assertEqual(node.run("recv", stage).stdout, b"record\n")
             self.succeeds(source)
 
-    def test_send_suggests_a_sink_with_and_without_a_code(self):
-        for number, program in enumerate((WEFT, released_weft(FOURTH)), 1):
-            node = self.start_node(number, weft=program)
-            source = self.launch(WEFT, "-S", node.socket, "send", "s", self.path("input", "a\n"))
-            wait_until("send suggests a sink", lambda s=source: "start one with" in s.said())
+    def check_suggestion(self, node):
+        source = self.launch(WEFT, "-S", node.socket, "send", "s", self.path("input", "a\n"))
+        wait_until("send suggests a sink", lambda: "start one with" in source.said())
+
+    def test_send_suggests_a_sink_by_the_code(self):
+        self.check_suggestion(self.start_node(1))
+
+    @needs(FOURTH)
+    def test_send_suggests_a_sink_without_a_code(self):
+        self.check_suggestion(self.start_node(1, weft=released_weft(FOURTH)))
 
     def check_refusals(self, node):
         self.worker(node, "0/1")
@@ -79,6 +86,10 @@ class ReasonCodes(PartitionTest):
         self.assertFalse(self.is_rejected(node, partition=(2, 2)))
 
     def test_python_recognizes_a_permanent_refusal_by_its_code(self):
+        self.check_refusals(self.start_node(1))
+
+    @needs(FOURTH)
+    def test_released_sink_recognizes_a_permanent_refusal(self):
         node = self.start_node(1)
         self.check_refusals(node)
         old = self.launch(released_weft(FOURTH), "-S", node.socket, "recv", "s", "--commit-to",
@@ -86,5 +97,6 @@ class ReasonCodes(PartitionTest):
         self.assertEqual(old.wait(30), 1)
         self.assertIn("weft forget stage s", old.said())
 
+    @needs(FOURTH)
     def test_python_recognizes_a_permanent_refusal_of_a_released_node(self):
         self.check_refusals(self.start_node(1, weft=released_weft(FOURTH)))

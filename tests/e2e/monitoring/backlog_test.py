@@ -194,7 +194,7 @@ class Partitions(Reports):
         self.check_standbys(self.pipe_in, "pipe")
 
 
-@needs("releases")
+@needs(THIRD)
 class ReleasedNode(Reports):
     def test_pipe_sends_only_its_text(self):
         node = self.nodes[0]

@@ -52,7 +52,7 @@ class Health(ClusterTest):
         agree([first, second.start()], [1, 2])
         wait_until("a checkpoint commits", lambda: second.call("barrier")[0] == 0)
 
-    @needs("releases")
+    @needs(FIRST, SECOND)
     def test_nodes_beside_earlier_releases(self):
         old = [self.cluster.node(i, weft=released_weft(commit)).start()
                for i, commit in ((1, FIRST), (2, SECOND))]

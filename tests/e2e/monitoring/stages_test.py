@@ -229,7 +229,7 @@ class UnevenKeys(StagesTest):
         self.assertGreater(min(len(first), len(second)), 400)
 
 
-@needs("releases")
+@needs(THIRD)
 class Released(StagesTest):
     def test_a_node_or_client_of_release_0_3_has_an_unknown_backlog(self):
         earlier = released_weft(THIRD)

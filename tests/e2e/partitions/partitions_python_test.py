@@ -273,7 +273,7 @@ class Partitions(SharedClusterTest):
         asyncio.run(main())
 
 
-@needs("releases")
+@needs(THIRD)
 class EarlierRelease(ClusterTest):
     def test_worker_asks_for_an_upgrade(self):
         node = self.cluster.node(1, weft=released_weft(THIRD),

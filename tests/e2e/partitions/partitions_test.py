@@ -403,7 +403,7 @@ class Owners(PartitionTest):
                                  [key for key in KEYS if expected[key] == node])
 
 
-@needs("releases")
+@needs(THIRD)
 class EarlierRelease(PartitionTest):
     def test_a_claim_waits_until_the_last_node_is_upgraded(self):
         a = self.start_node(1)

@@ -104,7 +104,7 @@ class OneRelease(Copies):
         self.arrives(b"first", b"first")
 
 
-@needs("releases")
+@needs(FOURTH)
 class MixedReleases(Copies):
     def restart(self, weft):
         node = self.nodes[0]

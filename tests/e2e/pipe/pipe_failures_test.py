@@ -112,7 +112,7 @@ class SettingAside(OneNode):
         self.assertIn("set aside 1 unprocessed record in", pipe.said())
         self.assertEqual((self.lines(), self.failed()), ([], [b"older\n", b"a\n"]))
 
-    @needs("releases")
+    @needs(THIRD)
     def test_input_that_blocks_a_released_pipe_is_set_aside(self):
         sink = self.sink(1)
         self.nodes[0].weft = released_weft(THIRD)

@@ -110,7 +110,7 @@ class Locks(Standby):
         self.start("cat")
         self.arrives(b"first", b"second")
 
-    @needs("releases")
+    @needs(FOURTH)
     def test_release_0_4_sends_output_that_a_successor_has_renamed(self):
         self.leave_renamed_output()
         self.output()

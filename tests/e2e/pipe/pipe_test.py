@@ -190,7 +190,7 @@ class Programs(Piped):
         self.assertFalse(os.path.exists(ended))
 
 
-@needs("releases")
+@needs(SECOND)
 class PipeOfReleasedNode(Piped):
     """A node of version 0.2 knows neither names nor the request "status"."""
 

@@ -51,7 +51,7 @@ class Destination(SharedPostgresTest):
         self.send(LINES)
         self.expect_lines(LINES)
 
-    @needs("releases")
+    @needs(FIFTH)
     def test_worker_of_release_0_5_is_admitted(self):
         self.worker()
         self.expect_sinks(1)
@@ -82,7 +82,7 @@ class Destination(SharedPostgresTest):
             self.postgres.query("".join(f"DROP TABLE {name};" for name in self.tables()))
         self.assertIn("weft_batches", self.tables())
 
-    @needs("releases")
+    @needs(SIXTH)
     def test_dump_of_release_0_6_is_restored_over_upgraded_tables(self):
         old = self.worker("function = lambda batch, db: 1 / 0",
                           library=released_python(SIXTH, self.path("released")))
@@ -133,11 +133,11 @@ class DestinationWithoutWorkers(PostgresTest):
         worker.kill()
         self.wait_until("the stage expires", lambda: "no longer belongs" in self.nodes[0].log())
 
-    @needs("releases")
+    @needs(SIXTH)
     def test_upgrade_from_0_6_and_rollback_keep_the_destination(self):
         self.upgrade_and_roll_back(SIXTH)
 
-    @needs("releases")
+    @needs(SEVENTH)
     def test_upgrade_from_0_7_and_rollback_keep_the_destination(self):
         self.upgrade_and_roll_back(SEVENTH)
 

@@ -121,7 +121,7 @@ class KeysAndLostConnections(WithKeys, postgres_exact_test.Exactness):
                         "DROP SEQUENCE delays")
 
 
-@needs("releases")
+@needs(SIXTH)
 class SwitchFromRelease6(WithKeys, postgres_exact_test.Exactness):
     """Workers of 0.6 create the tables, and are replaced one by one while the sources send."""
 

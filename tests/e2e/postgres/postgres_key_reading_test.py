@@ -98,7 +98,7 @@ class KeyReading(SharedPostgresTest):
         self.worker("weft.postgres._worker.NO_KEY_S = 0")
         self.expect_report("this worker has no key")
 
-    @needs("releases")
+    @needs(SEVENTH)
     def test_csv_key_with_spaces_stays_in_one_queue_through_an_upgrade_and_a_rollback(self):
         """All calls fail until the end, and the workers of the two releases take turns."""
         released = released_python(SEVENTH, self.path("released"))

@@ -350,7 +350,7 @@ class CompetingKeys(KeysTest):
         self.expect_exit(worker, "more than 1 records")
 
 
-@needs("releases")
+@needs(SIXTH)
 class KeysAndRelease6(KeysTest):
     def setUp(self):
         super().setUp()

@@ -3,7 +3,6 @@
 import signal
 import threading
 
-from support.machine import needs
 from support.postgres import PYTHONPATH
 from support.postgres_workers import GRANT, SharedPostgresTest, python
 from support.released import FIFTH, SEVENTH, SIXTH, released_python
@@ -32,7 +31,6 @@ def function(batch, db):
 """
 
 
-@needs("releases")
 class UpgradeTest(SharedPostgresTest):
     """Begins with the tables of `release`."""
 

@@ -12,7 +12,7 @@ import time
 
 from support.cluster import ClusterTest, freeze, wait_until
 from support.machine import needs
-from support.released import FIFTH, SIXTH, released_weft
+from support.released import FIFTH, LATEST, SIXTH, released_weft
 
 
 class Following(ClusterTest):
@@ -290,12 +290,19 @@ class CutLines(Following):
         self.send_lines("c")
         self.expect_message("may lack its beginning")
 
-    @needs("releases")
+    @needs(*LATEST)
+    def test_latest_releases_resume_after_a_joined_line_and_hand_over_before_one(self):
+        self.check_joined_lines_with(LATEST)
+
+    @needs(FIFTH, SIXTH)
     def test_earlier_releases_resume_after_a_joined_line_and_hand_over_before_one(self):
+        self.check_joined_lines_with((FIFTH, SIXTH))
+
+    def check_joined_lines_with(self, releases):
         self.send_and_stop("a")
         self.append("b")
         lines = ["a"]
-        for day, release in enumerate((FIFTH, SIXTH), 1):
+        for day, release in enumerate(releases, 1):
             self.rotate(day, f"{day}\nnew\n")
             self.follow("--join-lines")
             lines += [f"b{day}", "new"]
@@ -427,7 +434,7 @@ class RotatedWhileDown(Following):
         self.follow()
         self.expect(*"a87654321")
 
-    @needs("releases")
+    @needs(FIFTH)
     def test_each_release_resumes_from_the_position_of_the_other(self):
         self.send_lines("a")
         self.log.rename(self.beside(".1"))

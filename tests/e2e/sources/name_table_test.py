@@ -64,7 +64,7 @@ class Forget(Names):
         self.end_well(sink)
 
 
-@needs("releases")
+@needs(THIRD)
 class TablesOfEarlierRelease(Names):
     """The cluster begins on 0.3. While it is stopped, the test fills the stored tables."""
 

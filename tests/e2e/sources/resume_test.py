@@ -161,7 +161,7 @@ class LongLines(Import):
         self.expect(DONE, [text + b'{"k":3}\n'], "--json", "k", "--skip-long")
         self.assertEqual(lines_in(self.out), [b'{"k":%d}' % n for n in (1, 2, 3)])
 
-    @needs("releases")
+    @needs(THIRD)
     def test_a_long_line_is_not_counted_before_the_limit_is_known(self):
         """Release 0.3 stores no position, so the next command resumes by count."""
         text = b"a\n" + LONG + b"\nb\n"

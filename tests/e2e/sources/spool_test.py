@@ -402,7 +402,7 @@ class Spool(Files):
         self.end_well(self.send_from(1))
         self.arrives([*lines, b"last"])
 
-    @needs("releases")
+    @needs(released.THIRD)
     def test_directory_left_by_the_third_release_is_resumed(self):
         self.put("a", [b"1"])
         self.put("b", [b"2"])

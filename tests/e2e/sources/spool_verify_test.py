@@ -199,7 +199,7 @@ class Resuming(Spooling):
         self.run_spool(DONE, *JSON)
         self.arrives(OBJECTS[:9])
 
-    @needs("releases")
+    @needs(released.FOURTH)
     def test_file_of_the_fourth_release_is_resumed_by_count(self):
         self.sink("--follow")
         self.put("day", joined([*OBJECTS[:3], b"oops"]))

@@ -64,7 +64,7 @@ class OneNode(DirectTest):
             node.source("inbox", to=0)
 
 
-@needs("releases")
+@needs(SEVENTH)
 class OlderNode(DirectTest):
     def test_a_node_of_release_0_7_neither_sends_nor_receives(self):
         current = self.start_node(1, **FAST)

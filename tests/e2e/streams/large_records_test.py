@@ -56,7 +56,7 @@ class LargeRecords(ClusterTest, Stories):
         sink.wait()
         return sent.stderr.decode()
 
-    @needs("releases")
+    @needs(FIRST, SECOND)
     def test_nodes_of_earlier_releases_refuse_them(self):
         for commit in (FIRST, SECOND):
             with self.subTest(commit):

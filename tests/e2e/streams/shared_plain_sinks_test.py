@@ -167,7 +167,7 @@ class PlainSinks(Shared, Shares):
         self.attached(self.nodes[1], 2)
 
 
-@needs("releases")
+@needs(FIRST, SECOND)
 class BesideEarlierReleases(ClusterTest, Shares):
     def setUp(self):
         super().setUp()

@@ -1,8 +1,9 @@
 """Lists the end-to-end tests for CMake, which runs each class as one ctest test.
 
 Each line of the output has these fields, separated by "|": the name for ctest, the set, the cost,
-the labels and the arguments for run.py. The tests that basic.txt names form the set `basic`, and
-all others the set `extended`. A class with tests in both sets becomes two ctest tests.
+the labels and the arguments for run.py. The tests that basic.txt names form the set `basic`, those
+that need a release before the latest two the set `older`, and all others the set `extended`.
+A class with tests in several sets becomes one ctest test for each.
 
 The cost is the class's `usual_seconds`. Classes that take longer than most set it, so that
 they start first. A class that sets `is_release_check` is omitted, because .ci/release runs it.
@@ -14,9 +15,10 @@ import sys
 import unittest
 
 from support import machine
+from support.released import OLDER, RELEASES
 
 FOLDER = pathlib.Path(__file__).resolve().parents[1]
-TOO_COSTLY_FOR_BASIC = {"browser", "prometheus", "readers", "releases"}
+TOO_COSTLY_FOR_BASIC = {"browser", "prometheus", "readers", *RELEASES}
 
 
 def flatten(suite):
@@ -42,6 +44,12 @@ def basic_ids():
     return {test.id() for test in tests}
 
 
+def set_of(test, basic):
+    if test.id() in basic:
+        return "basic"
+    return "older" if machine.needs_of(test) & set(OLDER) else "extended"
+
+
 def main():
     modules = [f"{path.parent.name}.{path.stem}" for path in sorted(FOLDER.glob("*/*_test.py"))]
     for path in FOLDER.glob("*_test.py"):
@@ -50,10 +58,11 @@ def main():
     groups = collections.defaultdict(list)
     for test in load(modules):
         if not getattr(test, "is_release_check", False):
-            groups[type(test), "basic" if test.id() in basic else "extended"].append(test)
+            groups[type(test), set_of(test, basic)].append(test)
     for (cls, test_set), tests in groups.items():
         folder, file = cls.__module__.split(".")
-        suffix = "_basic" if test_set == "basic" and (cls, "extended") in groups else ""
+        is_split = sum(other is cls for other, _ in groups) > 1
+        suffix = f"_{test_set}" if is_split and test_set != "extended" else ""
         tools = {machine.NEEDS[name].tool for test in tests for name in machine.needs_of(test)}
         labels = [f"e2e/{folder}", *(f"tool:{tool}" for tool in sorted(tools) if tool)]
         print(f"e2e_{file}_{cls.__name__}{suffix}", test_set, getattr(cls, "usual_seconds", 0),

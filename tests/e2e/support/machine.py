@@ -57,8 +57,8 @@ NEEDS = {
     "leases": Need("temporary files on a local file system, whose leases reveal all writers",
                    "stat -f -c %T \"${TMPDIR:-/tmp}\" | "
                    "grep -qE '^(ext|xfs|btrfs|zfs|f2fs|tmpfs|overlay)'"),
-    "releases": Need("the git history, to build earlier releases",
-                     " && ".join(f"git cat-file -e {commit}" for commit in RELEASES), "releases"),
+    **{commit: Need("the git history, to build earlier releases", f"git cat-file -e {commit}",
+                    f"release-{commit}") for commit in RELEASES},
     "strace": Need("strace, and permission to use it", "strace -o /dev/null true", "strace"),
     "postgresql": Need("PostgreSQL, PgBouncer and psycopg",
                        "command -v initdb && command -v pgbouncer && test -d build/psycopg",
@@ -89,10 +89,12 @@ def needs(*names):
 
 
 def needs_of(test):
-    """Returns the needs of a TestCase: those of its method, its class and all base classes."""
+    """Returns the needs of a TestCase: those of its method, its class and all base classes,
+    and the release in its attribute `release`."""
     method = getattr(test, test.id().rpartition(".")[2])
-    return {name for owner in (method, *type(test).__mro__)
-            for name in getattr(owner, "declared_needs", ())}
+    declared = {name for owner in (method, *type(test).__mro__)
+                for name in getattr(owner, "declared_needs", ())}
+    return declared | ({getattr(test, "release", None)} & set(RELEASES))
 
 
 def search_path():

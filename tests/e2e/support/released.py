@@ -1,11 +1,17 @@
 """The programs of earlier releases, built from this repository's history, for
-clusters in which old and new nodes work together."""
+clusters in which old and new nodes work together.
+
+A test declares the releases that it uses, as in `@needs(THIRD)`, or in its class's attribute
+`release`. CI runs the tests that need only LATEST, and the release checks run the others.
+As a program, this module builds the releases that its arguments name.
+"""
 
 import fcntl
 import os
 import platform
 import shutil
 import subprocess
+import sys
 import tempfile
 
 from support import ROOT
@@ -18,10 +24,20 @@ FIFTH = "a700c1ff"  # 0.5, with PostgreSQL workers, the follower and the journal
 SIXTH = "7fdc5c1e"  # 0.6, with producers and destinations
 SEVENTH = "b0745aef"  # 0.7, with keys in PostgreSQL workers, whole jobs and detours
 RELEASES = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH)
+OLDER, LATEST = RELEASES[:-2], RELEASES[-2:]
 # All clones share the programs. Machines with other system libraries may share the home directory.
 FOLDER = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "weft",
                       "-".join(["released", platform.machine(), *platform.libc_ver()]))
 SETTINGS = ["-DWEFT_TESTS=OFF", "-DCMAKE_BUILD_TYPE=Debug", "-DCMAKE_C_FLAGS_DEBUG=-O0"]
+
+# The releases that may be used now. run.py limits them to those that the running test declares.
+permitted = set(RELEASES)
+
+
+def check_declared(commit: str) -> None:
+    if commit not in permitted:
+        raise AssertionError(f"the test uses release 0.{RELEASES.index(commit) + 1}, "
+                             "and must declare that with @needs")
 
 
 def build(program: str, commit: str) -> None:
@@ -42,6 +58,7 @@ def build(program: str, commit: str) -> None:
 
 def released_python(commit: str, folder: str) -> str:
     """Extracts the release's Python library into `folder`, and returns the value for PYTHONPATH."""
+    check_declared(commit)
     archive = subprocess.run(["git", "-C", ROOT, "archive", f"{commit}:clients/python/src"],
                              check=True, capture_output=True)
     os.makedirs(folder, exist_ok=True)
@@ -49,8 +66,9 @@ def released_python(commit: str, folder: str) -> str:
     return folder
 
 
-def released_weft(commit: str = FIRST) -> str:
+def released_weft(commit: str) -> str:
     """The path of the program, which is built once; tests may ask at the same time."""
+    check_declared(commit)
     folder = os.path.join(FOLDER, commit)
     program = os.path.join(folder, "weft")
     os.makedirs(folder, exist_ok=True)
@@ -64,6 +82,5 @@ def released_weft(commit: str = FIRST) -> str:
 if __name__ == "__main__":
     from support import machine  # It imports this module.
 
-    if machine.has("releases"):
-        for release in RELEASES:
-            released_weft(release)
+    for release in filter(machine.has, sys.argv[1:]):
+        released_weft(release)
