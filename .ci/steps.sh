@@ -7,12 +7,28 @@
 logs=$PWD/build/ci
 declare -A started # process groups, by the name of the log
 
-step() {
-    local start=$SECONDS status=0
-    printf '\n== %s\n' "$*"
-    "$@" || status=$?
-    printf '== %s: %d s\n' "$*" $((SECONDS - start))
-    return $status
+# The subshell keeps the processor time of background steps out of this step's time.
+step() (
+    local command=$*
+    printf '\n== %s\n' "$command"
+    TIMEFORMAT="== ${command//%/%%}: %0R s (processor: %0U s user, %0S s system)"
+    time "$@"
+)
+
+# test_without_skips [ARGS]
+test_without_skips() {
+    step ./dev test "$@" | tee -a "$logs/tests"
+    grep -qx 'Skipped test cases: 0' build/test-summary || {
+        echo "every test must run here, but some were skipped for the reasons above" >&2
+        exit 1
+    }
+}
+
+print_totals() {
+    times >"$logs/times" # The second line has the times of all steps.
+    printf '\n== all steps: %d s (processor: %s)\n' "$SECONDS" \
+        "$(sed -n '2s/\(.*\) \(.*\)/\1 user, \2 system/p' "$logs/times")"
+    grep 'tests passed' "$logs/tests"
 }
 
 # beside NAME COMMAND...
@@ -46,3 +62,4 @@ trap finish EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 mkdir -p "$logs"
+rm -f "$logs/tests"
