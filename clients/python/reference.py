@@ -28,22 +28,10 @@ INTRODUCTION = """\
 
 # Python reference
 
-If you are new to the library, read [the guide](../../clients/python/README.md) first.
-
-Most programs need only these calls:
-
-| Task | Calls |
-|---|---|
-| Send records from a server | [`weft.Producer`](#weftproducer) |
-| Process records with PostgreSQL | [`weft.postgres.process()`](#weftpostgresprocess) |
-| Read the records of a batch | [`weft.Batch`](#weftbatch) |
-| Process records with another database | [`node.batches()`](#weftnodebatches) |
-
-Rules that apply to all calls are under [Timeouts](#timeouts),
-[Threads and processes](#threads-and-processes) and
-[Ctrl-C and other signals](#ctrl-c-and-other-signals).
-
-For asyncio, see [`weft.aio`](#weftaio). These are all the functions and classes:"""
+If you are new to the library, read [the guide](../../clients/python/README.md) first. Most programs
+need only [`weft.Producer`](#weftproducer), [`weft.postgres.process()`](#weftpostgresprocess) and
+[`weft.Batch`](#weftbatch). The rules for [timeouts](#timeouts), [threads](#threads-and-processes),
+[signals](#ctrl-c-and-other-signals) and [asyncio](#weftaio) follow these functions and classes:"""
 
 
 def public_members(parent: griffe.Object) -> list[griffe.Object]:

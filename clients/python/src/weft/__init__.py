@@ -1,42 +1,21 @@
 """Use a Weft node from Python.
 
-    import weft
-
-    words = weft.Producer("words")
-    words.send("loom")
-
-A server needs only a [`Producer`](#weftproducer). Other programs get a `Node` from `connect()`, and
-sources, sinks, batches and groups from that node.
+A server needs only a [`Producer`](#weftproducer). Other programs begin with `connect()`.
 
 ## Timeouts
 
-Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` when that time has
-passed. A call that times out or is cancelled loses nothing, and you can repeat it. The exception
-is [`Producer.send()`](#weftproducersend), where a second call sends a second record.
+Every call that waits accepts a `timeout` in seconds, and raises `TimeoutError` when it expires. A
+call that times out or is cancelled loses nothing, and you can repeat it. The exception is
+[`Producer.send()`](#weftproducersend), where a second call sends a second record.
 
-| This timeout | Limits | Default |
-|---|---|---|
-| `connect(timeout=…)` | each request, such as `node.info()` | 30 seconds |
-| `node.source(timeout=…)` | the wait for sinks when the source opens | no limit |
-| `source.timeout = …` | each later call, and the end of the `with` block | no limit |
-| `Producer(timeout=…)` | each `send()`, and `close()` | 30 seconds |
-| `node.batches(timeout=…)` | the wait for each batch | no limit |
-| `node.sink(timeout=…)` | the wait for each record | no limit |
-| `node.group(timeout=…)` | the wait for the other members to join | no limit |
-| `group.timeout = …` | each later call | no limit |
+By default, requests and producers wait for 30 seconds, and other calls without a limit. The
+`timeout` with which you open a source or a group limits only the wait for its sinks or members. To
+limit its later calls, including the end of the `with` block, set `source.timeout` or
+`group.timeout`.
 
 The end of a source's `with` block cannot be repeated. If it times out, the source fails, and its
 last records may or may not have been delivered. To be able to keep waiting, call `close()` inside
-the block:
-
-    with node.source("orders") as source:
-        source.send("loom")
-        while True:
-            try:
-                source.close(timeout=30)
-                break
-            except TimeoutError:
-                print("still waiting for the workers")
+the block, and repeat that call after each `TimeoutError`.
 
 ## Threads and processes
 
@@ -59,8 +38,7 @@ error that reports the interruption. You must then open a new sink, watch or sou
 
 A signal handler may send records, and may call `close()` on a source, a sink, a watch or batches.
 Closing a source delivers its records as usual, and a `send()` that the handler has interrupted
-either succeeds or raises `WeftError`. The program's next attempt to use the closed object raises
-`WeftError`."""
+either succeeds or raises `WeftError`. Any later use of the closed object raises `WeftError`."""
 
 from ._batch import Batch
 from ._batches import Batches

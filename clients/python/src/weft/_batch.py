@@ -14,15 +14,14 @@ from ._rows import Rows, byte_of, without_boms
 
 
 class Batch:
-    """Committed records. `for record in batch` yields each record as bytes, exactly as it was
-    sent. `number` is the epoch of the first record, which a program that uses `node.batches()`
-    stores with its results.
+    """Committed records. `for record in batch` yields each record as bytes, exactly as it was sent.
+    `number` is the epoch of the first record.
 
     A batch can be read any number of times until the program requests the next batch.
 
-    A loop over the records is usually the slowest part of a Python worker. `csv()` and `lines()`
-    avoid it by handing the whole batch to a library. Both return an `io.BytesIO`, so the batch must
-    fit into memory, and `getvalue()` gives you its bytes."""
+    `csv()` and `lines()` copy the whole batch into memory [for a
+    library](../../clients/python/README.md#reading-a-batch), which is usually much faster than a
+    loop."""
 
     def __init__(self, number: int, paths: list[str]) -> None:
         self.number = number
@@ -51,12 +50,8 @@ class Batch:
 
     def csv(self, header: bool = True, delimiter: Optional[str] = None, *,
             requote: bool = False, escape: Optional[str] = None) -> io.BytesIO:
-        r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. For example:
-
-            orders = pandas.read_csv(batch.csv(requote=True), sep=",", index_col=False)
-
-        Every row ends like the batch's first line, with LF or CRLF, and loses a leading byte-order
-        mark.
+        r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. Every row ends like
+        the batch's first line, with LF or CRLF, and loses a leading byte-order mark.
 
         - `header=False` omits the CSV header. It is required if the sources have sent none.
         - `requote=True` converts rows that libraries disagree about, such as `5" disk, "a, b"`, to
@@ -70,9 +65,8 @@ class Batch:
         different columns, or if a record is not exactly one row, for example because of an unclosed
         quote. The number of fields is not checked.
 
-        [Reading a batch](../../clients/python/README.md#reading-a-batch) shows the call for each
-        library. `polars.read_csv` reads a blank line as a row of nulls, and cannot guess any types
-        if a batch has only blank lines."""
+        `polars.read_csv` reads a blank line as a row of nulls, and cannot guess any types if a
+        batch has only blank lines."""
         format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
         files = self._read_files()
         headers = list(filter(None, map(_read_header, files)))

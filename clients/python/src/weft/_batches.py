@@ -225,10 +225,9 @@ class Batches:
     early, your next loop resumes with the following batch.
 
     A background thread writes arriving batches to the directory, so your transaction can take as
-    long as it needs. The thread reconnects if the node restarts, and pauses while the [directory
-    is full](batches.md#when-a-directory-is-full). If it fails, for example with an I/O error, your
-    loop receives the batches that were already written, and then raises `StreamError`. The end of
-    the input also raises `StreamError` if a source was lost.
+    long as it needs. The thread reconnects if the node restarts. If it fails, for example with an
+    I/O error, your loop receives the batches that were already written, and then raises
+    `StreamError`. The end of the input also raises `StreamError` if a source was lost.
 
     [`weft stages`](../operate/monitoring.md#look-at-one-stage) shows the worker's backlog, and any
     uncaught exception of its main thread, even one after the loop. If you catch exceptions outside

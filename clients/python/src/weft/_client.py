@@ -44,10 +44,9 @@ _CHECK_WITHOUT_READER_S = 0.002
 def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
     """Connects to the node on this machine.
 
-    - `path` is the node's socket. By default the library finds it as the `weft` command does: from
-      `$WEFT_NODE_SOCKET`, then from the configuration file in `$WEFT_CONFIG`, and otherwise at the
-      default path.
-    - `timeout` is the default time limit of each request, in seconds.
+    - `path` is the node's socket. By default it is `$WEFT_NODE_SOCKET`, the socket in the file
+      `$WEFT_CONFIG`, or else the default path.
+    - `timeout` is the default time limit of each request.
     - `wait` is the number of seconds to wait for a node that is still starting."""
     node = Node(path or socket_path(), timeout)
     run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
@@ -58,16 +57,13 @@ def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.
 # --- requests ---
 
 class Node:
-    """The local node, which `connect()` returns. Call `source()` to send records, and `batches()`
-    to process them exactly once.
+    """The local node, which `connect()` returns.
 
-    Each request uses its own connection, so the node may restart between two requests. Threads and
-    processes may share this object.
+    Each request uses its own connection, so the node may restart between two requests.
 
     - `kv` is the [KV store](#weftkeys).
     - `path` is the node's socket.
-    - `timeout` limits each request, such as `info()`, that has no timeout of its own. It does not
-      apply to sources, sinks, batches, groups and watches."""
+    - `timeout` limits each request, such as `info()`, that has no timeout of its own."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
@@ -86,19 +82,17 @@ class Node:
         return dict(self.call("info", timeout))
 
     def health(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Returns the node's health. [JSON requests](../internals/requests.md) lists the fields."""
+        """Returns the node's [health](../internals/requests.md#the-node-and-the-cluster)."""
         return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
         """Returns the members of the cluster, as soon as at least `wait` of them are active. Each
-        member is a dict with fields such as `id`, `state` and `live`.
-
-            for member in node.members(wait=3):
-                print(member["id"], member["state"], member["live"])"""
+        member is a dict with fields such as `id`, `state` and `live`."""
         return list(self.call("members", timeout, wait=wait))
 
     def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Takes a [checkpoint](at-most-once.md#checkpoints), and returns its outcome."""
+        """Takes a [checkpoint](at-most-once.md#checkpoints), and returns a dict that describes it.
+        **An aborted checkpoint raises no exception**, so check that `outcome` is "committed"."""
         return dict(self.call("barrier", timeout))
 
     def owner(self, stage: str, key: Union[bytes, str],
@@ -112,19 +106,14 @@ class Node:
         return dict(self.call("owner", timeout, **owner_fields(stage, key)))
 
     def events(self, timeout: Optional[float] = None) -> Changes:
-        """Returns an iterator over the changes of members, KV entries and checkpoints. `timeout`
-        limits the wait for each change."""
+        """Returns the [`Changes`](#weftchanges) of members, KV entries and checkpoints."""
         return Changes(_steps.Changes(self.path, "events", {}), timeout)
 
     def watch(self, prefix: str = "", timeout: Optional[float] = None) -> Changes:
-        """Returns an iterator that yields the current KV entries of all nodes, and then every
-        change. Only entries whose names begin with `prefix` are included. The value is None when an
-        entry was deleted or has expired, or its node has stopped. `timeout` limits the wait for
-        each change.
-
-            with node.watch("service/") as changes:
-                for entry in changes:
-                    print(entry["node"], entry["key"], entry["value"])"""
+        """Returns [`Changes`](#weftchanges), which yields the KV entries of all nodes whose names
+        begin with `prefix`, and then their changes. Each change has the fields `node`, `key` and
+        `value`, which is None when the entry was deleted or has expired, or its node has
+        stopped."""
         return Changes(_steps.Changes(self.path, "kv_watch", {"prefix": prefix}), timeout)
 
     @either_order(TIMEOUT_FIRST, TIMEOUT_LAST)
@@ -139,24 +128,20 @@ class Node:
                 source.send("loom")
 
         - `name` makes this a [named source](sending.md#named-sources), which can resume after a
-          crash.
+          crash. Your program must [skip its committed records](own-sources.md).
         - `key` is a function that receives a record as bytes, and returns its key: any bytes, or a
-          str that is encoded as UTF-8. Records with the same key go to the same sink. By default,
-          the key is the whole record, without a leading byte-order mark or a trailing carriage
-          return. You can compute [the same keys as `weft send`](files.md#the-same-keys-in-python).
+          str that is encoded as UTF-8. By default, the key is the whole record, without a leading
+          byte-order mark or a trailing carriage return. You can compute [the same keys as
+          `weft send`](files.md#the-same-keys-in-python).
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
-        - `timeout` limits only that wait. [`source.timeout`](#timeouts) limits the later waits.
+        - `timeout` limits [only that wait](#timeouts).
         - `to` is the id of a node whose at-most-once sink [receives all
           records](at-most-once.md#sending-to-one-node), whatever their keys are.
         - `on_mark` is called with a [`Mark`](#weftmark) when a [checkpoint](at-most-once.md) passes
           through the source, and `on_outcome` is called with its [`Outcome`](#weftoutcome).
 
-        A named source needs a stage with exactly-once sinks. Your program must [skip its committed
-        records](own-sources.md), and use a new name for each input. Opening a finished name makes
-        it unfinished again, so close the source even if you have nothing to add.
-
-        Hashing the results of `key` is slow unless the package `xxhash` or the system's libxxhash
-        is installed."""
+        Hashing the results of `key` is slow without the package `xxhash` or the system's
+        libxxhash."""
         return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name, to),
                       timeout)
 
@@ -164,17 +149,13 @@ class Node:
              on_mark: Optional[Callable[[Mark], None]] = None,
              on_outcome: Optional[Callable[[Outcome], None]] = None,
              timeout: Optional[float] = None, workers: int = 1) -> Sink:
-        """Opens a [`Sink`](#weftsink), which receives records [at most
-        once](at-most-once.md). If the program crashes, the records that it had
-        not acknowledged are reported as lost, and are not sent again.
+        """Opens a [`Sink`](#weftsink), which receives records [at most once](at-most-once.md).
 
         - `sources` is the number of sources to wait for. The input ends when that many have
           finished and no other source is still sending. With 0, it never ends.
         - `timeout` limits the wait for each record.
-        - `workers` is the number of processes on this node that open a sink of the stage. The node
-          divides its keys among those processes, and by default moves keys when a process joins or
-          exits. If `workers` is above 1, the node prevents that by accepting records only while
-          exactly that many are attached.
+        - `workers` is the number of processes on this node that open a sink of the stage. A value
+          above 1 stops keys from moving between them, as [`--workers`](at-most-once.md) does.
         - `on_mark` is called with a [`Mark`](#weftmark) between the records before and after a
           [checkpoint](at-most-once.md#checkpoints). The checkpoint waits for it to return.
         - `on_outcome` is called with the checkpoint's [`Outcome`](#weftoutcome)."""
@@ -187,7 +168,7 @@ class Node:
                 max_bytes: int = MAX_BYTES, partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
         """Returns [`Batches`](#weftbatches), which receives the records of a stage exactly once, in
-        numbered batches. Store each batch's number in the same transaction as your results.
+        numbered batches, if the program follows [three rules](batches.md).
 
             for batch in node.batches("orders", "orders.batches", after=last_batch):
                 with db:  # one transaction
@@ -199,19 +180,14 @@ class Node:
         - `after` is a function that returns the stored number of the last batch that you processed,
           or 0 if there is none. You receive only later batches. The function is called in your own
           thread once the directory is locked.
-        - `sources` lists the names of the [job's sources](delivery.md#jobs), such as
-          `[f"east-{day}", f"west-{day}"]`. The loop ends when all of them have finished and you
-          have received the last batch. With 0, the loop runs forever, even while its node is
-          stopped and started again. Any other number [counts sources](delivery.md#counted-jobs).
+        - `sources` lists the names of the [job's sources](delivery.md#jobs), and the loop ends
+          after their last batch. With 0, the loop runs forever, even while its node restarts. Any
+          other number [counts sources](delivery.md#counted-jobs).
         - `timeout` limits the wait for each batch.
-        - `max_bytes` limits the size of the directory, by default to 4 GiB.
-        - `partition=(2, 3)` selects a [fixed partition](partitions.md). The program
-          then always receives the same third of the keys, on whichever node it runs.
+        - `max_bytes` limits the [size of the directory](batches.md#when-a-directory-is-full).
+        - `partition=(2, 3)` selects a [fixed partition](partitions.md).
         - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
-          seconds, up to an hour. Raise it to receive fewer and larger batches. 0 selects the
-          shortest interval, which is 1 ms.
-
-        [Batches](batches.md) has the rules, and the other forms of `after`."""
+          seconds. 0 selects the shortest interval."""
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
         return Batches(reader, timeout)
@@ -219,16 +195,15 @@ class Node:
     def group(self, name: str, size: int, on_record: Callable[[int, bytes], object],
               timeout: Optional[float] = None,
               on_wait: Optional[Callable[[str], object]] = None) -> Group:
-        """Opens this program's member of a [`Group`](#weftgroup): `size` programs, one on each
-        node, that send records to each other and meet at barriers.
+        """Opens this program's member of a [`Group`](#weftgroup) of `size` programs.
 
             with node.group("greetings", 3, lambda sender, record: print(sender, record)) as group:
                 group.send_to(group.ALL, "hello")
                 group.barrier(1)
                 group.finish()
 
-        - `on_record` is called with the sender's rank and the record. It runs inside any of the
-          group's calls that send or wait, and must not make such a call itself.
+        - `on_record` is called with the sender's rank and the record. It [must not send or
+          wait](groups.md#rules).
         - `timeout` limits only the wait for the other members to join.
         - `on_wait` is called with a sentence that names the awaited member once a wait has lasted
           for a second, and with an empty text when a wait after the join is over."""
@@ -240,13 +215,11 @@ class Node:
                         timeout: Optional[float] = None, since: Optional[int] = None) -> Sink:
         """Opens a sink for a program that stores its pending records itself. Most programs should
         use `batches` instead. A node accepts only one such sink per stage, and the program must
-        follow [the rules of the local protocol](../internals/local.md#exactly-once-sinks). After a
-        `LeftOutError`, open a new sink.
+        follow [the rules of the local protocol](../internals/local.md#exactly-once-sinks).
 
-        - `on_mark` is called with a [`Mark`](#weftmark), and must store all earlier records durably
-          before it returns.
-        - `on_outcome` is called with an [`Outcome`](#weftoutcome) when the cluster has committed or
-          aborted those records. Use them only if its `state` is "committed".
+        - `on_mark` must store all earlier records durably before it returns.
+        - `on_outcome` receives their [`Outcome`](#weftoutcome). Use them only if its `state` is
+          "committed".
         - `on_header` is called with the header of CSV records.
         - `sources` and `timeout` have the same meaning as for `sink`.
         - `since` is for a program that restarts before its sources have finished. Pass the value of
@@ -258,11 +231,7 @@ class Node:
 
 class Keys:
     """The [KV store](kv.md), which is available as `node.kv`. The name (`key`) and the value of an
-    entry must be str, and any other type raises `TypeError`.
-
-        node.kv.set("service/api", "10.0.0.5:8080")
-        for entry in node.kv.list("service/"):
-            print(entry["node"], entry["key"], entry["value"])"""
+    entry must be str, and any other type raises `TypeError`."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
@@ -277,7 +246,8 @@ class Keys:
 
     def set(self, key: str, value: str, timeout: Optional[float] = None,
             keep: bool = False) -> None:
-        """Sets an entry of this node. With `keep`, the entry survives a restart of the node."""
+        """Sets an entry of this node. The entry outlives this program, and with `keep` also a
+        restart of the node."""
         self._node.call("kv_set", timeout, key=check_text(key), value=check_text(value),
                         **{"keep": True} if keep else {})
 
@@ -295,8 +265,7 @@ class Keys:
 
 class Changes:
     """The iterator that `node.watch()` and `node.events()` return. Each change is a dict. The
-    attribute `timeout` limits the wait for each change. After a timeout, the next call resumes
-    without missing a change."""
+    attribute `timeout` limits the wait for each change."""
 
     def __init__(self, steps: _steps.Changes, timeout: Optional[float]) -> None:
         self.timeout = timeout
@@ -320,7 +289,7 @@ class Changes:
         run(self._steps.fill(), deadline_of(timeout), lambda: "no KV entry changed")
 
     def close(self) -> None:
-        """Closes the connection to the node. The end of a `with` block does the same."""
+        """Closes the connection to the node. So does the end of a `with` block."""
         self._steps.close()
 
     def __enter__(self) -> Changes:
@@ -358,16 +327,14 @@ class _Stream:
 
 
 class Source(_Stream):
-    """Sends records to a stage. `node.source()` returns it. Call `send()` for each record, or
-    `send_many()` for a list of records.
+    """Sends records to a stage. `node.source()` returns it.
 
     **Always close a source**, with a `with` block or with `close()`. The end of the block waits
     until all records are acknowledged. If the block raises an exception instead, the sinks are told
     that the source failed. A source that is never closed drops its unacknowledged records, and
-    Python prints a `RuntimeWarning` when the source is discarded or the program exits.
+    causes a `RuntimeWarning`.
 
-    The attribute `timeout` [limits the wait](#timeouts) at the end of the block, and every call
-    that has no timeout of its own. It is None at first, so the source waits without a limit."""
+    The attribute `timeout` [limits its waits](#timeouts)."""
 
     def __init__(self, path: str, stream: SourceStream, timeout: Optional[float]) -> None:
         self.timeout: Optional[float] = None
@@ -397,20 +364,17 @@ class Source(_Stream):
 
     @property
     def committed(self) -> int:
-        """The number of records that earlier sources with this name have committed. Skip this many
-        records of your input before you send the rest."""
+        """The number of records that earlier sources with this name have committed."""
         return self._stream.committed
 
     @property
     def position(self) -> Optional[bytes]:
-        """The last position that an earlier source of this name committed, or None. The program
-        reads its input from there, or from the beginning if there is no position."""
+        """The last position that an earlier source of this name committed, or None."""
         return self._stream.position
 
     @property
     def skip(self) -> int:
-        """The number of records after `position` that are committed and must not be sent again. A
-        commit can fall between two positions, so always skip this many records after seeking."""
+        """The number of records after `position` that are committed and must not be sent again."""
         return self._stream.skip
 
     @property
@@ -431,8 +395,8 @@ class Source(_Stream):
         return deadline_of(self.timeout if timeout is None else timeout)
 
     def send(self, record: Record, timeout: Optional[float] = None) -> None:
-        """Sends one record, which is bytes, or a str that is encoded as UTF-8. It is sent exactly
-        as you pass it, so remove the line feed from a line that you have read from a file.
+        """Sends one record, which is bytes, or a str that is encoded as UTF-8. A trailing line feed
+        is not removed.
 
         The call queues a copy of the record, which is sent within 0.1 s. If the call times out, the
         record was not queued."""
@@ -443,8 +407,8 @@ class Source(_Stream):
     def send_many(self, records: Iterable[Record], timeout: Optional[float] = None) -> None:
         """Sends records as the iterable yields them. Passing a list is several times faster.
 
-        A call that times out may have accepted some records. If you repeat the call with the same
-        iterator or an equal list, it resumes after those records."""
+        After a timeout, a call with the same iterator or an equal list resumes after the accepted
+        records."""
         if isinstance(records, (list, tuple)):
             self._send_list(records, self._deadline(timeout))
         else:
@@ -479,9 +443,8 @@ class Source(_Stream):
             raise
 
     def set_position(self, position: bytes) -> None:
-        """Declares that all records before this place in the input have been sent. A position is
-        1 to 64 bytes of the program's choice, and is committed together with those records.
-        Reading from it must always yield the same records in the same order.
+        """Declares that all records before this place in the input have been sent. The
+        [position](own-sources.md#resume-from-a-position) is committed together with those records.
 
         This method does not wait for the node, and may be called after every record. While the
         program skips committed records, positions are ignored until the first record is sent."""
@@ -523,17 +486,14 @@ class Source(_Stream):
         self._must_flush.put(None)
 
     def flush(self, timeout: Optional[float] = None) -> None:
-        """Waits until all records have been sent to the node. They may not have reached a sink yet.
-        To know that they are safe, use `wait_for_commit()` or `close()`."""
+        """Waits until all records have reached the node. Only `wait_for_commit()` and `close()`
+        confirm that they are safe."""
         self._do(self._steps.flush, self._deadline(timeout))
 
     def wait_for_commit(self, timeout: Optional[float] = None) -> None:
         """Waits until all records that were sent before this call are committed. The source stays
-        open. The wait lasts up to the stage's [commit interval](delivery.md#the-commit-interval),
-        plus the time of the commit itself.
-
-        Threads that share a source can all wait at once. They do not block each other's sends, and
-        one commit confirms the records of all of them.
+        open. Threads that share a source can send and wait at the same time, and one
+        [commit](delivery.md#the-commit-interval) confirms the records of all of them.
 
         | Exception | Meaning |
         |---|---|
@@ -579,8 +539,7 @@ class Source(_Stream):
         return self._has_reader
 
     def close(self, timeout: Optional[float] = None) -> None:
-        """Ends the input, and waits until all records are acknowledged. The end of a `with` block
-        does this for you. If this call times out, you can repeat it to keep waiting."""
+        """Ends the input, and waits until all records are acknowledged."""
         self._do(self._steps.finish, self._deadline(timeout))
         self._must_flush.put(None)  # This wakes the flushing thread, which then exits.
 
@@ -642,8 +601,8 @@ class Sink(_Stream):
     If a source was lost, the loop delivers the records that did arrive, and raises `StreamError` at
     the end of the input. A sink with `sources=0` never reaches the end, so check `lost`.
 
-    Threads may share a sink, and each record then goes to one of them. The end of a `with` block
-    closes the sink."""
+    If threads share a sink, each record goes to one of them. The end of a `with` block closes the
+    sink."""
 
     def __init__(self, path: str, stream: SinkStream, timeout: Optional[float]) -> None:
         self.timeout = timeout

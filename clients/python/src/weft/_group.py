@@ -101,8 +101,7 @@ class Group:
 
     - `size` is the number of members.
     - `ALL` is the rank that stands for all members, including the sender.
-    - `timeout` limits every call after the join that has no timeout of its own. It is None at
-      first, because other members may compute for any length of time.
+    - `timeout` [limits the calls after the join](#timeouts).
 
     | Exception | Meaning |
     |---|---|
@@ -158,7 +157,7 @@ class Group:
 
     @property
     def rank(self) -> int:
-        """The rank of this member. Ranks run from 0, in the order of the nodes' ids."""
+        """The rank of this member."""
         self._check_joined()
         return self._rank
 
@@ -168,8 +167,7 @@ class Group:
         return self._nodes[_check_range("rank", rank, 0, self.size - 1)]
 
     def owner(self, key: Union[bytes, str]) -> int:
-        """Returns the rank that owns the key, which is the same in every run and language. Hashing
-        is slow unless the package `xxhash` or the system's libxxhash is installed."""
+        """Returns the rank that owns the key. Install `xxhash` or libxxhash to make that fast."""
         return self._hash(key if type(key) is bytes else to_bytes(key, "a key")) % self.size
 
     def _check_joined(self) -> None:
@@ -185,10 +183,9 @@ class Group:
 
     def send(self, record: Record, key: Union[bytes, str], timeout: Optional[float] = None) -> None:
         """Sends a record to the owner of the key, which is not delivered. Both are bytes, or a str
-        that is encoded as UTF-8. A record has up to 64 KiB.
+        that is encoded as UTF-8.
 
-        Records are buffered until the next barrier, or until a member's buffer is full. The call
-        waits while a receiver is too far behind."""
+        Records are buffered, and the call waits while a receiver is too far behind."""
         self.send_to(self.owner(key), record, timeout)
 
     def send_to(self, rank: int, record: Record, timeout: Optional[float] = None) -> None:
@@ -270,20 +267,18 @@ class Group:
     # --- barriers ---
 
     def barrier(self, id: int, timeout: Optional[float] = None) -> None:
-        """Waits until every member has called this method. The program has then received all
-        records that any member sent to it before its own call, and no later one.
+        """[Ends a round](groups.md#rules), and waits until every member has done so.
 
-        `id` is a number from 0 to 2⁶⁴ − 1, such as that of the round. If members pass different
-        ids, all of them fail. After a timeout, repeat the call before you send another record."""
+        `id` is a number from 0 to 2⁶⁴ − 1, which all members must pass. After a timeout, repeat the
+        call before you send another record."""
         meet = _check_range("id", id, 0, 2**64 - 1), BARRIER
         self._check()
         self._check_pending(meet)
         self._perform(self._meet_at(meet), timeout)
 
     def finish(self, timeout: Optional[float] = None) -> None:
-        """Receives the remaining records, and waits until all members have finished. If it returns,
-        every member has received everything. After a `GroupError`, other members may still have
-        succeeded, so store your results before this call."""
+        """Receives the remaining records, and waits until all members have finished. [Store your
+        results first](groups.md#failures)."""
         def steps() -> Steps[None]:
             if self._meet != (0, FINAL):
                 yield from self._meet_at((0, FINISH))

@@ -29,8 +29,7 @@ class Partition(NamedTuple):
 
 
 def partition_of(key: Union[bytes, str], partitions: int) -> int:
-    """Returns the partition of a key in a stage that has this many partitions. It needs no node,
-    so a program can use it to redistribute its state before the number of partitions changes."""
+    """Returns the partition of a key in a stage that has this many partitions. It needs no node."""
     if not 0 < operator.index(partitions) <= PARTITIONS_MAX:
         raise ValueError(f"partitions is {partitions}, and must be between 1 and {PARTITIONS_MAX}")
     return hash_key(key) % partitions

@@ -292,14 +292,14 @@ def _close_all() -> None:
 
 class Producer:
     """Sends the records of a server to an exactly-once stage, and confirms each one. Create it
-    once, at the top of a module, and call `send()` in each request:
+    once, and call `send()` in each request:
 
         clicks = weft.Producer("clicks")
 
         def handle(user, click):
             clicks.send(click, key=user, timeout=5)
 
-    `Producer(stage, path=None, timeout=30)` does not connect until the first `send()`. `path` is
+    `Producer(stage, *, path=None, timeout=30)` does not connect until the first `send()`. `path` is
     the node's socket, as for [`connect()`](#weftconnect), and `timeout` limits each call that has
     no timeout of its own.
 
@@ -307,8 +307,8 @@ class Producer:
     own. When the node shuts down, the producer ends its input, and holds new records until the node
     is back. Calls that are under way can still fail if it is the cluster's only node.
 
-    Each connection counts as one source, so the sinks must keep running when a source ends.
-    PostgreSQL workers always do, and other sinks need `sources=0` or `--follow`."""
+    Each connection counts as one source, so the sinks must run as a
+    [service](delivery.md#when-a-sink-exits)."""
 
     def __init__(self, stage: str, *, path: Optional[str] = None, timeout: float = 30.0) -> None:
         self.timeout = timeout
@@ -329,7 +329,9 @@ class Producer:
 
         The producer remains usable after any exception. After `KeyboardInterrupt`, the record may
         still be committed. The producer never sends a record twice, but **repeating a call can
-        create a duplicate**, which [an idempotency key](../recipes/http-endpoint.md) removes."""
+        create a duplicate**, which [an idempotency key](../recipes/http-endpoint.md) removes. To
+        send from a transaction of your own, use [an
+        outbox](../recipes/two-steps.md#pass-records-on-through-an-outbox)."""
         deadline, wakeup = deadline_of(self.timeout if timeout is None else timeout), Wakeup()
         sender, call = self._sender.get(), Call(record, key, wakeup.notify)
         try:

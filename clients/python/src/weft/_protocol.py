@@ -71,8 +71,8 @@ _AFTER_END = "a record cannot be sent after the end of the input"
 
 
 class WeftError(Exception):
-    """The node has refused a request, or cannot be reached. This is the base class of `NoNodeError`
-    and `StreamError`."""
+    """The node has refused a request, or cannot be reached. This is the base class of Weft's other
+    errors."""
 
     may_be_committed: bool  # Only the errors of `Producer.send` have this attribute.
 

@@ -36,8 +36,8 @@ def process(stage: str, function: Callable[[Batch], object], using: str = "defau
     `function(batch)` inside `transaction.atomic(using)`.
 
     The call's `on_commit` hooks run after its commit, on Django's usual connection and without the
-    `batch_timeout`. A hook's exception is only logged. Only the transactions of a key exclude each
-    other, so a hook can overlap the key's next call, and the hooks of that call can overtake it."""
+    `batch_timeout`. A hook's exception is only logged. A hook can overlap the key's next call,
+    whose hooks can overtake it."""
     adaptor = _adaptor_of(using)
     postgres.process(stage, adaptor.connect, adaptor.adapt(function, _call), **options)
 

@@ -1,8 +1,8 @@
 """PostgreSQL workers whose function uses a SQLAlchemy session.
 
 This module needs SQLAlchemy 2.0 or later, and an engine for `postgresql+psycopg://`. It opens its
-own connections with the engine's settings, and takes none from the engine's pool.
-[Use SQLAlchemy](../recipes/sqlalchemy.md) has an example."""
+own connections with the engine's settings, and takes none from the engine's pool. [Use
+SQLAlchemy](../recipes/sqlalchemy.md) has an example."""
 
 from __future__ import annotations
 
@@ -52,8 +52,8 @@ def process(stage: str, engine: Union[Engine, sessionmaker[Any]],
 
     Each call gets a new session, which Weft commits when the function returns. `session.commit()`
     and `session.rollback()` affect only a savepoint. The `after_commit` listeners run after the
-    call's real commit, without the `batch_timeout`, and their exceptions are only logged. Only the
-    transactions of a key exclude each other, so these listeners can overlap its next call."""
+    call's real commit, without the `batch_timeout`, and their exceptions are only logged. These
+    listeners can overlap the key's next call."""
     postgres.process(stage, *_adapt(engine, function), **options)
 
 

@@ -1,16 +1,8 @@
 """Exactly-once workers that keep their pending batches and their results in PostgreSQL.
 
-    import weft.postgres
-
-    def store(batch, db):
-        for line in batch.text():
-            db.execute("INSERT INTO lines VALUES (%s)", (line,))
-
-    weft.postgres.process("lines", "postgresql://db/shop", store, on_error="retry")
-
-Such a worker keeps nothing on its own disk, so any worker can take over from any other. This module
-needs psycopg 3.2 or later, and PostgreSQL 14 or later. [PostgreSQL workers](postgres.md) has the
-rules."""
+This module needs psycopg 3.2 or later, and PostgreSQL 14 or later.
+[The guide](../../clients/python/README.md#process-records-with-postgresql) has an
+example, and [PostgreSQL workers](postgres.md) has the rules."""
 
 from __future__ import annotations
 
@@ -50,23 +42,20 @@ def process(stage: str, database: Address, function: Function, *,
     """Calls `function(batch, db)` for the batches of a stage, until the worker is stopped.
 
     `batch` is a [`Batch`](#weftbatch). `db` is a `psycopg.Connection` inside a transaction, which
-    the function must not end. The changes that it makes through `db`, and no others, are committed
-    exactly once for each record. Records with the same key are processed in the order in which
-    their source sent them, in transactions that exclude each other. Other effects are not
-    exclusive, because a call that has lost its connection may still be running during the next call
-    for its key. Any worker may receive any key, so keep all state in the database.
-
-    Temporary database errors are logged and retried. If `function` raises any other exception, its
-    transaction is rolled back, and by default the exception is raised here.
+    the function must not end. Only the changes that it makes through `db` are committed exactly
+    once. A key's records are processed in the order in which their source sent them, but by any
+    worker, so keep all state in the database. [Temporary errors](postgres.md#failures) are retried,
+    and any other exception rolls the call back and is raised here.
 
     - `database` is a libpq connection string, or a function that returns a new connection and may
       be called from any thread.
     - `key` gives each key [its own queue](postgres.md#a-queue-for-each-key), so that a slow or
       failing record delays only its own key. It is the name of a JSON field or CSV column, or a
-      function that receives a record as bytes and returns bytes or a str. Use the sources' key.
+      function that receives a record as bytes and returns bytes or a str. **It must be the sources'
+      key**, or a key's records can be processed out of order.
     - `threads` is the number of calls that this worker runs at once. It needs `key`.
     - `max_failed` is the number of [failed records](postgres.md#failed-records) that the stage may
-      set aside in the table `weft_failed`, instead of raising the function's exception.
+      set aside.
     - `on_error="retry"` logs and reports the function's exception instead of raising it, and tries
       again. The worker keeps storing new records meanwhile, so use this in a service.
     - `temporary` lists further exceptions, such as `(ConnectionError, TimeoutError)`, after which
@@ -78,7 +67,7 @@ def process(stage: str, database: Address, function: Function, *,
       tried again with fewer records. The other workers end the transaction of a frozen worker, so
       give all workers the same value and the same database user.
     - `max_bytes` limits the size of the stage's unprocessed records, by default to 4 GiB. Above it,
-      the sources wait until half of that size is left, and `weft info` shows this reason.
+      the sources wait until half of that size is left, and `weft info` shows why.
     - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
       seconds.
     - `stop` is an event. When it is set, the worker completes the running calls and returns. In the
