@@ -216,8 +216,8 @@ def on_begin(connection):
 
     def test_listeners_of_a_sessionmaker_surround_the_real_commit(self):
         self.postgres.query("ALTER TABLE lines ADD UNIQUE (line) INITIALLY DEFERRED")
-        # The calls share the list `added`, so they must not run at the same time.
-        self.key = self.key and "key=lambda record: 'one', "
+        # With a second thread, the next call could change `added` while a listener still runs.
+        self.key = self.key.replace("threads=2", "threads=1")
         worker = self.start(options="max_records=1, max_failed=1", first="""
 maker = target["engine"] = sa.orm.sessionmaker(engine, info={"suffix": "!"})
 added = []
