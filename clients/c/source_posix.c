@@ -25,7 +25,7 @@
 #include "clients/c/source_status_posix.h"
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/reason.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 enum {
     SOURCE_QUEUE_BYTES = 256 << 10, /* The limit for closed frames in the send queue. */
@@ -177,7 +177,7 @@ static void on_source_state(struct weft_source *s, struct bytes payload)
     if (s->input == SOURCE_INPUT_FAILING) {
         return;
     }
-    if (s->is_direct && shuffle_released_is_invalid_name(payload)) {
+    if (s->is_direct && shuffle_legacy_is_invalid_name(payload)) {
         (void)stream_fail(st, "the local node " OLDER_NODE "; upgrade it");
         return;
     }

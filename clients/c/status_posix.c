@@ -13,7 +13,7 @@
 #include "clients/c/files/thread_posix.h"
 #include "clients/c/stream_posix.h"
 #include "node/api/fields.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 enum {
     TICK_MS = 1000, /* The minimum time between two reports. */
@@ -225,7 +225,7 @@ static void add_error(struct request_report *report, const struct status_facts *
 
     if (series->ends_ms > now_ms) {
         (void)error_set(
-                disk_full, 0, "the disk that holds %.300s " SHUFFLE_RELEASED_DISK_FULL, directory);
+                disk_full, 0, "the disk that holds %.300s " SHUFFLE_LEGACY_DISK_FULL, directory);
         request_report_set_error(report,
                 bytes_text(series->is_disk_full ? disk_full->text : series->latest.text),
                 series->is_disk_full);

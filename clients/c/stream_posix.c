@@ -9,7 +9,7 @@
 
 #include "clients/c/find_socket_posix.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 static_assert((int)WEFT_WHOLE == (int)SHUFFLE_FORMAT_WHOLE &&
                       (int)WEFT_KEYED == (int)SHUFFLE_FORMAT_KEYED &&
@@ -204,7 +204,7 @@ void stream_on_state(struct stream *st, struct bytes payload)
         break;
     case SHUFFLE_STATE_WAITING:
         if (!st->node_sends_codes) {
-            st->reason_code = shuffle_released_wait(state.text).code;
+            st->reason_code = shuffle_legacy_wait(state.text).code;
         }
         st->has_reported_wait = true;
         (void)error_set(
@@ -213,7 +213,7 @@ void stream_on_state(struct stream *st, struct bytes payload)
         break;
     case SHUFFLE_STATE_REFUSED:
         if (!st->node_sends_codes) {
-            st->reason_code = (uint8_t)shuffle_released_refusal(state.text);
+            st->reason_code = (uint8_t)shuffle_legacy_refusal(state.text);
         }
         (void)stream_fail(st, "%.*s", (int)state.text.size, (const char *)state.text.data);
         break;

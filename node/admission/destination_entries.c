@@ -124,7 +124,7 @@ static bool is_present(const struct gossip_member *m)
 }
 
 /* A node of release 0.6 has no generations, but its running worker may take a released stage. */
-static struct stage_claim claim_of_released_node(
+static struct stage_claim claim_of_legacy_node(
         const struct gossip_member *m, struct bytes stage, const struct stage_claim *best)
 {
     struct stage_claim claim;
@@ -150,7 +150,7 @@ struct stage_claim node_merge_claims(
         const struct gossip_member *m = n->gossip.members.list[i];
 
         if (is_other_node(n, m) && is_present(m) && !node_member_knows_claims(m)) {
-            own = greater(own, claim_of_released_node(m, stage, &own));
+            own = greater(own, claim_of_legacy_node(m, stage, &own));
         }
     }
     return own;

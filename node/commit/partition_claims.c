@@ -16,7 +16,7 @@
 #include "node/commit/state/history.h"
 #include "node/commit/state/leadership.h"
 #include "node/commit/state/node_wait.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 enum {
     REPEAT_MS = 250,
@@ -144,7 +144,7 @@ static void refuse_other_count(struct commit *c, const struct shuffle_partition 
 
     (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_PARTITION_COUNT, 0,
             "the stage has %" PRIu32 " partitions, not %" PRIu32
-            "; to change that, stop its workers and run: " SHUFFLE_RELEASED_FORGET_STAGE " %s",
+            "; to change that, stop its workers and run: " SHUFFLE_LEGACY_FORGET_STAGE " %s",
             commit_find_partitions(c, bytes_text(claim->stage))->count, claim->count, claim->stage);
     tell_worker(c, *claim, &why);
 }
@@ -155,7 +155,7 @@ static void refuse_for_full_table(struct commit *c, const struct shuffle_partiti
 
     (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_PARTITIONS_FULL, 0,
             "the cluster has %zu partitions, and %" PRIu32 " more would exceed its limit of %d; "
-            "remove those of a stage that is no longer used with: " SHUFFLE_RELEASED_FORGET_STAGE
+            "remove those of a stage that is no longer used with: " SHUFFLE_LEGACY_FORGET_STAGE
             " STAGE",
             c->decided.partitions.entries.count, claim->count, CONTROL_PARTITIONS_MAX);
     tell_worker(c, *claim, &why);
@@ -167,7 +167,7 @@ static void refuse_for_unpartitioned_sink(
     struct shuffle_reason why;
 
     (void)shuffle_reason_set(&why, SHUFFLE_REFUSED_UNPARTITIONED_SINK, node,
-            "a sink of stage %s is running " SHUFFLE_RELEASED_WITHOUT_PARTITION " on node %" PRIu64
+            "a sink of stage %s is running " SHUFFLE_LEGACY_WITHOUT_PARTITION " on node %" PRIu64
             "; stop it before you start workers with partitions",
             claim->stage, node);
     tell_worker(c, *claim, &why);

@@ -25,7 +25,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/key_owners.h"
 #include "shuffle/state/member_table.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 enum {
     RETRY_MIN_MS = 50,
@@ -107,10 +107,10 @@ static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_sour
     }
     if (source->want == 1) {
         (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NO_SINK, 0,
-                "waiting for a sink of stage %s: " SHUFFLE_RELEASED_NO_SINK, stage);
+                "waiting for a sink of stage %s: " SHUFFLE_LEGACY_NO_SINK, stage);
     } else if (count == 0) {
         (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NO_SINK, 0,
-                "waiting for %u sinks of stage %s: " SHUFFLE_RELEASED_NO_SINK, source->want, stage);
+                "waiting for %u sinks of stage %s: " SHUFFLE_LEGACY_NO_SINK, source->want, stage);
     } else {
         (void)shuffle_reason_set(&why, SHUFFLE_WAIT_MORE_SINKS, only_node(live),
                 "waiting for %u sinks of stage %s: only %zu %s running, on %s", source->want, stage,
@@ -744,7 +744,7 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
             [SHUFFLE_OPENED_NO_SINK] = "has no sink for the stage at the moment",
             [SHUFFLE_OPENED_OTHER_PLACEMENT] = "is using a different set of sinks",
             [SHUFFLE_OPENED_FULL] = "has no memory for another source at the moment",
-            [SHUFFLE_OPENED_FORMAT] = SHUFFLE_RELEASED_OTHER_FORMAT,
+            [SHUFFLE_OPENED_FORMAT] = SHUFFLE_LEGACY_OTHER_FORMAT,
     };
     struct shuffle_source *source = out->source;
     unsigned long long node = out->sink.node;

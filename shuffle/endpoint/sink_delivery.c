@@ -14,7 +14,7 @@
 #include "shuffle/flow/window.h"
 #include "shuffle/wire/csv_columns.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 /* ---- CSV headers ---- */
 
@@ -69,7 +69,7 @@ static void stop_source(struct shuffle_streams *st, struct shuffle_instream *new
     char reason[REASON_BYTES];
 
     (void)snprintf(reason, sizeof(reason),
-            SHUFFLE_RELEASED_COLUMNS
+            SHUFFLE_LEGACY_COLUMNS
             "this source has %s, but a source on node %llu is sending with %s; use another stage, "
             "or send again when that source has finished",
             shuffle_columns_describe(header_of(newer), header_of(older), own),

@@ -21,7 +21,7 @@
 #include "shuffle/state/actions.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 enum {
     LINGER_MS = 3000, /* how long sinks may take to publish the last records */
@@ -630,7 +630,7 @@ static void fail_given_up(
 {
     char reason[REASON_MAX + 1];
 
-    if (!shuffle_released_strip_columns(&text)) {
+    if (!shuffle_legacy_strip_columns(&text)) {
         fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST, "had already declared this source lost");
         return;
     }

@@ -6,7 +6,7 @@
 
 #include "base/array.h"
 #include "base/xmalloc.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 const struct stage_reason *stage_reasons_find(const struct stage_reasons *list, struct bytes stage)
 {
@@ -26,7 +26,7 @@ void stage_reasons_copy(struct stage_reasons *list, const struct stage_reason *i
     }
     list->items = array_grow(list->items, list->count, sizeof(*list->items));
     if (reason.code == SHUFFLE_REASON_UNKNOWN) {
-        reason = shuffle_released_wait(text);
+        reason = shuffle_legacy_wait(text);
     }
     list->items[list->count] = (struct stage_reason){.stage = list->stages.names[list->count],
             .text = text.size == 0

@@ -5,7 +5,7 @@
  * (docs/internals/local.md, "Reason codes"), so their numbers never change. A later release may add
  * codes.
  *
- * Releases up to 0.4 send only the sentence; see shuffle/wire/released_texts.h. */
+ * Releases up to 0.4 send only the sentence; see shuffle/wire/legacy_texts.h. */
 #pragma once
 
 #include "shuffle/wire/wire.h"

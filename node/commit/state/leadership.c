@@ -32,7 +32,7 @@ static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const vo
 }
 
 /* If no node is fit to lead, the active node with the lowest id tries anyway. */
-static uint64_t find_leader_as_released(const struct commit *c)
+static uint64_t find_legacy_leader(const struct commit *c)
 {
     uint64_t leader = find_leader(c, is_fit_to_lead);
 
@@ -75,7 +75,7 @@ uint64_t commit_leadership_find_leader(const struct commit *c)
     uint64_t leader = 0;
 
     if (!c->links.is_supported) {
-        return find_leader_as_released(c);
+        return find_legacy_leader(c);
     }
     for (size_t i = 0; i <= c->members->count && (leader == 0 || is_smaller(none, smallest)); i++) {
         const struct shuffle_member_entry *entry = commit_participants_node_at(c, i);

@@ -21,7 +21,7 @@
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/stream/stalled.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 enum {
     CHECK_MS = 1000,
@@ -278,8 +278,7 @@ static void add_storage_faults(const struct node *n, const char *key, struct sta
 
             if (is_disk || request_report_kind_is_database(json_text(row, "kind"))) {
                 (void)shuffle_reason_set(&why, SHUFFLE_WAIT_SINK_CANNOT_STORE, found.node_id,
-                        is_disk ? "the sink on node %" PRIu64 " " SHUFFLE_RELEASED_CANNOT_STORE
-                                  ": %s"
+                        is_disk ? "the sink on node %" PRIu64 " " SHUFFLE_LEGACY_CANNOT_STORE ": %s"
                                 : "the database is unavailable to node %" PRIu64 ": %s",
                         found.node_id,
                         format_printable(json_text(row, "error"), error, sizeof(error)));

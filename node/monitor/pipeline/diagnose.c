@@ -13,7 +13,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/complete.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 enum {
     /* Shorter waits are normal: workers start and finish one after another, and a sink takes time
@@ -229,7 +229,7 @@ static void describe_disk(
     say(d, "the disk");
     say_text(d, " of ", sink->report.directory);
     say_node(d, n, " on ", sink->node);
-    if (shuffle_released_is_disk_full(sink->report.error)) {
+    if (shuffle_legacy_is_disk_full(sink->report.error)) {
         say(d, " is full");
     } else {
         say(d, " cannot be written");

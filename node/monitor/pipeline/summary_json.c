@@ -12,7 +12,7 @@
 #include "shuffle/flow/job.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 enum {
     ENVELOPE_BYTES = 256, /* This is enough for everything in a summary except its rows. */
@@ -68,7 +68,7 @@ static bool shows_fault(struct json_object *row)
 {
     return json_number(row, "batches") > 0 || json_text(row, "error").size > 0 ||
            json_number(row, "failed_records") > 0 || json_text(row, "obstacle").size > 0 ||
-           shuffle_released_is_at_limit(json_text(row, "status")) ||
+           shuffle_legacy_is_at_limit(json_text(row, "status")) ||
            bytes_equal_text(json_text(row, "state"), node_source_state_name(NODE_SOURCE_CRASHED));
 }
 
@@ -211,7 +211,7 @@ static void read_full_sink(struct pipeline_view *view, uint64_t node, struct jso
     struct bytes status = pipeline_cut_text(json_text(row, "status"));
     struct pipeline_stage *stage;
 
-    if (json_text(row, "directory").size > 0 || !shuffle_released_is_at_limit(status)) {
+    if (json_text(row, "directory").size > 0 || !shuffle_legacy_is_at_limit(status)) {
         return;
     }
     stage = pipeline_view_stage(view, json_text(row, "stage"));
@@ -225,7 +225,7 @@ static void read_full_sink(struct pipeline_view *view, uint64_t node, struct jso
 static struct shuffle_wire_reason read_reason(struct json_object *row, struct bytes text)
 {
     if (!has_number(row, "obstacle_code")) {
-        return shuffle_released_wait(text);
+        return shuffle_legacy_wait(text);
     }
     return (struct shuffle_wire_reason){
             (uint8_t)json_number(row, "obstacle_code"), read_digits(row, "obstacle_node")};

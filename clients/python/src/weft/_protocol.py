@@ -13,7 +13,7 @@ from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVa
 
 from ._arguments import check_number
 from ._atomic import Transactions, at_once, commit
-from ._released_texts import (
+from ._legacy_texts import (
     FORMAT,
     OLDER_NODE,
     PARTITION_COUNT,

@@ -12,10 +12,10 @@ import time
 from typing import Any, Callable, NamedTuple, Optional
 
 from ._blocking import run
+from ._legacy_texts import DISK_FULL
 from ._link import Link, connect
 from ._partition import Partition
 from ._protocol import Answers, NoNodeError, WeftError, request
-from ._released_texts import DISK_FULL
 from ._steps import Changes, await_answer
 from ._storage import Backlog
 from ._threads import Wakeup

@@ -5,7 +5,7 @@
 
 #include "clients/c/lifecycle/lifecycle.h"
 #include "tests/cmocka.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 
 enum {
     LINE_BYTES = 1024,
@@ -242,7 +242,7 @@ static bool attach(struct replay *r)
         lifecycle_granted(&r->life, number_at(r->event, 1));
     } else if (starts_with(r->event, "refused") || event_is(r, "dropped")) {
         lifecycle_lost(&r->life, r->now_ms,
-                lifecycle_loss_of(false, shuffle_released_refusal(bytes_text(r->event))), r->event);
+                lifecycle_loss_of(false, shuffle_legacy_refusal(bytes_text(r->event))), r->event);
     } else if (event_is(r, "detached") || event_is(r, "left out")) {
         lifecycle_lost(&r->life, r->now_ms, LIFECYCLE_DETACHED, r->event);
     } else if (starts_with(r->event, "ended")) {

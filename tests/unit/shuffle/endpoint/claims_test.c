@@ -5,7 +5,7 @@
 #include "base/frames/frame.h"
 #include "base/hash.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 #include "tests/unit/shuffle/streams_fixture.h"
 
 enum {
@@ -90,7 +90,7 @@ static void take_frame(struct program *p, uint8_t tag, struct bytes payload)
         assert_true(shuffle_wire_decode(tag, payload, &state));
         /* A released client must come to the same conclusion from the text alone. */
         assert_int_equal(shuffle_reason_is_permanent(p->reason.code),
-                shuffle_reason_is_permanent(shuffle_released_refusal(state.text)));
+                shuffle_reason_is_permanent(shuffle_legacy_refusal(state.text)));
         p->state = state.code;
         (void)snprintf(p->text, sizeof(p->text), "%.*s", (int)state.text.size, state.text.data);
     } else if (tag == SHUFFLE_TAG_FAIL) {

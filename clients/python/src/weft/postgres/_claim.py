@@ -97,7 +97,7 @@ class Claims:
     def read(self) -> Claim:
         place, copy = self._place, self._small or self.unfinished
         if not self._is_upgraded:
-            self._arm_released_guard()
+            self._arm_legacy_guard()
         if copy is None or copy.place._replace(offset=place.offset) != place:
             copy = Claim(place, *self._session.fetch(
                 "SELECT header, records FROM weft_batches "
@@ -127,7 +127,7 @@ class Claims:
                 f"part = part - {part}, parts = parts - {part}, records = CASE part WHEN {part} "
                 f"THEN substr(records, {offset + 1}) ELSE records END WHERE {self._rows(place)}")
 
-    def _arm_released_guard(self) -> None:
+    def _arm_legacy_guard(self) -> None:
         """The guard of release 0.5 fires only for a deleted row."""
         (self.server_pid,) = self._session.fetch(
             f"INSERT INTO weft_batches VALUES ({self._key(self._place)}, -1, 0, '', '', ''); "

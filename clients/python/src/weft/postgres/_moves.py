@@ -149,7 +149,7 @@ class Moves:
         if time.monotonic() >= self._compare_at:
             self._compare_batches(claim, names)
         if claim.header:
-            names = self._follow_released(claim.header, records, names)
+            names = self._follow_legacy_names(claim.header, records, names)
         statements += [
             f"SELECT weft_enqueue({literals(self._session.connection, self._stage, place.epoch)}, "
             f"'{claim.header.hex()}', {_array(names)}, {_array(records)})",
@@ -166,18 +166,18 @@ class Moves:
             self._key_error = describe(self._session.database, name)
         return None
 
-    def _follow_released(self, header: bytes, records: list[bytes],
-                         names: list[Optional[bytes]]) -> list[Optional[bytes]]:
+    def _follow_legacy_names(self, header: bytes, records: list[bytes],
+                             names: list[Optional[bytes]]) -> list[Optional[bytes]]:
         """Release 0.7 may have queued a key under another name. A record joins that queue for as
         long as the queue has records of its key, so that it does not overtake them."""
-        released = [None if name is None else self._read_key.released(header, record, name)
-                    for record, name in zip(records, names)]
-        differing = list({old for old, name in zip(released, names) if old != name})
+        legacy = [None if name is None else self._read_key.legacy_name(header, record, name)
+                  for record, name in zip(records, names)]
+        differing = list({old for old, name in zip(legacy, names) if old != name})
         if not differing:
             return names
         rows = fetch_all(self._session.connection, _NEXT_RECORDS, (differing, self._stage), True)
         key_of = {old: _try_reading(self._read_key, self._rules, *first) for old, *first in rows}
-        return [old if key_of.get(old) == name else name for old, name in zip(released, names)]
+        return [old if key_of.get(old) == name else name for old, name in zip(legacy, names)]
 
     def _compare_batches(self, claim: Claim, names: list[Optional[bytes]]) -> None:
         """The batches of one epoch have no key of their sources in common. Looks for the worker's

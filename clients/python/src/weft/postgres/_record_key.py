@@ -28,7 +28,7 @@ class KeyReader:
             return to_bytes(self._key(record), "a key")
         return _csv_key(self._key, header, record) if header else _json_key(self._key, record)
 
-    def released(self, header: bytes, record: bytes, name: bytes) -> bytes:
+    def legacy_name(self, header: bytes, record: bytes, name: bytes) -> bytes:
         """Returns what release 0.7 has read from a record whose key is `name`. That release kept
         the spaces around an unquoted CSV field, and the quotes of an irregular field."""
         if callable(self._key) or not header:

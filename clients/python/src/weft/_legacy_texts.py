@@ -1,7 +1,7 @@
 """Backward compatibility: derives reason codes from the refusals of releases 0.1 to 0.4.
 
 Nodes of those releases send only a sentence, without a REASON frame. This is the only module that
-examines the words of such a sentence. Its counterpart in C is shuffle/wire/released_texts.h."""
+examines the words of such a sentence. Its counterpart in C is shuffle/wire/legacy_texts.h."""
 
 from __future__ import annotations
 

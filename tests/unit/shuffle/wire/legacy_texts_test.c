@@ -1,17 +1,17 @@
 /* The sentences here come from the releases, so they must never be changed. */
 #include "base/macros.h"
-#include "shuffle/wire/released_texts.h"
+#include "shuffle/wire/legacy_texts.h"
 #include "tests/cmocka.h"
 
 TEST(the_words_that_released_peers_look_for_are_unchanged)
 {
-    assert_string_equal(SHUFFLE_RELEASED_FORGET_STAGE, "weft forget stage");
-    assert_string_equal(SHUFFLE_RELEASED_WITHOUT_PARTITION, "without --partition");
-    assert_string_equal(SHUFFLE_RELEASED_OTHER_FORMAT, "takes records of another format");
-    assert_string_equal(SHUFFLE_RELEASED_NO_SINK, "no node has one");
-    assert_string_equal(SHUFFLE_RELEASED_CANNOT_STORE, "cannot store records");
-    assert_string_equal(SHUFFLE_RELEASED_DISK_FULL, "is full");
-    assert_string_equal(SHUFFLE_RELEASED_COLUMNS, "columns:");
+    assert_string_equal(SHUFFLE_LEGACY_FORGET_STAGE, "weft forget stage");
+    assert_string_equal(SHUFFLE_LEGACY_WITHOUT_PARTITION, "without --partition");
+    assert_string_equal(SHUFFLE_LEGACY_OTHER_FORMAT, "takes records of another format");
+    assert_string_equal(SHUFFLE_LEGACY_NO_SINK, "no node has one");
+    assert_string_equal(SHUFFLE_LEGACY_CANNOT_STORE, "cannot store records");
+    assert_string_equal(SHUFFLE_LEGACY_DISK_FULL, "is full");
+    assert_string_equal(SHUFFLE_LEGACY_COLUMNS, "columns:");
 }
 
 TEST(permanent_refusals_are_recognized_by_their_advice)
@@ -34,7 +34,7 @@ TEST(permanent_refusals_are_recognized_by_their_advice)
     };
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
-        assert_int_equal(shuffle_released_refusal(bytes_text(rows[i].text)), rows[i].code);
+        assert_int_equal(shuffle_legacy_refusal(bytes_text(rows[i].text)), rows[i].code);
     }
 }
 
@@ -58,7 +58,7 @@ TEST(a_wait_yields_its_code_and_the_first_node_that_it_names)
     };
 
     for (size_t i = 0; i < COUNT_OF(rows); i++) {
-        struct shuffle_wire_reason reason = shuffle_released_wait(bytes_text(rows[i].text));
+        struct shuffle_wire_reason reason = shuffle_legacy_wait(bytes_text(rows[i].text));
 
         assert_int_equal(reason.code, rows[i].reason.code);
         assert_int_equal(reason.node, rows[i].reason.node);
@@ -67,16 +67,16 @@ TEST(a_wait_yields_its_code_and_the_first_node_that_it_names)
 
 TEST(a_full_disk_is_told_from_other_disk_errors)
 {
-    assert_true(shuffle_released_is_disk_full(bytes_text("the disk that holds /w is full")));
-    assert_true(shuffle_released_is_disk_full(bytes_text("No space left on device")));
-    assert_false(shuffle_released_is_disk_full(bytes_text("Read-only file system")));
+    assert_true(shuffle_legacy_is_disk_full(bytes_text("the disk that holds /w is full")));
+    assert_true(shuffle_legacy_is_disk_full(bytes_text("No space left on device")));
+    assert_false(shuffle_legacy_is_disk_full(bytes_text("Read-only file system")));
 }
 
 TEST(the_word_for_columns_counts_only_at_the_beginning)
 {
     struct bytes text = bytes_text("columns:this source has other columns:");
 
-    assert_true(shuffle_released_strip_columns(&text));
-    assert_false(shuffle_released_strip_columns(&text));
+    assert_true(shuffle_legacy_strip_columns(&text));
+    assert_false(shuffle_legacy_strip_columns(&text));
     assert_true(bytes_equal_text(text, "this source has other columns:"));
 }
