@@ -67,7 +67,7 @@ int commit_init(struct commit *c, const struct commit_options *options,
                     .can_probe = true,
                     .can_isolate = true,
                     .detours.is_supported = true,
-                    .supports_intervals = true});
+                    .knows_intervals = true});
     commit_agenda_add(c, COMMIT_DUE_PLAN);
     c->disk.deferred_ms = DEADLINE_NEVER;
     c->startup.request_ms = DEADLINE_NEVER;
@@ -135,11 +135,11 @@ void commit_set_generation(struct commit *c, uint64_t generation)
 
 static void members_changed(struct commit *c, uint64_t now_ms)
 {
-    c->supports_intervals =
+    c->all_know_intervals =
             commit_participants_find_without_feature(c, compat_knows_intervals) == 0;
-    c->supports_selection =
+    c->all_know_selection =
             commit_participants_find_without_feature(c, compat_knows_selection) == 0;
-    c->supports_stepping_aside =
+    c->all_know_stepping_aside =
             commit_participants_find_without_feature(c, compat_knows_stepping_aside) == 0;
     commit_links_on_members_changed(c);
     commit_agenda_add(c, COMMIT_DUE_PLAN);

@@ -68,7 +68,7 @@ static inline bool compat_knows_partitions(const struct shuffle_member *node)
  * the stages that they need. Every stage has the default interval while such a node takes part. */
 static inline bool compat_knows_intervals(const struct shuffle_member *node)
 {
-    return control_epochs_of(node)->supports_intervals;
+    return control_epochs_of(node)->knows_intervals;
 }
 
 /* Returns whether the node has a disk id and keeps the roster, so that it can be a voter. Nodes of

@@ -17,7 +17,7 @@ static const struct field EPOCHS_FIELDS[] = {
         {"is_waiting", BOOLEAN, M(is_waiting), 0, 0},
         {"can_forget", BOOLEAN, M(can_forget), 0, OPTIONAL},
         {"can_partition", BOOLEAN, M(can_partition), 0, OPTIONAL},
-        {"can_pace", BOOLEAN, M(supports_intervals), 0, OPTIONAL},
+        {"can_pace", BOOLEAN, M(knows_intervals), 0, OPTIONAL},
         {"is_disk_failing", BOOLEAN, M(is_disk_failing), 0, OPTIONAL},
         {"has_slow_disk", BOOLEAN, M(has_slow_disk), 0, OPTIONAL},
         {"disk", DIGITS, M(disk), 0, OPTIONAL},

@@ -44,8 +44,8 @@ struct control_epochs {
     bool can_forget;
     /* True if the member keeps the partition table, which Weft 0.3 does not. */
     bool can_partition;
-    /* The node supports commit intervals. */
-    bool supports_intervals;
+    /* True if the member supports commit intervals. On the wire, this field is `can_pace`. */
+    bool knows_intervals;
     bool is_disk_failing;
     /* The member's disk works, but its writes take long (node/commit/acceptor/disk.h). */
     bool has_slow_disk;

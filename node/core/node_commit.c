@@ -208,7 +208,7 @@ void node_commit_tick(struct node *n)
         report_stream_use(n);
     }
     commit_tick(&n->commit, n->now_ms);
-    shuffle_streams_allow_intervals(&n->streams, n->commit.supports_intervals);
+    shuffle_streams_allow_intervals(&n->streams, n->commit.all_know_intervals);
     shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);
     shuffle_streams_set_slow_disk(&n->streams, commit_self(&n->commit)->epochs->has_slow_disk);
     if (n->state == NODE_DRAINING && commit_participants_count(&n->commit, true) == 0) {

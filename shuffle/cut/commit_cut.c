@@ -281,7 +281,7 @@ bool shuffle_commit_subtract_sink_marks(struct shuffle_streams *st, struct shuff
     shuffle_claims_on_mark(st, sink, &st->commit->written_partitions);
     /* Nodes that support commit intervals also tolerate notes. */
     if (st->commit->can_skip_stages &&
-            (st->commit->supports_intervals || st->options.unfinished->count > 0)) {
+            (st->commit->all_know_intervals || st->options.unfinished->count > 0)) {
         shuffle_job_add_notes(st, sink, st->commit->cut.cut_id, &st->commit->named_sources);
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
@@ -479,10 +479,10 @@ void shuffle_streams_set_aside(struct shuffle_streams *st, uint64_t now_ms, bool
     st->is_aside = is_aside;
 }
 
-void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool supports_intervals)
+void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool all_know_intervals)
 {
-    if (st->commit->supports_intervals != supports_intervals) {
-        st->commit->supports_intervals = supports_intervals;
+    if (st->commit->all_know_intervals != all_know_intervals) {
+        st->commit->all_know_intervals = all_know_intervals;
         shuffle_streams_request_turn(st);
     }
 }

@@ -58,7 +58,7 @@ struct shuffle_commit {
     uint64_t *members; /* the nodes that take part in the latest cut */
     size_t members_count;
     /* All nodes support commit intervals. Otherwise every stage has the default. */
-    bool supports_intervals;
+    bool all_know_intervals;
     uint64_t report_lost_ms; /* when lost sinks are reported next */
     /* The stages that the leader left out of the latest cut. */
     struct stage_reasons skipped_by_leader;
@@ -153,7 +153,7 @@ bool shuffle_streams_has_committing_program(const struct shuffle_streams *st);
 void shuffle_streams_set_aside(struct shuffle_streams *st, uint64_t now_ms, bool is_aside);
 
 /* Reports whether all nodes that take part in commits support commit intervals. */
-void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool supports_intervals);
+void shuffle_streams_allow_intervals(struct shuffle_streams *st, bool all_know_intervals);
 
 /* Replaces the list of stages that get no epochs at present. Their programs are told the reason. */
 void shuffle_streams_set_waiting_stages(

@@ -20,7 +20,7 @@ static bool is_needed(const struct commit *c)
     if (c->presence.has_programs || self->sinks_count > 0 || c->claims.count > 0) {
         return true;
     }
-    if (!self->active || !c->supports_stepping_aside || c->decided.roster.history == 0) {
+    if (!self->active || !c->all_know_stepping_aside || c->decided.roster.history == 0) {
         return true;
     }
     return commit_roster_find_voter(&c->decided.roster, self->id) != NULL ||

@@ -111,7 +111,7 @@ bool commit_participants_is_aside(const struct commit *c, const struct shuffle_m
 {
     const struct commit_idler *idler = commit_participants_find_idler(c, entry->facts.id);
 
-    return c->supports_stepping_aside && idler != NULL && idler->is_aside && !idler->holds_name &&
+    return c->all_know_stepping_aside && idler != NULL && idler->is_aside && !idler->holds_name &&
            idler->request.generation == entry->facts.generation && entry->facts.sinks_count == 0 &&
            commit_participants_include(c, entry);
 }

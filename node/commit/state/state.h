@@ -584,11 +584,11 @@ struct commit {
     struct commit_forgotten forgotten;
     struct commit_links links;
     /* All nodes that take part in commits support commit intervals. */
-    bool supports_intervals;
+    bool all_know_intervals;
     /* They all understand a cut that lists only the stages that it includes. */
-    bool supports_selection;
+    bool all_know_selection;
     /* They all understand a cut without the idle members. */
-    bool supports_stepping_aside;
+    bool all_know_stepping_aside;
     /* When this node sent the oldest request that the leader has not answered, or 0. */
     uint64_t unanswered_since_ms;
 
