@@ -99,6 +99,7 @@ static const struct field STATE_FIELDS[] = {
         {"behind", EPOCHS, S(lagging), S(lagging_count), OPTIONAL},
         {"names", NAMES, S(names), S(names_count), OPTIONAL},
         {"unfinished", NAMES, S(unfinished), S(unfinished_count), OPTIONAL},
+        {"all_finished_epoch", DIGITS, S(all_finished_epoch), 0, OPTIONAL},
         {"removal_epoch", DIGITS, S(removal_epoch), 0, OPTIONAL},
         {"partitions", PARTITIONS, S(partitions), S(partitions_count), OPTIONAL},
         {"passed", PASSED, S(passed_epochs), S(passed_epochs_count), OPTIONAL},

@@ -106,6 +106,8 @@ struct epoch_state {
     /* The sources that have begun in a job and have not finished. */
     const struct shuffle_name *unfinished;
     size_t unfinished_count;
+    /* The latest epoch that emptied `unfinished`, or 0. Weft 0.7 and earlier send none. */
+    uint64_t all_finished_epoch;
     /* The entries and the two epochs of struct commit_partition_table. */
     const struct shuffle_partition *partitions;
     size_t partitions_count;

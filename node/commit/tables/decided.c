@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/state/unfinished.h"
 
@@ -196,6 +197,8 @@ static void set_name(
 static void apply_names(
         struct commit_decided *d, struct commit_changes *changes, const struct epoch_value *value)
 {
+    bool had_unfinished = d->unfinished.count > 0;
+
     /* Notes come first, because they refer to the holders of names before this epoch. */
     for (size_t i = 0; i < value->names_count; i++) {
         if (shuffle_unfinished_is_note(&value->names[i])) {
@@ -216,6 +219,9 @@ static void apply_names(
         } else {
             set_name(d, changes, name);
         }
+    }
+    if (had_unfinished && d->unfinished.count == 0) {
+        d->all_finished_epoch = value->epoch;
     }
 }
 
@@ -248,20 +254,27 @@ static void load_names(struct commit_decided *d, struct commit_changes *changes,
     }
 }
 
-/* The state of a release before 0.7 lacks this table, so the entries of names that are still
- * unfinished are kept. */
-static void load_unfinished(struct commit_decided *d, const struct epoch_state *state)
+/* Adopts the state's table of unfinished sources. `head` is the latest epoch that was known before
+ * the state.
+ *
+ * A release before 0.7 does not keep this table, so an empty list proves nothing unless an epoch
+ * after `head` has emptied it. Without that proof, the entries of unfinished names are kept. */
+static void load_unfinished(
+        struct commit_decided *d, const struct epoch_state *state, uint64_t head)
 {
+    bool has_table = state->unfinished_count > 0 || state->all_finished_epoch > head;
+
     for (size_t i = d->unfinished.count; i > 0; i--) {
         const struct shuffle_name *name = find_name(d, &d->unfinished.items[i - 1]);
 
-        if (state->unfinished_count > 0 || name == NULL || name->ended != 0) {
+        if (has_table || name == NULL || name->ended != 0) {
             shuffle_names_remove(&d->unfinished, i - 1);
         }
     }
     for (size_t i = 0; i < state->unfinished_count; i++) {
         shuffle_unfinished_add(&d->unfinished, &state->unfinished[i]);
     }
+    d->all_finished_epoch = MAX(d->all_finished_epoch, state->all_finished_epoch);
 }
 
 /* --- the whole state --- */
@@ -340,7 +353,7 @@ bool commit_decided_load(
             return false;
         }
         load_names(d, changes, state, head);
-        load_unfinished(d, state);
+        load_unfinished(d, state, head);
     }
     if (is_new || state->partitions_epoch > d->partitions.changed_epoch) {
         load_placements(d, state);
@@ -366,6 +379,7 @@ struct epoch_state commit_decided_export(
             .names_count = d->named_sources.count,
             .unfinished = d->unfinished.items,
             .unfinished_count = d->unfinished.count,
+            .all_finished_epoch = d->all_finished_epoch,
             .removal_epoch = d->removal_epoch};
 
     for (size_t i = 0; i < d->placements_count; i++) {
@@ -396,6 +410,7 @@ void commit_decided_discard(struct commit_decided *d, struct commit_changes *cha
     d->log.count = 0;
     d->cut_epoch = 0;
     d->removal_epoch = 0;
+    d->all_finished_epoch = 0;
 }
 
 void commit_decided_close(struct commit_decided *d)

@@ -48,8 +48,10 @@ struct commit_decided {
     /* The table of source names, and the latest epoch that removed a name from it. */
     struct shuffle_names named_sources;
     uint64_t removal_epoch;
-    /* The unfinished sources of jobs (shuffle/state/unfinished.h). */
+    /* The unfinished sources of jobs (shuffle/state/unfinished.h), and the latest epoch that
+     * emptied their table. */
     struct shuffle_names unfinished;
+    uint64_t all_finished_epoch;
     struct commit_partition_table partitions;
     /* The keeper matters only before a roster exists. It is then the node whose disk alone holds
      * the decisions, so that every leader needs its promise, or 0 if there is none. It is also

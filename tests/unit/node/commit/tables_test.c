@@ -202,3 +202,79 @@ TEST_WITH(state_with_the_same_epochs_restores_only_dropped_tables, set_up, tear_
         commit_changes_close(&changes);
     }
 }
+
+/* Applies the next epoch, which changes one source name. */
+static void apply_name(struct commit_decided *d, struct shuffle_name name)
+{
+    const struct epoch_value value = {.epoch = commit_log_head(&d->log) + 1,
+            .proposer = 2,
+            .generation = 1,
+            .attempt = commit_log_head(&d->log) + 1,
+            .names = &name,
+            .names_count = 1};
+    struct commit_changes changes;
+
+    name.stage = bytes_text("orders");
+    name.name = bytes_text("import");
+    commit_decided_apply(d, &value, &changes);
+    commit_changes_close(&changes);
+}
+
+/* The name finishes in epoch 1, and is reopened in epoch 2. */
+static void begin_with_unfinished_name(struct commit_decided *d)
+{
+    apply_name(d, (struct shuffle_name){.records = 5, .ended = 1});
+    apply_name(d, (struct shuffle_name){.records = 5, .is_reopened = true});
+    assert_int_equal(d->unfinished.count, 1);
+}
+
+/* Passes the state of one node to another, in the form that it has on the wire and on disk. */
+static void catch_up(struct commit_decided *d, struct commit *from)
+{
+    struct control_memory memory;
+    struct epoch_message msg;
+    struct commit_changes changes;
+
+    control_memory_init(&memory);
+    assert_true(commit_messenger_encode_state(from));
+    assert_true(epoch_message_read(&memory, bytes_text(from->text), &msg));
+    assert_true(commit_decided_load(d, &msg.state, &changes));
+    commit_changes_close(&changes);
+    control_memory_close(&memory);
+}
+
+TEST_WITH(node_that_catches_up_drops_a_name_that_finished_in_a_missed_epoch, set_up, tear_down)
+{
+    struct commit *ahead = &((struct leader *)*state)->commit;
+    struct commit_decided *behind = xcalloc(1, sizeof(*behind));
+
+    begin_with_unfinished_name(behind);
+    begin_with_unfinished_name(&ahead->decided);
+    apply_name(&ahead->decided, (struct shuffle_name){.records = 6, .ended = 3});
+    /* The name gets further records outside of any job, so the name itself has not ended. */
+    apply_name(&ahead->decided, (struct shuffle_name){.records = 7});
+    assert_int_equal(ahead->decided.unfinished.count, 0);
+
+    catch_up(behind, ahead);
+    assert_int_equal(behind->unfinished.count, 0);
+    assert_int_equal(behind->all_finished_epoch, 3);
+    commit_decided_close(behind);
+    free(behind);
+}
+
+TEST_WITH(state_of_a_release_without_the_table_leaves_a_name_unfinished, set_up, tear_down)
+{
+    struct commit *ahead = &((struct leader *)*state)->commit;
+    struct commit_decided *behind = xcalloc(1, sizeof(*behind));
+
+    begin_with_unfinished_name(behind);
+    begin_with_unfinished_name(&ahead->decided);
+    shuffle_names_clear(&ahead->decided.unfinished);
+    apply_name(&ahead->decided, (struct shuffle_name){.records = 6});
+
+    catch_up(behind, ahead);
+    assert_int_equal(commit_log_head(&behind->log), 3);
+    assert_int_equal(behind->unfinished.count, 1);
+    commit_decided_close(behind);
+    free(behind);
+}

@@ -1177,6 +1177,14 @@ FIXTURE_TEST(invalid_roster_is_rejected)
     }
 }
 
+FIXTURE_TEST(all_finished_epoch_of_a_state_is_optional)
+{
+    const char *text = STATE_WITH(",\"all_finished_epoch\":\"5\"");
+
+    assert_int_equal(read_golden_commit(*state, text).state.all_finished_epoch, 5);
+    assert_int_equal(read_golden_commit(*state, STATE_WITH("")).state.all_finished_epoch, 0);
+}
+
 FIXTURE_TEST(removal_epoch_of_a_state_is_optional)
 {
     assert_int_equal(
