@@ -132,15 +132,6 @@ TEST(killed_node_holds_up_nobody_and_its_sources_are_reported)
     strike_both_roles(kill_node);
 }
 
-TEST(stage_resumes_although_a_member_learns_late_that_the_leader_is_dead)
-{
-    struct service s;
-
-    begin(&s, 8);
-    kill_node(&s, LEADER);
-    end(&s);
-}
-
 static void expect_no_lost_source(const struct service *s)
 {
     for (size_t i = 0; i < world_programs(s->w); i++) {
@@ -160,15 +151,6 @@ static void cut_off_node(struct service *s, uint64_t node)
 TEST(node_that_is_cut_off_holds_up_nobody_and_its_sources_survive)
 {
     strike_both_roles(cut_off_node);
-}
-
-TEST(returning_leader_repeats_the_request_that_a_replaced_connection_has_lost)
-{
-    struct service s;
-
-    begin(&s, 24);
-    cut_off_node(&s, LEADER);
-    end(&s);
 }
 
 static void pause_repeatedly(struct service *s, uint64_t node)

@@ -3,6 +3,7 @@
 #include "node/commit/leader/leader.h"
 #include "node/commit/policy/blocked.h"
 #include "node/commit/state/history.h"
+#include "node/commit/state/leadership.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/participants.h"
 #include "tests/cmocka.h"
@@ -19,6 +20,8 @@ struct leader {
     uint64_t round; /* of its ELECT */
     uint64_t attempt; /* of the value in its ACCEPT; 0 = none was sent */
     uint64_t informed; /* The node to which it last sent its state in a STATE_REQUEST. */
+    unsigned elects[NODES + 1]; /* The number of ELECT messages that it has sent to each node. */
+    unsigned reports[NODES + 1]; /* The number of BLOCKED messages that it has sent to each node. */
 };
 
 static void take_actions(struct leader *l)
@@ -32,6 +35,8 @@ static void take_actions(struct leader *l)
             l->round = r.kind == EPOCH_ELECT ? r.elect.term.round : l->round;
             l->attempt = r.kind == EPOCH_ACCEPT ? r.accept.attempt : l->attempt;
             l->informed = r.kind == EPOCH_STATE_REQUEST ? action.peer : l->informed;
+            l->elects[action.peer] += r.kind == EPOCH_ELECT;
+            l->reports[action.peer] += r.kind == EPOCH_BLOCKED;
         }
     }
 }
@@ -140,6 +145,52 @@ TEST(leader_that_steps_down_sends_its_state_to_its_successor)
     take_actions(&l);
     assert_int_equal(l.commit.lead.phase, COMMIT_PHASE_FOLLOWING);
     assert_int_equal(l.informed, 2);
+    close_leader(&l);
+}
+
+/* No time passes, so the second ELECT cannot be a retransmission after a timeout. */
+TEST(leader_repeats_an_unanswered_elect_when_the_connection_is_lost)
+{
+    struct leader l;
+
+    begin_election(&l);
+    promise(&l, 2, 0);
+    assert_int_equal(l.elects[3], 1);
+    commit_on_connection_lost(&l.commit, 2);
+    commit_on_connection_lost(&l.commit, 3);
+    take_actions(&l);
+    assert_int_equal(l.elects[2], 1);
+    assert_int_equal(l.elects[3], 2);
+    assert_int_equal(l.elects[4], 1);
+    close_leader(&l);
+}
+
+/* Node 1 follows node 2. Node 3 learns first that node 2 is dead, and begins its own term. */
+TEST(member_that_learns_late_of_a_dead_leader_tells_the_new_one_that_its_stages_are_ready)
+{
+    const struct control_epochs epochs = {.is_known = true, .can_lead = true, .can_isolate = true};
+    struct epoch_message elect = {.kind = EPOCH_ELECT};
+    char text[TEXT_BYTES];
+    struct leader l;
+
+    begin_election(&l);
+    for (uint64_t id = 2; id <= NODES; id++) {
+        control_epochs_set(&l.members, id, &epochs);
+    }
+    commit_set_node_state(&l.commit, 0, false, false);
+    elect.elect.term = (struct epoch_term){l.round + 1, 3};
+    assert_int_equal(epoch_message_write(&elect, text, sizeof(text)), 0);
+    assert_true(commit_receive(&l.commit, 0, 3, &l.memory, bytes_text(text)));
+    take_actions(&l);
+    assert_int_equal(commit_leadership_find_leader(&l.commit), 2);
+    assert_int_equal(l.commit.acceptor.promised.leader, 3);
+    assert_int_equal(l.reports[3], 0);
+
+    commit_report_blocked(&l.commit, 0, &(struct stage_reasons){.items = NULL});
+    take_actions(&l);
+    assert_int_equal(l.reports[2], 1);
+    assert_int_equal(l.reports[3], 1);
+    assert_int_equal(l.reports[4], 0);
     close_leader(&l);
 }
 
