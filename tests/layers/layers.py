@@ -5,9 +5,10 @@
 
 A core includes what its arrows allow and what ISO C offers without a clock, a
 thread or an errno. An adaptor, named by the end of its file name, includes its one
-library besides, and may see the system. A function is defined in the folder of the
-header that declares it, so folders call each other only along the arrows, and never
-in a circle. Tests and generators of documents are not checked.
+library besides, and may see the system. Files named *_json.c and *_sodium.c may
+include their library too, but are cores in all other respects. A function is defined
+in the folder of the header that declares it, so folders call each other only along
+the arrows, and never in a circle. Tests and generators of documents are not checked.
 """
 
 import graphlib
@@ -114,7 +115,7 @@ SECOND_HOMES = {"clients/c/weft.h": "clients/c/batches"}
 # The installed headers lie side by side, so they cannot name each other from the root.
 INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 
-ADAPTOR = re.compile(r".*[/_](uv|ini|json|sodium|posix)\.[ch]")
+ADAPTOR = re.compile(r".*[/_](uv|ini|posix)\.[ch]")
 SYSTEM_ADAPTOR = re.compile(r".*_(uv|ini|sodium|posix)\.h")
 INCLUDE = re.compile(r"\s*#\s*include\b\s*(.*)")
 COMMENT = re.compile(r"/\*.*?\*/", re.DOTALL)
