@@ -5,7 +5,7 @@
  * Most messages consist of a *value*, which is a proposal for one epoch, or of a *state*, which is
  * everything that the sender stores on disk. docs/internals/wire.md, "Commits", defines the fields.
  *
- * The released wire format has fewer steps than there are kinds of message. A state request is a
+ * The wire format has fewer steps than there are kinds of message. A state request is a
  * "refuse" without an attempt, and all EPOCH_WANT kinds are a "want", told apart by the fields that
  * are set. Only epoch_message.c knows this. Messages borrow their lists and texts. */
 #pragma once

@@ -1,7 +1,7 @@
 /* Backward compatibility: the words that releases 0.1 to 0.4 use in place of reason codes.
  *
- * Those releases have no codes (shuffle/wire/reason.h). Their clients and nodes decide by searching
- * a sentence for certain words, which has two consequences:
+ * These legacy releases have no codes (shuffle/wire/reason.h). Their clients and nodes decide by
+ * searching a sentence for certain words, which has two consequences:
  *
  * - The sentences that we send must keep those words. They are defined here, and must never change.
  *   The rest of each sentence may be reworded.
@@ -13,27 +13,27 @@
 
 #include "shuffle/wire/reason.h"
 
-/* A released sink stops retrying if a refusal contains one of these. Only the refusals for which
+/* A legacy sink stops retrying if a refusal contains one of these. Only the refusals for which
  * shuffle_reason_is_permanent is true may contain them. */
 #define SHUFFLE_LEGACY_FORGET_STAGE "weft forget stage"
 #define SHUFFLE_LEGACY_WITHOUT_PARTITION "without --partition"
 
-/* A released Python source attaches again with another format if a refusal contains these words. */
+/* A legacy Python source attaches again with another format if a refusal contains these words. */
 #define SHUFFLE_LEGACY_OTHER_FORMAT "takes records of another format"
 
-/* A released `weft send` suggests starting a sink if its reason for waiting contains the first
+/* A legacy `weft send` suggests starting a sink if its reason for waiting contains the first
  * words and not the second. */
 #define SHUFFLE_LEGACY_NO_SINK "no node has one"
 #define SHUFFLE_LEGACY_CANNOT_STORE "cannot store records"
 
-/* A released node reports a full disk if the disk error of a sink contains these words. */
+/* A legacy node reports a full disk if the disk error of a sink contains these words. */
 #define SHUFFLE_LEGACY_DISK_FULL "is full"
 
 /* The status of a sink contains these words while it is detached at the limit of its size. */
 #define SHUFFLE_LEGACY_AT_LIMIT "have reached the limit of"
 
 /* Begins the text of a FAIL with which a sink's node stops a source because of its CSV header. A
- * released node would reject a FAIL with a new code as malformed. */
+ * legacy node would reject a FAIL with a new code as malformed. */
 #define SHUFFLE_LEGACY_COLUMNS "columns:"
 
 /* Returns the code of a refusal, as far as any client decides by it, or SHUFFLE_REASON_UNKNOWN. */

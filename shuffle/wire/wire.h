@@ -414,7 +414,7 @@ struct shuffle_wire_state {
 };
 
 /* REASON precedes each STATE that reports a wait or a refusal, and carries the code of its text.
- * It is a frame of its own, because released clients take the whole rest of STATE as text, and
+ * It is a frame of its own, because older clients take the whole rest of STATE as text, and
  * ignore unknown frames. */
 struct shuffle_wire_reason {
     uint8_t code; /* enum shuffle_reason_code, or a code of a later release */

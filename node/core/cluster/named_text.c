@@ -18,7 +18,7 @@ static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
     return true;
 }
 
-/* Only a single word is inserted, because released clients search messages for certain phrases. */
+/* Only a single word is inserted, because older clients search messages for certain phrases. */
 const char *node_name_suffix(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
 {
     struct bytes name = node_value_of(n, id, NODE_NAME_KEY);
