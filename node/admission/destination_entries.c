@@ -97,8 +97,9 @@ static struct stage_claim decode_claim(struct bytes value)
     return claim;
 }
 
-/* Within one generation, nodes that have not heard of each other may have chosen different tables.
- * They all prefer known tables, and then the older claim. */
+/* Returns the claim that wins, which is the one with the higher generation. Within one generation,
+ * nodes that have not heard of each other may have chosen different tables. They all prefer known
+ * tables, and then the older claim. */
 static struct stage_claim greater(struct stage_claim a, struct stage_claim b)
 {
     const uint64_t ranks[][2] = {{a.generation, b.generation}, {a.is_held, b.is_held},
@@ -123,7 +124,9 @@ static bool is_present(const struct gossip_member *m)
     return gossip_member_is_live(m) && !node_member_has_left(m);
 }
 
-/* A node of release 0.6 has no generations, but its running worker may take a released stage. */
+/* Returns the claim that the workers on a node of release 0.6 imply. Such a node has no
+ * generations. Its running worker gets the generation of `best` unless `best` holds known tables,
+ * so that the worker can take a stage that has been released. */
 static struct stage_claim claim_of_legacy_node(
         const struct gossip_member *m, struct bytes stage, const struct stage_claim *best)
 {

@@ -120,7 +120,8 @@ static void explain_wait_for_node(
     tell_worker(c, *claim, &why);
 }
 
-/* A partition that this node holds for an earlier sink is about to be released. */
+/* Tells the worker which node holds its partition. If this node holds it for an earlier sink, the
+ * partition is about to be released, so the worker is only told of a delay. */
 static void explain_holder(
         struct commit *c, uint64_t now_ms, const struct commit_claim *claim, uint64_t node)
 {

@@ -157,8 +157,9 @@ void shuffle_streams_set_cut_members(
     }
 }
 
-/* A stage without a placement has no records. Its sinks take no part in the cut, so that they
- * cannot block it: the leader can leave out only as many stages as can have a placement. */
+/* Leaves the stages without a placement out of the cut. Such a stage has no records, and its sinks
+ * must not block the cut, because the leader can leave out only as many stages as can have a
+ * placement. */
 static void skip_unplaced_stages(struct shuffle_streams *st)
 {
     for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
@@ -171,8 +172,9 @@ static void skip_unplaced_stages(struct shuffle_streams *st)
     }
 }
 
-/* The leader may cancel a cut for another node's late sink just before this node finds its own sink
- * late. That sink would make a later cut wait for two marks, so it counts as late now. */
+/* Treats every sink that has owed an echo for the whole sink timeout as late. The leader may cancel
+ * a cut for another node's late sink just before this node finds its own sink late, and the local
+ * sink would then make a later cut wait for two marks. */
 static void note_overdue_sinks(struct shuffle_streams *st)
 {
     for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
@@ -240,7 +242,8 @@ void shuffle_streams_begin_commit_cut(
 
 /* ---- at the sinks ---- */
 
-/* A shared mark follows the other marks of its link, and precedes all records after the cut. If a
+/* Applies a shared mark to the sink's other open streams on the same link that have no mark yet. A
+ * shared mark follows the other marks of its link, and precedes all records after the cut. If a
  * reconnection has changed that order, the checksum fails the cut. */
 static void mark_quiet_streams(const struct shuffle_instream *marked, struct shuffle_wire_mark mark)
 {

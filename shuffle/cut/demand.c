@@ -137,8 +137,9 @@ static bool is_unresponsive(struct shuffle_streams *st, const struct shuffle_sin
            has_come(st, since_ms + grace_ms);
 }
 
-/* A sink with an open stream normally leaves the requests to the source's node. But only a cut can
- * evict a frozen sink (pace.h), and the interval may be an hour. */
+/* Returns how urgently the sink needs an epoch. A sink with an open stream normally leaves the
+ * requests to the source's node. But only a cut can evict a frozen sink (pace.h), and the interval
+ * may be an hour. */
 static enum need find_sink_need(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     if (!shuffle_job_awaits_commit(sink) || is_blocked(st, sink->stage)) {
@@ -150,9 +151,10 @@ static enum need find_sink_need(struct shuffle_streams *st, const struct shuffle
     return shuffle_job_is_over(sink) ? NOW : SOON;
 }
 
-/* The next cut would probably leave a blocked stage out again, so a request for such a stage is not
- * urgent. The leader begins an epoch by itself as soon as the stage can be cut. A new leader does
- * not know that the stage is waiting, so the request is delayed by at most the default interval. */
+/* Makes an urgent demand wait if the leader has skipped its stage as blocked, because the next cut
+ * would probably leave the stage out again. The leader begins an epoch by itself as soon as the
+ * stage can be cut. A new leader does not know that the stage is waiting, so the request is delayed
+ * by at most the default interval. */
 static void demote_if_skipped(const struct shuffle_streams *st, struct demand *d)
 {
     const struct stage_reason *skipped =
@@ -189,8 +191,9 @@ uint32_t shuffle_demand_interval_ms(
     return MIN(longest_ms, SHUFFLE_COMMIT_MAX_MS);
 }
 
-/* A sink needs an epoch only when its sources are gone or it is unresponsive, so it has no reason
- * to await its own interval. */
+/* Returns how urgently the program needs an epoch, and at which interval. A sink needs an epoch
+ * only when its sources are gone or it is unresponsive, so it has no reason to await its own
+ * interval. */
 static struct demand demand_of(struct shuffle_streams *st, const struct shuffle_program *p)
 {
     struct demand d = {.need = NONE, .interval_ms = SHUFFLE_DEFAULT_INTERVAL_MS};

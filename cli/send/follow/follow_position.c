@@ -48,8 +48,10 @@ uint32_t follow_position_settings(const struct rows_options *options)
     return (uint32_t)hash_words(words, COUNT_OF(words));
 }
 
-/* No head is even, so release 0.5 finds no previous file. It keeps the mark in its own positions,
- * where the mark becomes invalid as soon as the offset changes. */
+/* Returns the value that is stored in place of the previous head to say that the file is finished.
+ * The value is even and every head is odd, so release 0.5 finds no previous file with that head.
+ * That release copies the value into its own positions, where it becomes invalid as soon as the
+ * offset changes. */
 static uint64_t finished_mark(const struct follow_position *p)
 {
     return 2 * p->place.offset + 2;

@@ -106,7 +106,8 @@ void commit_presence_on_welcome(
     }
 }
 
-/* The node that has welcomed this one may only have believed itself to be the leader. */
+/* Returns whether this node must repeat its request to return, because the leader is no longer the
+ * node that welcomed it. That node may only have believed itself to be the leader. */
 static bool must_tell_new_leader(const struct commit *c)
 {
     const struct commit_presence *p = &c->presence;

@@ -42,7 +42,8 @@ static struct commit_schedule_entry *find_entry(struct commit *c, struct bytes s
     return i < c->schedule.count ? &c->schedule.items[i] : NULL;
 }
 
-/* A full table evicts its oldest stage, as the table of placements does. */
+/* Appends an entry for the stage. A full table evicts its oldest stage, as the table of placements
+ * does. */
 static void add_entry(struct commit_schedule *schedule, struct bytes stage)
 {
     struct commit_schedule_entry *items = schedule->items;
@@ -196,8 +197,9 @@ static uint64_t quicker_stage_active_until_ms(
     return until_ms;
 }
 
-/* A throttled sink blocks the cut that directly follows its commit (shuffle/cut/pace.h). Its stage
- * skips that cut, which would otherwise be aborted each time for another throttled stage. */
+/* Returns the time until which the stage rests, or 0 if it need not rest. A throttled sink blocks
+ * the cut that directly follows its commit (shuffle/cut/pace.h). Its stage skips that cut, which
+ * would otherwise be aborted each time for another throttled stage. */
 static uint64_t end_of_rest(const struct commit *c, const struct commit_stage_pace *pace)
 {
     uint64_t active_until_ms = quicker_stage_active_until_ms(c, pace);

@@ -31,7 +31,8 @@ static uint64_t find_leader(const struct commit *c, bool (*is_eligible)(const vo
     return control_leader(others, is_eligible(c->own.items, c) ? c->options.id : 0, is_eligible, c);
 }
 
-/* If no node is fit to lead, the active node with the lowest id tries anyway. */
+/* Chooses the leader as releases up to 0.4 do, without probes. If no node is fit to lead, the
+ * active node with the lowest id tries anyway. */
 static uint64_t find_legacy_leader(const struct commit *c)
 {
     uint64_t leader = find_leader(c, is_fit_to_lead);

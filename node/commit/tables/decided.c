@@ -25,8 +25,9 @@ static void free_placement(struct commit_placement *placement)
     free((void *)(uintptr_t)placement->sinks.packed.data);
 }
 
-/* If the table is full, a new stage evicts the oldest stage. All releases follow this
- * rule; see policy/placement_plan.c for how the leader chooses another victim. */
+/* Appends an empty placement for the stage. If the table is full, a new stage evicts the oldest
+ * stage. All releases follow this rule; see policy/placement_plan.c for how the leader chooses
+ * another victim. */
 static struct commit_placement *add_placement(struct commit_decided *d, struct bytes stage)
 {
     struct commit_placement *placement;
@@ -141,9 +142,9 @@ static void remove_name(struct commit_decided *d, struct commit_changes *changes
     }
 }
 
-/* A leader of Weft 0.3 does not list evictions. It expects every node with a full table to
- * evict the released name that ended first, and it may grant more names than can be evicted.
- * Returns false if there is no room. */
+/* Evicts the released name that ended first if the table is full, and returns whether there is room
+ * for another name. A leader of Weft 0.3 does not list evictions. It expects every node to follow
+ * this rule, and it may grant more names than can be evicted. */
 static bool make_room(struct commit_decided *d, struct commit_changes *changes)
 {
     const struct shuffle_name *oldest = NULL;
@@ -161,7 +162,8 @@ static bool make_room(struct commit_decided *d, struct commit_changes *changes)
     return d->named_sources.count < CONTROL_NAMES_MAX;
 }
 
-/* A grant for which there is no room is ignored, and its source requests the name again. */
+/* Stores an epoch's entry for a name, and updates the table of unfinished sources. A grant for
+ * which there is no room is ignored, and its source requests the name again. */
 static void set_name(
         struct commit_decided *d, struct commit_changes *changes, const struct shuffle_name *name)
 {
@@ -225,7 +227,8 @@ static void apply_names(
     }
 }
 
-/* `head` is the latest epoch that was known before the state. */
+/* Adopts the state's table of names, and reports the differences. `head` is the latest epoch that
+ * was known before the state. */
 static void load_names(struct commit_decided *d, struct commit_changes *changes,
         const struct epoch_state *state, uint64_t head)
 {

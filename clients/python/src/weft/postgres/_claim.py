@@ -128,7 +128,8 @@ class Claims:
                 f"THEN substr(records, {offset + 1}) ELSE records END WHERE {self._rows(place)}")
 
     def _arm_legacy_guard(self) -> None:
-        """The guard of release 0.5 fires only for a deleted row."""
+        """Inserts and deletes a row, because the guard of release 0.5 fires only for a deleted
+        row."""
         (self.server_pid,) = self._session.fetch(
             f"INSERT INTO weft_batches VALUES ({self._key(self._place)}, -1, 0, '', '', ''); "
             f"DELETE FROM weft_batches WHERE {self._rows(self._place)} AND part = -1 "

@@ -168,8 +168,9 @@ class Moves:
 
     def _follow_legacy_names(self, header: bytes, records: list[bytes],
                              names: list[Optional[bytes]]) -> list[Optional[bytes]]:
-        """Release 0.7 may have queued a key under another name. A record joins that queue for as
-        long as the queue has records of its key, so that it does not overtake them."""
+        """Returns the name of each record's queue. Release 0.7 may have queued a key under another
+        name. A record joins that queue for as long as the queue has records of its key, so that it
+        does not overtake them."""
         legacy = [None if name is None else self._read_key.legacy_name(header, record, name)
                   for record, name in zip(records, names)]
         differing = list({old for old, name in zip(legacy, names) if old != name})

@@ -161,7 +161,8 @@ class InboxSink(CommittingSink):
     # --- receiving ---
 
     def _interval_ms(self, is_waiting: bool) -> int:
-        """A backlog does not lengthen the interval, because producers wait for each commit."""
+        """Returns the configured interval. A backlog does not lengthen it, because producers wait
+        for each commit."""
         return self._options.interval_ms
 
     def _on_mark(self, mark: Mark) -> None:

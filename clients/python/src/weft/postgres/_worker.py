@@ -111,7 +111,7 @@ class Worker:
                 "destination": self._inbox.destination}
 
     def _progress(self, stored: int) -> dict[str, Any]:
-        """Called by the reporter's thread."""
+        """Returns the fields of the worker's report. The reporter's thread calls it."""
         inbox, picker = self._inbox, self._picker
         counter = self._calls if isinstance(self._calls, Calls) else picker
         assert counter is not None
@@ -153,7 +153,8 @@ class Worker:
 
     @contextlib.contextmanager
     def _picking(self) -> Iterator[None]:
-        """With `key`, the running calls are completed unless the program is interrupted."""
+        """Runs the picker during the block, if the worker has a `key`. The running calls are
+        completed afterwards, unless the program is interrupted."""
         picker = self._picker
         if picker is None:
             yield
@@ -196,8 +197,10 @@ class Worker:
         thread.join(LEAVE_S)
 
     def _leave_database(self) -> None:
-        """Rewrites partly processed batches as whole ones, and measures the last backlog. The next
-        worker may be of release 0.5, which cannot continue a batch."""
+        """Does the worker's last work in the database before it exits.
+
+        It rewrites partly processed batches as whole ones, because the next worker may be of
+        release 0.5, which cannot continue a batch. It then measures the final backlog."""
         if self._calls.has_left_progress and self._database.is_upgraded:
             with contextlib.suppress(Exception), contextlib.closing(
                     Session(self._database, lambda connection: None)) as session:
@@ -222,7 +225,8 @@ class Worker:
                 signal.signal(number, default)
 
     def leave_to_parent(self) -> None:
-        """A forked child, such as one of multiprocessing, must not ignore its first SIGTERM."""
+        """Restores the signal handlers in a forked child, such as one of multiprocessing, which
+        would otherwise ignore its first SIGTERM."""
         self._restore_signals()
 
     def _on_signal(self, number: int, frame: Optional[FrameType]) -> None:
@@ -233,7 +237,8 @@ class Worker:
             raise _Interrupted
 
     def _on_tick(self) -> None:
-        """Called by the watchdog. It ends a wait for the database that belongs to no batch."""
+        """Reacts to a request to stop and to hung calls. The watchdog calls it. While the worker
+        is stopping, it ends a wait for the database that belongs to no batch."""
         if self._is_stopping and not self._is_calling:
             self._session.abort()
         if self._stop.is_set():
