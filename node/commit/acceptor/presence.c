@@ -13,10 +13,13 @@ enum {
     REPEAT_MS = 100,
 };
 
+/* Returns whether this node must take part in cuts. */
 static bool is_needed(const struct commit *c)
 {
     const struct shuffle_member *self = commit_self(c);
 
+    /* `has_programs` covers sinks and workers too, but only as of the latest review. Sinks and
+     * claims are reported as soon as they change, so a new one makes the node return at once. */
     if (c->presence.has_programs || self->sinks_count > 0 || c->claims.count > 0) {
         return true;
     }
