@@ -310,7 +310,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "so redistribute your workers' state and give them new directories. The progress of "
         "named sources is kept. The command also removes the backlogs and errors that stopped "
         "programs of the stage have reported. If the stage's PostgreSQL workers have stopped, "
-        "other sinks may take over at once instead of after a minute.\n\n"
+        "the stage gives up their tables, so that other sinks may take over.\n\n"
         "The exit code is 1 if there is nothing to forget, or if a worker holds a partition.",
         "weft forget stage orders"},
     [CLI_BARRIER] = {"barrier", "", 0, 0, 12000, 0,
