@@ -15,15 +15,15 @@ target_link_libraries(test_flags INTERFACE weft_flags)
 
 # Each test belongs to one of three sets, whose name is its label. `./dev test` runs the set
 # `basic` with the programs of this build, which has sanitizers. `--all` adds the set `extended`,
-# and the set `older` with the tests against releases before the latest two. Both take their
-# programs from an optimized build if there is one.
+# and the set `release`, which CI leaves to the release checks. Both take their programs from an
+# optimized build if there is one.
 set(WEFT_OPTIMIZED "" CACHE PATH "The build directory whose programs the extended tests run")
 set(basic_build ${PROJECT_BINARY_DIR})
 set(extended_build ${PROJECT_BINARY_DIR})
 if(WEFT_OPTIMIZED)
     set(extended_build ${WEFT_OPTIMIZED})
 endif()
-set(older_build ${extended_build})
+set(release_build ${extended_build})
 
 # `./dev test` reads these labels, so that it builds and fetches only what the selected tests use.
 function(label_test name set)

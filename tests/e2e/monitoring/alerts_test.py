@@ -380,7 +380,7 @@ class AlertsOfPrograms(Alerts):
 
 
 class AlertsOfLoops(Alerts):
-    is_release_check = True  # A node has to use a whole core, so nothing may run beside it.
+    needs_idle_machine = True  # A node has to use a whole core.
 
     def flood(self, node):
         """Clients that call without a pause. Each has few calls on the way, so that the node

@@ -7,6 +7,7 @@ from support.machine import needs
 
 
 class WithOrm:
+    is_release_check = True  # CI has the same faults with psycopg, and orm_test.py.
     usual_seconds = 30
     faults = ["kill_worker", "kill_worker_in_batch", "pause_worker_in_batch", "crash_database",
               "crash_database_in_call", "time_out", "deadlock", "break_commit before",

@@ -1,12 +1,13 @@
 """Lists the end-to-end tests for CMake, which runs each class as one ctest test.
 
 Each line of the output has these fields, separated by "|": the name for ctest, the set, the cost,
-the labels and the arguments for run.py. The tests that basic.txt names form the set `basic`, those
-that need a release before the latest two the set `older`, and all others the set `extended`.
-A class with tests in several sets becomes one ctest test for each.
+the labels and the arguments for run.py. The tests that basic.txt names form the set `basic`, and
+most others the set `extended`. The set `release`, which only .ci/release runs, has the tests that
+need a release before the latest two, and the classes that set `is_release_check`. A class with
+tests in several sets becomes one ctest test for each.
 
 The cost is the class's `usual_seconds`. Classes that take longer than most set it, so that
-they start first. A class that sets `is_release_check` is omitted, because .ci/release runs it.
+they start first. A class that sets `needs_idle_machine` is omitted; .ci/release runs it alone.
 """
 
 import collections
@@ -47,7 +48,9 @@ def basic_ids():
 def set_of(test, basic):
     if test.id() in basic:
         return "basic"
-    return "older" if machine.needs_of(test) & set(OLDER) else "extended"
+    if machine.needs_of(test) & set(OLDER) or getattr(test, "is_release_check", False):
+        return "release"
+    return "extended"
 
 
 def main():
@@ -57,7 +60,7 @@ def main():
     basic = basic_ids()
     groups = collections.defaultdict(list)
     for test in load(modules):
-        if not getattr(test, "is_release_check", False):
+        if not getattr(test, "needs_idle_machine", False):
             groups[type(test), set_of(test, basic)].append(test)
     for (cls, test_set), tests in groups.items():
         folder, file = cls.__module__.split(".")

@@ -58,7 +58,7 @@ NEEDS = {
                    "stat -f -c %T \"${TMPDIR:-/tmp}\" | "
                    "grep -qE '^(ext|xfs|btrfs|zfs|f2fs|tmpfs|overlay)'"),
     **{commit: Need("the git history, to build earlier releases", f"git cat-file -e {commit}",
-                    f"release-{commit}") for commit in RELEASES},
+                    f"weft-{commit}") for commit in RELEASES},
     "strace": Need("strace, and permission to use it", "strace -o /dev/null true", "strace"),
     "postgresql": Need("PostgreSQL, PgBouncer and psycopg",
                        "command -v initdb && command -v pgbouncer && test -d build/psycopg",
