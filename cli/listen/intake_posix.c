@@ -110,8 +110,9 @@ static void open_source(struct intake *in)
     }
 }
 
-/* Begins to use a source that has started, if it is exactly-once. Waiting for the commit of no records
- * reveals that. Otherwise the source fails, so that its sinks do not take it for a complete input. */
+/* Begins to use a source that has started. Before the first record, weft_source_wait_for_commit
+ * succeeds at once if the stage is exactly-once. For any other stage, this function fails the
+ * source, so that the sinks do not mistake it for a complete input. */
 static void start(struct intake *in, uint64_t now_ms)
 {
     if (weft_source_wait_for_commit(in->source) == WEFT_OK) {
@@ -172,7 +173,7 @@ static void send_request(struct intake *in, struct intake_request *r)
     }
 }
 
-/* Returns true if it has stopped only because the source was not ready. */
+/* Passes the queued requests to the source, in order. Returns true if some records are left. */
 static bool send_requests(struct intake *in)
 {
     size_t max_bytes = weft_source_record_max(in->source);

@@ -76,7 +76,7 @@ def read_schema() -> str:
 
 def causes(error: Optional[BaseException]) -> Iterator[BaseException]:
     """Yields the error, and the errors that it wraps. Functions and libraries often raise their own
-    exceptions while they handle those of the database or a socket, without naming a cause."""
+    exception while they handle an error of the database or a socket, without naming a cause."""
     found = [] if error is None else [error]
     for each in itertools.islice(found, 1000):
         yield each

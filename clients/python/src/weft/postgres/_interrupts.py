@@ -46,7 +46,7 @@ class _Call:
     deadline: float
     greenlet: Any  # None unless gevent has replaced the threads.
     interrupted_at: float = -math.inf
-    is_owed: bool = False  # The latest interruption has found the call inside `logging`.
+    is_postponed: bool = False  # The interruption waits for the call's next log message.
 
 
 def _raise_in(thread: int, kind: Optional[type[BaseException]]) -> None:
@@ -76,7 +76,8 @@ def _is_logging(thread: int, call: _Call) -> bool:
 
 
 def _exit_at_once() -> None:
-    """An ordinary exit would wait for the locks of `logging`, and so would any report."""
+    """Prints the reason if standard error has room, and ends the process. An ordinary exit would
+    wait for the locks of `logging`, and so would any report."""
     with contextlib.suppress(OSError):
         if select.select([], [2], [], 1)[1]:
             os.write(2, _STUCK)
@@ -125,15 +126,16 @@ class Interrupts:
     def _on_signal(self, number: int, frame: Optional[FrameType]) -> None:
         call = self._calls.get(threading.get_ident())
         if call is not None and time.monotonic() >= call.deadline:
-            call.is_owed = _is_inside(frame)
-            if not call.is_owed:
+            call.is_postponed = _is_inside(frame)
+            if not call.is_postponed:
                 raise _Overdue
 
     def _on_log_record(self, *arguments: Any, **options: Any) -> logging.LogRecord:
         """Delivers an interruption that had to wait, unless a handler is logging under its lock."""
         call = self._calls.get(threading.get_ident())
-        if call is not None and call.is_owed and not _is_inside(sys._getframe(), "callHandlers"):
-            call.is_owed = False
+        if (call is not None and call.is_postponed
+                and not _is_inside(sys._getframe(), "callHandlers")):
+            call.is_postponed = False
             raise _Overdue
         return self._make_record(*arguments, **options)
 
@@ -176,15 +178,15 @@ class Interrupts:
                 if now < max(call.deadline, call.interrupted_at + AGAIN_S):
                     continue
                 if call.interrupted_at >= call.deadline + HUNG_S - AGAIN_S:
-                    if call.is_owed and _is_logging(thread, call):
+                    if call.is_postponed and _is_logging(thread, call):
                         _exit_at_once()
                     self.hung = self.hung | {thread}
                 call.interrupted_at = now
                 self._interrupt(thread, call)
 
     def _interrupt(self, thread: int, call: _Call) -> None:
-        call.is_owed = _is_logging(thread, call)
-        if call.is_owed:
+        call.is_postponed = _is_logging(thread, call)
+        if call.is_postponed:
             return
         if call.greenlet is not None:
             sys.modules["gevent"].get_hub().loop.run_callback(self._throw, thread, call)
@@ -194,7 +196,7 @@ class Interrupts:
             _raise_in(thread, _Overdue)
             if _is_logging(thread, call):  # The thread has run since the first test.
                 _raise_in(thread, None)
-                call.is_owed = True
+                call.is_postponed = True
 
     def _throw(self, thread: int, call: _Call) -> None:
         """Runs in gevent's hub, the only greenlet that may switch to a waiting one."""
