@@ -205,3 +205,21 @@ FIXTURE_TEST(an_empty_min_mean_is_the_interval)
     conf_check(&f->conf, &f->report);
     assert_int_equal(f->conf.gossip.min_mean_ms, 70);
 }
+
+FIXTURE_TEST(setting_that_is_given_its_default_value_counts_as_set)
+{
+    struct fixture *f = *state;
+
+    assert_true(conf_is_default(&f->conf, "admin", "bind"));
+    flag(f, "admin.bind=127.0.0.1:7743");
+    assert_false(conf_is_default(&f->conf, "admin", "bind"));
+}
+
+FIXTURE_TEST(empty_admin_address_turns_the_listener_off)
+{
+    struct fixture *f = *state;
+
+    flag(f, "admin.bind=");
+    expect_report(f, "");
+    assert_int_equal(f->conf.admin.bind.family, ADDR_NONE);
+}

@@ -141,3 +141,49 @@ TEST(info_shows_the_backlog_and_the_errors_of_local_programs)
             "c in /c: backlog of 2 batches (9 B), waiting for 4.2 s; last report 20 ms ago\n"
             "c, for 30 ms: exit 1\n");
 }
+
+TEST(workers_are_shown_with_their_rates_and_threads)
+{
+    const char *answer = ANSWER(1,
+            "\"mode\":\"exactly-once\",\"waiting_records\":1200,\"estimated_records\":200,"
+            "\"stored_per_minute\":30,\"processed_per_minute\":6030,\"busy_threads\":3,"
+            "\"threads\":4,\"remaining_ms\":12000,\"sink_rows\":["
+            "{\"node\":\"1\",\"live\":true,\"kind\":\"postgres\",\"pid\":4711,"
+            "\"stored_per_minute\":30,\"processed_per_minute\":6030,\"busy_threads\":3,"
+            "\"threads\":4},"
+            "{\"node\":\"2\",\"live\":true,\"kind\":\"postgres\",\"pid\":12,"
+            "\"processed_per_minute\":0},"
+            "{\"node\":\"3\",\"live\":true,\"kind\":\"standby\"}]");
+
+    expect_shown(stages_show_all, answer,
+            "1,200 records (est.)\n"
+            "\n"
+            "In s, 0.5/s arrive and 101/s are processed, with 3 of 4 threads busy; the backlog "
+            "ends in about 12.0 s.\n");
+    expect_shown(stages_show_one, answer, "OLDEST  DATABASE\n");
+    expect_shown(stages_show_one, answer,
+            "NODE   PID  STORED  PROCESSED  BUSY THREADS\n"
+            "   1  4711   0.5/s      101/s        3 of 4\n"
+            "   2    12       ?        0/s             -\n");
+}
+
+#define GROUPS                                                                                     \
+    "\"groups\":[{\"name\":\"rank\",\"size\":3,\"running\":0,\"joining\":2,"                       \
+    "\"wait\":\"waits for 1 member\"}]"
+#define GROUPS_SHOWN                                                                               \
+    "GROUP  SIZE  RUNNING  JOINING\n"                                                              \
+    "rank      3        0        2\n"                                                              \
+    "\n"                                                                                           \
+    "rank: waits for 1 member\n"
+
+TEST(groups_are_shown_with_what_they_wait_for)
+{
+    expect_shown(stages_show_all, "{" GROUPS "}", GROUPS_SHOWN);
+    expect_shown(stages_show_all, "{\"stages\":[{}]," GROUPS "}", "-\n\n" GROUPS_SHOWN);
+}
+
+TEST(uneven_share_of_the_keys_is_explained)
+{
+    expect_shown(stages_show_one, ANSWER(1, "\"fullest_percent\":140,\"vnodes\":8"),
+            "owns 1.40 times an equal share of the keys, because shuffle.vnodes is 8.");
+}

@@ -452,3 +452,60 @@ TEST(a_member_that_was_never_heard_is_not_called_dead)
     close_text(out);
     assert_contains(text, "is not live: this node has never heard from it");
 }
+
+TEST(each_critical_zone_is_named_once)
+{
+    show(show_members,
+            "[{\"zone\":\"a\",\"zone_critical\":true},{\"zone\":\"b\"},"
+            "{\"zone\":\"a\",\"zone_critical\":true},{\"zone_critical\":true}]",
+            &plain);
+    assert_contains(text, "ZONE\n");
+    assert_string_equal(strstr(text, "\n\n"),
+            "\n\nLosing zone a would stop commits, because too few voters are present in other "
+            "zones.\n"
+            "\nLosing the nodes without a zone would stop commits, because too few voters are "
+            "present in other zones.\n");
+}
+
+static bool lacks_voters(const char *json, uint64_t wanted)
+{
+    FILE *out = open_text();
+    bool lacks = show_missing_voters(bytes_text(json), wanted, out);
+
+    close_text(out);
+    return lacks;
+}
+
+TEST(missing_voters_are_named_or_their_absence_is_explained)
+{
+    const char *two = "{\"commits\":{\"voters\":[{\"id\":\"1\",\"present\":true},{\"id\":\"2\"}]}}";
+
+    assert_false(lacks_voters(two, 1));
+    assert_true(lacks_voters(two, 2));
+    assert_string_equal(text, "1 of 2 voters is present; the voters are 1, 2 (absent)");
+    assert_true(lacks_voters("{\"commits\":{\"voters_obstacle\":\"too few nodes\"}}", 1));
+    assert_string_equal(text, "the cluster has no voters yet: too few nodes");
+    assert_true(lacks_voters("{}", 1));
+    assert_contains(text, "this node knows of no voters");
+}
+
+TEST(owner_is_shown_with_its_partition)
+{
+    show(show_owner, "{\"node\":\"3\",\"node_name\":\"loom\"}", &plain);
+    assert_string_equal(text, "held by node 3 (loom)\n");
+    show(show_owner, "{\"partition\":0,\"partitions\":4}", &plain);
+    assert_string_equal(text, "partition 0/4, not held by any node\n");
+}
+
+TEST(info_lists_the_partitions_that_the_node_holds)
+{
+    show(show_info,
+            "{\"stages\":[{\"name\":\"a\",\"partitions\":3,\"held_partitions\":[0,2]},"
+            "{\"name\":\"b\",\"partitions\":1,\"held_partitions\":[0]},"
+            "{\"name\":\"c\",\"partitions\":2,\"obstacle\":\"lacks a sink\"}]}",
+            &plain);
+    assert_contains(text, "a has 3 partitions; this node holds partitions 0, 2\n"
+                          "b has 1 partition; this node holds partition 0\n"
+                          "c has 2 partitions; this node holds none\n"
+                          "c lacks a sink\n");
+}

@@ -158,3 +158,20 @@ TEST(record_count_may_differ_only_by_long_lines)
                 records == 1 || records == 2 ? RESUME_MATCHES : RESUME_OTHER_RECORDS);
     }
 }
+
+TEST(position_in_a_spool_names_its_file)
+{
+    struct reading r;
+    struct bytes position;
+
+    begin(&r);
+    feed(&r, bytes_text("earlier\n"), INPUT_READ_BYTES, false);
+    resume_begin_file(&r.resume, (struct resume_file){.begin = 1200, .serial = 7});
+    position = resume_encode(&r.resume, &r.input, r.position);
+    assert_int_equal(resume_file_of(position).begin, 1200);
+    assert_int_equal(resume_file_of(position).serial, 7);
+    assert_true(resume_expect(&r.resume, position, 0));
+    assert_int_equal(resume_verify(&r.resume, &r.input, 0, NULL), RESUME_MATCHES);
+    end(&r);
+    assert_int_equal(resume_file_of(position_after(&r, "a\n", false)).serial, 0);
+}
