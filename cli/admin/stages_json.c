@@ -258,7 +258,8 @@ static void put_stage(struct columns *c, struct json_object *stage)
     }
 }
 
-/* Prints a sentence about the work of a stage's PostgreSQL workers. It does not begin with the stage's name, so that scripts cannot take it for a row or a fault. */
+/* Prints a sentence about the work of a stage's PostgreSQL workers. It does not begin with the
+ * stage's name, so that scripts cannot take it for a row or a fault. */
 static void put_progress(FILE *out, struct json_object *stage)
 {
     char text[FORMAT_TEXT_BYTES];

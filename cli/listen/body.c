@@ -104,8 +104,7 @@ static int find_key(
     case RECORD_KEY_SURROGATE:
         return error_set(err, ERR_INVALID,
                 "has an invalid key in its field \"%s\"; a key must be a string of valid Unicode, "
-                "a "
-                "number, true or false",
+                "a number, true or false",
                 r->options->keys.name);
     case RECORD_KEY_SHIFTED:
         return error_set(err, ERR_INVALID,
