@@ -45,7 +45,7 @@ void keyring_close(struct keyring *ring)
 
 static uint64_t derive_id(const uint8_t *secret)
 {
-    uint8_t hash[crypto_kdf_BYTES_MIN];
+    uint8_t hash[crypto_kdf_BYTES_MIN] = {0};
     struct reader r = reader_of(bytes_of(hash, sizeof(hash)));
 
     (void)crypto_kdf_derive_from_key(hash, sizeof(hash), FINGERPRINT, context, secret);
@@ -223,7 +223,7 @@ const char *keyring_id_text(uint64_t id, char text[static KEYRING_ID_TEXT_BYTES]
 
 bool keyring_id_parse(struct bytes text, uint64_t *id)
 {
-    uint8_t binary[ID_BYTES];
+    uint8_t binary[ID_BYTES] = {0};
     struct reader r = reader_of(bytes_of(binary, sizeof(binary)));
     size_t size = 0;
 
