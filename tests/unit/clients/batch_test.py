@@ -6,6 +6,7 @@ import os
 import pathlib
 import random
 import re
+import signal
 import struct
 import sys
 import tempfile
@@ -308,6 +309,22 @@ class Wakeups(unittest.TestCase):
         thread.start()
         thread.join(120)
         self.assertFalse(thread.is_alive())
+
+    def test_handler_runs_during_a_wait_if_another_thread_receives_its_signal(self):
+        wakeup, is_handled, is_late = Wakeup(), threading.Event(), threading.Event()
+
+        def receive():
+            time.sleep(0.1)  # The main thread falls asleep meanwhile.
+            signal.pthread_kill(threading.get_ident(), signal.SIGUSR1)
+            if not is_handled.wait(30):
+                is_late.set()
+            wakeup.notify()
+
+        self.addCleanup(signal.signal, signal.SIGUSR1,
+                        signal.signal(signal.SIGUSR1, lambda *_: is_handled.set()))
+        threading.Thread(target=receive, daemon=True).start()
+        wakeup.wait()
+        self.assertFalse(is_late.is_set())
 
 
 if __name__ == "__main__":

@@ -70,6 +70,10 @@ class OverlapIfSlow:
 class Wakeup:
     """Any thread may call `notify`, but only one may wait."""
 
+    # The kernel may deliver a signal to any thread, but its Python handler runs only when the main
+    # thread is awake. A wait therefore never sleeps for longer than this at a time.
+    SLEEP_MAX_S = 0.5
+
     def __init__(self) -> None:
         self._queue: queue.SimpleQueue[None] = queue.SimpleQueue()
 
@@ -81,11 +85,15 @@ class Wakeup:
     def wait(self, seconds: float = math.inf) -> None:
         """`SimpleQueue.get` blocks forever if its timeout expires while it is taking the queue's
         internal lock. A call that does not block leaves that lock taken, so it comes first."""
-        with contextlib.suppress(queue.Empty):
-            return self._queue.get_nowait()
-        if seconds > 0:
+        while True:
             with contextlib.suppress(queue.Empty):
-                self._queue.get(timeout=None if seconds == math.inf else seconds)
+                return self._queue.get_nowait()
+            if seconds <= 0:
+                return
+            began = time.monotonic()
+            with contextlib.suppress(queue.Empty):
+                return self._queue.get(timeout=min(seconds, self.SLEEP_MAX_S))
+            seconds -= time.monotonic() - began
 
 
 class Lock:
