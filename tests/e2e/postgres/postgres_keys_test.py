@@ -95,6 +95,20 @@ class Keys(KeysTest):
         self.worker(options=BY_LETTER)
         self.expect_stored(["a1"])
 
+    def test_second_signal_counts_if_it_interrupts_the_handler_of_the_first(self):
+        worker = self.worker(HOLDING + textwrap.dedent("""
+            def interrupt(frame, event, argument):
+                if event == "call" and frame.f_back.f_code.co_name == "_on_signal":
+                    sys.setprofile(None)
+                    print("interrupting")
+                    signal.raise_signal(signal.SIGINT)
+            sys.setprofile(interrupt)"""), BY_LETTER)
+        self.send(["a1"])
+        self.expect_log(worker, "holding")
+        worker.signal(signal.SIGTERM)
+        self.expect_log(worker, "interrupting")
+        self.assertEqual((worker.wait(), self.lines()), (0, []), worker.log())
+
     def test_call_gets_several_records_of_one_key_and_one_after_a_failure(self):
         worker = self.worker("""
             errors = [ValueError()]

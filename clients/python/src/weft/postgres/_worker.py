@@ -102,6 +102,7 @@ class Worker:
         self._sink_thread = threading.Thread(target=sink.run, name="weft-batches", daemon=True)
         self._watchdog = Watchdog(options.stage, self._reporter, inbox, self._on_tick)
         self._is_stopping = False
+        self._signals: list[int] = []
         self._is_aborting = False  # A signal has arrived while the worker was stopping.
         self._is_calling = False
         left_to_parent.add(self)
@@ -230,7 +231,11 @@ class Worker:
         self._restore_signals()
 
     def _on_signal(self, number: int, frame: Optional[FrameType]) -> None:
-        self._is_aborting = self._is_stopping
+        """The handler of a second signal may interrupt this one anywhere, even before it has begun
+        to stop the worker. Each signal is therefore counted first, in one atomic step."""
+        self._signals.append(number)
+        if self._is_stopping or len(self._signals) > 1:
+            self._is_aborting = True
         self._begin_stopping()
         if self._is_aborting and self._is_calling:
             self._is_calling = False  # If the database hangs, the watchdog now ends the wait.
