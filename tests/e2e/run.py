@@ -9,6 +9,7 @@ The program is build/release/weft by default. The exit code is 77 if all tests w
 
 import os
 import pathlib
+import signal
 import sys
 import unittest
 
@@ -39,6 +40,8 @@ class Result(unittest.TextTestResult):
 
 def main(names):
     os.environ.update(LC_ALL="C.UTF-8", LANGUAGE="")  # Tests compare the output of other programs.
+    # A shell ignores SIGINT in a background job, and the tests' programs would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     tests = [test for test in load(names) if machine.can_run(machine.needs_of(test))]
     if not tests:
         return 77
