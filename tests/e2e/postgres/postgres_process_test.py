@@ -20,9 +20,7 @@ print("stopping")
 thread.join()
 sys.exit()
 """
-# A test that runs in the background inherits an ignored SIGINT.
-INTERRUPTIBLE = "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
-WAYS = (("", signal.SIGTERM), (INTERRUPTIBLE, signal.SIGINT), (IN_THREAD, signal.SIGUSR1))
+WAYS = (("", signal.SIGTERM), ("", signal.SIGINT), (IN_THREAD, signal.SIGUSR1))
 SLEEPING = """
 def function(batch, db):
     store(batch, db)
@@ -68,11 +66,11 @@ class WorkerStops(SharedPostgresTest):
             self.expect_report("is waiting in its database", "cause")
 
     def test_second_signal_rolls_the_batch_back(self):
-        worker = self.worker(INTERRUPTIBLE + HOLDING)
+        worker = self.worker(HOLDING)
         self.send(["a"])
         self.expect_log(worker, "holding")
         self.interrupt(worker)
-        worker = self.worker(INTERRUPTIBLE + SLEEPING)
+        worker = self.worker(SLEEPING)
         self.expect_sleepers(1)
         self.interrupt(worker)
         self.expect_sleepers(0)
@@ -81,7 +79,7 @@ class WorkerStops(SharedPostgresTest):
 
     def test_second_signal_ends_a_batch_whose_database_hangs(self):
         proxy, url = self.proxy(self.postgres)
-        worker = self.worker(INTERRUPTIBLE + SLEEPING, database=url)
+        worker = self.worker(SLEEPING, database=url)
         self.send(["a"])
         self.expect_sleepers(1)
         proxy.hold()
