@@ -12,7 +12,8 @@
  * nodes depend on. Releases up to 0.7 publish none, and have the level 0. */
 enum {
     SHUFFLE_LEVEL_0_8 = 8,
-    SHUFFLE_LEVEL = SHUFFLE_LEVEL_0_8, /* The level of this release. */
+    SHUFFLE_LEVEL_0_9 = 9,
+    SHUFFLE_LEVEL = SHUFFLE_LEVEL_0_9, /* The level of this release. */
 };
 
 struct shuffle_member_sink {

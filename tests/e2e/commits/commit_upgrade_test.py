@@ -12,7 +12,17 @@ from support.files import Files, final_names, lines_in
 from support.flow import KEYS, Flow
 from support.machine import needs
 from support.programs import DONE, NO, Stories, joined, words
-from support.released import FIFTH, FIRST, FOURTH, SECOND, SEVENTH, SIXTH, THIRD, released_weft
+from support.released import (
+    EIGHTH,
+    FIFTH,
+    FIRST,
+    FOURTH,
+    SECOND,
+    SEVENTH,
+    SIXTH,
+    THIRD,
+    released_weft,
+)
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 EXPECT = {"checkpoint.expect": 3}
@@ -103,6 +113,10 @@ class RollingUpgradeFromSeventh(RollingUpgradeFromFourth):
     release = SEVENTH
 
 
+class RollingUpgradeFromEighth(RollingUpgradeFromFourth):
+    release = EIGHTH
+
+
 class RollingUpgradeFromSecond(RollingUpgrade):
     release = SECOND
 
@@ -111,11 +125,11 @@ class RollingUpgradeFromSecondWithExpect(RollingUpgradeWithExpect):
     release = SECOND
 
 
-@needs(SEVENTH)
 class RollingUpgradeOfTwelve(ClusterTest, Stories):
     """A service with three sinks and two sources, on twelve nodes of which most have no program.
     Its programs stop before their node does, and start again afterwards."""
 
+    release = EIGHTH
     usual_seconds = 100
     NUMBERS = range(1, 13)
     SINKS, SOURCES = (2, 7, 9), (3, 8)
@@ -194,7 +208,7 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
                              list(range(flow.written)))
 
     def test_each_key_stays_in_order_through_an_upgrade_and_a_rollback(self):
-        old = released_weft(SEVENTH)
+        old = released_weft(self.release)
         self.nodes, self.sinks, self.sources, self.flows = {}, {}, {}, []
         for number in self.NUMBERS:
             self.start(number, old)
@@ -224,6 +238,11 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
             len(lines_in(self.directory(number))) for number in self.SINKS))
         self.assertEqual({commits_of(node)["history"] for node in self.nodes.values()}, {history})
         self.check_order()
+
+
+class RollingUpgradeOfTwelveFromSeventh(RollingUpgradeOfTwelve):
+    release = SEVENTH
+    is_release_check = True
 
 
 class Releases(ClusterTest, Stories, Voters):
@@ -321,6 +340,10 @@ class StoredState(Releases):
     def test_state_of_the_seventh_release_keeps_its_named_sources(self):
         self.resume_named_source_of(SEVENTH)
 
+    @needs(EIGHTH)
+    def test_state_of_the_eighth_release_keeps_its_named_sources(self):
+        self.resume_named_source_of(EIGHTH)
+
 
 class RollbackToFifth(Releases):
     release = FIFTH
@@ -358,6 +381,10 @@ class RollbackToSixth(RollbackToFifth):
 
 class RollbackToSeventh(RollbackToSixth):
     release = SEVENTH
+
+
+class RollbackToEighth(RollbackToSixth):
+    release = EIGHTH
 
 
 class RoundTrip(Releases):

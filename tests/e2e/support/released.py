@@ -23,7 +23,8 @@ FOURTH = "88889e7b"  # 0.4, with voters and partitions
 FIFTH = "a700c1ff"  # 0.5, with PostgreSQL workers, the follower and the journal
 SIXTH = "7fdc5c1e"  # 0.6, with producers and destinations
 SEVENTH = "b0745aef"  # 0.7, with keys in PostgreSQL workers, whole jobs and detours
-RELEASES = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH)
+EIGHTH = "2d7ac90e"  # 0.8, with groups, listed jobs, zones and the listener
+RELEASES = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH)
 OLDER, LATEST = RELEASES[:-2], RELEASES[-2:]
 # All clones share the programs. Machines with other system libraries may share the home directory.
 FOLDER = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "weft",

@@ -51,7 +51,7 @@ from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, We
 # This is the version of all of Weft: CMake and the wheels read it from here. The name "weft" on
 # PyPI belongs to another project. PyPI rejects local versions such as "+cluster", so a requirement
 # written by `pip freeze` can never install that project by mistake.
-__version__ = "0.8.0+cluster"
+__version__ = "0.9.0+cluster"
 
 __all__ = ["Batch", "Batches", "Changes", "Group", "GroupError", "Keys", "LeftOutError", "Mark",
            "NoNodeError", "Node", "Outcome", "Producer", "Sink", "Source", "StreamError",
