@@ -111,6 +111,17 @@ class EitherOrm:
         self.start()
         self.wait_until("the record of the last stage is stored", lambda: self.lines() == ["a"])
 
+    def create_tenant(self):
+        self.postgres.query("""DROP SCHEMA IF EXISTS tenant CASCADE; CREATE SCHEMA tenant;
+                               CREATE TABLE tenant.lines (id serial, line text)""")
+
+    def test_search_path_ends_with_its_call(self):
+        self.create_tenant()
+        self.start("sql('SET search_path = tenant, public'); save('tenant')", "max_records=1")
+        self.send("abc")
+        self.expect_lines("abc")
+        self.assertEqual(self.count("tenant.lines"), 3)
+
     def test_nested_block_recovers_from_an_error(self):
         self.start("with suppress(Exception), nested(): save('undone'); save('bad')")
         self.send("ab")
@@ -162,7 +173,75 @@ class SqlAlchemy(EitherOrm, SharedPostgresTest):
     exhaust_pool = "held = engine.connect()"
     use_sqlite = "target['engine'] = sa.create_engine('sqlite://')"
     mistakes = {"session.connection().commit()": ENDED, "session.connection().rollback()": ENDED,
-                "session.close()": "has closed its session"}
+                "session.close()": "has closed its session",
+                "session.bind = engine.connect(); session.bind.begin()": "there uncommitted"}
+
+    def test_options_and_listeners_end_with_their_call_even_if_it_fails(self):
+        self.create_tenant()
+        self.start("""
+            session.flush()
+            connection = session.bind
+            assert connection.get_execution_options()["origin"] == "engine"
+            assert not sa.event.contains(connection, "before_execute", reject)
+            connection.execution_options(schema_translate_map={None: "tenant"}, origin="call")
+            save("tenant")
+            sa.event.listen(connection, "before_execute", reject)
+            if is_first():
+                raise OSError""", "max_records=1, temporary=(OSError,)", first="""
+sa.event.listen(engine, "engine_connect", lambda new: new.execution_options(origin="engine"))
+
+def reject(connection, statement, multiparams, params, options):
+    assert not isinstance(statement, sa.Insert)
+""")
+        self.send("abc")
+        self.expect_lines("abc")
+        self.assertEqual(self.count("tenant.lines"), 3)
+
+    def test_options_end_with_a_commit_or_rollback_unless_they_belong_to_the_bind(self):
+        self.create_tenant()
+        self.start("""
+            tenant = {"schema_translate_map": {None: "tenant"}}
+            session.commit()
+            for end in session.commit, session.rollback:
+                session.connection(execution_options=tenant)
+                save("tenant")
+                end()
+                save("-")
+                session.commit()
+            sql("SELECT 1")
+            session.bind = session.get_bind().execution_options(**tenant)
+            save("tenant")
+            session.commit()
+            save("tenant")""", "max_records=1")
+        self.send("abc")
+        self.expect_lines("a--b--c--")
+        self.assertEqual(self.count("tenant.lines"), 9)
+
+    def test_results_can_be_streamed(self):
+        self.start("""
+            for end, options in ((session.commit, {"stream_results": True}),
+                                 (session.rollback, {"yield_per": 1})):
+                end()
+                rows = session.connection(execution_options=options).execute(sa.select(Line.line))
+                assert isinstance(rows.cursor, psycopg.ServerCursor)
+                assert lines[0] in rows.scalars().all()""", "max_records=1")
+        self.send("abc")
+        self.expect_lines("abc")
+
+    def test_session_uses_connections_of_the_application_and_leaves_them_open(self):
+        self.start("""
+            session.execute(sa.select(1), bind_arguments={"bind": reader})
+            with writer.begin():
+                session.connection({"bind": writer}).execute(sa.insert(Line).values(line="joined"))
+                session.commit()
+            session.bind_mapper(Line, writer)
+            session.add(Line(line="own"))""", "max_records=1", first="""
+reader, writer = sa.create_engine(engine.url).connect(), engine.connect()
+reader.begin()
+""")
+        self.send("ab")
+        self.wait_until("all are stored", lambda: self.count("lines") >= 6)
+        self.assertCountEqual(self.lines(), ["a", "b", *2 * ["joined", "own"]])
 
     def test_filter_of_the_recipe_hides_our_tables_from_alembic(self):
         self.start()
@@ -187,9 +266,8 @@ sys.exit(str([table.name for _, table in autogenerate.compare_metadata(context, 
         self.expect_lines("ab")
 
     def test_begin_listener_applies_to_every_call_and_its_errors_blame_no_record(self):
+        self.create_tenant()
         self.postgres.query("""
-            DROP SCHEMA IF EXISTS tenant CASCADE; CREATE SCHEMA tenant;
-            CREATE TABLE tenant.lines (id serial, line text);
             CREATE OR REPLACE FUNCTION tenant.copy() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
                 INSERT INTO public.lines (line) SELECT line FROM lines WHERE id = NEW.id;
                 RETURN NULL;

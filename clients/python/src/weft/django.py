@@ -19,7 +19,7 @@ except ImportError as error:
 
 from . import postgres
 from ._batch import Batch
-from .postgres._database import DEFAULTS, Connection, has_state
+from .postgres._database import DEFAULTS, Connection, fetch, has_state
 from .postgres._orm import Adaptor, check_isolation
 from .postgres._transaction import ENDED, AfterCommit, Misuse
 
@@ -71,6 +71,7 @@ def _connect(using: str) -> tuple[Connection, BaseDatabaseWrapper]:
     with _installed(wrapper):  # Receivers of the signal connection_created may run queries.
         wrapper.ensure_connection()
     check_isolation(wrapper.connection)
+    (wrapper.weft_search_path,) = fetch(wrapper.connection, "SHOW search_path")
     return wrapper.connection, wrapper
 
 
@@ -106,7 +107,8 @@ def _call(function: Callable[[Batch], object], batch: Batch, db: Connection,
     hooks = [hook for _, hook, _ in wrapper.run_on_commit]
     if hooks:
         hooks.insert(0, _close_old_connections)
-    return AfterCommit(result, [*hooks, _close_old_connections])
+    return AfterCommit(result, [*hooks, _close_old_connections],
+                       search_path=wrapper.weft_search_path)
 
 
 def _close_old_connections() -> None:

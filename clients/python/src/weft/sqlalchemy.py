@@ -21,6 +21,7 @@ try:
     from psycopg.pq import TransactionStatus
     from sqlalchemy import Engine, event, exc
     from sqlalchemy.orm import Session, SessionTransaction, attributes, sessionmaker
+    from sqlalchemy.sql import expression
 except ImportError as error:
     raise ImportError("weft.sqlalchemy needs SQLAlchemy 2 and psycopg 3; install them with "
                       "`pip install 'sqlalchemy>=2' 'psycopg[binary]'`") from error
@@ -37,6 +38,10 @@ _SWALLOWED = ("the function has ignored an SQL error, so nothing was stored; to 
               "error, put the statement into a `with session.begin_nested():` block")
 _CLOSED = ("the function has closed its session without committing it, so nothing was stored; "
            "leave the session open")
+_UNCOMMITTED = ("the function has bound its session to another connection, and left changes there "
+                "uncommitted, so nothing was stored; commit the session and then that connection")
+_SAVEPOINT_CLAUSES = (expression.SavepointClause, expression.ReleaseSavepointClause,
+                      expression.RollbackToSavepointClause)
 _SET_ISOLATION = re.compile(r"(\s*SET\s+TRANSACTION\s+ISOLATION\s+LEVEL\s+)"
                             r"(SERIALIZABLE|REPEATABLE\s+READ)", re.IGNORECASE)
 
@@ -80,6 +85,7 @@ def _adapt(engine: Union[Engine, sessionmaker[Any]], function: Callable[[Batch, 
                              "begins and commits the transaction of each call; remove that option")
     maker.class_ = type(maker.class_.__name__, (_Session, maker.class_), {})
     event.listen(maker, "after_transaction_create", _Session.redirect_commit)
+    event.listen(maker, "after_transaction_end", _Session.restore_options)
     return adaptor.connect, adaptor.adapt(function, functools.partial(_call, maker))
 
 
@@ -105,8 +111,7 @@ def _connect(engine: Engine) -> tuple[Connection, _Connection]:
     wrapper.detach()
     _set_keepalives(db)
     with wrapper.get_transaction() or wrapper.begin():  # A listener may set the isolation level.
-        if check_isolation(db):
-            event.listen(wrapper, "before_cursor_execute", _lower_isolation, retval=True)
+        wrapper.lowers_isolation = check_isolation(db)
     (wrapper.search_path,) = fetch(db, "SHOW search_path")
     return db, wrapper
 
@@ -174,12 +179,41 @@ class _Phases:
 
 
 class _Connection(sqlalchemy.Connection):
-    search_path: str  # The path through which the worker finds its tables.
-    phases: Optional[_Phases] = None  # The latest transaction of a session.
+    """A connection that Weft has opened. One object serves many calls, because a new one would run
+    the engine_connect listeners, which cannot configure a connection inside a transaction."""
 
-    def begin_twophase(self, xid: object = None) -> Any:
-        self.phases = _Phases(self.begin_nested() if self.in_transaction() else self.begin())
-        return self.phases
+    search_path: str  # The path through which the worker finds its tables.
+    lowers_isolation = False
+
+    def __init__(self, engine: Engine, pooled: Any = None) -> None:
+        super().__init__(engine, pooled)
+        self._initial_options = self._execution_options
+        self._initial_listeners = self.dispatch
+        self.reset()
+
+    def reset(self) -> None:
+        """Drops all options and listeners that were added after the connection was opened."""
+        self._execution_options = self._initial_options
+        del self.dispatch  # SQLAlchemy creates an empty set of listeners at the next access.
+        self.dispatch = self.dispatch._join(self._initial_listeners)
+        if self.lowers_isolation:
+            event.listen(self, "before_cursor_execute", _lower_isolation, retval=True)
+
+    def execute(self, statement: Any, parameters: Any = None, *,
+                execution_options: Any = None) -> Any:
+        """Savepoints stand in for BEGIN and COMMIT, which never use a server-side cursor."""
+        if isinstance(statement, _SAVEPOINT_CLAUSES):
+            execution_options = {"stream_results": False, "yield_per": None}
+        return super().execute(statement, parameters, execution_options=execution_options)
+
+
+def _has_uncommitted_changes(connection: sqlalchemy.Connection) -> bool:
+    """Only PostgreSQL and SQLite can tell a transaction that has written from one that has read."""
+    if not connection.in_transaction():
+        return False
+    if connection.dialect.name == "postgresql":
+        return connection.scalar(sqlalchemy.text("SELECT txid_current_if_assigned()")) is not None
+    return connection.dialect.name == "sqlite" and connection.connection.in_transaction
 
 
 class _Session(Session):
@@ -187,27 +221,59 @@ class _Session(Session):
     phase runs before_commit, flushes and releases a savepoint. The second runs after_commit."""
 
     def __init__(self, *, bind: _Connection, **options: Any) -> None:
-        self.weft_connections = {bind.engine: bind}
+        self.weft_connections = {bind.engine: bind}  # The connections that Weft has opened.
+        self.weft_binds: set[sqlalchemy.Connection] = set()  # All connections that were used.
+        self.weft_phases: dict[sqlalchemy.Connection, _Phases] = {}  # Their latest transactions.
+        self.weft_options: dict[sqlalchemy.Connection, Any] = {}  # Options that will be restored.
         self.weft_expired: list[tuple[Any, dict[str, Any]]] = []  # States and their former values.
         self.was_closed_early = False
         super().__init__(bind=bind, **options)
 
-    def get_bind(self, *arguments: Any, **options: Any) -> _Connection:
-        """Other engines get an ordinary transaction, which the first phase commits."""
+    def __setattr__(self, name: str, value: Any) -> None:
+        """After `session.bind = session.bind.execution_options(...)`, the options outlast the
+        transaction, as those of an engine do."""
+        if name == "bind":
+            self.weft_options.pop(value, None)
+        super().__setattr__(name, value)
+
+    def get_bind(self, *arguments: Any, **options: Any) -> sqlalchemy.Connection:
+        """Other engines and connections get an ordinary transaction, or a savepoint if they are in
+        a transaction already. The first phase commits it."""
         bind = super().get_bind(*arguments, **options)
-        if isinstance(bind, _Connection):
-            return bind
-        if not isinstance(bind, Engine):
-            raise Misuse("the function has bound its session to another connection, so nothing was "
-                         "stored; bind it to that connection's engine instead")
-        if bind not in self.weft_connections:
-            self.weft_connections[bind] = _Connection(bind)
-        return self.weft_connections[bind]
+        if isinstance(bind, Engine):
+            if bind not in self.weft_connections:
+                self.weft_connections[bind] = _Connection(bind)
+            bind = self.weft_connections[bind]
+        if bind not in self.weft_binds:
+            self.weft_binds.add(bind)
+            vars(bind)["begin_twophase"] = functools.partial(self._begin_phases, bind)
+        return bind
 
     def connection(self, bind_arguments: Any = None, execution_options: Any = None
                    ) -> sqlalchemy.Connection:
         bind = self.get_bind(**bind_arguments or {})
+        self.weft_options.setdefault(bind, bind.get_execution_options())
         return super().connection({"bind": bind}, execution_options)
+
+    def _begin_phases(self, bind: sqlalchemy.Connection) -> _Phases:
+        self.weft_options.setdefault(bind, bind.get_execution_options())
+        transaction = bind.begin_nested() if bind.in_transaction() else bind.begin()
+        self.weft_phases[bind] = _Phases(transaction)
+        return self.weft_phases[bind]
+
+    def restore_options(self, transaction: SessionTransaction) -> None:
+        """An ordinary session takes a new connection from its engine for each transaction."""
+        if transaction.parent is None:
+            for bind in self.weft_connections.values():
+                bind._execution_options = self.weft_options.pop(bind, bind._execution_options)
+
+    def release_connections(self, wrapper: _Connection) -> None:
+        self.bind = None  # A session that the function has kept must not join a later call.
+        for bind in self.weft_binds:
+            vars(bind).pop("begin_twophase", None)
+        del self.weft_connections[wrapper.engine]
+        for other in self.weft_connections.values():
+            other.close()
 
     def redirect_commit(self, transaction: Any) -> None:
         """The function's commits, also through `with session.begin()`, omit the second phase."""
@@ -225,9 +291,8 @@ class _Session(Session):
 
     def run_first_phase(self, transaction: SessionTransaction) -> None:
         transaction.prepare()
-        for connection in self.weft_connections.values():
-            if connection.phases is not None:
-                connection.phases.commit()
+        for phases in self.weft_phases.values():
+            phases.commit()
 
     def run_second_phase(self, transaction: SessionTransaction) -> None:
         """A listener for after_commit cannot load attributes, so the expired ones are restored."""
@@ -250,6 +315,7 @@ class _Session(Session):
 def _call(maker: sessionmaker[_Session], function: Callable[[Batch, Session], object], batch: Batch,
           db: Connection, wrapper: _Connection) -> AfterCommit:
     pooled: Any = wrapper.connection
+    wrapper.reset()
     try:
         outer = wrapper.begin()
     except Exception as error:
@@ -266,6 +332,8 @@ def _call(maker: sessionmaker[_Session], function: Callable[[Batch, Session], ob
         session.run_first_phase(transaction)
         if not outer.is_active or wrapper.in_nested_transaction():
             raise Misuse(ENDED)
+        if any(map(_has_uncommitted_changes, session.weft_phases.keys() - {wrapper})):
+            raise Misuse(_UNCOMMITTED)
     except BaseException as error:
         with contextlib.suppress(exc.SQLAlchemyError):  # This must not hide the function's error.
             session.discard()
@@ -278,9 +346,6 @@ def _call(maker: sessionmaker[_Session], function: Callable[[Batch, Session], ob
         pooled.run_muted(outer.commit)
     finally:
         pooled.run_muted(wrapper.rollback)
-        session.bind = None  # A session that the function has kept must not join a later call.
-        del session.weft_connections[wrapper.engine]
-        for other in session.weft_connections.values():
-            other.close()
+        session.release_connections(wrapper)
     return AfterCommit(result, [lambda: session.run_second_phase(transaction)], [session.discard],
                        wrapper.search_path)
