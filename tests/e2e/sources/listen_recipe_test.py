@@ -105,6 +105,15 @@ class Programs(Recipe):
             self.assertEqual(dict(self.state()["totals"]), totals_of([1, 2]))
             self.assertEqual(list(dict(self.state()["seen"])), ["2"])
 
+    def test_invalid_orders_are_set_aside_and_change_no_total(self) -> None:
+        self.deliver(2, day=1, numbers=[1])
+        invalid = '{\nnull\n{"id": "1", "customer": "customer-1"}\n{"customer": "a", "cents": 1}\n'
+        self.path(f"inbox/orders-{1:012}-1", invalid)
+        self.start("node worker")
+        self.wait_for_worker()
+        self.assertEqual(dict(self.state()["totals"]), totals_of([1]))
+        self.assertEqual(pathlib.Path(self.path("failed.txt")).read_text("utf-8"), invalid)
+
     def test_endpoint_rejects_invalid_orders_and_confirms_none_without_a_listener(self) -> None:
         self.start("node endpoint")
         valid = json.dumps(order_of(1))
