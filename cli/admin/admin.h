@@ -27,6 +27,10 @@ int cmd_ask(const struct cli *cli, const struct request *request, const char *fi
 bool cmd_wait(
         struct progress *progress, uint64_t began_ms, uint64_t deadline_ms, const char *sentence);
 
+/* Returns the deadline for a request that a command repeats now. A request that begins just before
+ * the command's deadline still gets its answer, so that the command can report what is missing. */
+uint64_t cmd_repeat_deadline_ms(uint64_t deadline_ms);
+
 /* Sets `id` from `text`, which is an id or the name of exactly one member. Does nothing if `text` is
  * NULL. Returns 0, or the exit code after a message. */
 int cmd_find_node(const struct cli *cli, const char *text, uint64_t *id);

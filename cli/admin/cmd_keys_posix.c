@@ -51,14 +51,15 @@ static int change(struct change *c, enum request_command command, const char *ke
 {
     const struct request request = {.command = command, .key = bytes_text(key)};
     uint64_t began_ms = client_now_ms();
+    uint64_t answer_by_ms = c->deadline_ms;
     char node[ANSWER_TEXT_BYTES];
     char id[ANSWER_TEXT_BYTES];
     char obstacle[ANSWER_TEXT_BYTES];
 
-    do {
+    for (;;) {
         struct client client;
         struct client_answer answer;
-        int code = cmd_ask(c->cli, &request, "fingerprint", c->deadline_ms, &client, &answer);
+        int code = cmd_ask(c->cli, &request, "fingerprint", answer_by_ms, &client, &answer);
 
         if (code != CLI_EXIT_DONE) {
             return code;
@@ -74,9 +75,12 @@ static int change(struct change *c, enum request_command command, const char *ke
             (void)printf("%s key %s\n", done, id);
             return CLI_EXIT_DONE;
         }
-    } while (cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle));
-    return cmd_fail(CLI_EXIT_TIMED_OUT, "timed out: %s; repeat the command when that is resolved",
-            obstacle);
+        if (!cmd_wait(&c->progress, began_ms, c->deadline_ms, obstacle)) {
+            return cmd_fail(CLI_EXIT_TIMED_OUT,
+                    "timed out: %s; repeat the command when that is resolved", obstacle);
+        }
+        answer_by_ms = cmd_repeat_deadline_ms(c->deadline_ms);
+    }
 }
 
 static const char added[] = "every node has";

@@ -256,6 +256,13 @@ bool cmd_wait(
     return client_now_ms() < deadline_ms;
 }
 
+uint64_t cmd_repeat_deadline_ms(uint64_t deadline_ms)
+{
+    uint64_t earliest_ms = client_now_ms() + CMD_GRACE_MS;
+
+    return MAX(deadline_ms, earliest_ms);
+}
+
 /* A number of nodes that `weft members` can wait for. */
 struct goal {
     enum cli_flag_id flag; /* The flag whose value is that number. */
@@ -300,13 +307,14 @@ static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t de
     const struct kind *kind = &kinds[goal->verb];
     const struct request request = {.command = kind->command};
     uint64_t began_ms = client_now_ms();
+    uint64_t answer_by_ms = deadline_ms;
     char missing[MISSING_BYTES];
     struct progress progress;
     int code = CLI_EXIT_DONE;
 
     progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
     while (code == CLI_EXIT_DONE) {
-        code = cmd_ask(cli, &request, kind->field, deadline_ms, client, answer);
+        code = cmd_ask(cli, &request, kind->field, answer_by_ms, client, answer);
         if (code != CLI_EXIT_DONE || !are_missing(cli, goal, answer, missing)) {
             break;
         }
@@ -314,6 +322,7 @@ static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t de
             code = fail_goal(cli, goal, answer, missing);
         }
         client_close(client);
+        answer_by_ms = cmd_repeat_deadline_ms(deadline_ms);
     }
     return code;
 }

@@ -249,6 +249,14 @@ TEST_WITH(the_wait_for_a_missing_node_ends_at_the_timeout, set_up_without_node, 
     assert_true(client_now_ms() < began_ms + CMD_GRACE_MS);
 }
 
+TEST(a_request_that_is_repeated_at_the_deadline_has_time_for_its_answer)
+{
+    uint64_t now_ms = client_now_ms();
+
+    assert_true(cmd_repeat_deadline_ms(now_ms + 1) >= now_ms + CMD_GRACE_MS);
+    assert_true(cmd_repeat_deadline_ms(UINT64_MAX) == UINT64_MAX);
+}
+
 struct silence {
     const char *line;
     int exit;
