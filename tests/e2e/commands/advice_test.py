@@ -15,7 +15,15 @@ import zipfile
 
 from support import ROOT
 from support.admin import ask
-from support.cluster import LIMIT_S, WEFT, ClusterTest, agree, allow_files, wait_until
+from support.cluster import (
+    LIMIT_S,
+    WEFT,
+    ClusterTest,
+    agree,
+    allow_files,
+    wait_until,
+    with_growing_timeout,
+)
 from support.machine import needs
 from support.ports import free_port
 
@@ -321,8 +329,7 @@ class Commands(Advice):
             nearest = re.search(r"the nearest is (weft )?([^,\n]+)", said).group(2).split()
             self.assertLessEqual(set(nearest), set(right))
             self.works(node, *right)
-        self.refused(node, "add --raw, or choose another stage", "recv", "laminar",
-                     "--timeout", "100ms")
+        self.refused(node, "add --raw, or choose another stage", "recv", "laminar")
         self.refused(node, "own KV entries; choose another name", "kv", "set", "weft:x", "y")
         self.works(node, "kv", "set", "x", "y")
 
@@ -649,8 +656,9 @@ class Keys(Advice):
     def test_a_disk_that_takes_no_keys(self):
         a, _ = self.start_keyed(2, self.key_file())
         os.mkdir(self.path("data2/keys.new"))  # where the next keys are written
-        self.refused(a, "; repeat the command when that is "
-                        "resolved", "keys", "rotate", "--timeout", "1s")
+        with_growing_timeout(lambda ms: self.refused(
+            a, "; repeat the command when that is resolved", "keys", "rotate",
+            "--timeout", f"{ms}ms"))
         os.rmdir(self.path("data2/keys.new"))
         self.works(a, "keys", "rotate")
         self.assertEqual(len(a.call("keys")[1]), 1)

@@ -9,7 +9,7 @@ import socket
 import subprocess
 import time
 
-from support.cluster import LIMIT_S, WEFT, ClusterTest, wait_until
+from support.cluster import LIMIT_S, WEFT, ClusterTest, wait_until, with_growing_timeout
 
 OK, NO, USAGE, NO_NODE, TIMED_OUT, CONFIG = 0, 1, 2, 3, 5, 78
 
@@ -248,22 +248,29 @@ class MixedUpOperator(ClusterTest):
         node = self.cluster.node(1).start()
         for args, sentence in (
             (["members", "--wait", "2"], "too few members are live and active (timed out after "
-                                         "200ms)"),
-            (["kv", "watch", "no-such-key"], "stopped watching (timed out after 200ms)"),
+                                         "{ms}ms)"),
+            (["kv", "watch", "no-such-key"], "stopped watching (timed out after {ms}ms)"),
             (["recv", "words"], "timed out before any source of words started"),
             (["send", "words"], "waiting for a sink of stage words: no node has one"),
         ):
-            with self.subTest(args):
-                result = node.run(*args, "--timeout", "200ms")
+            def check(ms, args=args, sentence=sentence):
+                result = node.run(*args, "--timeout", f"{ms}ms")
                 self.assertEqual(result.returncode, TIMED_OUT, result)
-                self.assertIn(sentence, result.stderr.decode())
+                self.assertIn(sentence.format(ms=ms), result.stderr.decode())
+
+            with self.subTest(args):
+                with_growing_timeout(check)
 
     def test_a_failed_wait_lists_the_members(self):
         node = self.cluster.node(1).start()
-        result = node.run("members", "--wait", "2", "--timeout", "200ms")
-        self.assertEqual(result.stdout, b"")
-        _, heads, row = result.stderr.decode().splitlines()
-        self.assertEqual([heads.split()[0], row.split()[0]], ["ID", "1"])
+
+        def check(ms):
+            result = node.run("members", "--quiet", "--wait", "2", "--timeout", f"{ms}ms")
+            self.assertEqual(result.stdout, b"")
+            table = result.stderr.decode().splitlines()[1:]
+            self.assertEqual([line.split()[0] for line in table], ["ID", "1"])
+
+        with_growing_timeout(check)
 
     def test_a_data_dir_in_use(self):
         kept = self.path("kept")

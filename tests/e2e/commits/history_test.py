@@ -10,7 +10,7 @@ import sys
 import weft
 import weft.aio
 from support.c_programs import CLIENT
-from support.cluster import WEFT, ClusterTest, wait_until
+from support.cluster import WEFT, ClusterTest, wait_until, with_growing_timeout
 from support.files import FAST, final_names, lines_in
 from support.flow import Flow
 from support.machine import needs
@@ -190,9 +190,13 @@ class NodeBehind(Directories):
         self.restart(self.node, is_emptied=True)
         sink, batches = self.output(), self.batches(last)
         wait_until("the sink reports its wait", lambda: WAITING in sink.said())
-        impatient = self.output("--timeout", "1s")
-        self.assertEqual(impatient.wait(), TIMED_OUT)
-        self.assertIn(WAITING, impatient.said())
+
+        def check(ms):
+            impatient = self.output("--timeout", f"{ms}ms")
+            self.assertEqual(impatient.wait(), TIMED_OUT)
+            self.assertIn(WAITING, impatient.said())
+
+        with_growing_timeout(check)
         batches.timeout = 0
         with self.assertRaisesRegex(TimeoutError, WAITING):
             next(batches)

@@ -10,7 +10,14 @@ import time
 import weft
 import weft.aio
 from support import PYTHON_LIBRARY
-from support.cluster import LIMIT_S, ClusterTest, SharedClusterTest, agree, wait_until
+from support.cluster import (
+    LIMIT_S,
+    ClusterTest,
+    SharedClusterTest,
+    agree,
+    wait_until,
+    with_growing_timeout,
+)
 
 
 class Reader(threading.Thread):
@@ -120,7 +127,8 @@ class PythonClient(SharedClusterTest):
         closing.join(30)
 
     def test_timeout_loses_and_doubles_nothing(self):
-        sink = self.node.sink("timeouts", timeout=0.1)
+        sink = self.node.sink("timeouts", timeout=30)
+        sink.timeout = 0.1
         for _ in range(2):
             with self.assertRaisesRegex(TimeoutError, "no record has arrived"):
                 next(sink)
@@ -324,8 +332,9 @@ class PythonClient(SharedClusterTest):
         self.assertEqual(len(reader.records), 1000)
 
     def test_no_sink_in_time_says_what_is_missing(self):
-        with self.assertRaisesRegex(TimeoutError, "sinks? of stage missing"):
-            self.node.source("missing", timeout=0.5)
+        with_growing_timeout(lambda ms: self.assertRaisesRegex(
+            TimeoutError, "sinks? of stage missing", self.node.source, "missing",
+            timeout=ms / 1000))
 
 
 class PythonClientOfFailingNodes(ClusterTest):

@@ -9,7 +9,7 @@ import shutil
 import subprocess
 
 from support.c_programs import CLIENT
-from support.cluster import LIMIT_S, WEFT, agree, wait_until
+from support.cluster import LIMIT_S, WEFT, agree, wait_until, with_growing_timeout
 from support.machine import needs
 from support.partitions import KEY_FIELD, KEYS, PartitionTest
 from support.released import THIRD, released_weft
@@ -132,9 +132,9 @@ class Standbys(PartitionTest):
         first = self.worker(a, "0/1")
         self.send(a)
         for node in (a, b):
-            self.assertIn("partition 0/1", self.refused(
+            with_growing_timeout(lambda ms, node=node: self.assertIn("partition 0/1", self.refused(
                 node, "recv", "s", "--commit-to", self.path("other"), "--partition", "0/1",
-                "--follow", "--timeout", "1500ms", code=5))
+                "--follow", "--timeout", f"{ms}ms", code=5)))
         standby = self.worker(b, "0/1", "other")
         self.kill(first)
         self.assertEqual(standby.wait(30), 1)

@@ -26,6 +26,7 @@ from support.cluster import (
     memory_kib,
     seeded,
     wait_until,
+    with_growing_timeout,
 )
 from support.frames import frame
 from support.programs import (
@@ -42,6 +43,16 @@ from support.programs import (
 
 RECORD_MAX = 16 * 1024 * 1024
 GRANT, MARK, DONE_TAG, ATTACH = 0x33, 0x34, 0x35, 0x42
+
+
+def expect_timeout(test, cause, *flags):
+    """Checks that a source on the test's first node times out, and names the cause."""
+    def check(ms):
+        result = test.send(test.nodes[0], b"a\n", *flags, "--timeout", f"{ms}ms")
+        test.assertEqual(result.returncode, TIMED_OUT)
+        test.assertRegex(result.stderr.decode(), cause)
+
+    with_growing_timeout(check)
 
 
 class EveryLineOnce(Shared):
@@ -275,11 +286,8 @@ class Waiting(Shared):
         first = self.recv(self.nodes[0])
         second = self.recv(self.nodes[1])
         self.sinks_on(self.nodes[0], self.nodes[:2])
-        result = self.send(self.nodes[0], b"a\n", "--sinks", "3", "--timeout", "700ms")
-        self.assertEqual(result.returncode, TIMED_OUT)
-        self.assertRegex(result.stderr.decode(),
-                         r"3 sinks of stage \S+: only 2 are running, "
-                         r"on nodes 1 and 2")
+        expect_timeout(self, r"3 sinks of stage \S+: only 2 are running, on nodes 1 and 2",
+                       "--sinks", "3")
         source = self.source(self.nodes[0], "--sinks", "3")
         source.write([b"a", b"b"])
         source.stdin.close()
@@ -289,19 +297,17 @@ class Waiting(Shared):
         self.assertEqual(sorted(first.lines() + second.lines() + third.lines()), [b"a", b"b"])
 
     def test_no_sink_in_time(self):
-        result = self.send(self.nodes[0], b"a\n", "--timeout", "300ms")
-        self.assertEqual(result.returncode, TIMED_OUT)
-        self.assertIn("no node has one", result.stderr.decode())
+        expect_timeout(self, "no node has one")
         result = self.nodes[0].run("recv", self.stage(), "--timeout", "300ms")
         self.assertEqual(result.returncode, TIMED_OUT)
         self.assertEqual(result.stdout, b"")
 
     def test_a_time_limit_ends_with_the_first_source(self):
-        sink = self.recv(self.nodes[1], "--timeout", "2s")
         source = self.source(self.nodes[0])
         source.write([b"a"])
+        sink = self.recv(self.nodes[1], "--timeout", "6s")
         wait_until("a record is there", lambda: sink.lines() == [b"a"])
-        time.sleep(2.5)
+        time.sleep(6.5)
         source.write([b"b"])
         self.end_input(source, sink)
         self.assertEqual(sink.lines(), [b"a", b"b"])
@@ -343,8 +349,7 @@ class Waiting(Shared):
 
     def test_a_follower_takes_sources_that_come_at_once(self):
         """Without --follow, the sink would end with the first of them."""
-        result = self.send(self.nodes[0], b"a\n", "--timeout", "300ms")
-        self.assertIn(b"no node has one; start one with: weft recv ", result.stderr)
+        expect_timeout(self, "no node has one; start one with: weft recv ")
         sink = self.recv(self.nodes[1], "--follow")
         sources = [self.source(node) for node in self.nodes]
         for source in sources:

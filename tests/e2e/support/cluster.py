@@ -328,6 +328,15 @@ def freeze(process):
         os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
 
+def with_growing_timeout(check):
+    """Calls check(milliseconds) with ever longer timeouts until its assertions hold. This is for a
+    command that must time out, but can name the cause only if its node has answered by then."""
+    for timeout_ms in (200, 1000, 4000):
+        with contextlib.suppress(AssertionError):
+            return check(timeout_ms)
+    return check(15000)
+
+
 def wait_until(what, condition, timeout=LIMIT_S, every=0.05, quiet=False):
     """Waits until the condition holds, and prints how long that took. Fails after `timeout`, or if
     a command of the condition hangs."""
