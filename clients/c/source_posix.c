@@ -350,6 +350,7 @@ static void on_frame(struct weft_source *s, const struct frame *frame)
 
 static void on_disconnect(struct weft_source *s)
 {
+    char unconfirmed[FORMAT_TEXT_BYTES];
     char sent[FORMAT_TEXT_BYTES];
 
     if (s->input == SOURCE_INPUT_FAILING) {
@@ -360,6 +361,15 @@ static void on_disconnect(struct weft_source *s)
     } else if (s->awaits_answer) {
         (void)stream_fail(&s->stream, "the node closed the connection: it has stopped, or its "
                                       "version of Weft does not support pipes and named sources");
+    } else if (s->acked >= s->packer.records) {
+        (void)stream_fail(
+                &s->stream, "the node closed the connection before the source had finished");
+    } else if (s->acked > 0) {
+        (void)stream_fail(&s->stream,
+                "the node closed the connection before confirming the last %s of the %s records "
+                "that were sent; some or all of them may have been delivered",
+                format_count(s->packer.records - s->acked, unconfirmed),
+                format_count(s->packer.records, sent));
     } else {
         (void)stream_fail(&s->stream,
                 "the node closed the connection before confirming the %s records that were sent; "
