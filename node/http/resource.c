@@ -1,6 +1,7 @@
 #include "node/http/resource.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -85,15 +86,24 @@ struct bytes admin_resource_key(const struct admin_resource *resource, const cha
     return bytes_text(has_key(resource) ? path + strlen(resource->path) : "");
 }
 
+/* Host names are case-insensitive, and a port may follow. */
+static bool is_localhost(const char *host)
+{
+    for (const char *letter = "localhost"; *letter != '\0'; letter++, host++) {
+        if (tolower((unsigned char)*host) != *letter) {
+            return false;
+        }
+    }
+    return *host == '\0' || *host == ':';
+}
+
 bool admin_host_is_safe(const char *host)
 {
-    static const char local[] = "localhost";
-    size_t size = sizeof(local) - 1;
     struct addr addr;
 
     if (host == NULL) {
         return false;
     }
     return addr_parse(bytes_text(host), &addr) || addr_parse_host(bytes_text(host), &addr) ||
-           (strncmp(host, local, size) == 0 && (host[size] == '\0' || host[size] == ':'));
+           is_localhost(host);
 }
