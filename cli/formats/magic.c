@@ -203,3 +203,15 @@ enum magic_status magic_find(
     }
     return status;
 }
+
+enum magic_status magic_find_for_keys(struct bytes begin, bool is_all,
+        const struct record_key_options *keys, const struct magic **found)
+{
+    enum magic_status status = magic_find(begin, is_all, keys->kind == RECORD_KEY_JSON, found);
+
+    if (status != MAGIC_NONE || keys->kind != RECORD_KEY_CSV) {
+        return status;
+    }
+    *found = magic_find_in_csv(begin, keys->format.delimiter);
+    return *found == NULL ? MAGIC_NONE : MAGIC_FOUND;
+}

@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "cli/formats/record_key.h"
 
 struct magic {
     const char *bytes;
@@ -37,3 +38,7 @@ bool magic_has_only_returns(struct bytes text);
 /* Recognizes a CSV file whose first row ends with a carriage return alone, whatever follows that
  * row. Returns NULL for any other file. */
 const struct magic *magic_find_in_csv(struct bytes begin, uint8_t delimiter);
+
+/* Applies all of the above checks that concern input with these keys. */
+enum magic_status magic_find_for_keys(struct bytes begin, bool is_all,
+        const struct record_key_options *keys, const struct magic **found);

@@ -2,6 +2,8 @@
 
 #include "base/text/json_walk.h"
 #include "cli/formats/json_error.h"
+#include "cli/formats/magic.h"
+#include "cli/formats/text.h"
 
 #define LINES_HINT "to send one record on each line, use the content type application/x-ndjson"
 
@@ -163,8 +165,8 @@ int body_next(struct body_reader *r, struct body_record *record, struct error *e
     return error_prefix(err, ERR_INVALID, "the body ");
 }
 
-int body_check(const struct rows_options *options, const struct body *body, size_t *longest_bytes,
-        struct error *err)
+static int check_records(const struct rows_options *options, const struct body *body,
+        size_t *longest_bytes, struct error *err)
 {
     struct body_reader r;
     struct body_record record;
@@ -181,4 +183,50 @@ int body_check(const struct rows_options *options, const struct body *body, size
     }
     body_reader_close(&r);
     return rc == 0 && is_empty ? error_set(err, ERR_INVALID, "the body contains no record") : rc;
+}
+
+/* Rejects the formats for which a file is rejected. A single record is not treated as a whole file,
+ * because its carriage returns are not line ends. */
+static int check_format(
+        const struct rows_options *options, const struct body *body, struct error *err)
+{
+    struct bytes text = bytes_of(body->data, body->size);
+    const struct magic *magic;
+
+    if (text.size == 0 ||
+            magic_find_for_keys(text, body->has_lines, &options->keys, &magic) != MAGIC_FOUND) {
+        return 0;
+    }
+    if (magic->filter == NULL) {
+        return error_set(err, ERR_INVALID, "the body %s", magic->what);
+    }
+    return error_set(
+            err, ERR_INVALID, "the body %s; convert it with: %s", magic->what, magic->filter);
+}
+
+static bool must_be_text(const struct rows_options *options, const struct body *body)
+{
+    return !options->ends_with_nul && (body->has_lines || options->keys.kind != RECORD_KEY_LINE);
+}
+
+int body_check(const struct rows_options *options, const struct body *body, size_t *longest_bytes,
+        struct error *err)
+{
+    if (must_be_text(options, body) && check_format(options, body, err) != 0) {
+        return ERR_INVALID;
+    }
+    if (check_records(options, body, longest_bytes, err) != 0) {
+        /* If the body has a foreign format, that is the better explanation. */
+        (void)check_format(options, body, err);
+        return ERR_INVALID;
+    }
+    return 0;
+}
+
+bool body_has_binary_lines(const struct rows_options *options, const struct body *body)
+{
+    struct text text = {.verdict = TEXT_UNDECIDED};
+
+    return body->has_lines && must_be_text(options, body) &&
+           text_examine(&text, bytes_of(body->data, body->size), true) == TEXT_IS_BINARY;
 }

@@ -4,6 +4,9 @@
  * (cli/formats/record_key.h). A file's doubtful records are sent with a warning, but a request has no
  * place for one, so a record without its key is invalid.
  *
+ * A body that is divided into lines or fields must not have a foreign format (cli/formats/magic.h).
+ * Any other body is opaque, as is every body with --null.
+ *
  * A record never becomes two at a sink. With --json, the parser replaces the line breaks of a valid
  * document with spaces, in place. Any other record is invalid if it contains the separator, or if it
  * is a CSV record whose end lies inside quotes.
@@ -48,3 +51,6 @@ int body_next(struct body_reader *r, struct body_record *record, struct error *e
  * is invalid, or if there is none. */
 int body_check(const struct rows_options *options, const struct body *body, size_t *longest_bytes,
         struct error *err);
+
+/* Returns true if the body deserves the warning that a binary file gets (cli/formats/text.h). */
+bool body_has_binary_lines(const struct rows_options *options, const struct body *body);

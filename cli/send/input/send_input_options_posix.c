@@ -48,14 +48,7 @@ bool send_input_are_checked(const struct send_input_options *options)
 enum magic_status send_input_find_magic(struct bytes begin, bool is_all,
         const struct send_input_options *options, const struct magic **magic)
 {
-    const struct record_key_options *keys = &options->rows.keys;
-    enum magic_status status = magic_find(begin, is_all, keys->kind == RECORD_KEY_JSON, magic);
-
-    if (status != MAGIC_NONE || keys->kind != RECORD_KEY_CSV) {
-        return status;
-    }
-    *magic = magic_find_in_csv(begin, keys->format.delimiter);
-    return *magic == NULL ? MAGIC_NONE : MAGIC_FOUND;
+    return magic_find_for_keys(begin, is_all, &options->rows.keys, magic);
 }
 
 static bool is_terminal(const char *path)

@@ -136,3 +136,32 @@ TEST(csv_record_with_a_doubtful_key_is_rejected)
             "line 2 has more fields than the first line; put quotes around a field that contains "
             "delimiters");
 }
+
+TEST(utf16_is_rejected_by_name)
+{
+    struct bytes marked = bytes_of("\xFF\xFEx\0,\0y\0", 8);
+    const char *message = "the body is UTF-16; convert it with: iconv -f UTF-16 -t UTF-8";
+
+    expect_bytes(&LINES, BY_LINE, marked, message);
+    expect_bytes(&CSV, WHOLE, marked, message);
+    expect_bytes(&JSON, WHOLE, marked, message);
+    expect_bytes(&LINES, WHOLE, bytes_of("x\0\n\0", 4),
+            "the body is UTF-16; convert it with: iconv -f UTF-16LE -t UTF-8");
+}
+
+TEST(lines_that_end_with_carriage_returns_are_rejected)
+{
+    const char *message =
+            "the body has carriage returns as line ends; convert it with: tr '\\r' '\\n'";
+
+    expect(&LINES, BY_LINE, "ann\rbob", message);
+    expect(&CSV, WHOLE, "x,a\ry,b", message);
+}
+
+TEST(single_record_may_resemble_a_foreign_format)
+{
+    expect(&LINES, WHOLE, "\xFF\xFE", "\xFF\xFE=\xFF\xFE;");
+    expect(&LINES, WHOLE, "a\rb", "a\rb=a\rb;");
+    expect(&CSV, WHOLE, "\"x\ry\",a", "a=\"x\ry\",a;");
+    expect(&JSON, WHOLE, "{\r\"k\":1\r}", "1={ \"k\":1 };");
+}
