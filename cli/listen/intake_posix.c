@@ -41,6 +41,11 @@ static void settle(struct intake *in, struct intake_request *r, enum intake_outc
     in->on_outcome(r, outcome, reason);
 }
 
+void intake_cancel(struct intake *in, struct intake_request *request, const char *reason)
+{
+    settle(in, request, request->records == 0 ? INTAKE_NOT_SENT : INTAKE_UNKNOWN, reason);
+}
+
 static void time_out(struct intake *in, struct intake_request *r)
 {
     const char *reason = in->obstacle.text;
@@ -50,7 +55,7 @@ static void time_out(struct intake *in, struct intake_request *r)
         reason = "the stage has not committed in time; a sink may be slow, paused or missing";
     }
     (void)error_set(&sentence, 0, "timed out: %s", reason);
-    settle(in, r, r->records == 0 ? INTAKE_NOT_SENT : INTAKE_UNKNOWN, sentence.text);
+    intake_cancel(in, r, sentence.text);
 }
 
 /* Settles every request whose outcome is known. Returns the earliest deadline of the others. */
@@ -104,6 +109,7 @@ static void open_source(struct intake *in)
     weft_source_on_event(in->source, on_event, in);
     source_omit_empty_commits(in->source);
     in->records = 0;
+    in->is_hurried = false;
     in->state = INTAKE_ATTACHING;
     if (in->obstacle.text[0] == '\0') {
         (void)error_set(&in->obstacle, 0, "the node has not answered yet");
@@ -199,6 +205,31 @@ static bool send_requests(struct intake *in)
     return false;
 }
 
+/* Asks for immediate commits while a request is near its deadline. Otherwise, a long commit interval
+ * would make clients repeat their records although nothing has failed. Returns the time at which
+ * the intake must advance again. */
+static uint64_t hurry_late_requests(struct intake *in, uint64_t now_ms)
+{
+    uint64_t hurry_ms = UINT64_MAX;
+    bool is_late;
+
+    for (struct intake_request *r = in->requests; r != NULL && r->records > 0; r = r->next) {
+        hurry_ms = MIN(hurry_ms, r->hurry_ms);
+    }
+    is_late = now_ms >= hurry_ms;
+    if (is_late == in->is_hurried) {
+        return is_late ? UINT64_MAX : hurry_ms;
+    }
+    if (!in->has_logged_hurry && in->options->shows_progress) {
+        in->has_logged_hurry = true;
+        cmd_notice("asking for an early commit, because a request has used half of --timeout; if "
+                   "the sinks have a long commit interval, shorten it to get faster answers");
+    }
+    in->is_hurried = is_late;
+    source_hurry(in->source, is_late);
+    return now_ms; /* The next exchange tells the node. */
+}
+
 void intake_submit(struct intake *in, struct intake_request *request)
 {
     LIST_APPEND(intake_request, &in->requests, request, next);
@@ -207,6 +238,7 @@ void intake_submit(struct intake *in, struct intake_request *request)
 uint64_t intake_advance(struct intake *in, uint64_t now_ms)
 {
     bool has_more;
+    uint64_t hurry_ms;
     uint64_t deadline_ms;
 
     if (in->source == NULL && now_ms >= in->reopen_ms) {
@@ -222,7 +254,8 @@ uint64_t intake_advance(struct intake *in, uint64_t now_ms)
         in->source = NULL;
         return MIN(deadline_ms, in->reopen_ms);
     }
-    return has_more && can_send(in) ? now_ms : deadline_ms;
+    hurry_ms = hurry_late_requests(in, now_ms);
+    return has_more && can_send(in) ? now_ms : MIN(deadline_ms, hurry_ms);
 }
 
 int intake_close(struct intake *in, struct error *err)

@@ -20,11 +20,12 @@ enum intake_outcome {
     INTAKE_UNKNOWN, /* Any of the records may be committed, now or later. */
 };
 
-/* The owner sets the first four fields. The body must have passed body_check. */
+/* The owner sets the first five fields. The body must have passed body_check. */
 struct intake_request {
     void *owner;
     struct body body;
     size_t longest_bytes;
+    uint64_t hurry_ms; /* From this time on, the request does not await the commit interval. */
     uint64_t deadline_ms;
 
     struct intake_request *next;
@@ -53,11 +54,16 @@ struct intake {
     uint64_t reopen_ms; /* This applies in the states CLOSED and REFUSING. */
     uint64_t records; /* The number of records that were passed to this source. */
     struct error obstacle; /* Why requests cannot be sent now. It is empty while they can. */
+    bool is_hurried; /* The source asks for immediate commits. */
+    bool has_logged_hurry;
     struct intake_request *requests;
     struct body_reader reader; /* Its body is NULL unless a request is partly passed. */
 };
 
 void intake_submit(struct intake *in, struct intake_request *request);
+
+/* Reports the outcome of a submitted request at once, and drops the records that are not sent yet. */
+void intake_cancel(struct intake *in, struct intake_request *request, const char *reason);
 
 /* Does all that is possible without waiting. Returns the time at which it must be called again, unless
  * weft_source_poll's events of `source` or a new request come first. */

@@ -2,38 +2,57 @@
 
 #include <errno.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 
 #include "base/list.h"
 #include "base/macros.h"
+#include "base/text/format.h"
 #include "base/xmalloc.h"
+#include "cli/common/cmd.h"
 #include "cli/formats/decompress.h"
+#include "cli/listen/socket_posix.h"
 #include "node/api/client_posix.h"
 #include "node/http/access_posix.h"
+#include "node/http/resource.h"
 #include "node/monitor/answers/report_json.h"
 
 /* A connection, with its current request.
  *
  *   IDLE ──header──► READING ──valid body──► SUBMITTED ──outcome──► ANSWERING ──sent──► IDLE
- *                       └────────── refusal, or /readyz ───────────────┘                     */
+ *                       └────────── refusal, or /readyz ───────────────┘
+ *
+ * HEADER lies between IDLE and READING if the header arrives slowly. A timeout or an eviction leads
+ * from any state but SUBMITTED to CLOSING, in which all input is discarded. */
 struct server_client {
     struct server_client *next;
     struct server *server;
     struct MHD_Connection *connection;
+    int fd;
     enum client_state {
         CLIENT_IDLE,
+        CLIENT_HEADER,
         CLIENT_READING,
         CLIENT_SUBMITTED,
         CLIENT_ANSWERING,
+        CLIENT_CLOSING,
     } state;
     struct intake_request request;
     uint64_t progress_ms; /* When the client last sent data or was answered. */
+    uint64_t answered_bytes; /* How much the socket had received at the latest answer. */
+    bool has_foreign_url; /* The URL is absolute, and has a host name other than localhost. */
     /* The status and the JSON of the answer. The status is 0 until the answer is known. */
     unsigned status;
     char *answer;
     const char *allowed_methods;
 };
+
+static bool has_request(const struct server_client *c)
+{
+    return c->state == CLIENT_READING || c->state == CLIENT_SUBMITTED ||
+           c->state == CLIENT_ANSWERING;
+}
 
 /* Returns the header's value, or "" if the request lacks it. */
 static const char *header(const struct server_client *c, const char *name)
@@ -78,13 +97,30 @@ static void refuse(struct server_client *c, unsigned status, const char *format,
     va_start(args, format);
     (void)vsnprintf(err.text, sizeof(err.text), format, args);
     va_end(args);
+    refusals_add(&c->server->refusals, status, err.text);
     decide(c, status, report_error(err.text));
+}
+
+/* Returns the name of the header that HTTP requires with the answer's status, or NULL. */
+static const char *required_header(const struct server_client *c, const char **value)
+{
+    if (c->status == MHD_HTTP_UNAUTHORIZED) {
+        *value = "Bearer";
+        return "WWW-Authenticate";
+    }
+    if (c->status == MHD_HTTP_METHOD_NOT_ALLOWED) {
+        *value = c->allowed_methods;
+        return "Allow";
+    }
+    return NULL;
 }
 
 static enum MHD_Result respond(struct server_client *c)
 {
     struct server *s = c->server;
     size_t size = strlen(c->answer);
+    const char *value = NULL;
+    const char *name = required_header(c, &value);
     struct MHD_Response *response;
     enum MHD_Result result;
 
@@ -96,18 +132,49 @@ static enum MHD_Result respond(struct server_client *c)
     if (s->is_stopping || s->clients_count >= SERVER_CONNECTIONS_MAX) {
         (void)s->mhd.add_response_header(response, "Connection", "close");
     }
-    if (c->status == MHD_HTTP_UNAUTHORIZED) {
-        (void)s->mhd.add_response_header(response, "WWW-Authenticate", "Bearer");
+    if (name != NULL) {
+        (void)s->mhd.add_response_header(response, name, value);
     }
-    if (c->status == MHD_HTTP_METHOD_NOT_ALLOWED) {
-        (void)s->mhd.add_response_header(response, "Allow", c->allowed_methods);
-    }
+    c->answered_bytes = socket_received_bytes(c->fd);
     c->state = CLIENT_ANSWERING;
     c->progress_ms = client_now_ms();
     c->request.deadline_ms = c->progress_ms + s->timeout_ms;
     result = s->mhd.queue_response(c->connection, c->status, response);
     s->mhd.destroy_response(response);
     return result;
+}
+
+/* Writes the answer directly to the socket, because libmicrohttpd cannot answer in the middle of a
+ * request. The answer fits into the socket's buffer unless the client has stopped reading. */
+static void respond_early(const struct server_client *c)
+{
+    const char *value = NULL;
+    const char *name = required_header(c, &value);
+    char required[64] = "";
+
+    if (name != NULL) {
+        (void)snprintf(required, sizeof(required), "%s: %s\r\n", name, value);
+    }
+    (void)dprintf(c->fd,
+            "HTTP/1.1 %u %s\r\nConnection: close\r\nContent-Type: application/json\r\n"
+            "Content-Length: %zu\r\n%s\r\n%s\n",
+            c->status, c->server->mhd.get_reason_phrase_for(c->status), strlen(c->answer) + 1,
+            required, c->answer);
+}
+
+/* Forgets the current request, if there is one, and enters the state IDLE or CLOSING. */
+static void end_request(struct server_client *c, enum client_state state)
+{
+    /* The intake holds a submitted request until its outcome is known. */
+    assert(c->state != CLIENT_SUBMITTED || c->status != 0);
+    if (has_request(c)) {
+        c->server->requests_count--;
+    }
+    drop_body(c);
+    free(c->answer);
+    c->answer = NULL;
+    c->status = 0;
+    c->state = state;
 }
 
 static void on_outcome(
@@ -146,7 +213,7 @@ static bool is_allowed(const struct server_client *c)
     if (s->token[0] != '\0') {
         return access_has_token(&s->mhd, c->connection, s->token);
     }
-    return access_is_local(&s->mhd, c->connection) &&
+    return !c->has_foreign_url && access_is_local(&s->mhd, c->connection) &&
            s->mhd.lookup_connection_value(c->connection, MHD_HEADER_KIND, "Origin") == NULL;
 }
 
@@ -159,7 +226,7 @@ static void answer_probe(struct server_client *c)
     if (!s->is_stopping && s->intake.state == INTAKE_RUNNING) {
         decide(c, MHD_HTTP_OK, strdup("{\"ready\":true}"));
     } else {
-        refuse(c, MHD_HTTP_SERVICE_UNAVAILABLE, "%s", is_allowed(c) ? reason : "not ready");
+        decide(c, MHD_HTTP_SERVICE_UNAVAILABLE, report_error(is_allowed(c) ? reason : "not ready"));
     }
 }
 
@@ -238,14 +305,34 @@ static void begin_post(struct server_client *c)
     }
 }
 
-static void begin_request(struct server_client *c, const char *path, const char *method)
+/* Returns the path of a URL, which may be absolute, and sets `has_foreign_url`. */
+static const char *read_url(struct server_client *c, const char *url)
 {
+    char host[256];
+    size_t size;
+
+    c->has_foreign_url = false;
+    if (strncasecmp(url, "http://", strlen("http://")) != 0 &&
+            strncasecmp(url, "https://", strlen("https://")) != 0) {
+        return url;
+    }
+    url += strcspn(url, "/") + strlen("//");
+    size = strcspn(url, "/");
+    (void)snprintf(host, sizeof(host), "%.*s", (int)size, url);
+    c->has_foreign_url = !admin_host_is_safe(host) || memchr(url, '@', size) != NULL;
+    return url[size] == '\0' ? "/" : url + size;
+}
+
+static void begin_request(struct server_client *c, const char *url, const char *method)
+{
+    const char *path = read_url(c, url);
     bool is_probe = strcmp(path, "/readyz") == 0;
 
     c->state = CLIENT_READING;
     c->server->requests_count++;
-    c->request = (struct intake_request){
-            .owner = c, .deadline_ms = c->progress_ms + c->server->timeout_ms};
+    c->request = (struct intake_request){.owner = c,
+            .hurry_ms = c->progress_ms + c->server->timeout_ms / 2,
+            .deadline_ms = c->progress_ms + c->server->timeout_ms};
     c->allowed_methods = is_probe ? "GET, HEAD" : "POST";
     if (!is_probe && strcmp(path, "/") != 0) {
         refuse(c, MHD_HTTP_NOT_FOUND, "there is no such resource; post records to /");
@@ -280,6 +367,16 @@ static void add_to_body(struct server_client *c, const char *data, size_t size)
     }
 }
 
+static void warn_if_binary(struct server *s, const struct body *body)
+{
+    if (!s->has_logged_binary && body_has_binary_lines(&s->intake.options->files.rows, body)) {
+        s->has_logged_binary = true;
+        cmd_notice(
+                "the lines of a request are not text, but binary or damaged data, so its records "
+                "are probably meaningless");
+    }
+}
+
 static void submit(struct server_client *c)
 {
     struct server *s = c->server;
@@ -293,6 +390,7 @@ static void submit(struct server_client *c)
     } else if (body_check(&input->rows, &r->body, &r->longest_bytes, &err) != 0) {
         refuse(c, MHD_HTTP_BAD_REQUEST, "%s", err.text);
     } else {
+        warn_if_binary(s, &r->body);
         c->state = CLIENT_SUBMITTED;
         s->mhd.suspend_connection(c->connection);
         intake_submit(&s->intake, r);
@@ -302,7 +400,7 @@ static void submit(struct server_client *c)
 /* --- libmicrohttpd's callbacks --- */
 
 /* This is called for the header, for each part of the body, at its end, and after the outcome. */
-static enum MHD_Result on_request(void *owner, struct MHD_Connection *connection, const char *path,
+static enum MHD_Result on_request(void *owner, struct MHD_Connection *connection, const char *url,
         const char *method, const char *version, const char *data, size_t *data_bytes,
         void **context)
 {
@@ -310,12 +408,19 @@ static enum MHD_Result on_request(void *owner, struct MHD_Connection *connection
     struct server_client *c =
             s->mhd.get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)
                     ->socket_context;
+    bool is_header = *context == NULL;
 
     (void)version;
     *context = c;
     c->progress_ms = client_now_ms();
-    if (c->state == CLIENT_IDLE) {
-        begin_request(c, path, method);
+    if (c->state == CLIENT_CLOSING) {
+        bool has_ended = !is_header && *data_bytes == 0;
+
+        *data_bytes = 0;
+        return has_ended ? MHD_NO : MHD_YES;
+    }
+    if (is_header) {
+        begin_request(c, url, method);
         return c->status != 0 && header_is(c, "Expect", "100-continue") ? respond(c) : MHD_YES;
     }
     if (*data_bytes > 0) {
@@ -334,23 +439,15 @@ static enum MHD_Result on_request(void *owner, struct MHD_Connection *connection
 static void on_request_end(void *owner, struct MHD_Connection *connection, void **context,
         enum MHD_RequestTerminationCode code)
 {
-    struct server *s = owner;
     struct server_client *c = *context;
 
+    (void)owner;
     (void)connection;
     (void)code;
-    if (c == NULL) {
-        return;
-    }
-    /* libmicrohttpd never ends the request of a suspended connection, which the intake still holds. */
-    assert(c->state != CLIENT_SUBMITTED || c->status != 0);
     *context = NULL;
-    drop_body(c);
-    free(c->answer);
-    c->answer = NULL;
-    c->status = 0;
-    c->state = CLIENT_IDLE;
-    s->requests_count--;
+    if (c != NULL && has_request(c)) {
+        end_request(c, CLIENT_IDLE);
+    }
 }
 
 static void on_connection(void *owner, struct MHD_Connection *connection, void **context,
@@ -364,6 +461,8 @@ static void on_connection(void *owner, struct MHD_Connection *connection, void *
         *c = (struct server_client){.next = s->clients,
                 .server = s,
                 .connection = connection,
+                .fd = s->mhd.get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)
+                              ->connect_fd,
                 .progress_ms = client_now_ms()};
         s->clients = c;
         s->clients_count++;
@@ -375,51 +474,124 @@ static void on_connection(void *owner, struct MHD_Connection *connection, void *
     }
 }
 
-/* --- the server --- */
+/* --- timeouts and eviction --- */
 
 /* libmicrohttpd then sees the end of the connection, and closes it. */
 static void disconnect(struct server_client *c)
 {
-    const struct microhttpd *mhd = &c->server->mhd;
-
-    (void)shutdown(
-            mhd->get_connection_info(c->connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd,
-            SHUT_RDWR);
-    c->progress_ms = client_now_ms();
+    (void)shutdown(c->fd, SHUT_RDWR);
+    end_request(c, CLIENT_CLOSING);
     c->request.deadline_ms = UINT64_MAX;
+}
+
+static bool is_sending(const struct server_client *c)
+{
+    return c->state == CLIENT_HEADER || c->state == CLIENT_READING;
+}
+
+static void evict(struct server_client *c)
+{
+    if (c->state == CLIENT_SUBMITTED) {
+        if (c->status == 0) {
+            intake_cancel(&c->server->intake, &c->request,
+                    "the client has hung up, and all connections are in use");
+        }
+        return;
+    }
+    if (is_sending(c)) {
+        if (c->status == 0) {
+            refuse(c, MHD_HTTP_SERVICE_UNAVAILABLE,
+                    "nothing was sent; the request is incomplete, and all connections are in use");
+        }
+        respond_early(c);
+    }
+    disconnect(c);
 }
 
 void server_evict(struct server *s, uint64_t now_ms)
 {
     struct server_client *slowest = NULL;
+    bool has_evicted = false;
 
     for (struct server_client *c = s->clients; c != NULL; c = c->next) {
-        if (c->state != CLIENT_SUBMITTED &&
-                (slowest == NULL || c->progress_ms <= slowest->progress_ms)) {
+        if (c->state == CLIENT_CLOSING || socket_has_hung_up(c->fd)) {
+            evict(c);
+            has_evicted = true;
+        } else if (c->state != CLIENT_SUBMITTED &&
+                   (slowest == NULL || c->progress_ms <= slowest->progress_ms)) {
             slowest = c;
         }
     }
-    if (slowest != NULL && now_ms >= slowest->progress_ms + SERVER_SILENT_MS) {
-        disconnect(slowest);
+    if (!has_evicted && slowest != NULL && now_ms >= slowest->progress_ms + SERVER_SILENT_MS) {
+        evict(slowest);
     }
 }
 
-/* Disconnects the clients that have not sent their request, or read its answer, in time. Returns the
- * earliest deadline of the others. */
+/* Starts the timeout of each idle client that has sent something since its latest answer. A sweep
+ * follows any activity of the server, so an idle server never wakes up for one. */
+static void find_incomplete_headers(struct server *s, uint64_t now_ms)
+{
+    if (now_ms < s->sweep_ms) {
+        s->sweep_ms = MIN(s->sweep_ms, now_ms + SERVER_SWEEP_MS);
+        return;
+    }
+    s->sweep_ms = UINT64_MAX;
+    for (struct server_client *c = s->clients; c != NULL; c = c->next) {
+        if (c->state == CLIENT_IDLE && socket_received_bytes(c->fd) > c->answered_bytes) {
+            c->state = CLIENT_HEADER;
+            c->request.deadline_ms = now_ms + s->timeout_ms;
+        }
+    }
+}
+
+static void time_out(struct server_client *c, uint64_t now_ms)
+{
+    char timeout[FORMAT_TEXT_BYTES];
+
+    if (!is_sending(c)) {
+        disconnect(c);
+        return;
+    }
+    if (c->status == 0) {
+        refuse(c, MHD_HTTP_REQUEST_TIMEOUT,
+                "nothing was sent; the request did not arrive within %s, so send smaller requests, "
+                "or raise the listener's --timeout",
+                format_ms(c->server->timeout_ms, timeout));
+    }
+    respond_early(c);
+    (void)shutdown(c->fd, SHUT_WR);
+    end_request(c, CLIENT_CLOSING);
+    c->request.deadline_ms = now_ms + SERVER_LINGER_MS;
+}
+
+/* Times out the clients that have not sent their request, or read its answer, in time. Returns the
+ * time of the next call. */
 static uint64_t expire_clients(struct server *s, uint64_t now_ms)
 {
     uint64_t deadline_ms = UINT64_MAX;
 
+    find_incomplete_headers(s, now_ms);
     for (struct server_client *c = s->clients; c != NULL; c = c->next) {
-        if (c->state != CLIENT_READING && c->state != CLIENT_ANSWERING) {
+        if (c->state == CLIENT_IDLE || c->state == CLIENT_SUBMITTED) {
             continue;
         }
         if (now_ms >= c->request.deadline_ms) {
-            disconnect(c);
+            time_out(c, now_ms);
         }
         deadline_ms = MIN(deadline_ms, c->request.deadline_ms);
     }
-    return deadline_ms;
+    return MIN(deadline_ms, s->sweep_ms);
+}
+
+/* --- the server --- */
+
+static void log_refusals(struct server *s, uint64_t now_ms)
+{
+    struct error line;
+
+    if (refusals_next_line(&s->refusals, now_ms, &line) && s->intake.options->shows_progress) {
+        cmd_notice("%s", line.text);
+    }
 }
 
 uint64_t server_advance(struct server *s, uint64_t now_ms)
@@ -433,6 +605,8 @@ uint64_t server_advance(struct server *s, uint64_t now_ms)
     intake_ms = intake_advance(&s->intake, now_ms);
     deadline_ms = expire_clients(s, now_ms);
     deadline_ms = MIN(deadline_ms, intake_ms);
+    log_refusals(s, now_ms);
+    deadline_ms = MIN(deadline_ms, refusals_deadline_ms(&s->refusals));
     if (s->mhd.get_timeout(s->daemon, &wait_ms) == MHD_YES) {
         deadline_ms = MIN(deadline_ms, now_ms + wait_ms);
     }
@@ -465,5 +639,6 @@ int server_init(struct server *s, struct error *err)
 void server_close(struct server *s)
 {
     assert(s->requests_count == 0);
+    log_refusals(s, s->refusals.next_line_ms);
     s->mhd.stop_daemon(s->daemon);
 }

@@ -2,15 +2,18 @@
  *
  * A request that is refused is still read to its end, and its body is discarded. Answering earlier would
  * close the connection, and a client that is still sending would see a reset instead of the answer. Only
- * a client that has sent `Expect: 100-continue` is refused at once.
+ * a client that has sent `Expect: 100-continue` is refused at once. A request that does not arrive in
+ * time is answered at its deadline, with a lingering close as in nginx.
  *
  * Bounds. The first SERVER_SMALL_BYTES of each body are always accepted, so that large and slow uploads
  * cannot block ordinary requests. All other bytes share SERVER_SHARED_BYTES until their requests are
  * answered. When all connections are in use, further clients wait in the listen backlog, and the server
- * makes room for them: it closes each connection after its answer, and evicts clients that are silent. */
+ * makes room for them: it closes each connection after its answer, and evicts clients that have hung up
+ * or are silent. */
 #pragma once
 
 #include "cli/listen/intake_posix.h"
+#include "cli/listen/refusals.h"
 #include "conf/conf.h"
 #include "node/http/microhttpd_posix.h"
 
@@ -22,6 +25,10 @@ enum {
     /* A client can be evicted after it has been silent for this long. A program that opens many
      * connections at once can need seconds until it uses them. */
     SERVER_SILENT_MS = 5000,
+    /* After an early answer, the rest of the request is read and discarded for this long. */
+    SERVER_LINGER_MS = 30000,
+    /* An incomplete header is noticed within this time, and its timeout begins then. */
+    SERVER_SWEEP_MS = 250,
 };
 
 struct server {
@@ -37,6 +44,9 @@ struct server {
     size_t clients_count;
     size_t requests_count; /* The requests that have begun, and whose answers are not sent yet. */
     size_t shared_bytes;
+    uint64_t sweep_ms; /* When to look for incomplete headers, or UINT64_MAX. */
+    struct refusals refusals;
+    bool has_logged_binary;
     bool must_run; /* A connection was resumed, which libmicrohttpd does not notice by itself. */
 };
 
@@ -49,7 +59,8 @@ void server_close(struct server *s);
 /* Serves a new connection, and takes ownership of `fd`. */
 void server_add(struct server *s, int fd, const struct sockaddr *from, socklen_t from_size);
 
-/* Evicts the client that has been silent longest, if there is one, because another client is waiting. */
+/* Makes room for a client that is waiting. Evicts all clients that have hung up or are lingering, or
+ * else the client that has been silent longest, if there is one. */
 void server_evict(struct server *s, uint64_t now_ms);
 
 /* Does all that is possible without waiting, and returns the time of the next call. */

@@ -18,6 +18,7 @@
     X(get_connection_values)                                                                       \
     X(get_connection_values_n)                                                                     \
     X(get_daemon_info)                                                                             \
+    X(get_reason_phrase_for)                                                                       \
     X(get_timeout)                                                                                 \
     X(get_version)                                                                                 \
     X(http_unescape)                                                                               \

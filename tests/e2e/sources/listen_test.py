@@ -33,9 +33,9 @@ class Listening(ClusterTest):
         self.pool = concurrent.futures.ThreadPoolExecutor(8)
         self.addCleanup(self.pool.shutdown, wait=False)
 
-    def start_sink(self, *flags, folder="out"):
+    def start_sink(self, *flags, folder="out", interval="5ms"):
         return self.spawn(self.node, "recv", "orders", "--commit-to", self.path(folder),
-                          "--commit-interval", "5ms", *(flags or ["--follow"]))
+                          "--commit-interval", interval, *(flags or ["--follow"]))
 
     def listen(self, *flags):
         self.listener = self.spawn_logged(
@@ -75,6 +75,11 @@ class Listening(ClusterTest):
         client.sendall(head.encode() + body)
         return client
 
+    def read_answer(self, client):
+        with http.client.HTTPResponse(client) as response:
+            response.begin()
+            return response.status, json.loads(response.read())
+
     def await_read(self):
         """Waits until the listener has read and handled all that clients have sent."""
         def queues():
@@ -104,6 +109,8 @@ class Requests(Listening):
             (b'{"k": "a\nb"}', {}, "control character"),
             (b'{"k": [1]}', {}, "invalid key"),
             (b'{"k": 1, "n": "\xe9"}', {}, "UTF-8"),
+            ('{"k": 1}'.encode("utf-16"), LINES, "is UTF-16"),
+            (b'[{"k": 1}]', {}, "is a JSON array"),
             (b"k=1", {}, "no JSON object"),
             (b"", {}, "no record"),
         ]:
@@ -150,8 +157,26 @@ class Requests(Listening):
         self.start()
         for headers in {"Origin": "null"}, {"Host": "example.test"}, {"X-Forwarded-For": "::1"}:
             self.assert_refused(self.post(b"no", headers), 403, "--token-file")
-        self.assertEqual(self.post(b"yes")[0], 200)
-        self.assert_stored(b"yes")
+        local = {"Host": "LocalHost"}
+        self.assert_refused(self.post(b"no", local, "http://example.test/"), 403, "--token-file")
+        for url in "/", "HTTP://localhost", f"http://127.0.0.1:{self.port}/?key=a":
+            self.assertEqual(self.post(b"yes", local, url)[0], 200)
+        self.assert_stored(b"yes", b"yes", b"yes")
+        wait_until("a refusal is logged", lambda: "status 403: without" in self.listener.said())
+
+    def test_binary_lines_are_sent_with_one_warning(self):
+        self.start()
+        for _ in range(2):
+            self.assertEqual(self.post(bytes(range(256)), LINES), (200, {"committed": 2}))
+        self.assertEqual(self.listener.said().count("not text"), 1)
+
+    def test_late_request_does_not_await_the_commit_interval(self):
+        self.start_sink(interval="1h")
+        self.listen("--timeout", "2s")
+        self.await_ready()
+        for _ in range(3):
+            wait_until("a request is confirmed", lambda: self.post(b"late")[0] == 200)
+        self.assertEqual(self.listener.said().count("early commit"), 1)
 
     def test_token_is_required_once_it_is_set(self):
         self.start("--token-file", self.path("token", TOKEN + "\r\n"))
@@ -223,6 +248,13 @@ class Failures(Listening):
         self.assertEqual(waiting.result(LIMIT_S)[0], 200)
         self.assert_stored(b"waiting")
 
+    def test_loss_of_the_node_casts_no_doubt_on_confirmed_records(self):
+        self.start()
+        self.assertEqual(self.post(b"confirmed")[0], 200)
+        self.node.kill()
+        wait_until("it logs the loss", lambda: "closed the connection" in self.listener.said())
+        self.assertNotIn("before confirming", self.listener.said())
+
     def test_sigterm_finishes_the_requests_that_have_begun_and_then_the_source(self):
         sink = self.start_sink("--sources", "1")
         self.listen("--timeout", "1m")
@@ -270,11 +302,50 @@ class Limits(Listening):
         wait_until("the memory is free", lambda: self.post(invalid)[0] == 400)
         self.assert_stored(b"small")
 
-    def test_incomplete_request_is_disconnected_after_the_timeout(self):
+    def test_slow_upload_is_answered_and_never_sent(self):
         self.start("--timeout", "300ms")
-        self.assertEqual(self.begin(10, b"part").recv(4096), b"")
+        stalled, slow, large = self.begin(10, b"part"), self.begin(8 * MIB), self.begin(17 * MIB)
+        self.assert_refused(self.read_answer(stalled), 408, "--timeout")
+        self.assertEqual(stalled.recv(1), b"")
+        self.assert_refused(self.read_answer(large), 413, "16 MiB")
+        # Many clients send their whole body before they read the answer.
+        slow.recv(1, socket.MSG_PEEK)
+        slow.sendall(b"x" * 8 * MIB)
+        self.assert_refused(self.read_answer(slow), 408, "nothing was sent")
         self.post(b"whole")
         self.assert_stored(b"whole")
+        self.listener.terminate()
+        self.assertEqual(self.listener.wait(LIMIT_S), 0)
+
+    def test_incomplete_header_times_out_but_an_idle_connection_does_not(self):
+        self.start("--timeout", "300ms")
+        idle, used, fresh = self.connect(), self.connect(), self.connect()
+        for connection in idle, used:
+            self.ask("GET", "/readyz", connection=connection)
+        used.send(b"POST / HTTP/1.1\r\nHost: local")
+        fresh.send(b"PO")
+        for connection in used, fresh:
+            self.assert_refused(self.read_answer(connection.sock), 408, "--timeout")
+        used.send(b"host\r\nContent-Length: 4\r\n\r\nlate")
+        self.post(b"whole", connection=idle)
+        self.assert_stored(b"whole")
+
+    def test_clients_that_have_hung_up_make_room_and_lose_their_records(self):
+        allow_files(self, 2048)
+        self.listen("--timeout", "10m")
+        patient, half_closed = self.begin(7, b"patient"), self.begin(4, b"half")
+        departed = [self.begin(4, b"gone") for _ in range(509)]
+        self.await_read()
+        half_closed.shutdown(socket.SHUT_WR)
+        for client in departed:
+            client.close()
+        last = self.begin(4, b"last")
+        self.assertEqual(self.ask("GET", "/readyz")[0], 503)
+        self.assert_refused(self.read_answer(half_closed), 503, "hung up")
+        self.start_sink()
+        for client in patient, last:
+            self.assertEqual(self.read_answer(client)[0], 200)
+        self.assert_stored(b"patient", b"last")
 
     def test_silent_connections_make_room_for_a_new_client(self):
         allow_files(self, 2048)
