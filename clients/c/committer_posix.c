@@ -1,5 +1,6 @@
 #include "clients/c/committer_posix.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <sys/random.h>
 
@@ -142,6 +143,9 @@ static int lock_file(struct committer *c, struct error *err)
 
     commit_files_unfinished_name(&c->lifecycle.settle.file, name);
     rc = sink_dir_lock(c->earlier_files.dir, &c->earlier_files.marked, name, err);
+    if (rc < 0 && errno == EACCES && c->lifecycle.settle.is_final) {
+        rc = SINK_HELD; /* The sink of another user may be about to publish this file. */
+    }
     if (rc < 0) {
         return rc;
     }
@@ -186,7 +190,7 @@ static int leave_file(struct committer *c, struct error *err)
     (void)error_set(&c->left, 0, "%.300s/%s%s is still unfinished: %s", dir->path,
             sink_dir_prefix(dir, file), file->name,
             s->reason == SETTLE_LEFT_BUSY
-                    ? "another program has it open"
+                    ? "another program has it open, or another user owns it"
                     : "the node does not know whether its epoch was committed");
     settle_performed(s, client_now_ms());
     return 0;

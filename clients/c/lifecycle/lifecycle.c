@@ -304,11 +304,16 @@ static void continue_ending(struct lifecycle *l, uint64_t now_ms)
     }
 }
 
-/* The outcome of an earlier file may become known only when the last records are committed. */
+/* The outcome of an earlier file may become known only when the last records are committed.
+ * Unless the directory belongs to this sink alone, other sinks may also have left files since the
+ * latest pass. */
 static void begin_ending(struct lifecycle *l, uint64_t now_ms)
 {
     uint64_t limit_ms = l->options.settle_last_ms;
 
+    if (!l->options.is_single_reader && l->options.partition.count == 0) {
+        settle_request_final_pass(&l->settle, now_ms);
+    }
     l->settle_deadline_ms = limit_ms == UINT64_MAX ? UINT64_MAX : now_ms + limit_ms;
     continue_ending(l, now_ms);
 }

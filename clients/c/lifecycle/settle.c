@@ -9,12 +9,20 @@ void settle_init(struct settle *s, const char *path, struct bytes stage,
     *s = (struct settle){.path = path,
             .stage = stage,
             .own_files = own_files,
-            .is_single_reader = is_single_reader};
+            .is_single_reader = is_single_reader,
+            .epoch_max = UINT64_MAX};
 }
 
 void settle_request_pass(struct settle *s)
 {
     s->due_ms = 0;
+}
+
+void settle_request_final_pass(struct settle *s, uint64_t now_ms)
+{
+    assert(!s->is_single_reader);
+    s->is_final = true;
+    s->due_ms = now_ms;
 }
 
 bool settle_has_lost(const struct settle *s)
@@ -69,8 +77,13 @@ void settle_offer(struct settle *s, const char *name)
     struct commit_file file;
 
     assert(s->step == SETTLE_LIST);
-    if (commit_files_parse(&file, s->stage, name) && precedes(s, &s->file, &file) &&
-            (!s->has_next || precedes(s, &file, &s->next))) {
+    if (!commit_files_parse(&file, s->stage, name) || file.epoch > s->epoch_max) {
+        return;
+    }
+    if (file.epoch > s->highest_epoch) {
+        s->highest_epoch = file.epoch;
+    }
+    if (precedes(s, &s->file, &file) && (!s->has_next || precedes(s, &file, &s->next))) {
         s->next = file;
         s->has_next = true;
     }
@@ -79,6 +92,9 @@ void settle_offer(struct settle *s, const char *name)
 void settle_listed(struct settle *s)
 {
     assert(s->step == SETTLE_LIST);
+    if (s->is_final) {
+        s->epoch_max = s->highest_epoch;
+    }
     if (!s->has_next) {
         settle_stop(s);
         return;
@@ -125,12 +141,15 @@ void settle_locked(struct settle *s, enum settle_lock lock)
     bool is_marked = s->file.epoch != 0;
 
     assert(s->step == SETTLE_LOCK);
+    s->lock = lock;
     if (lock == SETTLE_LOCK_TAKEN) {
         s->step = is_marked ? SETTLE_ASK : SETTLE_REMOVE;
     } else if (lock == SETTLE_LOCK_GONE || !is_marked) {
         begin_listing(s);
     } else if (s->is_single_reader || is_of_this_sink(s)) {
         leave_unsettled(s, SETTLE_LEFT_BUSY);
+    } else if (s->is_final) {
+        s->step = SETTLE_ASK;
     } else {
         skip_later_files(s); /* The running sink that holds the lock settles them. */
     }
@@ -174,9 +193,24 @@ static int on_forgotten(struct settle *s, struct error *err)
             s->path, name, final_name);
 }
 
+/* Only the holder of the lock may settle a file. An aborted file is not worth waiting for, because
+ * its records have been sent again. */
+static void on_busy_file_answered(struct settle *s, enum outcome outcome)
+{
+    if (outcome == OUTCOME_ABORTED) {
+        begin_listing(s);
+    } else {
+        leave_unsettled(s, SETTLE_LEFT_BUSY);
+    }
+}
+
 int settle_answered(struct settle *s, enum outcome outcome, struct error *err)
 {
     assert(s->step == SETTLE_ASK);
+    if (s->lock == SETTLE_LOCK_BUSY) {
+        on_busy_file_answered(s, outcome);
+        return 0;
+    }
     switch (outcome) {
     case OUTCOME_COMMITTED:
         s->step = s->is_single_reader && s->file.epoch <= s->readable ? SETTLE_REMOVE_READ
@@ -208,7 +242,11 @@ void settle_performed(struct settle *s, uint64_t now_ms)
         begin_listing(s);
         return;
     }
-    s->due_ms = now_ms + SETTLE_RETRY_MS;
+    if (s->is_final && s->reason == SETTLE_LEFT_BUSY) {
+        s->due_ms = now_ms + SETTLE_FINAL_RETRY_MS;
+    } else {
+        s->due_ms = now_ms + SETTLE_RETRY_MS;
+    }
     if (s->file.epoch < s->earliest &&
             (s->is_single_reader || s->file.node == s->own_files->marked.node)) {
         s->earliest = s->file.epoch;

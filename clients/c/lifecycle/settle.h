@@ -12,6 +12,10 @@
  * A file that was never marked is removed without a request. A file that another process has
  * locked is skipped, or left for the next pass if the files of this sink must wait for it.
  *
+ * Sinks that share a directory may crash or freeze at any time, so each of them makes final passes
+ * after the end of its input. These also wait for a file that another sink has locked, unless its
+ * epoch was aborted. They ignore later epochs, because that sink may keep running.
+ *
  * This module performs no I/O. The driver performs `step` on `file`, and reports the result with
  * the function that the step's comment names. Times are monotonic milliseconds. */
 #pragma once
@@ -21,6 +25,9 @@
 
 enum {
     SETTLE_RETRY_MS = 500, /* the time between two passes */
+    /* The time between final passes that wait for another sink, which is usually about to publish
+     * its file. */
+    SETTLE_FINAL_RETRY_MS = 20,
 };
 
 enum settle_step {
@@ -72,6 +79,7 @@ struct settle {
 
     enum settle_step step;
     struct commit_file file; /* The file that the pass is visiting. */
+    enum settle_lock lock; /* The result of SETTLE_LOCK for `file`. */
     enum settle_left reason; /* Valid only during SETTLE_LEAVE. */
     /* The time of the next pass, or UINT64_MAX if a pass would find nothing to do. */
     uint64_t due_ms;
@@ -83,6 +91,11 @@ struct settle {
     bool has_next;
     /* The lowest epoch for which the sink's own files must wait, or UINT64_MAX. */
     uint64_t earliest;
+
+    bool is_final; /* settle_request_final_pass has been called. */
+    uint64_t highest_epoch; /* The highest epoch that any listing has contained. */
+    /* Files of later epochs are ignored. It is UINT64_MAX until the first final listing. */
+    uint64_t epoch_max;
 };
 
 void settle_init(struct settle *s, const char *path, struct bytes stage,
@@ -90,6 +103,9 @@ void settle_init(struct settle *s, const char *path, struct bytes stage,
 
 /* Makes a pass due at once, because the directory may contain new unfinished files. */
 void settle_request_pass(struct settle *s);
+
+/* Makes a pass due at the end of the input, for the files that other sinks have left. */
+void settle_request_final_pass(struct settle *s, uint64_t now_ms);
 
 /* True if a file stays unfinished for good, because the node has forgotten its outcome. */
 bool settle_has_lost(const struct settle *s);

@@ -390,7 +390,9 @@ TEST_WITH(files_of_earlier_runs_are_settled_first, set_up, tear_down)
     attach(&story);
     expect_names(&story, ".weft/.lines-000000000007-3.70 .weft/.words-000000000007-4.70 "
                          "words-000000000006-3 words-000000000007-3 ");
-    finish(&story);
+    peer_send_drain(story.p);
+    settle(&story, 7, 70, "aborted"); /* The locked file therefore does not delay the end. */
+    assert_int_equal(peer_end(story.p), CLI_EXIT_DONE);
     expect_file(&story, "words-000000000007-3", "kept");
     (void)close(locked);
 
@@ -572,6 +574,7 @@ TEST_WITH(a_file_of_a_forgotten_epoch_is_reported, set_up, tear_down)
     settle(&story, 8, 80, "committed");
     attach(&story);
     peer_send_drain(story.p);
+    settle(&story, 7, 70, "unknown");
     peer_expect_error(story.p, CLI_EXIT_FAILURE,
             "/files/.weft/.words-000000000007-3.70 is still unfinished: ");
     expect_names(&story, ".weft/.words-000000000007-3.70 words-000000000008-3 ");

@@ -132,9 +132,6 @@ static void begin_script(struct replay *r)
     r->marker = (struct commit_file){.epoch = 0};
     r->files_count = 0;
     lifecycle_init(&r->life, options, "DIR", bytes_text("s"), &r->own);
-    for (; starts_with(r->line, "given "); next_line(r)) {
-        read_given(r);
-    }
 }
 
 /* --- the driver --- */
@@ -259,6 +256,9 @@ static bool perform_step(struct replay *r)
 {
     struct lifecycle *l = &r->life;
 
+    for (; starts_with(r->line, "given "); next_line(r)) {
+        read_given(r);
+    }
     switch (l->step) {
     case LIFECYCLE_ASK_NODE:
         ask_node(r);
