@@ -174,6 +174,12 @@ static int continue_earlier_job(struct pipe_directory *d, const struct pipe_job 
     return pipe_directory_exit_code(rc == 0 ? pipe_files_reopen_input(&d->files, &err) : rc, &err);
 }
 
+/* A crash at the very end of a job can leave DIR/ended without DIR/incomplete. */
+static bool lacks_incomplete_marker(struct pipe_directory *d)
+{
+    return pipe_files_has_failed_input(&d->files) && !pipe_files_is_incomplete(&d->files);
+}
+
 int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
 {
     struct pipe_job job;
@@ -192,7 +198,7 @@ int pipe_directory_resume_job(struct pipe_directory *d, int *exit)
     } else if (pipe_files_is_incomplete(&d->files) && pipe_files_finish_job(&d->files, &err) != 0) {
         return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text); /* The marker was of an abandoned job. */
     }
-    if (job.has_ended && lacks_listed_source(d)) {
+    if (job.has_ended && (lacks_listed_source(d) || lacks_incomplete_marker(d))) {
         return continue_earlier_job(d, &job);
     }
     d->has_ended = job.has_ended;
@@ -327,6 +333,7 @@ static int take_over(struct pipe_directory *d, struct error *err)
             .fence = &d->fence,
             .stage = d->cli->arguments[0],
             .has_job = !d->cli->flag[CLI_FOLLOW].given,
+            .list = cli_source_names(d->cli),
             .remove_batches = remove_batches,
             .on_set_aside = on_set_aside,
             .context = d};

@@ -185,6 +185,51 @@ static void choose_failed_name(
     }
 }
 
+/* Assigns the future file of `epoch` to the job. This precedes the commit point, because the pipe
+ * that completes the run after a crash may have another list. */
+static int assign_next_file(struct pipe_files *p, uint64_t epoch, struct error *err)
+{
+    char name[PIPE_NAME_BYTES];
+    int rc = fence_check(p->fence, err);
+
+    if (rc != 0) {
+        return rc;
+    }
+    choose_failed_name(p, epoch, name);
+    rc = failed_lists_prune(&p->directory);
+    if (rc == 0 && p->list != NULL) {
+        rc = failed_lists_assign(&p->directory, name, p->list);
+    }
+    return rc == 0 ? 0 : fail(p, "update", PIPE_FAILED_LISTS, err);
+}
+
+struct adoption {
+    struct pipe_files *files;
+    int rc;
+};
+
+static void adopt_file(void *context, const char *name, const struct file_status *file)
+{
+    struct adoption *a = context;
+
+    (void)file;
+    if (a->rc == 0) {
+        a->rc = failed_lists_assign(&a->files->directory, name, a->files->list);
+    }
+}
+
+/* Release 0.8 records only that the unfinished job is incomplete. Any file without a list may then
+ * belong to that job. */
+static int recover_lists(struct pipe_files *p, struct error *err)
+{
+    struct adoption adoption = {p, failed_lists_prune(&p->directory)};
+
+    if (p->list != NULL && pipe_files_is_incomplete(p)) {
+        pipe_files_visit_failed(&p->directory, p->stage, adopt_file, &adoption);
+    }
+    return adoption.rc == 0 ? 0 : fail(p, "update", PIPE_FAILED_LISTS, err);
+}
+
 /* --- runs --- */
 
 /* Moves failed-EPOCH-RECORDS into DIR/failed. */
@@ -260,7 +305,11 @@ int pipe_files_commit_output(struct pipe_files *p, uint64_t epoch, struct error 
 int pipe_files_set_aside(struct pipe_files *p, uint64_t epoch, uint64_t records, struct error *err)
 {
     char name[PIPE_NAME_BYTES];
+    int rc = assign_next_file(p, epoch, err);
 
+    if (rc != 0) {
+        return rc;
+    }
     (void)snprintf(name, sizeof(name), FAILED_PREFIX "%020" PRIu64 "-%" PRIu64, epoch, records);
     return commit_run(p, name, err);
 }
@@ -294,6 +343,7 @@ int pipe_files_recover(struct pipe_files *p, struct error *err)
         rc = fence_check(p->fence, err);
         rc = rc == 0 ? complete_run(p, run.found, err) : rc;
     }
+    rc = rc == 0 ? recover_lists(p, err) : rc;
     return rc == 0 ? fence_claim(p->fence, PIPE_OUT, is_output, err) : rc;
 }
 
@@ -374,6 +424,11 @@ bool pipe_files_is_incomplete(struct pipe_files *p)
     struct file_status file;
 
     return d->ops->stat(d, PIPE_INCOMPLETE, &file) != ERR_NOT_FOUND;
+}
+
+bool pipe_files_has_failed_input(struct pipe_files *p)
+{
+    return p->list != NULL && failed_lists_has_file(&p->directory, p->list);
 }
 
 static int remove_marker(struct pipe_files *p, const char *name, struct error *err)

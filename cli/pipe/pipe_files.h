@@ -14,16 +14,17 @@
  * After the last batch, the run marker in DIR/in (run_file_posix.h) becomes DIR/ended. That file is
  * removed when all output has been committed. Until then, a restarted pipe only sends the output.
  * The empty file DIR/incomplete exists from the time a job sets input aside until that job ends.
+ * A retry of the job creates it again if that input is still in DIR/failed (failed_lists.h).
  *
  * This is a core, which reaches its files only through `directory`. One thread at a time may use
  * it. Functions return 0, or a negative code with a message, unless they say otherwise. */
 #pragma once
 
+#include "cli/pipe/failed_lists.h"
 #include "cli/pipe/fence.h"
 
 #define PIPE_IN "in"
 #define PIPE_OUT "out"
-#define PIPE_FAILED "failed"
 #define PIPE_ENDED "ended"
 #define PIPE_INCOMPLETE "incomplete"
 
@@ -38,6 +39,7 @@ struct pipe_files {
     const struct fence *fence;
     const char *stage; /* The stage of the input. */
     bool has_job; /* The input will end. */
+    const char *list; /* The names of the job's sources, or NULL if it does not list them. */
     /* Durably removes the batches up to `epoch`, in which the batch reader keeps state of its own. */
     int (*remove_batches)(void *context, uint64_t epoch, struct error *err);
     /* Reports that `records` records have been set aside in the file `name`. */
@@ -99,6 +101,10 @@ int pipe_files_end_input(struct pipe_files *p, struct error *err);
 /* Durably records that the job's output lacks records, which fails the jobs downstream. */
 int pipe_files_mark_incomplete(struct pipe_files *p, struct error *err);
 bool pipe_files_is_incomplete(struct pipe_files *p);
+
+/* True if DIR/failed holds input that this job has set aside, in this or an earlier attempt. It is
+ * always false for a job without a list, whose attempts cannot be told from new jobs. */
+bool pipe_files_has_failed_input(struct pipe_files *p);
 
 /* Removes DIR/ended, so that the job receives further input. */
 int pipe_files_reopen_input(struct pipe_files *p, struct error *err);

@@ -151,6 +151,25 @@ static bool drain_output(const struct pipe *p)
     return spool_bytes(&p->dir.spool) == 0;
 }
 
+/* A retried job stays incomplete while its failed files remain. The operator may remove them until
+ * the rest of the output is committed. Returns false if the thread must exit. */
+static bool inherit_failure(struct pipe *p)
+{
+    struct error err;
+    int rc = 0;
+
+    if (!pipe_files_has_failed_input(&p->dir.files)) {
+        return true;
+    }
+    if (!drain_output(p)) {
+        return false;
+    }
+    if (pipe_files_has_failed_input(&p->dir.files)) {
+        rc = pipe_files_mark_incomplete(&p->dir.files, &err);
+    }
+    return pipe_directory_exit_code(rc, &err) == CLI_EXIT_DONE;
+}
+
 static bool end_input(struct pipe *p)
 {
     struct error err;
@@ -176,7 +195,8 @@ static void *run_batches(void *context)
     /* An error of the batches, such as a lost history, may recur at every start. In an
      * incomplete job, the position of the last output must be committed before on_finish replaces it. */
     must_drain = rc == WEFT_ERROR || (rc == WEFT_END && pipe_files_is_incomplete(&p->dir.files));
-    may_end = (!must_drain || drain_output(p)) && batches_are_over(p->dir.batches);
+    may_end = (!must_drain || drain_output(p)) && batches_are_over(p->dir.batches) &&
+              inherit_failure(p);
     runner_report_unread(&p->runner);
     if (!runner_is_interrupted(&p->runner)) {
         spool_finish(&p->dir.spool, may_end && end_input(p));

@@ -10,7 +10,7 @@ from support.disks import on_small_disk
 from support.machine import needs
 from support.pipes import OneNode
 from support.programs import DONE, NO, joined
-from support.released import THIRD, released_weft
+from support.released import EIGHTH, THIRD, released_weft
 
 # Copies its input, but fails at a line that contains "bad".
 PICKY = ("awk", "/bad/ { exit 2 } { print }")
@@ -58,6 +58,54 @@ class ExitCodes(OneNode):
         self.assertNotIn("more run", pipe.said())
         pipe.stop()
         self.assertIn("sh left input unread in 2 more runs, 5 B in total", pipe.said())
+
+
+class RetriedJobs(OneNode):
+    def listing(self, names):
+        return self.pipe(1, *PICKY, flags=["--sources", names, "--max-failures", "1"])
+
+    def job(self, names, **inputs):
+        """Runs the chain, and returns the exit codes of the pipe and of the last sink."""
+        sink = self.sink(1)
+        self.sink_is_attached(True)
+        pipe = self.listing(names)
+        for name, data in inputs.items():
+            self.send_well(self.nodes[0], data, "--name", name)
+        codes = pipe.wait(), sink.wait()
+        self.sink_is_attached(False)
+        return codes
+
+    def sink_is_attached(self, wanted):
+        wait_until("the sink has attached or detached", lambda: wanted == (
+            self.stage() + ".out" in (self.nodes[0].get("weft:commits", 1) or "")))
+
+    def test_retry_fails_downstream_until_the_files_of_its_list_are_removed(self):
+        self.assertEqual(self.job("a,b", a=b"bad\n", b=b""), (NO, NO))
+        (first,) = pathlib.Path(self.path("pipe1/failed")).iterdir()
+        self.assertEqual(self.job("c", c=b"bad too\n"), (NO, NO))
+        self.assertEqual(self.job("b,a"), (NO, NO))
+        self.assertEqual(self.job("corrected", corrected=b"good\n"), (NO, DONE))
+        first.unlink()
+        self.assertEqual(self.job("a,b"), (NO, DONE))
+        self.assertEqual(self.job("c"), (NO, NO))
+        self.assertEqual(self.lines(), [b"good"])
+
+    def test_retry_fails_after_a_crash_between_the_removals_of_the_markers(self):
+        self.assertEqual(self.job("a", a=b"bad\n"), (NO, NO))
+        self.path("pipe1/ended", "\0")
+        self.path(f"pipe1/in/.{self.stage()}.sources", "a+")
+        self.assertEqual(self.job("a"), (NO, NO))
+
+    @needs(EIGHTH)
+    def test_job_that_release_0_8_has_begun_stays_incomplete(self):
+        self.nodes[0].weft = released_weft(EIGHTH)
+        pipe = self.listing("a,b")
+        self.nodes[0].weft = WEFT
+        self.feed(b"bad\n", "--name", "a")
+        self.says(pipe, "set aside 1")
+        pipe.kill()
+        self.assertEqual(self.job("a,b", b=b"good\n"), (NO, NO))
+        self.assertEqual(self.job("a,b"), (NO, NO))
 
 
 class SettingAside(OneNode):

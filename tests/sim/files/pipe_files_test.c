@@ -158,6 +158,87 @@ PIPE_TEST(job_that_sets_input_aside_is_incomplete_until_it_finishes)
     assert_false(pipe_files_is_incomplete(&f->files));
 }
 
+static bool has_failed_input(struct fixture *f, const char *list)
+{
+    f->files.list = list;
+    return pipe_files_has_failed_input(&f->files);
+}
+
+PIPE_TEST(failed_file_belongs_to_the_names_of_its_job_until_it_is_removed)
+{
+    struct fixture *f = *state;
+    struct prng unused;
+
+    f->files.list = "a,b";
+    set_aside(f, 1, "x");
+    f->files.list = "c";
+    set_aside(f, 2, "y");
+    assert_int_equal(pipe_files_finish_job(&f->files, NULL), 0);
+    disk_restart(&f->disk, DISK_LOSES_ALL, &unused);
+    assert_true(has_failed_input(f, "b,a"));
+    assert_true(has_failed_input(f, "b,d"));
+    assert_false(has_failed_input(f, "ab"));
+    assert_false(has_failed_input(f, NULL));
+    assert_int_equal(f->root.ops->remove(&f->root, PIPE_FAILED "/s-000000000001"), 0);
+    assert_false(has_failed_input(f, "a,b"));
+    assert_true(has_failed_input(f, "c"));
+    assert_int_equal(pipe_files_recover(&f->files, NULL), 0);
+    assert_false(exists(f, PIPE_FAILED_LISTS "/s-000000000001"));
+}
+
+PIPE_TEST(file_does_not_inherit_the_list_of_a_removed_file_with_its_name)
+{
+    struct fixture *f = *state;
+
+    f->files.list = "a";
+    set_aside(f, 1, "x");
+    assert_int_equal(f->root.ops->remove(&f->root, f->set_aside), 0);
+    f->files.list = "b";
+    set_aside(f, 1, "y");
+    assert_false(has_failed_input(f, "a"));
+    assert_true(has_failed_input(f, "b"));
+}
+
+TEST(failed_file_keeps_its_list_if_another_job_recovers_from_a_power_failure)
+{
+    struct prng unused;
+    int rc = ERR_IO;
+
+    for (uint64_t steps = 0; rc != 0; steps++) {
+        struct fixture *f;
+
+        assert_true(steps < 100);
+        set_up(state);
+        f = *state;
+        f->files.has_job = true;
+        f->files.list = "a";
+        put(f, f->fence.output, "x");
+        disk_sync_all(&f->disk);
+        f->disk.steps_left = steps;
+        rc = pipe_files_set_aside(&f->files, 1, 1, NULL);
+        disk_restart(&f->disk, DISK_LOSES_ALL, &unused);
+        f->files.list = "b";
+        assert_int_equal(pipe_files_recover(&f->files, NULL), 0);
+        assert_int_equal(has_failed_input(f, "a"), exists(f, PIPE_FAILED "/s-000000000001"));
+        assert_false(has_failed_input(f, "b"));
+        tear_down(state);
+    }
+}
+
+PIPE_TEST(file_of_release_0_8_belongs_to_the_job_only_if_that_is_incomplete)
+{
+    struct fixture *f = *state;
+
+    set_aside(f, 1, "x");
+    f->files.list = "a";
+    assert_int_equal(pipe_files_recover(&f->files, NULL), 0);
+    assert_false(has_failed_input(f, "a"));
+    put(f, PIPE_INCOMPLETE, "");
+    assert_int_equal(pipe_files_recover(&f->files, NULL), 0);
+    assert_int_equal(pipe_files_finish_job(&f->files, NULL), 0);
+    assert_true(has_failed_input(f, "a"));
+}
+
 PIPE_TEST(end_of_the_input_is_kept_until_the_input_reopens)
 {
     struct fixture *f = *state;
