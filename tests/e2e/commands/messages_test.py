@@ -85,7 +85,8 @@ class Causes(ClusterTest):
                 row["records"] == 3 * part for row in a.info().get("commits", {}).get("names", [])))
         a.kill()
         self.assertEqual(source.wait(30), 1)
-        self.assertRegex(source.said(), r"last 3 of the 6 records .*\(at least 3 were committed\)\n|"
+        self.assertRegex(source.said(),
+                         r"last 3 of the 6 records .*\(at least 3 were committed\)\n|"
                          r"before the source had finished.*\(at least 6 were committed\)\n")
 
     def test_a_killed_node_is_shown_as_dead_and_not_blamed_on_its_key(self):
