@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/text/json_walk.h"
+#include "cli/formats/magic.h"
 #include "cli/listen/body.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -60,6 +61,14 @@ static uint64_t read_all(const struct rows_options *options, const struct body *
     return rc == 0 ? hash : 0;
 }
 
+static bool has_foreign_format(const struct rows_options *options, const struct body *body)
+{
+    struct bytes text = bytes_of(body->data, body->size);
+    const struct magic *magic;
+
+    return magic_find_for_keys(text, body->has_lines, &options->keys, &magic) == MAGIC_FOUND;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct rows_options options = {.is_raw = false};
@@ -78,7 +87,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     body.data = fuzz_copy(bytes_of(data + 1, size - 1));
     body.size = size - 1;
     first = read_all(&options, &body);
-    assert((body_check(&options, &body, &longest_bytes, &err) == 0) == (first != 0));
+    if (body_check(&options, &body, &longest_bytes, &err) == 0) {
+        assert(first != 0);
+    } else {
+        assert(first == 0 || has_foreign_format(&options, &body));
+    }
     assert(first == 0 || read_all(&options, &body) == first);
     free(body.data);
     return 0;
