@@ -31,6 +31,7 @@
 #define NODE_PLACING_KEY "weft:placing" /* The node takes part in placing at-most-once stages. */
 #define NODE_EPOCH_FLOOR_KEY "weft:epoch"
 #define NODE_COMMITS_KEY "weft:commits" /* It takes part in commits, with these sinks. */
+#define NODE_PARTITIONED_KEY "weft:partitioned" /* It claims partitions of these stages. */
 #define NODE_EPOCHS_KEY "weft:epochs" /* What it knows about the epochs. */
 #define NODE_GROUP_PREFIX "weft:group:" /* A member waits for this group. */
 

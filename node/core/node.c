@@ -10,6 +10,7 @@
 #include "base/deadline.h"
 #include "base/xmalloc.h"
 #include "node/admission/destinations.h"
+#include "node/admission/diskless.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/joining.h"
@@ -480,7 +481,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_commit_tick(n);
     node_review_detours(n);
     node_check_waits(n);
-    if (node_check_destinations(n)) {
+    if (node_check_destinations(n) || node_diskless_can_release_source(n)) {
         node_attach_waiting(n);
     }
     node_check_backlog(n);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
+#include "node/admission/diskless.h"
 #include "node/commit/state/participants.h"
 #include "node/commit/state/stages.h"
 #include "node/control/compat.h"
@@ -90,6 +91,7 @@ void node_publish_committing_sinks(struct node *n)
     commit_set_sinks(&n->commit, n->now_ms, sinks, count);
     claims = list_claims(n);
     commit_set_claims(&n->commit, n->now_ms, &claims);
+    node_diskless_publish_partitioned(n, &claims);
     free(claims.items);
     if (control_write_sinks(sinks, count, n->scratch->value, sizeof(n->scratch->value)) == 0) {
         node_publish(n, NODE_COMMITS_KEY, n->scratch->value);
@@ -208,6 +210,9 @@ void node_commit_tick(struct node *n)
         report_stream_use(n);
     }
     commit_tick(&n->commit, n->now_ms);
+    if (!n->options.checkpoint.has_disk) {
+        node_diskless_explain_waits(n);
+    }
     shuffle_streams_allow_intervals(&n->streams, n->commit.all_know_intervals);
     shuffle_streams_set_waiting_stages(&n->streams, n->now_ms, &n->commit.waiting);
     shuffle_streams_set_slow_disk(&n->streams, commit_self(&n->commit)->epochs->has_slow_disk);

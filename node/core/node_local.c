@@ -5,6 +5,7 @@
 #include <assert.h>
 
 #include "node/admission/destinations.h"
+#include "node/admission/diskless.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/request.h"
 #include "node/monitor/programs/sink_reports.h"
@@ -85,7 +86,8 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
          * its pause, all its streams are about to fail. */
         wait_until_active(n, client, frame,
                 "this node was paused, and is checking whether the others declared it dead");
-    } else if (!node_admit_program(n, client, &attach, &wait)) {
+    } else if (!node_admit_program(n, client, &attach, &wait) ||
+               !node_diskless_admit(n, &attach, &wait)) {
         postpone_attach(n, client, frame, wait.code, wait.text);
     } else {
         shuffle_streams_attach(&n->streams, n->now_ms, node_program_of(client), &attach);

@@ -61,12 +61,38 @@ static bool may_any_voter_be_out_of_reach(const struct commit *c)
     return false;
 }
 
+static uint64_t find_diskless_voter(const struct commit *c)
+{
+    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
+        if (commit_participants_is_diskless(c, c->decided.roster.voters[i].id)) {
+            return c->decided.roster.voters[i].id;
+        }
+    }
+    return 0;
+}
+
+static uint64_t find_diskless_member(const struct commit *c)
+{
+    for (size_t i = 0; i < c->members->count; i++) {
+        if (commit_participants_is_diskless(c, c->members->items[i].facts.id)) {
+            return c->members->items[i].facts.id;
+        }
+    }
+    return 0;
+}
+
 static void explain_voters(const struct commit *c, struct error *why)
 {
     bool has_doubt = may_any_voter_be_out_of_reach(c);
+    uint64_t diskless = find_diskless_voter(c);
     char absent[IDS_BYTES];
 
-    if (c->decided.roster.voters_count == 1) {
+    if (diskless != 0) {
+        (void)error_set(why, 0,
+                "waiting for a majority of the voters; node %" PRIu64
+                " cannot vote, because it runs without node.data_dir; restart it with that setting",
+                diskless);
+    } else if (c->decided.roster.voters_count == 1) {
         (void)error_set(why, 0,
                 "waiting for node%s, the only voter%s; start it with its data, or if that is lost, "
                 "run: weft forget node%s --force",
@@ -98,6 +124,7 @@ static uint64_t find_needed_node(const struct commit *c)
 uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why)
 {
     uint64_t needed = find_needed_node(c);
+    uint64_t diskless = find_diskless_member(c);
 
     assert(!commit_quorum_is_possible(c));
     if (c->decided.roster.history != 0) {
@@ -119,6 +146,12 @@ uint64_t commit_trouble_explain_quorum(const struct commit *c, struct error *why
                 "%" PRIu64 " --force",
                 c->options.id);
         return c->options.id;
+    } else if (diskless != 0) {
+        (void)error_set(why, 0,
+                "waiting for a majority of the %" PRIu32
+                " expected nodes (checkpoint.expect); node %" PRIu64
+                " does not count, because it has no node.data_dir",
+                c->options.expect, diskless);
     } else {
         (void)error_set(why, 0,
                 "waiting for a majority of the %" PRIu32

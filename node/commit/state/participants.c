@@ -80,12 +80,21 @@ uint64_t commit_participants_find_unable_node(const struct commit *c)
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
         if (entry->is_member && entry->facts.live && entry->facts.active &&
-                !commit_participants_can_commit(c, entry) &&
+                entry->facts.can_commit && !commit_participants_can_commit(c, entry) &&
                 !commit_history_is_foreign(c, &entry->facts)) {
             return entry->facts.id;
         }
     }
     return 0;
+}
+
+bool commit_participants_is_diskless(const struct commit *c, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);
+
+    /* Release 0.1 cannot commit even with a disk, and gossip does not distinguish it from 0.2. */
+    return entry != NULL && entry->facts.live && entry->facts.active &&
+           compat_agrees_on_placements(&entry->facts) && !entry->facts.can_commit;
 }
 
 bool commit_participants_is_silent(const struct commit *c, uint64_t id)

@@ -35,8 +35,13 @@ const struct shuffle_member_entry *commit_participants_find_node(
 uint64_t commit_participants_find_without_feature(
         const struct commit *c, bool (*has_feature)(const struct shuffle_member *));
 
-/* Returns a live, active node that cannot take part in commits, or 0 if there is none. */
+/* Returns a live, active node that tries to commit although its release is too old for this history,
+ * or 0. Its sources could use a stored placement that is out of date. A node without a disk does not
+ * count, because it has neither placements nor exactly-once sinks. */
 uint64_t commit_participants_find_unable_node(const struct commit *c);
+
+/* Returns whether another node is known to be running without a data directory. */
+bool commit_participants_is_diskless(const struct commit *c, uint64_t id);
 
 /* Returns whether the member has stopped answering this leader. */
 bool commit_participants_is_silent(const struct commit *c, uint64_t id);
