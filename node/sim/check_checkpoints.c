@@ -188,14 +188,18 @@ static void check_epoch(
         struct world *w, struct world_node *n, uint64_t generation, const struct control_ack *ack)
 {
     const struct world_acked *past = &n->acked;
+    bool has_disk = w->options.has_disk && n->core.options.checkpoint.has_disk;
+    bool remembers = past->generation == generation || (past->is_stored && has_disk);
 
-    if ((past->generation == generation || w->options.has_disk) && past->epoch >= ack->epoch) {
+    if (remembers && past->epoch >= ack->epoch) {
         world_fail(w, n->number,
                 "acks epoch %" PRIu64 " for %" PRIx64 ", after epoch %" PRIu64 " for %" PRIx64,
                 ack->epoch, ack->checkpoint_id, past->epoch, past->checkpoint);
     }
-    n->acked = (struct world_acked){
-            .generation = generation, .epoch = ack->epoch, .checkpoint = ack->checkpoint_id};
+    n->acked = (struct world_acked){.is_stored = has_disk,
+            .generation = generation,
+            .epoch = ack->epoch,
+            .checkpoint = ack->checkpoint_id};
 }
 
 /* Returns true if the attempt's Prepare was never seen, because the leader aborted the attempt

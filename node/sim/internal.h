@@ -155,6 +155,7 @@ struct world_store {
 
 /* The latest epoch that a node has acked. */
 struct world_acked {
+    bool is_stored; /* The node had a data_dir when it sent the ack. */
     uint64_t generation;
     uint64_t epoch;
     uint64_t checkpoint;

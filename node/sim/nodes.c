@@ -55,7 +55,9 @@ void world_create_node(struct world *w, uint64_t number)
     o->pool.vnodes = o->streams.vnodes;
     o->pool.reserve_bytes = 8 * 1024 * 1024;
     o->pool.links_max = 256;
-    o->checkpoint.has_disk = w->options.has_disk;
+    o->checkpoint.has_disk =
+            w->options.has_disk && number + w->options.diskless_nodes <= w->options.nodes;
+    n->store.was_lost = w->options.has_disk && !o->checkpoint.has_disk;
     w->nodes[number] = n;
     w->at[number] = number;
 }
@@ -152,6 +154,21 @@ void world_restart(struct world *w, uint64_t node, bool with_data)
         n->acked = (struct world_acked){.epoch = 0};
     }
     start_node(w, n);
+}
+
+void world_restart_without_disk(struct world *w, uint64_t node)
+{
+    struct world_node *n = world_node_at(w, node);
+    struct world_store store = n->store;
+    bool has_disk = n->settings.checkpoint.has_disk;
+
+    n->settings.checkpoint.has_disk = false;
+    n->store = (struct world_store){.generation = store.generation};
+    world_restart(w, node, true);
+    store.generation = n->store.generation;
+    store.was_lost = true;
+    n->store = store;
+    n->settings.checkpoint.has_disk = has_disk;
 }
 
 /* --- ending ---------------------------------------------------------------------- */

@@ -108,6 +108,7 @@ struct world_options {
     size_t buffer_bytes; /* The buffer size of each socket, in each direction. */
     size_t zones; /* Consecutive nodes share one of that many zones, from 0 to 4. */
     bool has_disk; /* Nodes have a data_dir. */
+    size_t diskless_nodes; /* This many nodes, the last ones, have none in spite of `has_disk`. */
     uint64_t store_us; /* The maximum duration of a write to the data_dir. */
     double store_fails; /* The fraction of those writes that fails. */
     /* A template for the options of every node. The fields gossip, pool, streams, checkpoint,
@@ -154,6 +155,9 @@ void world_apply(struct world *w, uint64_t node, enum world_fault fault);
 /* Restarts a node that is down, with a higher generation. Its data directory is erased first,
  * unless `with_data` is set. */
 void world_restart(struct world *w, uint64_t node, bool with_data);
+
+/* Starts a node that is down without the setting data_dir. Its data remains for the next restart. */
+void world_restart_without_disk(struct world *w, uint64_t node);
 
 /* Steps the wall clock. A node derives only its generation from it, at its start. */
 void world_step_clock(struct world *w, uint64_t node, int64_t ms);

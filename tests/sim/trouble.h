@@ -29,8 +29,18 @@ struct trouble {
 static inline struct trouble trouble_of(struct world *w, bool keeps_data)
 {
     assert(w->options.nodes <= WORLD_SMALL_NODES);
-    return (struct trouble){
-            .w = w, .chance = world_rng(w), .nodes = w->options.nodes, .keeps_data = keeps_data};
+    return (struct trouble){.w = w,
+            .chance = world_rng(w),
+            .nodes = w->options.nodes - w->options.diskless_nodes,
+            .keeps_data = keeps_data};
+}
+
+/* True if the node is running without a data_dir, in a world whose nodes normally have one. */
+static inline bool trouble_lacks_disk(struct world *w, uint64_t id)
+{
+    const struct node *n = world_node(w, id);
+
+    return n != NULL && w->options.has_disk && !n->options.checkpoint.has_disk;
 }
 
 static inline uint64_t trouble_any_node(struct trouble *t)
@@ -199,6 +209,9 @@ static inline bool trouble_is_over(struct trouble *t, uint64_t *end_ms)
 static inline void trouble_end_some(struct trouble *t)
 {
     for (uint64_t id = 1; id <= t->nodes; id++) {
+        if (trouble_lacks_disk(t->w, id) && trouble_is_over(t, &t->restart_ms[id])) {
+            world_apply(t->w, id, WORLD_KILL);
+        }
         if (world_node(t->w, id) == NULL && !t->is_away[id] &&
                 trouble_is_over(t, &t->restart_ms[id])) {
             world_restart(t->w, id, t->keeps_data || prng_below(t->chance, 3) != 0);
@@ -223,6 +236,9 @@ static inline void trouble_restart_all(struct trouble *t)
 {
     for (uint64_t id = 1; id <= t->nodes; id++) {
         t->is_away[id] = false;
+        if (trouble_lacks_disk(t->w, id)) {
+            world_apply(t->w, id, WORLD_KILL);
+        }
         if (world_node(t->w, id) == NULL) {
             world_restart(t->w, id, true);
         }

@@ -297,6 +297,10 @@ static void check_log(struct agreement *a, const struct world *w, const struct w
 void agreement_check_node(struct agreement *a, struct world *w, const struct world_node *n)
 {
     read_disks(a, w);
+    if (!n->core.commit.options.has_disk) {
+        assert(commit_head(&n->core.commit) == 0);
+        return;
+    }
     check_log(a, w, n);
     check_leader(a, w, n);
 }
@@ -340,7 +344,7 @@ void agreement_check_departure(const struct agreement *a, struct world *w, uint6
         const struct node *n = world_node(w, i);
         const struct commit_roster *own = &a->nodes[i].stored_roster;
 
-        if (n == NULL) {
+        if (n == NULL || !n->commit.options.has_disk) {
             continue;
         }
         running.disks[i] = commit_self(&n->commit)->epochs->disk;

@@ -1,6 +1,7 @@
 #include "tests/sim/commits/commits.h"
 
 #include "base/macros.h"
+#include "tests/sim/commits/diskless.h"
 
 enum {
     LARGE_BYTES = 300 << 10, /* of a record without credit */
@@ -246,7 +247,8 @@ bool commits_have_begun(struct world *w, uint64_t unused)
     for (uint64_t i = 1; i <= w->options.nodes; i++) {
         const struct commit *c = &w->nodes[i]->core.commit;
 
-        if (w->nodes[i]->is_up && (commit_head(c) == 0 || !commit_is_durable(c))) {
+        if (w->nodes[i]->is_up && c->options.has_disk &&
+                (commit_head(c) == 0 || !commit_is_durable(c))) {
             return false;
         }
     }
@@ -400,6 +402,7 @@ void commits_run(struct commits *c, uint64_t ms)
         if (below(c, LASTING_ODDS) == 0) {
             lasting_disturb(&c->trouble, &c->counts);
         }
+        diskless_disturb(&c->trouble, c->stages[0].name);
         switch (below(c, c->changes_members ? 7 : 4)) {
         case 0:
             disturb_recv(c);

@@ -26,6 +26,9 @@ bool operator_has_stable_voters(struct world *w, uint64_t unused)
         /* The reason for an election may have gone by the time that it is won. */
         bool is_idle = c->lead.phase == COMMIT_PHASE_IDLE && c->lead.change == COMMIT_KEEPS_ROSTER;
 
+        if (trouble_lacks_disk(w, i)) {
+            continue;
+        }
         if (w->nodes[i]->is_up && (!commit_self(c)->active || (commit_term_is_new(c) && !is_idle) ||
                                           c->lead.phase == COMMIT_PHASE_ELECTING ||
                                           c->decided.roster.history != a->roster.history)) {
@@ -40,7 +43,7 @@ bool operator_may_use(struct world *w, uint64_t node)
     const struct node *n = world_node(w, node);
     bool has_heard;
 
-    if (n == NULL) {
+    if (n == NULL || trouble_lacks_disk(w, node)) {
         return false;
     }
     has_heard = recvs_of(w)->agreement.epoch == 0 || n->commit.decided.roster.history != 0;

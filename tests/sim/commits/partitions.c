@@ -1,6 +1,7 @@
 #include "tests/sim/commits/partitions.h"
 
 #include "tests/sim/commits/commits.h"
+#include "tests/sim/commits/diskless.h"
 
 enum {
     KEYS_MAX = 24,
@@ -276,6 +277,7 @@ void partitions_run(struct partitions *p, uint64_t ms)
         if (below(p, LASTING_ODDS) == 0) {
             lasting_disturb(&p->trouble, &p->counts);
         }
+        diskless_disturb(&p->trouble, orders);
         if (kind < 3) {
             disturb_worker(p);
         } else if (kind < 5) {

@@ -147,7 +147,8 @@ bool split_allows_commits(
         }
         involved |= stages[i].sources | stages[i].sinks;
     }
-    for (uint64_t node = 1; node <= w->options.nodes; node++) {
+    /* Only a node with a disk can lead. */
+    for (uint64_t node = 1; node <= w->options.nodes - w->options.diskless_nodes; node++) {
         uint32_t peers = peers_of(w, s, node);
 
         if ((involved & ~peers) == 0 && includes_majority(w, peers)) {

@@ -61,9 +61,13 @@ static struct node_options any_settings(struct trial *t, uint64_t initial)
     return settings;
 }
 
+/* Every third cluster has one more node, which has no disk (diskless.h). */
 static struct world_options options_of(struct trial *t, const struct node_options *settings)
 {
-    return (struct world_options){
+    size_t diskless = prng_below(trial_chance(t), 3) == 0 ? 1 : 0;
+
+    return (struct world_options){.nodes = trial_row(t)->nodes + diskless,
+            .diskless_nodes = diskless,
             .link = {.delay_us = 200, .jitter_us = 300, .loss = trial_row(t)->loss},
             .has_disk = true,
             .store_us = STORE_US,
