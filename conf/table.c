@@ -110,6 +110,8 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The greatest number of nodes that vote on exactly-once commits: 1, 3 or 5. An even number is rounded down. A commit is stored by a majority of the voters, so three survive the loss of one machine, and five the loss of two at once. With 1, the leader decides alone and keeps committing without the others, but commits stop while it is down."},
     {"checkpoint", "partial_jobs", CONF_YESNO, AT(checkpoint.partial_jobs), 0, 0, "no", "",
      "Whether an exactly-once sink on this node may exit with 0 although a source that began in its job has not finished, as in releases up to 0.6. The sink then fails only if it sees the loss of an unnamed source itself."},
+    {"checkpoint", "mixed_jobs", CONF_YESNO, AT(checkpoint.mixed_jobs), 0, 0, "no", "",
+     "Whether a sink on this node that lists its sources also accepts other names, and runs beside sinks with other lists, as in release 0.8. A job can then exit with 0 although another job has received its records."},
 
     {"admin", "bind", CONF_LISTEN, AT(admin.bind), 0, 0, "127.0.0.1:7743", "",
      "The TCP address of the HTTP server that provides the web console, health checks, metrics and the JSON API. An empty value disables the server. If you do not set this and the default port is in use, for example by another node, the node runs without the server."},

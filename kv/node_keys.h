@@ -33,6 +33,7 @@
 #define NODE_COMMITS_KEY "weft:commits" /* It takes part in commits, with these sinks. */
 #define NODE_PARTITIONED_KEY "weft:partitioned" /* It claims partitions of these stages. */
 #define NODE_EPOCHS_KEY "weft:epochs" /* What it knows about the epochs. */
+#define NODE_JOB_PREFIX "weft:job:" /* It has the sink of a job that lists its sources. */
 #define NODE_GROUP_PREFIX "weft:group:" /* A member waits for this group. */
 
 /* The destinations of stages (node/admission/destination_entries.h). */

@@ -11,6 +11,7 @@
 #include "base/xmalloc.h"
 #include "node/admission/destinations.h"
 #include "node/admission/diskless.h"
+#include "node/admission/job_turns.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/joining.h"
@@ -137,6 +138,8 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.asks_for_placement = true;
     streams.names = &n->commit.decided.named_sources;
     streams.unfinished = &n->commit.decided.unfinished;
+    streams.find_job_title = node_find_job_title;
+    streams.owner = n;
     shuffle_streams_init(&n->streams, &streams, now_ms);
     shuffle_groups_init(&n->groups, &n->streams, n->options.seed + NODE_SEED_OFFSET_GROUPS);
 }
@@ -482,6 +485,9 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_review_detours(n);
     node_check_waits(n);
     if (node_check_destinations(n) || node_diskless_can_release_source(n)) {
+        node_attach_waiting(n);
+    }
+    if (node_check_job_turns(n)) {
         node_attach_waiting(n);
     }
     node_check_backlog(n);

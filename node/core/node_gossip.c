@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "node/admission/destinations.h"
+#include "node/admission/job_turns.h"
 #include "node/commit/state/leadership.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
@@ -395,6 +396,7 @@ static bool is_urgent(const struct node *n, const struct gossip_member *m, struc
            (bytes_equal_text(key, NODE_PROTOCOL_KEY) || bytes_equal_text(key, NODE_COMMITS_KEY) ||
                    bytes_starts_with(key, bytes_text(NODE_SINKS_KEY)) ||
                    bytes_starts_with(key, bytes_text(NODE_GROUP_PREFIX)) ||
+                   bytes_starts_with(key, bytes_text(NODE_JOB_PREFIX)) ||
                    node_destination_stage_of(key).size > 0);
 }
 
@@ -453,6 +455,7 @@ void node_on_gossip(struct node *n, const struct gossip_action *event)
         node_checkpoint_read_entry(n, m, event->entry);
         if (!m->is_self) {
             node_destinations_read_entry(n, event->entry);
+            node_job_turns_read_entry(n, event->entry);
             node_backlog_read_entry(n, m, event->entry);
             node_gone_read_entry(n, m, event->entry);
         } else if (n->options.checkpoint.has_disk &&

@@ -6,6 +6,7 @@
 
 #include "node/admission/destinations.h"
 #include "node/admission/diskless.h"
+#include "node/admission/job_turns.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/request.h"
 #include "node/monitor/programs/sink_reports.h"
@@ -87,6 +88,7 @@ static void attach_client(struct node *n, uint32_t client, const struct frame *f
         wait_until_active(n, client, frame,
                 "this node was paused, and is checking whether the others declared it dead");
     } else if (!node_admit_program(n, client, &attach, &wait) ||
+               !node_admit_job(n, client, &attach, &wait) ||
                !node_diskless_admit(n, &attach, &wait)) {
         postpone_attach(n, client, frame, wait.code, wait.text);
     } else {

@@ -144,6 +144,12 @@ struct local_program {
     bool is_kept_out; /* The sink waits, because its stage has another destination. */
     uint64_t tables; /* 0 if they are unknown. */
     uint64_t location; /* 0 if it is unknown. */
+    /* Only for a sink that lists its sources. */
+    struct {
+        uint64_t list_hash;
+        bool seems_finished;
+        uint64_t retry_ms; /* When a sink that waits for another job next tries to attach, or 0. */
+    } job;
 };
 
 struct local_client {

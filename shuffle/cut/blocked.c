@@ -44,7 +44,7 @@ static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *s
 /* ---- sources ---- */
 
 /* Blocks the source's stage if a sink is lost or has no open stream, or if records must be
- * resent. */
+ * resent. A parked source waits for the end of a job, and must let that job commit. */
 static void check_source(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -52,11 +52,12 @@ static void check_source(struct shuffle_streams *st, const struct shuffle_source
 
         if (out->state == SHUFFLE_OUT_LOST) {
             shuffle_blocked_add(st, source->stage, SHUFFLE_WAIT_SINK_LOST, out->sink.node);
-        } else if (out->state != SHUFFLE_OUT_DONE && shuffle_commit_needs_mark(out)) {
+        } else if (out->state != SHUFFLE_OUT_DONE && !out->is_unlisted &&
+                   shuffle_commit_needs_mark(out)) {
             check_peer(st, source->stage, out->sink.node, out->state == SHUFFLE_OUT_OPEN);
         }
     }
-    if (source->spill.replay.head != NULL) {
+    if (source->spill.replay.head != NULL && !shuffle_source_is_unlisted(source)) {
         shuffle_blocked_add(st, source->stage, SHUFFLE_WAIT_RESENDING, st->options.id);
     }
 }

@@ -116,7 +116,7 @@ static void list_named_sources(struct shuffle_streams *st)
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         if ((commit->has_all_names || s->cut.has_changes) && s->name.is_granted &&
                 !shuffle_source_is_lingering(s)) {
-            bool is_cut = shuffle_source_is_established(s) && shuffle_cut_includes(cut, s->stage);
+            bool is_cut = shuffle_source_can_advance(s) && shuffle_cut_includes(cut, s->stage);
             const struct shuffle_name name = shuffle_named_at_cut(st, s, is_cut, cut->epoch);
 
             shuffle_names_set(&commit->named_sources, &name);

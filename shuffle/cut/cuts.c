@@ -215,8 +215,8 @@ static bool is_quiet(const struct shuffle_streams *st, const struct shuffle_cut 
         const struct shuffle_source *s)
 {
     return cut->only_stages.count > 0 && s->cut.first_epoch != 0 &&
-           !shuffle_source_has_changes(s) && !shuffle_source_has_read_all(s) &&
-           s->cut.placement_epoch == s->placement.epoch &&
+           !shuffle_source_is_unlisted(s) && !shuffle_source_has_changes(s) &&
+           !shuffle_source_has_read_all(s) && s->cut.placement_epoch == s->placement.epoch &&
            st->now_ms >= s->stage->source_failed_ms + FAILED_MS;
 }
 
@@ -236,7 +236,7 @@ uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuff
             mark_source(st, s);
         }
         checksum += s->cut.checksum;
-        if (shuffle_source_is_established(s) && must_tell_client(s)) {
+        if (shuffle_source_can_advance(s) && must_tell_client(s)) {
             shuffle_notify_mark(st, s->program.client, shuffle_cut_make_mark(cut, s->cut.records),
                     &s->cut.outcomes);
         }

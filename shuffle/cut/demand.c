@@ -83,7 +83,7 @@ static enum need find_source_need(
     if (!shuffle_source_is_established(source)) {
         /* The source may have been refused because this node or the sink's node has missed an
          * epoch. Nodes learn what they have missed when the next epoch begins. */
-        return source->opening.retry_ms == 0 ? NONE : SOON;
+        return source->opening.retry_ms == 0 || shuffle_source_is_unlisted(source) ? NONE : SOON;
     }
     if (source->spill.is_held) {
         need = SOON; /* The leader of the cut that moves the stage may have been lost. */

@@ -120,16 +120,17 @@ static bool defers_new_stream(const struct shuffle_streams *st, const struct shu
 
 /* Refuses the stream for now if one end has an outdated placement. The same holds while a cut
  * moves the stage: the new stream would have no mark, and its records would stay at a sink that
- * is losing their keys. */
+ * is losing their keys. Otherwise the sink's job decides. */
 static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_open *open)
 {
     bool is_moving =
             shuffle_cut_is_undecided(cut(st)) && shuffle_cut_moves_stage(cut(st), sink->stage);
 
-    return sink->placement.packed == NULL || sink->placement.id != open->placement_id || is_moving
-                   ? SHUFFLE_OPENED_FULL
-                   : SHUFFLE_OPENED_OK;
+    if (sink->placement.packed == NULL || sink->placement.id != open->placement_id || is_moving) {
+        return SHUFFLE_OPENED_FULL;
+    }
+    return shuffle_job_admit(st, sink, &open->source);
 }
 
 static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in)

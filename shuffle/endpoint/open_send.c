@@ -33,6 +33,7 @@ enum {
     /* The number of times that the pause of an exactly-once source doubles before it reaches its
      * usual length. */
     QUICK_RETRIES = 7,
+    UNLISTED_RETRY_MS = 500, /* The pause after a job has refused the source's name. */
     /* Longest delay before a client learns that its reason for waiting has changed. */
     CHANGE_NOTIFY_MS = 500,
     /* Delay before a client is told that its node is waiting for the placement. */
@@ -126,6 +127,26 @@ static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_sour
     shuffle_open_send_notify(st, source, &why);
 }
 
+bool shuffle_open_send_why_unlisted(const struct shuffle_streams *st,
+        const struct shuffle_source *source, struct shuffle_reason *why)
+{
+    struct bytes title = bytes_of(NULL, 0);
+
+    if (!shuffle_source_is_unlisted(source)) {
+        return false;
+    }
+    if (st->options.find_job_title != NULL) {
+        title = st->options.find_job_title(st->options.owner, source->stage->name);
+    }
+    if (title.size == 0) {
+        title = bytes_text("other sources");
+    }
+    return shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SINKS, source->opening.unlisted_at,
+            "waiting for the job of %.*s on node %llu to end, because it does not list \"%s\"",
+            (int)title.size, (const char *)title.data,
+            (unsigned long long)source->opening.unlisted_at, source->name.text);
+}
+
 /* Tells the client that the source is waiting for its sinks to answer OPEN. */
 static void notify_opening(struct shuffle_streams *st, struct shuffle_source *source)
 {
@@ -135,6 +156,10 @@ static void notify_opening(struct shuffle_streams *st, struct shuffle_source *so
     char nodes[SHUFFLE_MESSAGE_BYTES];
     struct shuffle_reason why;
 
+    if (shuffle_open_send_why_unlisted(st, source, &why)) {
+        shuffle_open_send_notify(st, source, &why);
+        return;
+    }
     (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING,
             node == 0 && has_obstacle ? source->opening.obstacle_node : node,
             "waiting for the sink%s of stage %s on %s to respond%s%s",
@@ -336,6 +361,7 @@ void shuffle_open_send_withdraw(struct shuffle_streams *st, struct shuffle_sourc
     (void)vsnprintf(source->opening.obstacle, sizeof(source->opening.obstacle), format, args);
     va_end(args);
     source->opening.obstacle_node = node;
+    source->opening.unlisted_at = 0;
     source->opening.connecting = 0;
     if (strcmp(before, source->opening.obstacle) != 0) {
         source->opening.next_status_ms = st->now_ms; /* Report the reason with the next attempt. */
@@ -450,6 +476,9 @@ void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source
     size_t most = shuffle_wire_sinks_count(sinks) + source->streams_count;
     struct plan plan = {.streams = xcalloc(most, sizeof(*plan.streams))};
 
+    if (shuffle_source_is_established(source)) {
+        source->opening.unlisted_at = 0;
+    }
     shuffle_placement_init(&plan.placement, st->owner_tables, sinks);
     if (shuffle_source_is_direct(source)) {
         plan.placement.id = SHUFFLE_PLACEMENT_DIRECT;
@@ -636,6 +665,9 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
         return;
     }
     placed = shuffle_placements_in_force(st, stage);
+    if (placed == NULL || shuffle_wire_sinks_count(placed) < source->want) {
+        source->opening.unlisted_at = 0;
+    }
     source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
     if (placed != NULL && st->is_aside) {
         wait_for_return(st, source);
@@ -708,6 +740,7 @@ static void establish(struct shuffle_streams *st, struct shuffle_source *source)
 {
     shuffle_source_enter(source, SHUFFLE_SOURCE_RUNNING);
     source->opening.next_status_ms = st->now_ms; /* a later stall is reported at once */
+    source->opening.unlisted_at = 0;
     source->opening.obstacle[0] = '\0';
     free(source->opening.hint);
     source->opening.hint = NULL;
@@ -734,6 +767,45 @@ static void wait_for_memory(struct shuffle_streams *st, struct shuffle_source *s
     shuffle_streams_arm(st, source->opening.retry_ms);
 }
 
+/* Rule: a cut contains a prefix of each source's input. If the source has records to resend, its
+ * other uncommitted records are no such prefix, so it gives up the sinks that have them. */
+static void park(struct shuffle_streams *st, struct shuffle_outstream *refused)
+{
+    const struct shuffle_source *source = refused->source;
+
+    refused->is_unlisted = true;
+    refused->retry_ms = st->now_ms + UNLISTED_RETRY_MS;
+    shuffle_open_send_arm_deadline(st, refused);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (source->spill.replay.head != NULL && out->routed_records > out->committed_records) {
+            (void)source->mode->sink_lost(st, out);
+        }
+    }
+}
+
+/* Handles the refusal of a sink whose job does not list the source's name. */
+static void wait_for_job(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct shuffle_source *source = out->source;
+    uint64_t node = out->sink.node;
+
+    if (shuffle_source_is_unlisted(source) &&
+            shuffle_placement_find(&source->placement, source->opening.unlisted_at) <
+                    source->placement.sinks_count) {
+        node = source->opening.unlisted_at; /* The message must not change with each answer. */
+    }
+    if (shuffle_source_is_established(source)) {
+        park(st, out);
+    } else {
+        shuffle_open_send_withdraw(st, source, node, "another job was using the stage");
+        source->opening.retry_ms = st->now_ms + UNLISTED_RETRY_MS;
+    }
+    source->opening.unlisted_at = node;
+    shuffle_streams_arm(st, st->now_ms + UNLISTED_RETRY_MS);
+}
+
 /* Handles a refusal of the stream. An established source retries if the node lacked memory, and
  * fails otherwise. Any other source withdraws its OPENs and retries, unless no attempt can
  * succeed. */
@@ -755,6 +827,10 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
         return;
     }
     shuffle_outstream_unlink(st, out); /* No FAIL is needed, because that node has no stream. */
+    if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT && source->mode->is_exactly_once) {
+        wait_for_job(st, out);
+        return;
+    }
     if (!shuffle_source_is_established(source)) {
         if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) {
             keep_hint(source, &opened->sinks);

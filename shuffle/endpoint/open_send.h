@@ -12,6 +12,10 @@
  * suggested, if any. The random delay keeps two sources that start together from blocking each
  * other forever.
  *
+ * The sink of a job refuses a name that it does not list. A source that is already established is
+ * then *parked* until its next placement: it routes no record, and its stage is cut without the
+ * refused streams. It keeps repeating their OPENs, which tells it when such a sink has exited.
+ *
  * While the source waits, its client is sent the reason in STATE 1, at once and then every 10 s. */
 #pragma once
 
@@ -44,6 +48,10 @@ void shuffle_open_send_on_placed(struct shuffle_streams *st, struct shuffle_sour
  * SHUFFLE_STATUS_MS. */
 void shuffle_open_send_notify(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_reason *why);
+
+/* If the source waits for a job that does not list its name, fills in `why` and returns true. */
+bool shuffle_open_send_why_unlisted(const struct shuffle_streams *st,
+        const struct shuffle_source *source, struct shuffle_reason *why);
 
 /* Returns the stage's at-most-once sinks on all live, active nodes, sorted by node id and limited
  * to SHUFFLE_SINKS_MAX. The result points into the scratch buffer. */

@@ -41,6 +41,14 @@ static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink 
     }
 }
 
+/* The node reviews the turns of listed jobs in its ticks. */
+static void note_job_changed(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (sink->stage->job.listed != NULL) {
+        shuffle_streams_arm(st, st->now_ms);
+    }
+}
+
 /* ---- attaching and waiting ---- */
 
 struct shuffle_sink_id shuffle_sink_id(
@@ -124,6 +132,7 @@ void shuffle_sink_attach(
     sink->mode = commits ? st->exactly_once : st->at_most_once;
     sink->attached_ms = st->now_ms;
     shuffle_job_begin(st, sink, attach);
+    note_job_changed(st, sink);
     shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
     sink->next = st->sinks;
     st->sinks = sink;
@@ -241,6 +250,7 @@ static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
         publish_sinks(st, sink);
     }
     st->must_recheck = true;
+    note_job_changed(st, sink);
     shuffle_sink_close(st, sink);
 }
 
@@ -310,6 +320,7 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
             sink->state != SHUFFLE_SINK_END_SENT) {
         shuffle_job_on_evicted(st, sink);
     }
+    shuffle_job_keep_turn(st, sink);
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 

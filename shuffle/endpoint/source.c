@@ -419,7 +419,7 @@ void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source 
     for (size_t i = 0; i < source->streams_count; i++) {
         struct shuffle_outstream *out = source->streams[i];
 
-        if (out->is_done || out->state == SHUFFLE_OUT_LOST) {
+        if (out->is_done || out->is_unlisted || out->state == SHUFFLE_OUT_LOST) {
             shuffle_outstream_finish(st, out);
         }
     }

@@ -39,6 +39,10 @@ struct shuffle_streams_options {
     bool can_commit; /* the node takes part in commits */
     bool asks_for_placement; /* sources ask the node for a placement instead of choosing one */
     bool allows_partial_jobs; /* a job may succeed although one of its sources has not finished */
+    bool allows_mixed_jobs; /* A job that lists its sources also accepts other names. */
+    /* Returns the title of the job that runs at a stage, or no bytes. The function may be NULL. */
+    struct bytes (*find_job_title)(const void *owner, const char *stage);
+    const void *owner;
     /* The decided tables of source names and of unfinished sources, which the node keeps current.
      * Both must outlive the streams. */
     const struct shuffle_names *names;

@@ -15,6 +15,7 @@
 enum {
     /* The most sources that a sink reports as new in one cut. The others follow in later cuts. */
     NEW_SOURCES_MAX = 128,
+    KEEP_TURN_MS = 3000,
 };
 
 /* True for a counted job that must not succeed while a source that began in it is unfinished. */
@@ -109,6 +110,90 @@ static void send_listed(struct shuffle_streams *st, const struct shuffle_job *jo
     shuffle_job_names_format(job->listed, &w);
     shuffle_notify(
             st, client, SHUFFLE_TAG_SOURCES, &(struct shuffle_wire_sources){writer_bytes(&w)});
+}
+
+/* ---- other names and other lists ---- */
+
+static bool is_held_by(const struct shuffle_name *entry, const struct shuffle_source_id *source)
+{
+    return entry->node == source->node && entry->generation == source->generation &&
+           entry->number == source->number;
+}
+
+enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
+        const struct shuffle_sink *sink, const struct shuffle_source_id *source)
+{
+    if (sink->stage->job.listed == NULL || st->options.allows_mixed_jobs ||
+            !shuffle_source_has_name(source)) {
+        return SHUFFLE_OPENED_OK;
+    }
+    for (size_t i = 0; i < st->options.names->count; i++) {
+        const struct shuffle_name *entry = &st->options.names->items[i];
+
+        if (!is_held_by(entry, source)) {
+            continue;
+        }
+        if (shuffle_name_is_generated(entry) || find_listed(sink->stage, entry) != NULL) {
+            return SHUFFLE_OPENED_OK;
+        }
+        return SHUFFLE_OPENED_OTHER_PLACEMENT;
+    }
+    return SHUFFLE_OPENED_FULL;
+}
+
+bool shuffle_job_seems_finished(
+        const struct shuffle_streams *st, struct bytes stage, const struct shuffle_job_names *names)
+{
+    for (size_t i = 0; i < names->count; i++) {
+        const struct shuffle_name *entry =
+                shuffle_names_find(st->options.names, stage, bytes_text(names->items[i].text));
+
+        if (entry != NULL ? entry->ended == 0 : names->items[i].state == SHUFFLE_NAME_MISSING) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    const struct shuffle_job *job = &stage->job;
+
+    if (job->listed == NULL || st->options.allows_mixed_jobs) {
+        return false;
+    }
+    if (stage->sink == NULL) {
+        return st->now_ms < job->turn_until_ms;
+    }
+    if (job->may_lack_sources) {
+        return !job->seemed_finished;
+    }
+    return job->missing_count > 0;
+}
+
+void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (shuffle_job_wants_turn(st, sink->stage)) {
+        sink->stage->job.turn_until_ms = st->now_ms + KEEP_TURN_MS;
+    }
+}
+
+/* Sets the fields by which a new sink's job competes with other lists. */
+static void identify_listed(const struct shuffle_streams *st, struct shuffle_stage *stage,
+        const struct shuffle_job *before)
+{
+    struct shuffle_job *job = &stage->job;
+    struct shuffle_job_names all = *job->listed;
+
+    for (size_t i = 0; i < all.count; i++) {
+        all.items[i].state = SHUFFLE_NAME_MISSING;
+    }
+    (void)shuffle_job_names_describe(&all, SHUFFLE_NAME_MISSING, job->title, sizeof(job->title));
+    job->list_hash = shuffle_job_names_hash(job->listed);
+    job->seemed_finished = shuffle_job_seems_finished(st, bytes_text(stage->name), job->listed);
+    if (job->list_hash == before->list_hash && st->now_ms < before->turn_until_ms) {
+        job->first_epoch = before->first_epoch;
+    }
 }
 
 /* ---- events of the sources ---- */
@@ -282,6 +367,7 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
         job->listed = xmalloc(sizeof(*job->listed));
         parse_listed(job->listed, attach);
         job->want = (uint32_t)job->listed->count;
+        identify_listed(st, sink->stage, &before);
         read_listed(st, sink->stage);
         return;
     }
@@ -590,8 +676,7 @@ bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuff
 static bool is_sending(const struct shuffle_sink *sink, const struct shuffle_name *entry)
 {
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->state == SHUFFLE_IN_OPEN && in->source.node == entry->node &&
-                in->source.generation == entry->generation && in->source.number == entry->number) {
+        if (in->state == SHUFFLE_IN_OPEN && is_held_by(entry, &in->source)) {
             return true;
         }
     }

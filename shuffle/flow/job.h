@@ -4,7 +4,8 @@
  * A listed job ends when the decided table of names shows that every listed source has ended. That
  * table outlasts any sink or node, and is current once an epoch has given the sink its keys. A name
  * that has left the table keeps its last state, which a sink also brings along when it attaches.
- * Other sources have no effect, and resend their uncommitted records to the next sink.
+ * The sink refuses the names that it does not list. It accepts unnamed sources and generated names,
+ * which have no effect on its end, and resend their uncommitted records to the next sink.
  *
  * A counted job ends when enough sources have ended, and succeeds only if every source that began in
  * it has finished. A source has begun
@@ -76,6 +77,24 @@ void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle
 /* Tells a new worker what the other workers of a listed job have been told. */
 void shuffle_job_repeat_status(
         struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client);
+
+/* --- other names and other lists (node/admission/job_turns.h) --- */
+
+/* Returns SHUFFLE_OPENED_OK if the sink's job accepts the source, SHUFFLE_OPENED_OTHER_PLACEMENT if
+ * it never will, and SHUFFLE_OPENED_FULL if this node has yet to learn the source's name. */
+enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
+        const struct shuffle_sink *sink, const struct shuffle_source_id *source);
+
+/* True if all these names have ended, judging by a table that may be outdated. The sink of such a job
+ * only has to publish its files, and need not wait for the jobs that have followed. */
+bool shuffle_job_seems_finished(const struct shuffle_streams *st, struct bytes stage,
+        const struct shuffle_job_names *names);
+
+/* True if the stage has a listed job on this node that needs the stage for itself. */
+bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuffle_stage *stage);
+
+/* Lets the job of a sink that is being evicted keep its turn while its programs attach again. */
+void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* --- events of the sink --- */
 

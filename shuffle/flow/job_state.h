@@ -7,6 +7,10 @@
 #include "shuffle/state/name_list.h"
 #include "shuffle/wire/job_names.h"
 
+enum {
+    SHUFFLE_JOB_TITLE_BYTES = 96,
+};
+
 /* The unfinished run of a partition's worker whose sink has ended. */
 struct shuffle_suspended_run {
     uint64_t ended; /* The sources that had ended, except those that are counted by name. */
@@ -27,6 +31,10 @@ struct shuffle_job {
     struct shuffle_job_names *listed;
     size_t missing_count; /* The listed sources that have not ended. */
     bool is_list_reported; /* The sink's programs know the present states of `listed`. */
+    uint64_t list_hash;
+    char title[SHUFFLE_JOB_TITLE_BYTES]; /* The first listed names, for messages about the job. */
+    bool seemed_finished; /* The result of shuffle_job_seems_finished when the sink attached. */
+    uint64_t turn_until_ms; /* The job of an evicted sink keeps its turn until this time. */
 
     /* The sources that have finished or failed, except those in `named_count`. */
     uint64_t ended_count;

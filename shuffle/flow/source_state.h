@@ -70,6 +70,9 @@ struct shuffle_source_opening {
     size_t unanswered; /* sinks of the placement that have not accepted their stream yet */
     uint64_t retry_ms; /* the earliest time of the next attempt */
     unsigned quick_retries; /* How many of the retries came after a shortened pause. */
+    /* The node of a sink whose job does not list the source's name, or 0. An established source
+     * with such a sink is *parked* (open_send.h). */
+    uint64_t unlisted_at;
     uint64_t asked_ms; /* when the node was asked for a placement, plus 1; 0 if it was not */
     uint8_t *hint; /* the memory of `hint_sinks` */
     struct shuffle_wire_sinks hint_sinks; /* the placement that the latest refusal suggested */
@@ -200,6 +203,19 @@ struct shuffle_source {
 static inline bool shuffle_source_is_established(const struct shuffle_source *source)
 {
     return source->state == SHUFFLE_SOURCE_RUNNING || source->state == SHUFFLE_SOURCE_DRAINING;
+}
+
+/* True if the source waits for the end of a job that does not list its name. */
+static inline bool shuffle_source_is_unlisted(const struct shuffle_source *source)
+{
+    return source->opening.unlisted_at != 0;
+}
+
+/* True if a cut of its stage can commit a part of the source's input. A parked source that has
+ * records to resend only repeats the marks of its last commit. */
+static inline bool shuffle_source_can_advance(const struct shuffle_source *source)
+{
+    return shuffle_source_is_established(source) && source->spill.replay.head == NULL;
 }
 
 /* True if the source sends to one node, outside the stage's placement (endpoint/direct.h). */

@@ -126,7 +126,8 @@ static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle
 {
     if (source->mode->is_exactly_once) {
         return shuffle_stage_why_waiting(st, source->stage, why) ||
-               find_lost_sink(st, source, why) || find_overdue_commit(st, source, why);
+               find_lost_sink(st, source, why) || shuffle_open_send_why_unlisted(st, source, why) ||
+               find_overdue_commit(st, source, why);
     }
     return find_stall(st, source, why);
 }
@@ -300,7 +301,7 @@ static bool needs_epochs(const struct shuffle_source *source, bool lacks_placeme
 static bool may_have_broken_link(const struct shuffle_outstream *out, uint64_t now_ms)
 {
     if (out->state != SHUFFLE_OUT_OPEN) {
-        return out->state != SHUFFLE_OUT_DONE;
+        return out->state != SHUFFLE_OUT_DONE && !out->is_unlisted;
     }
     return out->acked_records < out->routed_records && now_ms >= out->progress_ms + SUSPECT_LINK_MS;
 }

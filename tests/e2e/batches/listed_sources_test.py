@@ -48,15 +48,15 @@ class ListedSources(ClusterTest):
         with self.assertLogs("weft") as logs:
             batches = self.reader(["west", "east"])
             self.send("east", b"a")
-            self.send("other", b"b")
+            self.send("a" * 32, b"b")  # A job accepts generated names, such as those of pipes.
             self.await_stored("east+,west")
             wait_until("the reader names the missing source",
                        lambda: any("listed sources: west" in line for line in logs.output))
-        with self.node.source("s", name="idle", timeout=LIMIT_S) as idle:
+        with self.node.source("s", name="b" * 32, timeout=LIMIT_S) as idle:
             self.send("west", b"c")
             self.assertEqual(records_of(batches), [b"a", b"b", b"c"])
             self.assertFalse(self.stored.exists())
-            self.reader(["idle"])
+            self.reader(["b" * 32])
             idle.timeout = LIMIT_S
 
     def test_asyncio_job_with_a_partition_lists_its_sources(self):

@@ -11,10 +11,11 @@ from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
 from support.files import hidden_names, lines_in
 from support.machine import needs
 from support.programs import DONE, FAST, NO, Program, Stories, joined, lines_of
-from support.released import SEVENTH, released_weft
+from support.released import EIGHTH, SEVENTH, released_weft
 
 USAGE = 2
 EARLIER = "had already finished before this sink started"
+GENERATED = "0123456789abcdef" * 2  # Pipes have such names, which every job accepts.
 
 
 class Job(ClusterTest, Stories):
@@ -79,7 +80,7 @@ class Basics(Job):
     def test_only_the_listed_names_end_the_job(self):
         sink = self.sink("b,a")
         self.complete("a", b"a1")
-        self.complete("other", b"o1")
+        self.complete(GENERATED, b"o1")
         self.send_well(self.node, b"u1\n")
         self.complete("b", b"b1")
         self.succeeds(sink, b"a1", b"b1", b"o1", b"u1")
@@ -112,7 +113,7 @@ class AnySink:
 
     def test_endless_source_neither_blocks_nor_loses_records(self):
         sink = self.sink("a,")
-        endless = self.begin(b"e000", "--name", "endless")
+        endless = self.begin(b"e000", "--name", GENERATED)
         listed = self.source(self.node, "--name", "a")
         listed.write([b"a1"])
         listed.stdin.close()
@@ -126,7 +127,7 @@ class AnySink:
         wait_until("the job ends", has_ended)
         self.end_well(listed, sink)
         self.assertIn(b"a1", self.stored())
-        sink = self.sink("endless,")
+        sink = self.sink(f"{GENERATED},")
         self.end_input(endless)
         self.succeeds(sink, b"a1", *lines)
 
@@ -256,7 +257,7 @@ class Directories(Job):
         wait_until("both have begun", lambda: len(list(self.state().glob(".*.since"))) == 2)
         lines = [b"%d" % i for i in range(100)]
         self.complete("a", *lines)
-        other = self.recv(self.node, "--commit-to", self.path("other"), "--sources", "a,c")
+        other = self.recv(self.node, "--commit-to", self.path("other"), "--sources", "2")
         self.fails_with(other, "a different list of sources")
         self.complete("b")
         self.end_well(*sinks)
@@ -406,6 +407,62 @@ class OlderNode(Job):
         self.fails_with(self.sink("a,b"), "runs a release before 0.8")
         self.node.socket = older.socket
         self.fails_with(self.sink("a,b"), "runs a release before 0.8")
+
+
+class Overlap(Job):
+    def test_running_source_of_another_list_waits_for_its_own_sink(self):
+        other = ("--commit-to", self.path("other"), "--sources", "a,")
+        first = self.recv(self.node, *other)
+        source = self.source(self.node, "--name", "a")
+        source.write([b"a1"])
+        wait_until("the line is stored", lambda: os.path.isdir(other[1]) and lines_in(other[1]))
+        sink = self.sink("b,")
+        self.says(sink, "waiting for the job of a on node 1")
+        first.process.send_signal(signal.SIGSTOP)
+        source.write([b"a2"])
+        first.kill()
+        self.complete("b", b"b1")
+        self.succeeds(sink, b"b1")
+        first = self.recv(self.node, *other)
+        self.end_input(source)
+        self.end_well(first)
+        self.assertCountEqual(lines_in(other[1]), [b"a1", b"a2"])
+
+    def test_setting_lets_a_job_take_other_names(self):
+        self.node.stop()
+        self.node = self.start_node(1, **FAST, **{"checkpoint.mixed_jobs": "yes"})
+        sink = self.sink("a,")
+        self.complete("other", b"o1")
+        second = self.recv(self.node, "--commit-to", self.path("other"), "--sources", "b,")
+        self.fails_with(second, "a different list of sources")
+        self.complete("a", b"a1")
+        self.succeeds(sink, b"a1", b"o1")
+
+
+@needs(EIGHTH)
+class OverlapWithOlderNode(Job):
+    def test_sources_at_a_node_of_release_0_8_reach_only_their_own_job(self):
+        older = self.start_node(2, weft=released_weft(EIGHTH), **FAST, **{"admin.bind": ""})
+        agree([self.node, older], [1, 2])
+        first = self.sink("a,")
+        running = self.source(older, "--name", "a")
+        running.write([b"a1"])
+        wait_until("the line is stored", self.stored)
+        waiting = self.source(older, "--name", "b")
+        waiting.write([b"b1"])
+        self.says(waiting, "is using a different set of sinks")
+        second = self.recv(self.node, "--commit-to", self.path("other"), "--sources", "b,")
+        self.says(second, "waiting for the job of a on node 1")
+
+        # That release cannot park a running source, which therefore fails and is resumed.
+        first.kill()
+        self.fails_with(running, "is using a different set of sinks")
+        self.end_input(waiting)
+        self.end_well(second)
+        self.assertEqual(lines_in(self.path("other")), [b"b1"])
+        first = self.sink("a,")
+        self.send_well(older, b"a1\na2\n", "--name", "a")
+        self.succeeds(first, b"a1", b"a2")
 
 
 class Round:

@@ -4,6 +4,8 @@
 #include "shuffle/wire/passed_position.h"
 #include "tests/sim/commits/cluster.h"
 
+#define GENERATED_NAME "0123456789abcdef0123456789abcdef"
+
 enum {
     NODES = 3,
     RECORDS = 5,
@@ -208,13 +210,12 @@ CLUSTER_TEST(other_sources_neither_count_nor_block_and_lose_nothing)
     struct cluster *c = *state;
     struct world *w = c->w;
     struct world_recv *r = start_sink(w, 2, "east");
-    struct world_program *named = start_endless(w, 1, "other");
+    struct world_program *named = start_endless(w, 1, GENERATED_NAME);
     struct world_program *unnamed = start_endless(w, 3, NULL);
 
-    run_source(w, 1, "west");
     run_source(w, 1, NULL);
     world_kill_program(w, start_endless(w, 1, NULL)->number);
-    world_kill_program(w, start_endless(w, 1, "failed")->number);
+    world_kill_program(w, start_endless(w, 1, "ffffffffffffffffffffffffffffffff")->number);
     expect_wait(w, r, SHUFFLE_WAIT_MORE_SOURCES, "listed sources: east");
     run_source(w, 3, "east");
     expect_success(w, r);
@@ -294,14 +295,13 @@ CLUSTER_TEST(incomplete_name_fails_only_the_jobs_that_list_it)
 {
     struct world *w = ((struct cluster *)*state)->w;
     struct world_recv *r = start_sink(w, 2, "east,west");
-    struct world_recv *other = start_sink(w, 3, "west");
 
     finish_incomplete(w, start_endless(w, 1, "east"));
     expect_wait(w, r, SHUFFLE_WAIT_MORE_SOURCES, "sources: west");
     run_source(w, 1, "west");
     expect_incomplete(w, r);
     assert_string_equal(r->listed, "east!,west+");
-    expect_success(w, other);
+    expect_success(w, start_sink(w, 3, "west"));
     world_recv_start(w, r, 2);
     expect_incomplete(w, r);
 }
@@ -334,7 +334,6 @@ CLUSTER_TEST(workers_of_a_node_must_list_the_same_names)
 
     run_source(w, 1, "east");
     second = start_sink(w, 2, "west,east");
-    expect_failure(w, start_sink(w, 2, "east,north"), "a different list of sources");
     expect_failure(w, start_counting_sink(w, 2, 2), "a different list of sources");
     expect_wait(w, second, SHUFFLE_WAIT_MORE_SOURCES, "sources: west");
     assert_string_equal(second->listed, "east+,west");
@@ -342,6 +341,124 @@ CLUSTER_TEST(workers_of_a_node_must_list_the_same_names)
     expect_success(w, first);
     expect_success(w, second);
     cluster_finish(c, 0);
+}
+
+/* --- overlapping jobs --- */
+
+/* The simulated sinks check that they receive no record of a name that they do not list. */
+static void overlap_jobs(struct cluster *c, uint64_t second_node)
+{
+    struct world *w = c->w;
+    struct world_recv *first = start_sink(w, 2, "east,west");
+    struct world_recv *second;
+    struct world_program *north;
+
+    run_source(w, 1, "east");
+    second = start_sink(w, second_node, "north");
+    north = start_source(w, 1, "north", RECORDS);
+    expect_wait(w, second, SHUFFLE_WAIT_MORE_SOURCES, "the job of east, west on node 2");
+    expect_part(north->state_text, "the job of east, west on node 2");
+
+    /* The first sink rolls back, which must not cost it its turn. */
+    (void)start_endless(w, 1, NULL);
+    world_apply(w, 1, WORLD_KILL);
+    world_restart(w, 1, true);
+    world_run(w, WAIT_MS);
+    run_source(w, 3, "west");
+    expect_success(w, first);
+    run_source(w, 1, "north");
+    expect_success(w, second);
+    cluster_finish(c, 0);
+}
+
+CLUSTER_TEST(second_job_on_another_node_waits_for_the_first)
+{
+    overlap_jobs(*state, 3);
+}
+
+CLUSTER_TEST(second_job_on_the_same_node_waits_for_the_first)
+{
+    overlap_jobs(*state, 2);
+}
+
+CLUSTER_TEST(jobs_that_start_together_run_one_after_another)
+{
+    static const char *const names[NODES] = {"east", "west", "north"};
+    struct cluster *c = *state;
+    struct world_recv *sinks[NODES];
+
+    for (size_t i = 0; i < NODES; i++) {
+        sinks[i] = start_sink(c->w, i + 1, names[i]);
+        (void)start_source(c->w, NODES - i, names[i], RECORDS);
+    }
+    for (size_t i = 0; i < NODES; i++) {
+        expect_success(c->w, sinks[i]);
+    }
+    cluster_finish(c, 0);
+}
+
+CLUSTER_TEST(running_source_waits_while_another_list_has_taken_over)
+{
+    struct cluster *c = *state;
+    struct world *w = c->w;
+    struct world_recv *first = start_sink(w, 2, "east");
+    struct world_program *east = start_endless(w, 1, "east");
+    struct world_recv *second = start_sink(w, 3, "west");
+
+    world_recv_kill(w, first);
+    world_run(w, LIMIT_MS);
+    expect_part(east->state_text, "the job of west on node 3");
+    world_recv_start(w, first, 2);
+    run_source(w, 1, "west");
+    expect_success(w, second);
+    finish_source(w, east);
+    expect_success(w, first);
+    cluster_finish(c, 0);
+}
+
+CLUSTER_TEST(source_of_a_service_waits_for_a_job_that_joins_its_stage)
+{
+    struct cluster *c = *state;
+    struct world *w = c->w;
+    struct world_program *east;
+    struct world_recv *r;
+
+    (void)start_sink(w, 2, NULL);
+    east = start_endless(w, 1, "east");
+    r = start_sink(w, 3, "west");
+    world_run(w, WAIT_MS);
+    run_source(w, 1, "west");
+    expect_success(w, r);
+    finish_source(w, east);
+    cluster_finish(c, 1000);
+}
+
+CLUSTER_TEST(finished_job_runs_again_without_waiting_for_the_next)
+{
+    struct world *w = ((struct cluster *)*state)->w;
+    struct world_recv *first = run_job(w, "east");
+    struct world_recv *second = start_sink(w, 3, "west");
+    struct world_program *west = start_endless(w, 1, "west");
+
+    run_source(w, 1, "east");
+    world_run(w, 500);
+    world_recv_start(w, first, 2);
+    expect_success(w, first);
+    finish_source(w, west);
+    expect_success(w, second);
+}
+
+CLUSTER_TEST(job_on_a_dead_node_loses_its_turn)
+{
+    struct world *w = ((struct cluster *)*state)->w;
+    struct world_recv *second;
+
+    (void)start_sink(w, 2, "east,west");
+    run_source(w, 1, "east");
+    second = start_sink(w, 3, "north");
+    world_apply(w, 2, WORLD_KILL);
+    run_source(w, 1, "north");
+    expect_success(w, second);
 }
 
 /* --- refusals --- */

@@ -165,12 +165,28 @@ static bool on_step(struct world *w, struct world_program *c)
     return true;
 }
 
+static void check_name_is_listed(
+        struct world *w, const struct world_recv *r, const struct world_program *source)
+{
+    const struct shuffle_name entry = {.name = bytes_text(source->name)};
+    struct shuffle_job_names names;
+
+    if (r->listed[0] == '\0' || entry.name.size == 0 || shuffle_name_is_generated(&entry)) {
+        return;
+    }
+    if (shuffle_job_names_parse(&names, bytes_text(r->listed), true, NULL) != 0 ||
+            shuffle_job_names_find(&names, entry.name) == names.count) {
+        world_fail(w, r->node, "delivers a record of %s to the job of %s", source->name, r->listed);
+    }
+}
+
 static void on_record(struct world *w, struct world_program *c, const struct world_record *record)
 {
     struct world_recv *r = c->owner;
     char name[COMMIT_NAME_BYTES];
 
     world_check_delivery(w, r, record);
+    check_name_is_listed(w, r, world_program(w, record->source));
     r->has_records = true;
     commit_files_on_records(&r->files);
     (void)step(w, r, &r->files);
