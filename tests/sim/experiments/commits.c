@@ -41,6 +41,7 @@ static const char *const event_names[FIRST_LISTED + LISTED_EVENTS] = {
         [FIRST_LISTED + LISTED_SINK_RESTARTED] = "restarts of failed sinks of jobs",
         [FIRST_LISTED + LISTED_SOURCE_RESTARTED] = "restarts of failed listed sources",
         [FIRST_LISTED + LISTED_BESIDE_OTHER_SOURCE] = "jobs that ended beside another source",
+        [FIRST_LISTED + LISTED_BESIDE_OTHER_JOB] = "jobs that overlapped with another job",
         [FIRST_LISTED + LISTED_EMPTY_RERUN] = "reruns that finished without a new record",
         [FIRST_LISTED + LISTED_LONGER_RERUN] = "reruns that finished with new records",
         [FIRST_LISTED + LISTED_FAILED_RERUN] = "reruns that failed",
