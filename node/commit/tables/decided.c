@@ -116,12 +116,11 @@ static void report_name(struct commit_changes *changes, struct commit_name_chang
     *(struct commit_name_change *)actions_push(&changes->names) = change;
 }
 
-/* Reports the name if it is about to belong to another source. */
-static void report_holder(const struct commit_decided *d, struct commit_changes *changes,
+/* Reports the name if it is about to belong to another source. `known` is its entry, or NULL. */
+static void report_holder(struct commit_changes *changes, const struct shuffle_name *known,
         const struct shuffle_name *name)
 {
     const struct shuffle_name blank = {.stage = name->stage, .name = name->name};
-    const struct shuffle_name *known = find_name(d, name);
     const struct shuffle_name *before = known != NULL ? known : &blank;
 
     if (!shuffle_name_has_same_source(name, before)) {
@@ -174,7 +173,7 @@ static void set_name(
         return;
     }
     if (name->node != 0) {
-        report_holder(d, changes, name);
+        report_holder(changes, known, name);
     }
     /* A finished source that is started again counts as ended until it adds records or reopens its
      * name. A reopened name has begun in every job that is running. */
@@ -227,12 +226,45 @@ static void apply_names(
     }
 }
 
+/* Stores a name of a state directly after the `loaded` names that precede it there, and returns
+ * their new number. All nodes keep their names in the same order, so a search from that place finds
+ * a known name within a few steps. */
+static size_t load_name(struct shuffle_names *table, struct commit_changes *changes,
+        const struct shuffle_name *name, size_t loaded)
+{
+    struct shuffle_names rest = {.items = NULL};
+    const struct shuffle_name *known;
+    struct shuffle_name displaced;
+    size_t at = table->count;
+
+    if (loaded < table->count) {
+        rest = (struct shuffle_names){&table->items[loaded], table->count - loaded};
+    }
+    known = shuffle_names_find(&rest, name->stage, name->name);
+    report_holder(changes, known, name);
+    if (known != NULL) {
+        at = (size_t)(known - table->items);
+        shuffle_names_set(&rest, name); /* This replaces the entry in place. */
+    } else {
+        shuffle_names_set(table, name);
+    }
+    if (at == table->count) {
+        /* The table has not grown, so the state lists this name twice. */
+        return loaded;
+    }
+    displaced = table->items[loaded];
+    table->items[loaded] = table->items[at];
+    table->items[at] = displaced;
+    return loaded + 1;
+}
+
 /* Adopts the state's table of names, and reports the differences. `head` is the latest epoch that
  * was known before the state. */
 static void load_names(struct commit_decided *d, struct commit_changes *changes,
         const struct epoch_state *state, uint64_t head)
 {
-    struct shuffle_names names = {.items = NULL};
+    struct shuffle_names *table = &d->named_sources;
+    size_t loaded = 0;
 
     /* A node of Weft 0.2 never sends names, so an empty list does not show that any were
      * removed. */
@@ -240,18 +272,11 @@ static void load_names(struct commit_decided *d, struct commit_changes *changes,
         return;
     }
     for (size_t i = 0; i < state->names_count; i++) {
-        report_holder(d, changes, &state->names[i]);
-        shuffle_names_set(&names, &state->names[i]);
+        loaded = load_name(table, changes, &state->names[i], loaded);
     }
-    for (size_t i = d->named_sources.count; i > 0; i--) {
-        const struct shuffle_name *known = &d->named_sources.items[i - 1];
-
-        if (shuffle_names_find(&names, known->stage, known->name) == NULL) {
-            remove_name(d, changes, known, COMMIT_REMOVED_IN_MISSED_EPOCH);
-        }
+    while (table->count > loaded) {
+        remove_name(d, changes, &table->items[table->count - 1], COMMIT_REMOVED_IN_MISSED_EPOCH);
     }
-    shuffle_names_clear(&d->named_sources);
-    d->named_sources = names;
     if (d->removal_epoch < state->removal_epoch) {
         d->removal_epoch = state->removal_epoch;
     }
@@ -265,12 +290,13 @@ static void load_names(struct commit_decided *d, struct commit_changes *changes,
 static void load_unfinished(
         struct commit_decided *d, const struct epoch_state *state, uint64_t head)
 {
-    bool has_table = state->unfinished_count > 0 || state->all_finished_epoch > head;
-
+    if (state->unfinished_count > 0 || state->all_finished_epoch > head) {
+        shuffle_names_clear(&d->unfinished);
+    }
     for (size_t i = d->unfinished.count; i > 0; i--) {
         const struct shuffle_name *name = find_name(d, &d->unfinished.items[i - 1]);
 
-        if (has_table || name == NULL || name->ended != 0) {
+        if (name == NULL || name->ended != 0) {
             shuffle_names_remove(&d->unfinished, i - 1);
         }
     }

@@ -128,10 +128,28 @@ static bool has_same_cuts(const struct commit_range *a, const struct commit_rang
            a->attempt - a->first == b->attempt - b->first;
 }
 
+/* Returns the index of the first range that ends at or after the epoch. */
+static size_t find_range_from(const struct commit_log *log, uint64_t epoch)
+{
+    size_t low = 0;
+    size_t high = log->count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (log->ranges[middle].last < epoch) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
 /* Adds the range, and removes the ranges that it contains. */
 static void merge_range(struct commit_log *log, const struct commit_range *r)
 {
-    size_t i = 0;
+    size_t i = find_range_from(log, r->first);
 
     while (i < log->count) {
         const struct commit_range *known = &log->ranges[i];

@@ -1,4 +1,6 @@
 /* The tables of the commit core at their limits, in clusters too large for a quick simulation. */
+#include <inttypes.h>
+
 #include "base/xmalloc.h"
 #include "node/commit/acceptor/disk.h"
 #include "node/commit/acceptor/messenger.h"
@@ -277,4 +279,41 @@ TEST_WITH(state_of_a_release_without_the_table_leaves_a_name_unfinished, set_up,
     assert_int_equal(behind->unfinished.count, 1);
     commit_decided_close(behind);
     free(behind);
+}
+
+/* Loads a newer state with one name for each letter, and returns how many names it has removed. */
+static size_t load_letters(struct commit_decided *d, const char *letters)
+{
+    struct shuffle_name names[8];
+    struct epoch_state other = {.epoch = commit_log_head(&d->log) + 1, .names = names};
+    struct commit_changes changes;
+    size_t removed = 0;
+    char log[COMMIT_RANGE_BYTES];
+
+    (void)snprintf(log, sizeof(log), "1 %" PRIu64 " 2 1 1\n", other.epoch);
+    other.log = bytes_text(log);
+    for (const char *letter = letters; *letter != '\0'; letter++) {
+        names[other.names_count++] = (struct shuffle_name){
+                .stage = bytes_text("orders"), .name = bytes_of(letter, 1), .records = other.epoch};
+    }
+    assert_true(commit_decided_load(d, &other, &changes));
+    while (actions_pop(&changes.names) != NULL) {
+        removed++;
+    }
+    commit_changes_close(&changes);
+    return removed;
+}
+
+TEST_WITH(loaded_table_has_each_name_of_the_state_once_and_in_order, set_up, tear_down)
+{
+    struct commit_decided *d = &((struct leader *)*state)->commit.decided;
+    const char *expected = "bfeca";
+
+    assert_int_equal(load_letters(d, "abcdeg"), 0);
+    assert_int_equal(load_letters(d, "bfebcaf"), 2);
+    assert_int_equal(d->named_sources.count, strlen(expected));
+    for (size_t i = 0; i < d->named_sources.count; i++) {
+        assert_int_equal(d->named_sources.items[i].name.data[0], expected[i]);
+        assert_int_equal(d->named_sources.items[i].records, 2);
+    }
 }
