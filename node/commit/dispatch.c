@@ -38,18 +38,19 @@ static void on_decided(
     if (commit_acceptor_is_next(c, value)) {
         apply_decision(c, now_ms, *value);
     } else if (is_newer) {
-        commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
+        commit_catch_up_on_gap(c, now_ms, from, value->epoch);
     }
 }
 
 /* Handles a STATE. If it contains epochs that this node lacks, another leader has decided them, so
  * this node gives up any term of its own. */
-static void on_member_state(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
+static void on_member_state(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
 {
     if (commit_history_is_overtaken(c, state)) {
         commit_leadership_yield(c, state->promised.round);
     }
-    commit_catch_up_adopt(c, now_ms, state);
+    commit_catch_up_adopt(c, now_ms, from, state);
 }
 
 /* A BLOCKED from a member lists the stages that it cannot cut. A BLOCKED from the leader lists all
@@ -66,7 +67,7 @@ static void on_blocked(
         commit_action_queue_push_members(c, msg);
         if (msg->epoch > commit_head(c)) {
             /* A stage may be waiting because this node has missed its placement. */
-            commit_messenger_send_state(c, from, EPOCH_STATE_REQUEST);
+            commit_catch_up_on_gap(c, now_ms, from, msg->epoch);
         }
     }
 }
@@ -105,7 +106,7 @@ static void dispatch(
         commit_leader_on_refuse(c, now_ms, from, &msg->refuse);
         break;
     case EPOCH_STATE:
-        on_member_state(c, now_ms, &msg->state);
+        on_member_state(c, now_ms, from, &msg->state);
         break;
     case EPOCH_STATE_REQUEST:
         commit_leader_on_state_request(c, now_ms, from, &msg->state_request);
@@ -147,7 +148,10 @@ static void dispatch(
         commit_idlers_on_return(c, from, &msg->presence);
         break;
     case EPOCH_WELCOME:
-        commit_presence_on_welcome(c, from, &msg->presence);
+        /* Programs must not start on an outdated state. The request to return is repeated. */
+        if (!commit_catch_up_awaits_state(c, now_ms)) {
+            commit_presence_on_welcome(c, from, &msg->presence);
+        }
         break;
     }
 }

@@ -10,7 +10,7 @@
 
 enum {
     /* The most fields that a table can have. */
-    FIELDS_MAX = 27,
+    FIELDS_MAX = 29,
     /* In `phases`: the field is absent if it is 0, false or empty. Earlier releases ignore it. */
     OPTIONAL = 1 << 30,
 };

@@ -11,6 +11,7 @@
  *   0.5       sources that survive a missed cut, and cuts that list only their own stages
  *   0.6       detours of services around broken links, and claims of tables
  *   0.7       the reopening of finished source names, and cuts without idle members
+ *   0.8       abridged states, and tombstones of forgotten source names
  *
  * Release 0.1 takes no part in commits at all. node/commit/policy/keeper.h has the quorum rule of
  * 0.2 and 0.3. */
@@ -117,4 +118,10 @@ static inline bool compat_reopens_names(const struct shuffle_member *node)
 static inline bool compat_knows_stepping_aside(const struct shuffle_member *node)
 {
     return node->level >= SHUFFLE_LEVEL_0_8;
+}
+
+/* Returns whether the node can read an abridged state. */
+static inline bool compat_reads_abridged_states(const struct shuffle_member *node)
+{
+    return node->level >= SHUFFLE_LEVEL_0_9;
 }

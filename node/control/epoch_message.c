@@ -33,6 +33,9 @@ enum {
     IN_ACCEPT_AND_DECIDED = 1 << STEP_ACCEPT | 1 << STEP_DECIDED,
     IN_CANCEL = 1 << STEP_CANCEL,
     IN_REFUSE = 1 << STEP_REFUSE,
+    /* These two bits belong to no step, and stand for the forms of a state. */
+    IN_WHOLE_STATE = OPTIONAL >> 1,
+    IN_ABRIDGED_STATE = OPTIONAL >> 2,
 };
 
 /* A value or a state is always the first member of its message, so one table serves all steps that
@@ -43,7 +46,7 @@ enum {
 
 static_assert(
         V(term) == AT(msg.prepare_cut.value) && V(term) == AT(msg.cancel.value), "same place");
-static_assert(S(promised) == AT(msg.refuse.state), "same place");
+static_assert(S(is_abridged) == AT(msg.refuse.state), "same place");
 
 static const struct field STEP_FIELD = {"step", STEP, AT(step), 0, 0};
 
@@ -105,7 +108,11 @@ static const struct field STATE_FIELDS[] = {
         {"passed", PASSED, S(passed_epochs), S(passed_epochs_count), OPTIONAL},
         {"partitions_epoch", DIGITS, S(partitions_epoch), 0, OPTIONAL},
         {"release_epoch", DIGITS, S(release_epoch), 0, OPTIONAL},
-        {"log", TEXT, S(log), 0, 0},
+        /* Releases before 0.9 require "log", so they cannot mistake an abridged state for a
+         * whole one, even if it reaches them just after a rollback. */
+        {"log", TEXT, S(log), 0, IN_WHOLE_STATE},
+        {"abridged", BOOLEAN, S(is_abridged), 0, OPTIONAL},
+        {"log_end", TEXT, S(log), 0, IN_ABRIDGED_STATE},
         {"accepted", TEXT, S(accepted), 0, 0},
         {"reason", TEXT, AT(msg.refuse.reason), 0, IN_REFUSE},
         {"history", DIGITS, S(roster.history), 0, OPTIONAL},
@@ -202,6 +209,17 @@ static const struct format {
         [STEP_WELCOME] = {PRESENCE_FIELDS, COUNT_OF(PRESENCE_FIELDS), EPOCH_WELCOME},
 };
 
+/* Returns the bits that select the fields of this message from its table. */
+static unsigned phases_of(const struct wire *wire)
+{
+    unsigned step = 1U << wire->step;
+
+    if (FORMATS[wire->step].fields == STATE_FIELDS && wire->msg.state.is_abridged) {
+        return step | IN_ABRIDGED_STATE;
+    }
+    return step | IN_WHOLE_STATE;
+}
+
 /* --- reading --- */
 
 /* No release combines two requests in one message. A "want" without any field asks for a cut. */
@@ -255,7 +273,7 @@ static bool read_wire(struct control_memory *m, struct bytes json, struct wire *
     format = &FORMATS[wire->step];
     return codec_find_fields(object, format->fields, format->count, values) &&
            codec_read_fields(m, format->fields, format->count, values, 0, wire) &&
-           codec_read_fields(m, format->fields, format->count, values, 1U << wire->step, wire) &&
+           codec_read_fields(m, format->fields, format->count, values, phases_of(wire), wire) &&
            has_valid_roster(wire);
 }
 
@@ -343,5 +361,5 @@ int epoch_message_write(const struct epoch_message *msg, char *text, size_t capa
     const struct format *format = &FORMATS[wire.step];
 
     return codec_write_message(
-            format->fields, format->count, 1U << wire.step, &wire, text, capacity);
+            format->fields, format->count, phases_of(&wire), &wire, text, capacity);
 }

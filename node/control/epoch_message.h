@@ -80,6 +80,9 @@ struct epoch_value {
 
 /* The decided state of a node, and the state of its acceptor. */
 struct epoch_state {
+    /* The state has no placements, names, unfinished sources or partitions, and only the last range
+     * of its log. It must never be loaded or stored (node/commit/learner/catch_up.h). */
+    bool is_abridged;
     struct epoch_term promised;
     /* The text of the ACCEPT that the node has accepted. It is empty if there is none. */
     struct bytes accepted;

@@ -4,11 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/deadline.h"
 #include "base/xmalloc.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/leadership.h"
-#include "base/array.h"
+#include "node/commit/state/participants.h"
+#include "node/control/compat.h"
 
 /* --- postponed decisions --- */
 
@@ -81,19 +83,48 @@ void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_m
     }
 }
 
+/* Returns whether this node's state is large, and the peer can do with an abridged one. */
+static bool should_abridge(const struct commit *c, uint64_t peer)
+{
+    const struct shuffle_member_entry *entry = commit_participants_find_node(c, peer);
+    const struct commit_decided *d = &c->decided;
+    size_t entries = d->log.count + d->placements_count + d->named_sources.count +
+                     d->unfinished.count + d->partitions.entries.count;
+
+    if (entries <= COMMIT_SMALL_STATE_ENTRIES || d->log.count == 0 || d->roster.history == 0) {
+        return false;
+    }
+    return entry != NULL && compat_reads_abridged_states(&entry->facts) &&
+           control_epochs_of(&entry->facts)->history == d->roster.history;
+}
+
+static struct epoch_state abridge(const struct epoch_state *whole)
+{
+    return (struct epoch_state){.is_abridged = true,
+            .epoch = whole->epoch,
+            .cut_epoch = whole->cut_epoch,
+            .roster = whole->roster,
+            .keeper = whole->keeper};
+}
+
 /* Encodes a message that consists of this node's state, with `attempt` and `reason` if it is a
  * REFUSE. */
-static bool encode_state(
-        struct commit *c, enum epoch_kind kind, uint64_t attempt, const char *reason)
+static bool encode_state(struct commit *c, enum epoch_kind kind, bool is_abridged, uint64_t attempt,
+        const char *reason)
 {
     struct commit_state_lists lists;
     struct epoch_state state = commit_decided_export(&c->decided, &lists);
     struct writer log = writer_of(c->log_text, (size_t)COMMIT_RANGES_MAX * COMMIT_RANGE_BYTES);
 
+    if (is_abridged) {
+        state = abridge(&state);
+        commit_log_write_range(&c->decided.log.ranges[c->decided.log.count - 1], &log);
+    } else {
+        commit_log_write(&c->decided.log, &log);
+    }
     state.promised = c->acceptor.promised;
     state.accepted = bytes_text(c->acceptor.accepted.text == NULL ? "" : c->acceptor.accepted.text);
     state.disk = commit_self(c)->epochs->disk;
-    commit_log_write(&c->decided.log, &log);
     state.log = writer_bytes(&log);
     if (kind == EPOCH_REFUSE) {
         return commit_messenger_encode(
@@ -104,13 +135,20 @@ static bool encode_state(
 
 bool commit_messenger_encode_state(struct commit *c)
 {
-    return encode_state(c, EPOCH_STATE, 0, "");
+    return encode_state(c, EPOCH_STATE, false, 0, "");
 }
 
 void commit_messenger_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind)
 {
     assert(kind == EPOCH_STATE || kind == EPOCH_PROMISE || kind == EPOCH_STATE_REQUEST);
-    if (encode_state(c, kind, 0, "")) {
+    if (encode_state(c, kind, should_abridge(c, peer), 0, "")) {
+        commit_messenger_send_encoded(c, peer);
+    }
+}
+
+void commit_messenger_send_whole_state(struct commit *c, uint64_t peer)
+{
+    if (commit_messenger_encode_state(c)) {
         commit_messenger_send_encoded(c, peer);
     }
 }
@@ -118,7 +156,7 @@ void commit_messenger_send_state(struct commit *c, uint64_t peer, enum epoch_kin
 void commit_messenger_refuse(
         struct commit *c, uint64_t leader, uint64_t attempt, const char *reason)
 {
-    if (encode_state(c, EPOCH_REFUSE, attempt, reason)) {
+    if (encode_state(c, EPOCH_REFUSE, should_abridge(c, leader), attempt, reason)) {
         commit_messenger_send_encoded(c, leader);
     }
 }

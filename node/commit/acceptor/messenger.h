@@ -3,6 +3,12 @@
 
 #include "node/commit/state/state.h"
 
+enum {
+    /* A state with at most this many entries in its log and tables is never abridged, because it
+     * costs less than the request that a lagging receiver would have to make. */
+    COMMIT_SMALL_STATE_ENTRIES = 64,
+};
+
 /* Sends a message, unless it is too long. */
 void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_message *msg);
 
@@ -11,12 +17,15 @@ void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_m
 bool commit_messenger_encode(struct commit *c, const struct epoch_message *msg);
 void commit_messenger_send_encoded(struct commit *c, uint64_t peer);
 
-/* Encodes this node's state as a STATE into `c->text`. Returns false if it is too long. */
+/* Encodes this node's whole state as a STATE into `c->text`. Returns false if it is too long. */
 bool commit_messenger_encode_state(struct commit *c);
 
 /* Sends this node's state in a STATE, PROMISE or STATE_REQUEST. The peer answers a request unless
- * it has fewer epochs than this node. */
+ * it has fewer epochs than this node. The state may be abridged (learner/catch_up.h). */
 void commit_messenger_send_state(struct commit *c, uint64_t peer, enum epoch_kind kind);
+
+/* Sends a STATE that is not abridged, to a peer that has shown that it needs one. */
+void commit_messenger_send_whole_state(struct commit *c, uint64_t peer);
 
 /* Rejects the leader's attempt. The refusal carries this node's state, from which the leader can
  * tell the cause. */

@@ -54,11 +54,11 @@ static void learn_from_dissent(
         return;
     }
     if (commit_history_classify(c, state) == COMMIT_STANDING_FOREIGN) {
-        commit_catch_up_adopt(c, now_ms, state);
+        commit_catch_up_adopt(c, now_ms, from, state);
     } else if (commit_history_is_overtaken(c, state) ||
                commit_compare_terms(state->promised, c->lead.term) > 0) {
         commit_leadership_yield(c, state->promised.round);
-        commit_catch_up_adopt(c, now_ms, state);
+        commit_catch_up_adopt(c, now_ms, from, state);
     } else if (c->lead.phase == COMMIT_PHASE_ACCEPTING && state->epoch < head &&
                commit_participants_include_id(c, from) && commit_quorum_must_ask(c, from)) {
         /* The member lacked epochs. It can accept the value now that the state is on its way. */
@@ -69,7 +69,9 @@ static void learn_from_dissent(
 void commit_leader_on_state_request(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
 {
-    if (lacks_state(c, state) || state->epoch == commit_head(c)) {
+    if (lacks_state(c, state)) {
+        commit_messenger_send_whole_state(c, from);
+    } else if (state->epoch == commit_head(c)) {
         commit_messenger_send_state(c, from, EPOCH_STATE);
     }
     learn_from_dissent(c, now_ms, from, state);
@@ -79,7 +81,7 @@ void commit_leader_on_refuse(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_refuse *refusal)
 {
     if (lacks_state(c, &refusal->state)) {
-        commit_messenger_send_state(c, from, EPOCH_STATE);
+        commit_messenger_send_whole_state(c, from);
     }
     if (c->lead.phase == COMMIT_PHASE_CUTTING && refusal->attempt == c->lead.attempts) {
         if (!commit_participants_can_skip_stages(c)) {
@@ -349,6 +351,10 @@ void commit_leader_on_members_changed(struct commit *c, uint64_t now_ms)
 
 static void begin_next_phase(struct commit *c, uint64_t now_ms)
 {
+    if (c->lead.phase == COMMIT_PHASE_FOLLOWING && commit_catch_up_awaits_state(c, now_ms)) {
+        /* An election would only show again that this node lags. */
+        return;
+    }
     switch (commit_proposal_choose(c, now_ms)) {
     case COMMIT_PROPOSE_NOTHING:
         break;

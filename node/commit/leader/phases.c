@@ -150,7 +150,13 @@ static void count_promise(struct commit *c, uint64_t now_ms, uint64_t from,
             !commit_participants_count_answer(&c->lead, from, promise->disk)) {
         return;
     }
-    commit_catch_up_adopt(c, now_ms, promise);
+    commit_catch_up_adopt(c, now_ms, from, promise);
+    if (promise->is_abridged && commit_history_classify(c, promise) == COMMIT_STANDING_AHEAD) {
+        /* A leader must know all epochs that its promises show. This node holds another election
+         * when it has received them. */
+        commit_leadership_step_down(c);
+        return;
+    }
     if (c->lead.phase != COMMIT_PHASE_ELECTING) {
         /* The promise contained a new roster or keeper, which has ended this term. */
         return;

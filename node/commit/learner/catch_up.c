@@ -3,6 +3,7 @@
 #include <assert.h>
 
 #include "base/deadline.h"
+#include "base/macros.h"
 #include "node/commit/acceptor/messenger.h"
 #include "node/commit/learner/learner.h"
 #include "node/commit/state/history.h"
@@ -14,7 +15,46 @@ enum {
     ASK_MS = 500,
     /* The interval once this node has a history of its own. */
     ASK_AGAIN_MS = 5000,
+    /* The time that a lagging node waits for a state before it may ask again. It doubles with each
+     * unanswered request, so that an overloaded node is not given ever more work. */
+    TIMEOUT_MIN_MS = 250,
+    TIMEOUT_MAX_MS = 2000,
 };
+
+/* --- requesting missed epochs --- */
+
+static bool is_pending(
+        const struct commit *c, uint64_t now_ms, const struct commit_state_request *request)
+{
+    return commit_head(c) < request->epoch && now_ms < request->sent_ms + request->timeout_ms &&
+           commit_participants_include_id(c, request->peer);
+}
+
+static void request_epochs(struct commit *c, uint64_t now_ms, struct commit_state_request *latest,
+        uint64_t peer, uint64_t epoch)
+{
+    uint64_t timeout_ms = TIMEOUT_MIN_MS;
+
+    if (is_pending(c, now_ms, latest)) {
+        return;
+    }
+    if (commit_head(c) < latest->epoch && peer == latest->peer) {
+        timeout_ms = MIN(2 * latest->timeout_ms, TIMEOUT_MAX_MS);
+    }
+    *latest = (struct commit_state_request){
+            .peer = peer, .epoch = epoch, .sent_ms = now_ms, .timeout_ms = timeout_ms};
+    commit_messenger_send_state(c, peer, EPOCH_STATE_REQUEST);
+}
+
+void commit_catch_up_on_gap(struct commit *c, uint64_t now_ms, uint64_t from, uint64_t epoch)
+{
+    request_epochs(c, now_ms, &c->catch_up.after_gap, from, epoch);
+}
+
+bool commit_catch_up_awaits_state(const struct commit *c, uint64_t now_ms)
+{
+    return is_pending(c, now_ms, &c->catch_up.after_abridged);
+}
 
 /* --- changing to another history --- */
 
@@ -80,7 +120,8 @@ static bool join_history(struct commit *c, const struct epoch_state *state)
 
 /* --- adopting a state --- */
 
-void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch_state *state)
+void commit_catch_up_adopt(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state)
 {
     switch (commit_history_classify(c, state)) {
     case COMMIT_STANDING_SAME:
@@ -91,7 +132,11 @@ void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch
         break;
     case COMMIT_STANDING_AHEAD:
         assert(state->epoch > commit_head(c));
-        commit_learner_load(c, now_ms, state);
+        if (state->is_abridged) {
+            request_epochs(c, now_ms, &c->catch_up.after_abridged, from, state->epoch);
+        } else {
+            commit_learner_load(c, now_ms, state);
+        }
         break;
     case COMMIT_STANDING_BEHIND:
         break;
@@ -100,14 +145,15 @@ void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch
         commit_self(c)->epochs->history = COMMIT_HISTORY_DIVERGED;
         break;
     case COMMIT_STANDING_FOREIGN:
-        if (join_history(c, state)) {
+        /* commit_catch_up_tick requests the whole state of another history. */
+        if (!state->is_abridged && join_history(c, state)) {
             commit_learner_load(c, now_ms, state);
         }
         break;
     }
 }
 
-/* --- requesting a state --- */
+/* --- requests that gossip causes --- */
 
 /* Requests the state of a member that has another history. The members are asked in turn, in case
  * one of them cannot be reached. */

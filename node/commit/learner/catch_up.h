@@ -1,12 +1,25 @@
 /* Catching up: a node that has missed epochs requests the state of another node, and adopts it.
- * state/history.h has the rules by which it may change to another history. */
+ * state/history.h has the rules by which it may change to another history.
+ *
+ * Full tables take hundreds of kilobytes, and in an election every member sends its state to the
+ * leader. A large state is therefore abridged, unless it answers a request or a refusal of a node
+ * that lags. An abridged state shows how its sender stands, but cannot be adopted. A node that
+ * learns from one that it lags requests the whole state, from one sender at a time. */
 #pragma once
 
 #include "node/commit/state/state.h"
 
 /* Does what the table in state/history.h prescribes for another node's state. In particular, it
- * adopts the epochs that this node lacks. */
-void commit_catch_up_adopt(struct commit *c, uint64_t now_ms, const struct epoch_state *state);
+ * adopts the epochs that this node lacks, or requests them if the state is abridged. */
+void commit_catch_up_adopt(
+        struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_state *state);
+
+/* Requests the state of a node that has shown a decided epoch which this node cannot apply, unless
+ * an earlier request may still be answered. */
+void commit_catch_up_on_gap(struct commit *c, uint64_t now_ms, uint64_t from, uint64_t epoch);
+
+/* Returns whether this node is waiting for the epochs that an abridged state has shown. */
+bool commit_catch_up_awaits_state(const struct commit *c, uint64_t now_ms);
 
 /* Sends the scheduled request for the state of another history, if it is due. */
 void commit_catch_up_tick(struct commit *c, uint64_t now_ms);

@@ -550,6 +550,23 @@ struct commit_histories {
     uint64_t former_until_ms;
 };
 
+/* A request for the state of a node that has shown a later epoch. */
+struct commit_state_request {
+    uint64_t peer;
+    /* The request is answered once this node knows that epoch. */
+    uint64_t epoch;
+    /* When the request was sent, and how long this node waits for the answer. */
+    uint64_t sent_ms;
+    uint64_t timeout_ms;
+};
+
+/* The latest request for each of the two causes (catch_up.c). They are limited separately, because
+ * decisions may keep arriving from a node that this node cannot reach. */
+struct commit_catch_up {
+    struct commit_state_request after_gap;
+    struct commit_state_request after_abridged;
+};
+
 /* What is needed to explain why stages wait (waiting.c). */
 struct commit_diagnosis {
     /* When the list of waiting stages is next rebuilt. */
@@ -580,6 +597,7 @@ struct commit {
     struct commit_presence presence;
     struct commit_startup startup;
     struct commit_histories histories;
+    struct commit_catch_up catch_up;
     struct commit_claims claims;
     struct commit_forgotten forgotten;
     struct commit_links links;

@@ -377,6 +377,9 @@ bool commit_decided_load(
 
     assert(state->epoch >= head);
     init_changes(changes);
+    if (state->is_abridged) {
+        return false;
+    }
     if (is_new) {
         if (!commit_log_merge(&d->log, state->log)) {
             return false;

@@ -107,7 +107,8 @@ void commit_decided_apply(
 
 /* Adopts a stored or received state, which must not have fewer epochs. A state with the same epochs
  * only restores what an earlier release has dropped when it rewrote this node's file: the roster,
- * the partitions and their owners. Returns false, and changes nothing, if the log is malformed. */
+ * the partitions and their owners. Returns false, and changes nothing, if the state is abridged or
+ * its log is malformed. */
 bool commit_decided_load(
         struct commit_decided *d, const struct epoch_state *state, struct commit_changes *changes);
 
