@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/macros.h"
+
 struct shuffle_name shuffle_unfinished_note(struct bytes stage,
         const struct shuffle_source_id *source, char text[static SHUFFLE_NOTE_NAME_BYTES])
 {
@@ -49,22 +51,66 @@ void shuffle_unfinished_apply(struct shuffle_names *table, const struct shuffle_
     if (note->ended != 0) {
         shuffle_unfinished_remove(table, &entry);
     } else if (entry.name.size > 0) {
+        const struct shuffle_name *known = shuffle_names_find(table, entry.stage, entry.name);
+
+        if (known != NULL) {
+            entry.ended = known->ended; /* A tombstone lasts until its name finishes. */
+        }
         shuffle_unfinished_add(table, &entry);
     }
 }
 
-void shuffle_unfinished_add(struct shuffle_names *table, const struct shuffle_name *entry)
+/* Returns the index of the entry that a full table drops. */
+static size_t find_victim(const struct shuffle_names *table)
 {
+    uint64_t oldest_epoch = UINT64_MAX;
+    size_t outside_jobs = 0;
     size_t oldest = 0;
 
+    for (size_t i = 0; i < table->count; i++) {
+        if (table->items[i].began == 0) {
+            outside_jobs++;
+        }
+    }
+    for (size_t i = 0; i < table->count; i++) {
+        const struct shuffle_name *entry = &table->items[i];
+        bool is_spared = entry->began != 0 && outside_jobs > SHUFFLE_UNFINISHED_MAX / 2;
+        uint64_t epoch = MAX(entry->began, entry->ended);
+
+        if (!is_spared && epoch < oldest_epoch) {
+            oldest_epoch = epoch;
+            oldest = i;
+        }
+    }
+    return oldest;
+}
+
+void shuffle_unfinished_add(struct shuffle_names *table, const struct shuffle_name *entry)
+{
     shuffle_names_set(table, entry);
-    if (table->count <= SHUFFLE_UNFINISHED_MAX) {
-        return;
+    if (table->count > SHUFFLE_UNFINISHED_MAX) {
+        shuffle_names_remove(table, find_victim(table));
     }
-    for (size_t i = 1; i < table->count; i++) {
-        oldest = table->items[i].began < table->items[oldest].began ? i : oldest;
+}
+
+void shuffle_unfinished_add_tombstone(
+        struct shuffle_names *table, const struct shuffle_name *name, uint64_t epoch)
+{
+    const struct shuffle_name *known = shuffle_names_find(table, name->stage, name->name);
+    struct shuffle_name tombstone = {.stage = name->stage, .name = name->name, .ended = epoch};
+
+    if (known != NULL) {
+        tombstone.began = known->began;
     }
-    shuffle_names_remove(table, oldest);
+    shuffle_unfinished_add(table, &tombstone);
+}
+
+bool shuffle_unfinished_has_tombstone(
+        const struct shuffle_names *table, const struct shuffle_name *name)
+{
+    const struct shuffle_name *entry = shuffle_names_find(table, name->stage, name->name);
+
+    return entry != NULL && entry->ended != 0;
 }
 
 void shuffle_unfinished_remove(struct shuffle_names *table, const struct shuffle_name *name)

@@ -2,7 +2,14 @@
  *
  * The entry of a named source has that name, and `node` 0. The entry of an unnamed source has the
  * source's id, and a name that is derived from it. In both, `began` is an epoch within the latest
- * job in which the source took part. A full table drops the entry with the earliest such epoch.
+ * job in which the source took part.
+ *
+ * A *tombstone* is the entry of a name that was forgotten and has not finished since. It overrules a
+ * sink that remembers the name as finished. Its `ended` is the epoch of the removal, and its `began`
+ * is 0 unless the name was unfinished in a job.
+ *
+ * A full table drops its oldest entry. Tombstones with a `began` of 0 can displace at most half of
+ * the table, so that forgetting many old names does not affect a running job.
  *
  * The decided state has such a table, which changes through *notes*: the nodes of sinks add them to
  * the names of a cut. A note has the form of the removal of a name that does not exist, so releases
@@ -37,6 +44,13 @@ void shuffle_unfinished_apply(struct shuffle_names *table, const struct shuffle_
 
 /* Stores a copy of the entry. */
 void shuffle_unfinished_add(struct shuffle_names *table, const struct shuffle_name *entry);
+
+/* Records that the name was forgotten in that epoch. */
+void shuffle_unfinished_add_tombstone(
+        struct shuffle_names *table, const struct shuffle_name *name, uint64_t epoch);
+
+bool shuffle_unfinished_has_tombstone(
+        const struct shuffle_names *table, const struct shuffle_name *name);
 
 /* Removes the entry with the same stage and name, if there is one. */
 void shuffle_unfinished_remove(struct shuffle_names *table, const struct shuffle_name *name);

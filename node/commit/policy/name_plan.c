@@ -103,13 +103,19 @@ bool commit_name_plan_is_outdated(
     return known != NULL && shuffle_name_has_same_source(known, wanted);
 }
 
-static void plan_removal(struct shuffle_names *changes, struct occupancy *o,
-        const struct shuffle_name *known, uint64_t ended)
+/* A removal with `is_reopened` leaves a tombstone. All nodes must arrive at the same tables, so the
+ * leader asks for one only if they all keep tombstones. */
+static void plan_removal(const struct commit *c, struct shuffle_names *changes, struct occupancy *o,
+        const struct shuffle_name *known, enum commit_removal cause)
 {
-    shuffle_names_set(changes, &(struct shuffle_name){.stage = known->stage,
-                                       .name = known->name,
-                                       .ended = ended,
-                                       .is_removed = true});
+    struct shuffle_name removal = {.stage = known->stage, .name = known->name, .is_removed = true};
+
+    if (cause == COMMIT_EVICTED) {
+        removal.ended = COMMIT_EVICTED_EPOCH;
+    } else if (commit_participants_find_without_feature(c, compat_keeps_tombstones) == 0) {
+        removal.is_reopened = true;
+    }
+    shuffle_names_set(changes, &removal);
     vacate(o, known);
 }
 
@@ -122,7 +128,7 @@ static void plan_new_name(const struct commit *c, struct shuffle_names *changes,
         if (victim == NULL) {
             return;
         }
-        plan_removal(changes, o, victim, COMMIT_EVICTED_EPOCH);
+        plan_removal(c, changes, o, victim, COMMIT_EVICTED);
     }
     shuffle_names_set(changes, name);
     occupy(o, name);
@@ -163,7 +169,7 @@ static void plan_request(const struct commit *c, struct shuffle_names *changes, 
     }
     if (wanted->is_removed) {
         if (commit_participants_find_without_feature(c, compat_removes_names) == 0) {
-            plan_removal(changes, o, known, 0);
+            plan_removal(c, changes, o, known, COMMIT_FORGOTTEN);
         }
         return;
     }

@@ -217,6 +217,9 @@ static void apply_names(
             remove_name(d, changes, find_name(d, name),
                     name->ended == COMMIT_EVICTED_EPOCH ? COMMIT_EVICTED : COMMIT_FORGOTTEN);
             d->removal_epoch = value->epoch;
+            if (name->is_reopened) {
+                shuffle_unfinished_add_tombstone(&d->unfinished, name, value->epoch);
+            }
         } else {
             set_name(d, changes, name);
         }

@@ -8,6 +8,7 @@
 #include "node/commit/policy/placement_plan.h"
 #include "node/commit/state/lost_sinks.h"
 #include "node/commit/state/stages.h"
+#include "shuffle/state/unfinished.h"
 #include "tests/cmocka.h"
 
 struct leader {
@@ -316,4 +317,54 @@ TEST_WITH(loaded_table_has_each_name_of_the_state_once_and_in_order, set_up, tea
         assert_int_equal(d->named_sources.items[i].name.data[0], expected[i]);
         assert_int_equal(d->named_sources.items[i].records, 2);
     }
+}
+
+static bool has_tombstone(const struct commit_decided *d, const char *name)
+{
+    return shuffle_unfinished_has_tombstone(&d->unfinished,
+            &(struct shuffle_name){.stage = bytes_text("orders"), .name = bytes_text(name)});
+}
+
+TEST_WITH(tombstone_reaches_a_lagging_node_and_lasts_until_the_name_finishes, set_up, tear_down)
+{
+    struct commit *ahead = &((struct leader *)*state)->commit;
+    struct commit_decided *behind = xcalloc(1, sizeof(*behind));
+
+    apply_name(behind, (struct shuffle_name){.records = 5, .ended = 1});
+    apply_name(&ahead->decided, (struct shuffle_name){.records = 5, .ended = 1});
+    apply_name(&ahead->decided, (struct shuffle_name){.is_removed = true, .is_reopened = true});
+    catch_up(behind, ahead);
+    assert_true(has_tombstone(behind, "import"));
+    assert_int_equal(behind->unfinished.items[0].began, 0);
+    apply_name(behind, (struct shuffle_name){.records = 1});
+    assert_true(has_tombstone(behind, "import"));
+    apply_name(behind, (struct shuffle_name){.records = 2, .ended = 4});
+    assert_false(has_tombstone(behind, "import"));
+
+    /* A leader of release 0.8 does not ask for a tombstone. */
+    apply_name(behind, (struct shuffle_name){.is_removed = true});
+    assert_false(has_tombstone(behind, "import"));
+    commit_decided_close(behind);
+    free(behind);
+}
+
+TEST_WITH(tombstones_enter_a_full_table_but_displace_only_its_older_half, set_up, tear_down)
+{
+    struct commit_decided *d = &((struct leader *)*state)->commit.decided;
+    struct shuffle_name name = {.stage = bytes_text("orders")};
+    char text[SHUFFLE_NOTE_NAME_BYTES];
+
+    for (unsigned epoch = 1; epoch <= 2 * SHUFFLE_UNFINISHED_MAX; epoch++) {
+        (void)snprintf(text, sizeof(text), "name-%u", epoch);
+        name.name = bytes_text(text);
+        if (epoch <= SHUFFLE_UNFINISHED_MAX) {
+            name.began = epoch;
+            shuffle_unfinished_add(&d->unfinished, &name);
+        } else {
+            shuffle_unfinished_add_tombstone(&d->unfinished, &name, epoch);
+            assert_true(has_tombstone(d, text));
+        }
+    }
+    assert_int_equal(d->unfinished.count, SHUFFLE_UNFINISHED_MAX);
+    assert_int_equal(d->unfinished.items[0].began, SHUFFLE_UNFINISHED_MAX / 2 + 1);
 }
