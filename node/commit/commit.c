@@ -101,6 +101,7 @@ void commit_close(struct commit *c)
     commit_leadership_close(&c->lead);
     commit_blocked_close(c);
     commit_messenger_drop_postponed(c);
+    commit_messenger_drop_cached_state(c);
     stage_reasons_clear(&c->local_cut.blocked);
     stage_set_clear(&c->local_cut.timed_stages);
     stage_reasons_clear(&c->waiting);

@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/deadline.h"
+#include "base/hash.h"
 #include "base/xmalloc.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/leadership.h"
@@ -83,19 +84,21 @@ void commit_messenger_send(struct commit *c, uint64_t peer, const struct epoch_m
     }
 }
 
+static bool is_large(const struct commit_decided *d)
+{
+    size_t entries = d->log.count + d->placements_count + d->named_sources.count +
+                     d->unfinished.count + d->partitions.entries.count;
+
+    return entries > COMMIT_SMALL_STATE_ENTRIES && d->log.count > 0 && d->roster.history != 0;
+}
+
 /* Returns whether this node's state is large, and the peer can do with an abridged one. */
 static bool should_abridge(const struct commit *c, uint64_t peer)
 {
     const struct shuffle_member_entry *entry = commit_participants_find_node(c, peer);
-    const struct commit_decided *d = &c->decided;
-    size_t entries = d->log.count + d->placements_count + d->named_sources.count +
-                     d->unfinished.count + d->partitions.entries.count;
 
-    if (entries <= COMMIT_SMALL_STATE_ENTRIES || d->log.count == 0 || d->roster.history == 0) {
-        return false;
-    }
-    return entry != NULL && compat_reads_abridged_states(&entry->facts) &&
-           control_epochs_of(&entry->facts)->history == d->roster.history;
+    return is_large(&c->decided) && entry != NULL && compat_reads_abridged_states(&entry->facts) &&
+           control_epochs_of(&entry->facts)->history == c->decided.roster.history;
 }
 
 static struct epoch_state abridge(const struct epoch_state *whole)
@@ -146,9 +149,42 @@ void commit_messenger_send_state(struct commit *c, uint64_t peer, enum epoch_kin
     }
 }
 
+void commit_messenger_drop_cached_state(struct commit *c)
+{
+    free(c->cached_state.text);
+    c->cached_state.text = NULL;
+}
+
+/* When a leader fails, all idle members may lack its last decisions and ask at the same time. A
+ * large state is encoded only once for them. Its abridged form identifies it, because the history
+ * and the latest epoch determine the tables. */
+static bool encode_state_with_cache(struct commit *c)
+{
+    struct commit_cached_state *cached = &c->cached_state;
+    uint64_t key;
+    size_t size;
+
+    if (!is_large(&c->decided) || !encode_state(c, EPOCH_STATE, true, 0, "")) {
+        return commit_messenger_encode_state(c);
+    }
+    key = hash_xxh3(bytes_text(c->text));
+    if (cached->text != NULL && cached->key == key) {
+        memcpy(c->text, cached->text, strlen(cached->text) + 1);
+        return true;
+    }
+    commit_messenger_drop_cached_state(c);
+    if (!commit_messenger_encode_state(c)) {
+        return false;
+    }
+    size = strlen(c->text) + 1;
+    cached->text = memcpy(xmalloc(size), c->text, size);
+    cached->key = key;
+    return true;
+}
+
 void commit_messenger_send_whole_state(struct commit *c, uint64_t peer)
 {
-    if (commit_messenger_encode_state(c)) {
+    if (encode_state_with_cache(c)) {
         commit_messenger_send_encoded(c, peer);
     }
 }

@@ -27,6 +27,9 @@ void commit_messenger_send_state(struct commit *c, uint64_t peer, enum epoch_kin
 /* Sends a STATE that is not abridged, to a peer that has shown that it needs one. */
 void commit_messenger_send_whole_state(struct commit *c, uint64_t peer);
 
+/* Frees the copy that commit_messenger_send_whole_state keeps for further peers. */
+void commit_messenger_drop_cached_state(struct commit *c);
+
 /* Rejects the leader's attempt. The refusal carries this node's state, from which the leader can
  * tell the cause. */
 void commit_messenger_refuse(

@@ -81,7 +81,13 @@ void commit_leader_on_refuse(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_refuse *refusal)
 {
     if (lacks_state(c, &refusal->state)) {
-        commit_messenger_send_whole_state(c, from);
+        /* The member has usually requested the state already. Only one whose vote is awaited must
+         * not lose a round trip. */
+        if (c->lead.phase == COMMIT_PHASE_ACCEPTING && commit_quorum_must_ask(c, from)) {
+            commit_messenger_send_whole_state(c, from);
+        } else {
+            commit_messenger_send_state(c, from, EPOCH_STATE);
+        }
     }
     if (c->lead.phase == COMMIT_PHASE_CUTTING && refusal->attempt == c->lead.attempts) {
         if (!commit_participants_can_skip_stages(c)) {

@@ -17,7 +17,7 @@ enum {
     ASK_AGAIN_MS = 5000,
     /* The time that a lagging node waits for a state before it may ask again. It doubles with each
      * unanswered request, so that an overloaded node is not given ever more work. */
-    TIMEOUT_MIN_MS = 250,
+    TIMEOUT_MIN_MS = 500,
     TIMEOUT_MAX_MS = 2000,
 };
 

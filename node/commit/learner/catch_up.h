@@ -2,9 +2,9 @@
  * state/history.h has the rules by which it may change to another history.
  *
  * Full tables take hundreds of kilobytes, and in an election every member sends its state to the
- * leader. A large state is therefore abridged, unless it answers a request or a refusal of a node
- * that lags. An abridged state shows how its sender stands, but cannot be adopted. A node that
- * learns from one that it lags requests the whole state, from one sender at a time. */
+ * leader. A large state is therefore abridged, unless it answers the request of a lagging node, or
+ * the refusal of a lagging voter. An abridged state cannot be adopted. A node that learns from one
+ * that it lags requests the whole state, from one sender at a time. */
 #pragma once
 
 #include "node/commit/state/state.h"

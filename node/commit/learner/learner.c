@@ -2,6 +2,7 @@
 
 #include "node/commit/acceptor/disk.h"
 #include "node/commit/acceptor/local_cut.h"
+#include "node/commit/acceptor/messenger.h"
 #include "node/commit/policy/schedule.h"
 #include "node/commit/state/action_queue.h"
 #include "node/commit/state/history.h"
@@ -65,6 +66,7 @@ static void report_names(struct commit *c, struct commit_changes *changes)
 /* The reactions that an applied epoch and a loaded state have in common. */
 static void react(struct commit *c, uint64_t now_ms, struct commit_changes *changes)
 {
+    commit_messenger_drop_cached_state(c);
     report_names(c, changes);
     if (changes->is_recovery) {
         commit_history_note_recovery(c, now_ms);

@@ -180,6 +180,13 @@ struct commit_postponed {
     uint64_t due_ms;
 };
 
+/* The latest large STATE that this node has sent, or NULL, with the hash of its abridged form
+ * (messenger.c). */
+struct commit_cached_state {
+    char *text;
+    uint64_t key;
+};
+
 /* What the first epoch of a term does to the roster. */
 enum commit_change {
     COMMIT_KEEPS_ROSTER,
@@ -640,6 +647,7 @@ struct commit {
     /* The message that is being encoded, and the log that it contains. */
     char *text;
     char *log_text;
+    struct commit_cached_state cached_state;
     struct actions actions;
 };
 
