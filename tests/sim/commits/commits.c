@@ -2,6 +2,7 @@
 
 #include "base/macros.h"
 #include "tests/sim/commits/diskless.h"
+#include "tests/sim/commits/full_tables.h"
 
 enum {
     LARGE_BYTES = 300 << 10, /* of a record without credit */
@@ -307,6 +308,7 @@ void commits_begin(struct commits *c, struct world *w)
     c->stages[0].has_sink[any_running_node(c)] = true;
     start_all_programs(c);
     expect(c, commits_have_begun, "the first epoch is decided");
+    full_tables_fill_by_seed(w);
     if (!has_little_memory(c)) {
         listed_jobs_begin(&c->jobs, &c->trouble);
     }

@@ -2,6 +2,7 @@
 
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/commits/diskless.h"
+#include "tests/sim/commits/full_tables.h"
 
 enum {
     KEYS_MAX = 24,
@@ -200,6 +201,7 @@ void partitions_begin(struct partitions *p, struct world *w)
     if (!world_within(w, commits_have_begun, 0, PATIENCE_MS)) {
         fail(p, "the first epoch is not stored");
     }
+    full_tables_fill_by_seed(w);
 }
 
 /* --- faults --- */
