@@ -8,6 +8,7 @@ network namespace, so the loopback device counts exactly their traffic, includin
 All files are in memory, because a hundred nodes would otherwise wait for the same disk.
 """
 
+import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -28,6 +29,7 @@ SEEDS, BUSY = 3, 3
 SETTLE_S, IDLE_S = 8, 10
 LIMIT_S = 180  # Serf may need several of its periodic exchanges to repair lost messages.
 RECORDS, RECORD_PAUSE_S = 200, 0.05
+NAMES, NAMES_AT_ONCE = 1024, 32  # These fill the table of source names.
 # This launcher stops before it runs its command, so that all members can start at the same moment.
 GATE = ["sh", "-c", 'kill -STOP $$; exec "$@"', "gate"]
 
@@ -175,9 +177,26 @@ def measure_membership(members):
     return found
 
 
+def fill_table_of_names(members):
+    """Runs as many named sources as the cluster can remember."""
+    def send(number):
+        subprocess.run(node.command("send", "old", "-q", "--name", f"export-{number:04}.csv"),
+                       input=b"record\n", check=True, timeout=LIMIT_S)
+
+    node = members.cluster.nodes[0]
+    sink = members.spawn(node.number, node.command(
+        "recv", "old", "--follow", "--commit-interval", "7ms",
+        "--commit-to", f"{members.cluster.dir}/old"))
+    with concurrent.futures.ThreadPoolExecutor(NAMES_AT_ONCE) as pool:
+        list(pool.map(send, range(NAMES)))
+    sink.terminate()
+    sink.wait(LIMIT_S)
+    assert len(node.info()["commits"]["names"]) == NAMES
+
+
 def measure_commits(members):
     """The first nodes each have a sink, and take turns in sending a record. The cost of the same
-    cluster without records is subtracted."""
+    cluster without records is subtracted. Finally the leader is killed."""
     import weft
     from support.cluster import wait_until
 
@@ -208,6 +227,7 @@ def measure_commits(members):
                       for line in path.read_text().split())
 
     members.meet()
+    fill_table_of_names(members)
     busy, waits = members.cluster.nodes[:BUSY], []
     for node in busy:
         members.spawn(node.number, node.command(
@@ -221,10 +241,17 @@ def measure_commits(members):
     assert epochs >= RECORDS, epochs
     assert all(len(node.live()) == members.size for node in members.cluster.nodes)
     wait_until("each record is in one file", lambda: received() == list(range(2 * RECORDS)))
+    sources[0].close()
+    before_kb = loopback_kb()
+    members.processes[1].kill()
+    send([1])  # The source on the second node sends this record.
+    failover_s, failover_kb = waits.pop(), loopback_kb() - before_kb
     name = f"a commit of {BUSY} busy nodes"
     return {(f"{name}, frames", "kB"): (kb - quiet_kb * seconds / quiet_s) / epochs,
             (f"{name}, processor", "ms"): (used_ms - quiet_ms * seconds / quiet_s) / epochs,
-            (f"{name}, confirmation", "ms"): 1e3 * statistics.median(waits[RECORDS:])}
+            (f"{name}, confirmation", "ms"): 1e3 * statistics.median(waits[RECORDS:]),
+            ("the first commit after the leader is killed", "s"): failover_s,
+            ("sent by a node until that commit", "kB"): failover_kb / members.size}
 
 
 def in_new_cluster(measure, system, size):
