@@ -92,6 +92,14 @@ static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *
     for (size_t i = 0; !stage->job.may_lack_sources && i < st->options.names->count; i++) {
         update_listed(stage, &st->options.names->items[i]);
     }
+    for (size_t i = 0; !stage->job.may_lack_sources && i < stage->job.listed->count; i++) {
+        const struct shuffle_name missing = {.stage = bytes_text(stage->name),
+                .name = bytes_text(stage->job.listed->items[i].text)};
+
+        if (shuffle_unfinished_has_tombstone(st->options.unfinished, &missing)) {
+            update_listed(stage, &missing);
+        }
+    }
     stage->job.missing_count = shuffle_job_names_count(stage->job.listed, SHUFFLE_NAME_MISSING);
 }
 
@@ -145,9 +153,12 @@ bool shuffle_job_seems_finished(
         const struct shuffle_streams *st, struct bytes stage, const struct shuffle_job_names *names)
 {
     for (size_t i = 0; i < names->count; i++) {
-        const struct shuffle_name *entry =
-                shuffle_names_find(st->options.names, stage, bytes_text(names->items[i].text));
+        const struct shuffle_name name = {.stage = stage, .name = bytes_text(names->items[i].text)};
+        const struct shuffle_name *entry = find(st->options.names, &name);
 
+        if (shuffle_unfinished_has_tombstone(st->options.unfinished, &name)) {
+            return false;
+        }
         if (entry != NULL ? entry->ended == 0 : names->items[i].state == SHUFFLE_NAME_MISSING) {
             return false;
         }
@@ -316,7 +327,10 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
     shuffle_unfinished_remove(&stage->job.lost_sources, name);
     if (stage->sink != NULL && stage->job.named_count > 0 && name->ended > stage->job.names_since) {
         stage->job.named_count--;
-        stage->job.ended_count++;
+        if (shuffle_sink_is_ending(stage->sink) ||
+                !shuffle_unfinished_has_tombstone(st->options.unfinished, name)) {
+            stage->job.ended_count++;
+        }
     }
     shuffle_job_on_epoch(st);
 }

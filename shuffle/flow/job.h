@@ -3,7 +3,8 @@
  *
  * A listed job ends when the decided table of names shows that every listed source has ended. That
  * table outlasts any sink or node, and is current once an epoch has given the sink its keys. A name
- * that has left the table keeps its last state, which a sink also brings along when it attaches.
+ * that was evicted keeps its last state, which a sink also brings along when it attaches. A name
+ * that was forgotten has a tombstone (shuffle/state/unfinished.h), and has not ended.
  * The sink refuses the names that it does not list. It accepts unnamed sources and generated names,
  * which have no effect on its end, and resend their uncommitted records to the next sink.
  *
@@ -169,5 +170,5 @@ void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffl
 void shuffle_job_on_epoch(struct shuffle_streams *st);
 
 /* Called with the last entry of a name that has left the table. If its source had ended, it still
- * counts. */
+ * counts, unless the name was forgotten. */
 void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffle_name *name);

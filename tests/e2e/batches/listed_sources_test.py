@@ -71,14 +71,16 @@ class ListedSources(ClusterTest):
 
         self.assertEqual(asyncio.run(run()), [b"a"])
 
-    def test_directory_remembers_a_name_that_has_left_the_table(self):
+    def test_forgotten_name_is_awaited_although_the_directory_remembers_it(self):
         with self.reader(["east", "west"]):
             self.send("east", b"a")
             self.await_stored("east+,west")
         self.assertEqual(self.daemon.run("forget", "source", "s", "east").returncode, 0)
         batches = self.reader(["east", "west"])
         self.send("west", b"b")
-        self.assertEqual(records_of(batches), [b"a", b"b"])
+        self.await_stored("east,west+")
+        self.send("east", b"c")
+        self.assertEqual(records_of(batches), [b"a", b"b", b"c"])
 
     def test_reader_resumes_its_job_after_its_node_has_stopped(self):
         batches = self.reader(["east", "west"])

@@ -103,12 +103,14 @@ class Basics(Job):
 class AnySink:
     """Tests that every kind of sink passes."""
 
-    def test_restarted_sink_remembers_a_name_that_the_cluster_has_dropped(self):
+    def test_restarted_sink_waits_for_a_forgotten_name(self):
         self.interrupt(self.sink("a,b"))
         self.forget("a")
         sink = self.sink("a,b")
         self.complete("b", b"b1")
-        self.succeeds(sink, b"a1", b"b1")
+        self.remembers("a,b+")
+        self.complete("a", b"a2")
+        self.succeeds(sink, b"a1", b"a2", b"b1")
         self.assertNotIn(EARLIER, sink.said())
 
     def test_endless_source_neither_blocks_nor_loses_records(self):

@@ -227,7 +227,29 @@ CLUSTER_TEST(other_sources_neither_count_nor_block_and_lose_nothing)
     cluster_finish(c, 1000);
 }
 
-CLUSTER_TEST(sink_remembers_a_name_that_has_left_the_table)
+CLUSTER_TEST(running_sink_waits_for_a_forgotten_name)
+{
+    struct world *w = ((struct cluster *)*state)->w;
+    struct world_recv *r = start_sink(w, 2, "east,west");
+
+    run_source(w, 1, "east");
+    (void)ask(w, "{\"cmd\":\"forget_source\",\"stage\":\"job\",\"name\":\"east\"}");
+    run_source(w, 1, "west");
+    expect_wait(w, r, SHUFFLE_WAIT_MORE_SOURCES, "sources: east");
+}
+
+CLUSTER_TEST(counted_job_does_not_count_a_forgotten_name)
+{
+    struct world *w = ((struct cluster *)*state)->w;
+    struct world_recv *r = start_counting_sink(w, 2, 2);
+
+    run_source(w, 1, "east");
+    (void)ask(w, "{\"cmd\":\"forget_source\",\"stage\":\"job\",\"name\":\"east\"}");
+    run_source(w, 1, "west");
+    expect_wait(w, r, SHUFFLE_WAIT_MORE_SOURCES, "1 of 2");
+}
+
+CLUSTER_TEST(restarted_sink_waits_for_a_forgotten_name)
 {
     struct world *w = ((struct cluster *)*state)->w;
     struct world_recv *r = start_sink(w, 2, "east,west");
@@ -240,12 +262,12 @@ CLUSTER_TEST(sink_remembers_a_name_that_has_left_the_table)
     world_restart(w, 2, true);
     world_recv_start(w, r, 2);
     run_source(w, 1, "west");
-    expect_success(w, r);
+    expect_wait(w, r, SHUFFLE_WAIT_MORE_SOURCES, "sources: east");
     assert_null(find_name(w, 2, "east"));
     expect_wait(w, start_sink(w, 3, "east,west"), SHUFFLE_WAIT_MORE_SOURCES, "sources: east");
 }
 
-CLUSTER_TEST(sink_that_moves_to_a_lagging_node_remembers_a_forgotten_name)
+CLUSTER_TEST(sink_that_moves_to_a_lagging_node_waits_for_a_forgotten_name)
 {
     struct world *w = ((struct cluster *)*state)->w;
     struct world_recv *r = start_sink(w, 3, "east,west");
@@ -261,7 +283,7 @@ CLUSTER_TEST(sink_that_moves_to_a_lagging_node_remembers_a_forgotten_name)
     world_run(w, 500);
     world_heal(w);
     run_source(w, 1, "west");
-    expect_success(w, r);
+    expect_wait(w, r, SHUFFLE_WAIT_MORE_SOURCES, "sources: east");
 }
 
 CLUSTER_TEST(name_that_is_evicted_during_the_job_still_counts)
