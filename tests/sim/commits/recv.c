@@ -504,6 +504,9 @@ static bool perform_step(struct world *w, struct world_recv *r)
         if (r->listed[0] != '\0') {
             world_check_listed_job(w, r);
         }
+        if (r->sources > 0) {
+            world_directory_sync(&r->directory); /* The command does so in run_file_end. */
+        }
         end(w, r, "the input has ended");
         break;
     case LIFECYCLE_UNSETTLED:
