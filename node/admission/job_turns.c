@@ -160,7 +160,7 @@ bool node_admit_job(struct node *n, uint32_t client, const struct shuffle_wire_a
             shuffle_job_names_parse(&names, attach->options.sources, true, NULL) != 0) {
         return true; /* The streams refuse this sink. */
     }
-    program->job.list_hash = shuffle_job_names_hash(&names);
+    program->job.list_hash = shuffle_job_list_hash(&names);
     program->job.seems_finished = shuffle_job_seems_finished(&n->streams, attach->stage, &names);
     obstacle = find_obstacle(n, program);
     if (obstacle.node == 0) {

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/hash.h"
 #include "base/error.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
@@ -122,6 +123,16 @@ static void send_listed(struct shuffle_streams *st, const struct shuffle_job *jo
 
 /* ---- other names and other lists ---- */
 
+uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names)
+{
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < names->count; i++) {
+        sum += hash_xxh3(bytes_text(names->items[i].text));
+    }
+    return sum;
+}
+
 static bool is_held_by(const struct shuffle_name *entry, const struct shuffle_source_id *source)
 {
     return entry->node == source->node && entry->generation == source->generation &&
@@ -200,7 +211,7 @@ static void identify_listed(const struct shuffle_streams *st, struct shuffle_sta
         all.items[i].state = SHUFFLE_NAME_MISSING;
     }
     (void)shuffle_job_names_describe(&all, SHUFFLE_NAME_MISSING, job->title, sizeof(job->title));
-    job->list_hash = shuffle_job_names_hash(job->listed);
+    job->list_hash = shuffle_job_list_hash(job->listed);
     job->seemed_finished = shuffle_job_seems_finished(st, bytes_text(stage->name), job->listed);
     if (job->list_hash == before->list_hash && st->now_ms < before->turn_until_ms) {
         job->first_epoch = before->first_epoch;

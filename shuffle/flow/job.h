@@ -81,6 +81,9 @@ void shuffle_job_repeat_status(
 
 /* --- other names and other lists (node/admission/job_turns.h) --- */
 
+/* Returns a hash that is equal for lists that match. Nodes compare it, so it must not change. */
+uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names);
+
 /* Returns SHUFFLE_OPENED_OK if the sink's job accepts the source, SHUFFLE_OPENED_OTHER_PLACEMENT if
  * it never will, and SHUFFLE_OPENED_FULL if this node has yet to learn the source's name. */
 enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/hash.h"
 #include "base/macros.h"
 
 static const char *const SIGNS[] = {[SHUFFLE_NAME_MISSING] = "",
@@ -130,16 +129,6 @@ bool shuffle_job_names_match(const struct shuffle_job_names *a, const struct shu
         }
     }
     return true;
-}
-
-uint64_t shuffle_job_names_hash(const struct shuffle_job_names *names)
-{
-    uint64_t sum = 0;
-
-    for (size_t i = 0; i < names->count; i++) {
-        sum += hash_xxh3(bytes_text(names->items[i].text));
-    }
-    return sum;
 }
 
 void shuffle_job_names_merge(struct shuffle_job_names *names, const struct shuffle_job_names *known)
