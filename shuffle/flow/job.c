@@ -338,7 +338,7 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
     shuffle_unfinished_remove(&stage->job.lost_sources, name);
     if (stage->sink != NULL && stage->job.named_count > 0 && name->ended > stage->job.names_since) {
         stage->job.named_count--;
-        if (shuffle_sink_is_ending(stage->sink) ||
+        if (shuffle_sink_is_ending(stage->sink) || st->options.allows_partial_jobs ||
                 !shuffle_unfinished_has_tombstone(st->options.unfinished, name)) {
             stage->job.ended_count++;
         }
