@@ -27,7 +27,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"node", "zone", CONF_TEXT, AT(node.zone), 0, CONF_NAME_BYTES - 1, "", "eu-west-1a",
      "A name for the machines that can fail together with this one, such as an availability zone or a rack. The voters are spread evenly over the zones, so that exactly-once commits survive the loss of one of three zones. All nodes without a zone count as one zone."},
     {"node", "data_dir", CONF_PATH, AT(node.data_dir), 0, CONF_DIR_BYTES - 1, "", "/var/lib/weft",
-     "The directory in which the node stores its identity, the results of commits and checkpoints, KV entries set with --keep, and changed cluster keys. Exactly-once delivery requires it on every node. If it is empty, nothing survives a restart."},
+     "The directory in which the node stores its identity, the results of commits and checkpoints, KV entries set with --keep, and changed cluster keys. Exactly-once delivery requires it on every node with a source or sink. If it is empty, nothing survives a restart."},
     {"node", "socket", CONF_PATH, AT(node.socket), 0, CONF_SOCKET_BYTES - 1, "", "/run/weft/weft.sock",
      "The path of the Unix socket through which commands and client libraries connect to this node. If it is empty, root uses /run/weft/weft.sock. Other users get weft.sock in XDG_RUNTIME_DIR, or in /tmp/weft-UID if that variable is not set."},
     {"node", "socket_group", CONF_TEXT, AT(node.socket_group), 0, CONF_NAME_BYTES - 1, "", "loom",

@@ -649,6 +649,7 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     const struct shuffle_wire_sinks *placed;
     struct shuffle_wire_sinks live;
     struct shuffle_wire_sinks sinks = {0};
+    struct shuffle_reason why;
 
     if (source->state != SHUFFLE_SOURCE_WAITING) {
         return;
@@ -662,6 +663,12 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
         return;
     }
     if (!shuffle_named_may_open(st, source)) {
+        return;
+    }
+    /* A node without a disk never learns the placement of an exactly-once stage, and must not fall
+     * back to that stage's at-most-once sinks. */
+    if (!st->options.can_commit && shuffle_stage_why_no_epochs(st, source->stage, &why)) {
+        shuffle_open_send_notify(st, source, &why);
         return;
     }
     placed = shuffle_placements_in_force(st, stage);
