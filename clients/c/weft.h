@@ -36,10 +36,10 @@
  * then wait for the events that the object's poll function returns, and call it again. The library
  * needs no timers.
  *
- * Threads. An object is used by one thread at a time, except for a source after weft_source_share.
+ * Threads. An object is used by one thread at a time, except for peers and shared sources.
  * The library has no global state, prints nothing, handles no signals, and never raises SIGPIPE. A
  * source without an event loop starts a thread that sends the records which the program does not
- * flush. Batches also use a thread.
+ * flush. Peers and batches also use a thread.
  *
  * Forks. A source or sink belongs to the process that has opened it. A child can only close its
  * copy, which changes nothing for the parent. A child that outlives its parent must close its
@@ -55,6 +55,14 @@ extern "C" {
 #endif
 #ifdef __GNUC__
 #pragma GCC visibility push(default)
+#endif
+
+/* The compiler warns if a program ignores the result of a function with this attribute. To turn the
+ * warnings off, define WEFT_NO_CHECK_WARNINGS before you include this file. */
+#if defined(__GNUC__) && !defined(WEFT_NO_CHECK_WARNINGS)
+#define WEFT_MUST_CHECK __attribute__((warn_unused_result))
+#else
+#define WEFT_MUST_CHECK
 #endif
 
 enum weft_result {
@@ -74,6 +82,101 @@ struct weft_poll {
     int fd; /* -1 if there is nothing to wait for at the moment */
     short events; /* POLLIN, POLLOUT or both */
 };
+
+/* --- peers: send to a node, receive with the sender, fan out a barrier --- */
+
+/* Peers are programs, one on each node, that have opened the same stage. They address each other by
+ * the ids of their nodes, and may start, stop and move at any time (docs/reference/peers.md).
+ *
+ * Messages from one peer to another arrive in order and at most once, and every gap is reported. A
+ * handle receives only inside its calls. Every call that waits also receives, into an inbox of
+ * 64 MiB. If the inbox is full and nothing moves for ten seconds, the call returns WEFT_AGAIN.
+ *
+ * An error concerns one call, and leaves the handle usable. A handle fails for good only if its own
+ * node refuses it or stops, and weft_peers_recv and weft_peers_drain then return WEFT_ERROR.
+ *
+ * Any threads may call these functions at the same time, but only one of them may receive. */
+struct weft_peers;
+
+/* The program chooses all three numbers, which Weft only delivers. */
+struct weft_barrier {
+    uint64_t checkpoint;
+    uint64_t epoch;
+    uint64_t flags;
+};
+
+enum weft_message_kind {
+    WEFT_MESSAGE_RECORD = 1,
+    WEFT_MESSAGE_BARRIER,
+    WEFT_MESSAGE_LOST, /* Messages from the node `from` may be missing here. */
+    WEFT_MESSAGE_RESET /* The stream to the node `from` has broken. The next send reconnects. */
+};
+
+struct weft_message {
+    enum weft_message_kind kind;
+    uint64_t from;
+    /* The record, or the reason for LOST or RESET. It is not aligned, so copy a struct out of it
+     * with memcpy. */
+    struct weft_record record;
+    struct weft_barrier barrier; /* Valid only for WEFT_MESSAGE_BARRIER. */
+};
+
+/* Opens this program's handle, which must be the only reader of the stage on its node. Does not
+ * wait. */
+struct weft_peers *weft_peers_open(const char *path, const char *stage);
+
+/* Stores the id of the local node in `id`. */
+int weft_peers_id(struct weft_peers *peers, uint64_t *id);
+
+/* Waits until at least `wait` live nodes, including this one, read the stage. Stores their ids in
+ * ascending order, and their number in `count`. If they exceed `capacity`, the result is WEFT_ERROR,
+ * and `count` is the capacity that is needed. */
+int weft_peers_list(
+        struct weft_peers *peers, size_t wait, uint64_t *nodes, size_t capacity, size_t *count);
+
+/* Sends a copy of a record of up to 16 MiB to a node, which may be the local one. Unless the result
+ * is WEFT_OK, nothing was sent. Small records are collected for up to 2 ms.
+ *
+ * The call waits while that peer is too far behind. A peer that is unknown, dead or not started is
+ * awaited for three seconds, and one that cannot be reached for thirty. Sends to it then fail at
+ * once until it appears. */
+WEFT_MUST_CHECK int weft_peers_send_to(
+        struct weft_peers *peers, uint64_t node, const void *record, size_t size);
+
+/* Sends a barrier to each of the nodes, after the records that were sent to it. Nobody waits for the
+ * barrier to arrive. `results`, unless it is NULL, receives what weft_peers_send_to would have
+ * returned for each node. The call returns WEFT_ERROR if any of them has failed, and otherwise
+ * WEFT_AGAIN if any has timed out. Repeat it only for the nodes whose result is WEFT_AGAIN. */
+WEFT_MUST_CHECK int weft_peers_fan_out_barrier(struct weft_peers *peers, const uint64_t *nodes,
+        size_t count, const struct weft_barrier *barrier, int *results);
+
+/* weft_peers_recv waits for the next message. weft_peers_drain never waits, and returns up to
+ * `capacity` messages, or WEFT_OK with a `count` of 0. Messages stay valid until the next call of
+ * either function. */
+int weft_peers_recv(struct weft_peers *peers, struct weft_message *message);
+int weft_peers_drain(
+        struct weft_peers *peers, struct weft_message *messages, size_t capacity, size_t *count);
+
+/* Waits until all messages that were sent before this call have reached their receivers' handles.
+ * Returns WEFT_ERROR if a message since the previous flush may have been lost. The next send to each
+ * peer opens a new stream, so do not flush after every record. */
+WEFT_MUST_CHECK int weft_peers_flush(struct weft_peers *peers);
+
+/* Frees the handle, which no other thread may be using. Each peer that was sent a message since the
+ * last flush receives WEFT_MESSAGE_LOST. */
+void weft_peers_close(struct weft_peers *peers);
+
+/* Returns the reason for the last WEFT_ERROR or WEFT_AGAIN, which is valid until the next call. A
+ * program with several threads copies the reason instead, and gets the latest one of any thread. */
+const char *weft_peers_error(const struct weft_peers *peers);
+void weft_peers_copy_error(struct weft_peers *peers, char *text, size_t size);
+
+/* Sets the timeout of each call, in milliseconds. -1 means no timeout. */
+void weft_peers_set_timeout(struct weft_peers *peers, int timeout_ms);
+
+/* For event loops. The result is always the same. Whenever the descriptor is readable, first call
+ * weft_peers_drain, and then repeat the calls that have returned WEFT_AGAIN. */
+struct weft_poll weft_peers_poll(struct weft_peers *peers);
 
 /* --- sources --- */
 
@@ -233,6 +336,10 @@ void weft_sink_set_timeout(struct weft_sink *sink, int timeout_ms);
 /* Returns the next record. It is valid until the next call, which also acknowledges it. After the
  * last record, the result is WEFT_END, or WEFT_ERROR if a source was lost. */
 int weft_sink_next(struct weft_sink *sink, struct weft_record *record);
+
+/* Returns the id of the node that sent the latest record. The result is 0 before the first record,
+ * for a committing sink, and if the local node runs a release before 0.9. */
+uint64_t weft_sink_sender(const struct weft_sink *sink);
 
 /* Returns the number of sources that have failed, and whose records may be incomplete. */
 uint64_t weft_sink_lost(const struct weft_sink *sink);
@@ -522,6 +629,11 @@ const char *weft_node_call(struct weft_node *node, const char *request);
 
 /* Stores the id of the local node in `id`. */
 int weft_node_id(struct weft_node *node, uint64_t *id);
+
+/* Makes the local node connect to the member `id` at this address, such as "192.0.2.7:7742", instead
+ * of the address in that member's KV entry shuffle:addr. This works like the setting shuffle.peer,
+ * and lasts until the local node stops or the id is registered again. */
+int weft_node_register_peer(struct weft_node *node, uint64_t id, const char *address);
 
 struct weft_member {
     uint64_t node; /* The node's id, or 0 for a gossip member that is not a Weft node. */

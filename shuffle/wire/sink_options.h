@@ -2,8 +2,8 @@
  * (docs/internals/local.md). The syntax depends on the sink's role, and each part in brackets is
  * optional:
  *
- *   SHUFFLE_ROLE_SOURCE            [NAME][\0NODE]
- *   SHUFFLE_ROLE_SINK              [WORKERS]
+ *   SHUFFLE_ROLE_SOURCE            [NAME][\0NODE[:peer]]
+ *   SHUFFLE_ROLE_SINK              [WORKERS], or the word peer
  *   SHUFFLE_ROLE_COMMITTING_SINK   [SINCE]
  *   SHUFFLE_ROLE_WORKER            [SINCE.][NUMBER][+ENDED][@[LOCATION/]DESTINATION]
  *   SHUFFLE_ROLE_PARTITION         PARTITION/PARTITIONS:[SINCE.][NUMBER][+ENDED]
@@ -27,6 +27,7 @@ struct shuffle_sink_options {
     /* A direct source sends all its records to this node. The id is 0 if it is malformed. */
     bool is_direct;
     uint64_t to_node;
+    bool is_handle; /* The source or sink belongs to the handle of a peer. */
     /* How many at-most-once sinks must attach to the stage on this node before the node accepts
      * records for it. */
     bool has_workers;

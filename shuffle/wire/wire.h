@@ -20,6 +20,7 @@
 #include "base/reader.h"
 #include "base/writer.h"
 #include "shuffle/wire/group_frames.h"
+#include "shuffle/wire/peer_frames.h"
 #include "shuffle/wire/sink_options.h"
 
 enum shuffle_tag {
@@ -56,6 +57,8 @@ enum shuffle_tag {
     SHUFFLE_TAG_MEMBERS = 0x4A,
     SHUFFLE_TAG_RECORDS = 0x4B,
     SHUFFLE_TAG_MEET = 0x4C,
+    SHUFFLE_TAG_SENDER = 0x4D,
+    SHUFFLE_TAG_PEERS = 0x4E,
     SHUFFLE_TAG_CLOSE = 0xFF,
 };
 
@@ -271,6 +274,8 @@ enum shuffle_grant_flag {
     /* To the program of a source whose name had finished: it may set this flag. From that program: it
      * reports its success with MARK DRAIN, even if it has no new record and no sink. */
     SHUFFLE_GRANT_REPORTS_END = 8,
+    /* Between nodes: the sink belongs to a handle, so the stream takes no part in checkpoints. */
+    SHUFFLE_GRANT_HANDLE = 16,
 };
 
 /* GRANT acknowledges records and extends the flow-control credit of a stream. Its counts and

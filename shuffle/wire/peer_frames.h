@@ -1,0 +1,69 @@
+/* The formats of peers: the local frames that name them, and the messages that their handles send
+ * as records (docs/internals/local.md, "Peers").
+ *
+ * A barrier must keep its place among the records, so it travels as a record itself. In a stream
+ * from a handle, a record that begins with this prefix is an *envelope*:
+ *
+ *   FF 'W' 'E' 'F' 'T' FE 00 · kind u8 · content
+ *
+ * No UTF-8 text contains the bytes FF and FE. A program's own record that begins with the prefix is
+ * escaped, by putting it into an envelope. In all other streams the prefix has no meaning. */
+#pragma once
+
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/writer.h"
+
+#define SHUFFLE_ENVELOPE_PREFIX "\377WEFT\376" /* The terminating NUL is a part of it. */
+/* The field `name` in the ATTACH of a handle's sink. For its sources, a colon and this word follow
+ * the id of the receiving node. */
+#define SHUFFLE_HANDLE_OPTION "peer"
+
+enum {
+    SHUFFLE_ENVELOPE_HEAD_BYTES = sizeof(SHUFFLE_ENVELOPE_PREFIX) + 1,
+};
+
+/* A receiver skips an envelope of any other kind. */
+enum shuffle_envelope_kind {
+    SHUFFLE_ENVELOPE_RECORD = 0, /* The content is an escaped record. */
+    SHUFFLE_ENVELOPE_BARRIER = 1, /* The content is the payload of a BARRIER frame. */
+    SHUFFLE_ENVELOPE_LOST = 2, /* Earlier messages may be missing, and the content says why. */
+};
+
+/* This function is inline, because it runs for every record. */
+static inline bool shuffle_is_envelope(struct bytes record)
+{
+    return record.size >= SHUFFLE_ENVELOPE_HEAD_BYTES &&
+           memcmp(record.data, SHUFFLE_ENVELOPE_PREFIX, sizeof(SHUFFLE_ENVELOPE_PREFIX)) == 0;
+}
+
+/* Returns an enum shuffle_envelope_kind, or the kind of a later release. */
+static inline uint8_t shuffle_envelope_kind(struct bytes envelope)
+{
+    return envelope.data[SHUFFLE_ENVELOPE_HEAD_BYTES - 1];
+}
+
+static inline struct bytes shuffle_envelope_content(struct bytes envelope)
+{
+    return bytes_skip(envelope, SHUFFLE_ENVELOPE_HEAD_BYTES);
+}
+
+static inline void shuffle_envelope_put_head(struct writer *w, enum shuffle_envelope_kind kind)
+{
+    writer_put(w, bytes_of(SHUFFLE_ENVELOPE_PREFIX, sizeof(SHUFFLE_ENVELOPE_PREFIX)));
+    writer_u8(w, (uint8_t)kind);
+}
+
+/* SENDER tells an at-most-once sink from which node the following records, or the following report
+ * of a lost source, have come. */
+struct shuffle_wire_sender {
+    uint64_t node;
+    uint8_t has_envelopes; /* Nonzero if both the source and the sink belong to handles. */
+};
+
+/* PEERS tells a handle which live nodes read its stage. */
+struct shuffle_wire_peers {
+    uint64_t self; /* The id of the handle's own node. */
+    struct bytes nodes; /* The id of each node as a u64, in ascending order. */
+};
