@@ -7,6 +7,11 @@
 #include "base/frames/frame.h"
 #include "base/keyring.h"
 
+enum {
+    OVERSIZE = BLOCK_CLASSES, /* The index of the list of oversize blocks. */
+    UNUSED_SHARE = 8, /* A reused block may be too large by its capacity divided by this. */
+};
+
 static_assert(BLOCK_CLASS_MIN_BYTES << (BLOCK_CLASSES - 1) == BLOCK_CLASS_MAX_BYTES,
         "the classes end where they say");
 
@@ -21,7 +26,7 @@ void block_pool_init(struct block_pool *pool, struct budget *budget, size_t kept
 void block_pool_close(struct block_pool *pool)
 {
     assert(pool->out_count == 0);
-    for (size_t i = 0; i < BLOCK_CLASSES; i++) {
+    for (size_t i = 0; i <= OVERSIZE; i++) {
         while (pool->kept[i] != NULL) {
             struct block *b = pool->kept[i];
 
@@ -32,7 +37,7 @@ void block_pool_close(struct block_pool *pool)
     pool->kept_bytes = 0;
 }
 
-/* Returns the smallest size class that holds `bytes`, or BLOCK_CLASSES if none does. */
+/* Returns the smallest size class that holds `bytes`, or OVERSIZE if none does. */
 static size_t class_of(size_t bytes)
 {
     size_t i = 0;
@@ -43,17 +48,31 @@ static size_t class_of(size_t bytes)
     return i;
 }
 
-static struct block *take_kept(struct block_pool *pool, size_t class)
+/* Removes the block that `at` points to from the cache. Returns NULL at the end of a list. */
+static struct block *unlink_kept(struct block_pool *pool, struct block **at)
 {
-    struct block *b;
+    struct block *b = *at;
 
-    if (class == BLOCK_CLASSES || pool->kept[class] == NULL) {
-        return NULL;
+    if (b != NULL) {
+        *at = b->next;
+        pool->kept_bytes -= b->capacity;
     }
-    b = pool->kept[class];
-    pool->kept[class] = b->next;
-    pool->kept_bytes -= b->capacity;
     return b;
+}
+
+/* Returns a cached block of at least that capacity, or NULL. The caller has charged `capacity` to
+ * the budget, and this function charges any excess. */
+static struct block *take_kept(struct block_pool *pool, size_t class, size_t capacity)
+{
+    for (struct block **at = &pool->kept[class]; *at != NULL; at = &(*at)->next) {
+        size_t found = (*at)->capacity;
+
+        if (found >= capacity && found - capacity <= found / UNUSED_SHARE &&
+                budget_take(pool->budget, found - capacity)) {
+            return unlink_kept(pool, at);
+        }
+    }
+    return NULL;
 }
 
 struct block *block_new(struct block_pool *pool, size_t body_bytes)
@@ -65,8 +84,12 @@ struct block *block_new(struct block_pool *pool, size_t body_bytes)
     if (!budget_take(pool->budget, capacity)) {
         return NULL;
     }
-    b = take_kept(pool, class);
-    if (b == NULL) {
+    b = take_kept(pool, class, capacity);
+    if (b != NULL) {
+        capacity = b->capacity;
+    } else {
+        /* Each miss evicts an oversize block, so that outdated sizes cannot fill the cache. */
+        free(unlink_kept(pool, &pool->kept[OVERSIZE]));
         b = malloc(sizeof(*b) + BLOCK_HEAD_BYTES + capacity);
     }
     if (b == NULL) {
@@ -98,7 +121,7 @@ void block_free(struct block *b)
     if (class == 0) {
         keyring_wipe(b->memory, b->start + b->size);
     }
-    if (class == BLOCK_CLASSES || pool->kept_bytes + b->capacity > pool->kept_max_bytes) {
+    if (pool->kept_bytes + b->capacity > pool->kept_max_bytes) {
         free(b);
         return;
     }

@@ -15,10 +15,12 @@
  * frames, and a control frame may contain a cluster key.
  *
  * A pool caches up to `kept_max_bytes` of freed blocks, by size class. The classes are the powers
- * of two from 4 KiB to 1 MiB. Larger blocks are not cached, and their pages use memory only once
- * they are written. The capacity of every block in use is charged to the pool's budget. When the
- * budget is exhausted, block_new returns NULL, and the caller must wait, or reject or drop the
- * data. */
+ * of two from 4 KiB to 1 MiB. A larger block is *oversize*. It is allocated with the size that is
+ * needed, and is reused for up to an eighth less, because faulting in fresh pages costs more than
+ * filling them.
+ *
+ * The capacity of every block in use is charged to the pool's budget. When the budget is exhausted,
+ * block_new returns NULL, and the caller must wait, or reject or drop the data. */
 #pragma once
 
 #include <string.h>
@@ -60,8 +62,8 @@ struct block_pool {
     size_t kept_max_bytes;
     size_t kept_bytes;
     size_t out_count; /* The number of blocks that are in use. */
-    /* The cache of freed blocks, as one list for each size class. */
-    struct block *kept[BLOCK_CLASSES];
+    /* The cache of freed blocks, as one list for each size class and one for oversize blocks. */
+    struct block *kept[BLOCK_CLASSES + 1];
 };
 
 /* `budget` must outlive the pool. Several pools may share it. */

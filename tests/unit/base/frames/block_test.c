@@ -79,6 +79,52 @@ FIXTURE_TEST(blocks_in_use_count_against_the_budget)
     block_free(NULL);
 }
 
+/* Leaves one free block of that size in a pool with ample limits. */
+static void cache_oversize_block(struct fixture *f, size_t bytes)
+{
+    f->budget.max_bytes = 4 * bytes;
+    f->pool.kept_max_bytes = 4 * bytes;
+    block_free(block_new(&f->pool, bytes));
+    assert_int_equal(f->pool.kept_bytes, bytes);
+}
+
+FIXTURE_TEST(oversize_block_is_reused_for_a_similar_size_and_charged_in_full)
+{
+    struct fixture *f = *state;
+    struct block *b;
+
+    cache_oversize_block(f, 2000000);
+    b = block_new(&f->pool, 1750000);
+    assert_int_equal(b->capacity, 2000000);
+    assert_int_equal(f->budget.used_bytes, 2000000);
+    block_free(b);
+}
+
+FIXTURE_TEST(oversize_block_is_evicted_if_another_size_is_needed)
+{
+    struct fixture *f = *state;
+
+    cache_oversize_block(f, 2000000);
+    block_free(block_new(&f->pool, 2000001));
+    assert_int_equal(f->pool.kept_bytes, 2000001);
+    block_free(block_new(&f->pool, 1700000));
+    assert_int_equal(f->pool.kept_bytes, 1700000);
+    block_free(block_new(&f->pool, 100));
+    assert_int_equal(f->pool.kept_bytes, BLOCK_CLASS_MIN_BYTES);
+}
+
+FIXTURE_TEST(oversize_block_is_not_reused_beyond_the_budget)
+{
+    struct fixture *f = *state;
+    struct block *b;
+
+    cache_oversize_block(f, 2000000);
+    f->budget.max_bytes = 1900000;
+    b = block_new(&f->pool, 1900000);
+    assert_int_equal(b->capacity, 1900000);
+    block_free(b);
+}
+
 FIXTURE_TEST(block_counts_against_the_budget_that_it_is_charged_to)
 {
     struct fixture *f = *state;
