@@ -96,12 +96,20 @@ static void wipe_request(const struct local_uv_client *client, size_t size)
     }
 }
 
-/* Reads from the client once. Returns false if there was no data. */
+/* Reads from the client once, into the shared buffer or directly into the memory of a long frame.
+ * Returns false if there was no data. */
 static bool read_client(struct local_uv_client *client)
 {
     struct local_uv *self = client->owner;
-    ssize_t size = read(client->fd, self->buffer, SHUFFLE_CLIENT_READ_MAX);
+    size_t capacity;
+    uint8_t *room = local_room(&self->node->local, client->number, &capacity);
+    ssize_t size;
 
+    if (room == NULL) {
+        room = self->buffer;
+        capacity = sizeof(self->buffer);
+    }
+    size = read(client->fd, room, capacity);
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
         return false;
     }
@@ -110,8 +118,10 @@ static bool read_client(struct local_uv_client *client)
         return false;
     }
     node_client_received(
-            self->node, uv_now(self->loop), client->number, bytes_of(self->buffer, (size_t)size));
-    wipe_request(client, (size_t)size);
+            self->node, uv_now(self->loop), client->number, bytes_of(room, (size_t)size));
+    if (room == self->buffer) {
+        wipe_request(client, (size_t)size);
+    }
     self->options.on_turn(self->options.owner);
     return true;
 }

@@ -221,6 +221,13 @@ void local_close(struct local *l)
     budget_release(l->blocks->budget, LOCAL_RESERVE_BYTES);
 }
 
+uint8_t *local_room(struct local *l, uint32_t client, size_t *size)
+{
+    struct local_client *c = &l->clients[client];
+
+    return local_is_attached(c->role) ? inbox_room(&c->in, size) : NULL;
+}
+
 void local_feed(struct local *l, uint32_t client, struct bytes bytes)
 {
     struct local_client *c = touch_client(l, client);

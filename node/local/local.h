@@ -233,6 +233,11 @@ bool local_wait_is_long_lived(enum local_wait wait);
  * for, or LOCAL_WAIT_NONE for a source or sink. */
 bool local_has_long_lived_slot(const struct local *l, uint32_t client, enum local_wait wait);
 
+/* Returns the place in a long frame of records into which the caller can read directly, and stores
+ * its size in `*size`. Returns NULL if the caller should read into its own buffer. In both cases
+ * the caller then passes the bytes to local_feed. */
+uint8_t *local_room(struct local *l, uint32_t client, size_t *size);
+
 /* Supplies bytes that were read from a client. They are borrowed until local_next_frame returns
  * LOCAL_NEED_MORE. Must not be called while the client is waiting for memory. */
 void local_feed(struct local *l, uint32_t client, struct bytes bytes);

@@ -325,6 +325,29 @@ FIXTURE_TEST(record_of_a_stream_does_not_wait_for_memory)
 }
 
 /* Each keeps one read of its frame, while there is memory for it. */
+FIXTURE_TEST(the_rest_of_a_long_frame_is_read_in_place)
+{
+    struct fixture *f = *state;
+    uint32_t client = connect_at(f, 0);
+    uint8_t header[FRAME_HEADER_BYTES];
+    struct frame frame;
+    uint8_t *room;
+    size_t frames;
+    size_t size;
+
+    attach_as(f, client, SHUFFLE_ROLE_SOURCE);
+    assert_null(local_room(&f->local, client, &size));
+    frame_put_header(header, SHUFFLE_TAG_DATA, MIB);
+    assert_int_equal(feed(f, client, bytes_of(header, sizeof(header)), &frames), LOCAL_NEED_MORE);
+
+    room = local_room(&f->local, client, &size);
+    assert_int_equal(size, MIB);
+    local_feed(&f->local, client, bytes_of(room, size));
+    assert_int_equal(local_next_frame(&f->local, client, &frame), LOCAL_FRAME);
+    assert_ptr_equal(frame.payload.data, room);
+    assert_null(local_room(&f->local, client, &size));
+}
+
 FIXTURE_TEST(a_long_frame_that_cannot_even_wait_ends_the_client)
 {
     enum {
