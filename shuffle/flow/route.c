@@ -71,6 +71,20 @@ static inline uint64_t key_hash(const struct shuffle_record *record, bool is_has
     return is_hashed ? reader_u64le(&key) : hash_xxh3(record->key);
 }
 
+/* Returns the stream to the owner of the record's key. The key may be as long as the record, so it
+ * is hashed only if there are several sinks. */
+static struct shuffle_outstream *stream_for(
+        const struct shuffle_source *source, const struct shuffle_record *record)
+{
+    const bool is_hashed = source->format == SHUFFLE_FORMAT_HASHED;
+    size_t owner = 0;
+
+    if (source->placement.sinks_count > 1) {
+        owner = shuffle_placement_owner(&source->placement, key_hash(record, is_hashed));
+    }
+    return source->streams[owner];
+}
+
 /* The hot path: copies each record into the frame of its sink, and stops at the first record that
  * finds no room. It is always inlined, so that it is compiled separately for hashed and unhashed
  * records. */
@@ -177,13 +191,10 @@ static struct shuffle_records spilled_records(const struct shuffle_source *sourc
 static void count_spill(struct shuffle_source *source)
 {
     struct shuffle_records records = spilled_records(source);
-    const bool is_hashed = source->format == SHUFFLE_FORMAT_HASHED;
     struct shuffle_record record;
 
     while (shuffle_records_next(&records, &record)) {
-        size_t owner = shuffle_placement_owner(&source->placement, key_hash(&record, is_hashed));
-
-        source->streams[owner]->records_before_cut++;
+        stream_for(source, &record)->records_before_cut++;
     }
 }
 
@@ -302,8 +313,7 @@ static struct shuffle_outstream *find_large(struct shuffle_streams *st,
     if (!shuffle_records_next(&records, record)) {
         return NULL;
     }
-    out = source->streams[shuffle_placement_owner(
-            &source->placement, key_hash(record, records.format == SHUFFLE_FORMAT_HASHED))];
+    out = stream_for(source, record);
     if (record->whole.size + hash_bytes(out) <= SHUFFLE_RECORD_COMMON_MAX) {
         return NULL;
     }
