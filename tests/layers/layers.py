@@ -42,6 +42,7 @@ ARROWS = {
     "clients/c/lifecycle": ["clients/c/files"],
     "clients/c": ["clients/c/lifecycle"],
     "clients/c/batches": ["clients/c"],
+    "clients/c/peers": ["clients/c"],
     "node/control": ["base/text", "shuffle/state"],
     "node/checkpoint/state": ["node/control"],
     "node/checkpoint/participant": ["node/checkpoint/state"],
@@ -110,8 +111,8 @@ CORE_HEADERS = {
     "stdlib.h", "stdnoreturn.h", "string.h",
 }
 
-# The library has a single public header, so one other folder defines some of its functions.
-SECOND_HOMES = {"clients/c/weft.h": "clients/c/batches"}
+# The library has a single public header, so other folders define some of its functions.
+SECOND_HOMES = {"clients/c/weft.h": ("clients/c/batches", "clients/c/peers")}
 # The installed headers lie side by side, so they cannot name each other from the root.
 INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 
@@ -203,7 +204,7 @@ def check_homes(texts):
     for path, text in texts.items():
         for name in functions(text, ";") if path.endswith(".h") else ():
             if name in home and folder_of(home[name]) not in (
-                    folder_of(path), SECOND_HOMES.get(path)):
+                    folder_of(path), *SECOND_HOMES.get(path, ())):
                 yield f"{path}:1: {name} is defined in {home[name]}"
 
 

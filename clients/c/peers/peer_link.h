@@ -1,0 +1,80 @@
+/* The state machine of the stream from a handle to one peer. It decides whether a message can be
+ * sent, must wait or fails, and which gaps have to be reported.
+ *
+ *   CLOSED ──open──► ATTACHING ──STATE 0──► RUNNING ──finish──► FINISHING
+ *     ▲ ▲                │ STATE 2              │ FAIL              │ DONE or FAIL
+ *     │ └─next send── REFUSED                   │                   │
+ *     └─────────────────────────────────────────┴───────────────────┘
+ *
+ * An *outage* begins when the node reports that the peer is absent, and ends when a stream starts.
+ * Sends wait only during its first PEER_LINK_ABSENT_MS. The source stays attached afterwards, so it
+ * starts as soon as the peer appears.
+ *
+ * This core has no socket or clock, and does not allocate. Times are monotonic milliseconds. */
+#pragma once
+
+#include "base/error.h"
+#include "base/frames/frame.h"
+
+enum {
+    PEER_LINK_ABSENT_MS = 3000,
+    PEER_LINK_CONNECT_MS = 30000, /* How long sends wait for a live peer that does not answer. */
+};
+
+enum peer_link_state {
+    PEER_LINK_CLOSED,
+    PEER_LINK_ATTACHING,
+    PEER_LINK_RUNNING,
+    PEER_LINK_FINISHING,
+    PEER_LINK_REFUSED, /* Like CLOSED, but no send has reported the reason yet. */
+};
+
+/* A link that is initialized with zeros is closed. */
+struct peer_link {
+    enum peer_link_state state;
+    uint8_t reason_code; /* The latest enum shuffle_reason_code of this stream, or 0. */
+    struct error reason; /* Why the stream is waiting or has ended. */
+    size_t record_max; /* The limit for a record with its header. Valid while RUNNING. */
+    uint64_t connect_until_ms;
+    uint64_t absent_until_ms; /* 0 unless there is an outage. */
+    bool is_renewed; /* A sign of life has renewed the wait in this outage. */
+    bool owes_lost; /* A stream has broken, so the next one must begin with LOST. */
+};
+
+enum peer_link_verdict {
+    PEER_LINK_MUST_OPEN,
+    PEER_LINK_MUST_WAIT,
+    PEER_LINK_MUST_FAIL,
+    PEER_LINK_MAY_SEND,
+};
+
+/* What the caller must do after an input. After the last three, it closes the connection. */
+enum peer_link_event {
+    PEER_LINK_NO_EVENT,
+    PEER_LINK_NODE_LEAVES, /* The local node is shutting down, so finish the stream. */
+    PEER_LINK_ENDED,
+    PEER_LINK_BROKE, /* Report RESET. All messages had been acknowledged. */
+    PEER_LINK_BROKE_WITH_LOSS, /* Report RESET, and fail the next flush. */
+};
+
+/* Decides about a send. `reason` explains a wait or a failure. */
+enum peer_link_verdict peer_link_decide(struct peer_link *link, uint64_t now_ms);
+
+/* Returns the time at which a send that must wait fails, or UINT64_MAX. */
+uint64_t peer_link_deadline_ms(const struct peer_link *link);
+
+/* These record that the caller has sent ATTACH, the envelope LOST, or MARK with DRAIN. */
+void peer_link_open(struct peer_link *link, uint64_t now_ms);
+void peer_link_announce_loss(struct peer_link *link);
+void peer_link_finish(struct peer_link *link);
+
+/* These handle a frame from the node, and the end of the connection. `sent` is the number of records
+ * that the stream has been given. */
+enum peer_link_event peer_link_on_frame(
+        struct peer_link *link, uint64_t now_ms, const struct frame *frame, uint64_t sent);
+enum peer_link_event peer_link_on_disconnect(
+        struct peer_link *link, const char *reason, uint64_t sent);
+
+/* Handles a message from the peer, or a list that contains it. The first request of a restarted peer
+ * can overtake the gossip about its sink, so sends wait once more, and the reply does not fail. */
+void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms);
