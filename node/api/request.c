@@ -116,7 +116,7 @@ static void add_flag(struct writer *w, const char *name, bool flag)
 char *request_format(const struct request *r)
 {
     size_t capacity = ESCAPE_MAX * (r->key.size + r->value.size + r->prefix.size + r->stage.size +
-                                           r->name.size + r->source.error.size) +
+                                           r->name.size + r->address.size + r->source.error.size) +
                       FIELDS_BYTES;
     char *json = malloc(capacity);
     struct writer w = writer_of(json, capacity);
@@ -145,6 +145,10 @@ char *request_format(const struct request *r)
     if (r->command == REQUEST_FORGET_PARTITION) {
         json_write(&w, ",\"partition\":");
         json_write_number(&w, r->partition);
+    }
+    if (r->command == REQUEST_REGISTER_PEER) {
+        json_write(&w, ",\"address\":");
+        json_write_text(&w, r->address);
     }
     if (r->command == REQUEST_OWNER) {
         add_digits(&w, ",\"hash\":", r->hash);

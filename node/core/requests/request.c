@@ -9,6 +9,7 @@
 #include "node/core/requests/forget.h"
 #include "node/core/requests/kv.h"
 #include "node/core/requests/owner.h"
+#include "node/core/requests/register_peer.h"
 #include "node/core/requests/remote.h"
 #include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
