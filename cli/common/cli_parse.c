@@ -174,7 +174,11 @@ static int take_flag(struct parse *p, enum cli_flag_id id, const char *attached)
     const struct cli_flag *flag = &cli_flags[id];
     struct cli *cli = p->cli;
 
-    /* A repeated flag replaces the earlier value. */
+    if (id == CLI_TO && cli->flag[id].given) {
+        return error_set(p->err, ERR_INVALID,
+                "--to can be used only once; to reach several nodes, run one command for each");
+    }
+    /* Any other repeated flag replaces the earlier value. */
     cli->flag[id] = (struct cli_value){.given = true};
     if (flag->kind == CLI_NOTHING) {
         return attached == NULL ? 0

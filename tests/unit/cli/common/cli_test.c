@@ -190,6 +190,7 @@ static const struct refused refused[] = {
         {"weft send words --json city --delimiter ,", "cannot be used together"},
         {"weft send laminar --raw --to 1 --csv", "cannot be used together"},
         {"weft send words --raw --to 1", "not with \"words\""},
+        {"weft send words --to 2 --to=3", "--to can be used only once"},
         {"weft send words --to 1 --sinks 2", "cannot be used together"},
         {"weft send words --to 1 --name a", "fixed partitions"},
         {"weft send words --to 1 --from spool", "fixed partitions"},
