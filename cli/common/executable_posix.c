@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/common/interpreter_posix.h"
+
 /* Returns 0 if the file can be executed, and otherwise the errno that starting it would give. */
 static int check_file(const char *path)
 {
@@ -20,16 +22,15 @@ static int check_file(const char *path)
 }
 
 /* Searches as posix_spawnp does. An empty entry is the working directory. */
-static int check_in_path(const char *name, const char *directories)
+static int check_in_path(const char *name, const char *directories, char path[static PATH_MAX])
 {
-    char path[PATH_MAX];
     int reason = ENOENT;
 
     for (const char *at = directories; reason != 0; at++) {
         int size = (int)strcspn(at, ":");
         int found;
 
-        (void)snprintf(path, sizeof(path), "%.*s%s%s", size, at, size == 0 ? "" : "/", name);
+        (void)snprintf(path, PATH_MAX, "%.*s%s%s", size, at, size == 0 ? "" : "/", name);
         found = check_file(path);
         reason = found == 0 || found == EACCES ? found : reason;
         at += size;
@@ -40,12 +41,24 @@ static int check_in_path(const char *name, const char *directories)
     return reason;
 }
 
-int executable_check(const char *name, struct error *err)
+/* Returns the same as check_file, and stores the program's file in `path`. Without $PATH, the search
+ * is left to the C library, so the result is 0 and `path` is empty. */
+static int find_program(const char *name, char path[static PATH_MAX])
 {
     const char *directories = getenv("PATH");
-    int reason = strchr(name, '/') != NULL ? check_file(name)
-                 : directories != NULL     ? check_in_path(name, directories)
-                                           : 0;
+
+    if (strchr(name, '/') != NULL) {
+        (void)snprintf(path, PATH_MAX, "%s", name);
+        return check_file(name);
+    }
+    path[0] = '\0';
+    return directories == NULL ? 0 : check_in_path(name, directories, path);
+}
+
+int executable_check(const char *name, struct error *err)
+{
+    char path[PATH_MAX];
+    int reason = find_program(name, path);
 
     if (reason == 0) {
         return 0;
@@ -57,4 +70,40 @@ int executable_check(const char *name, struct error *err)
     }
     return error_set(err, reason == ENOENT ? ERR_NOT_FOUND : ERR_DENIED, "cannot start %s: %s",
             name, strerror(reason));
+}
+
+static int explain_interpreter(const char *program, int code, struct error *err)
+{
+    char needed[PATH_MAX];
+    enum interpreter_kind kind = interpreter_find(program, needed);
+
+    if (kind == INTERPRETER_UNKNOWN || check_file(needed) != ENOENT) {
+        return error_set(
+                err, code, "the file exists, but a loader or interpreter that it needs does not");
+    }
+    if (kind == INTERPRETER_LOADER) {
+        return error_set(err, code,
+                "the file exists, but its loader %s does not; build the program for this system, "
+                "or link it statically",
+                needed);
+    }
+    if (strchr(needed, '\r') != NULL) {
+        return error_set(err, code,
+                "the name of its interpreter ends with a carriage return; convert the script to "
+                "Unix line endings");
+    }
+    return error_set(err, code,
+            "the file exists, but its interpreter %s does not; install it, or change the script's "
+            "first line",
+            needed);
+}
+
+int executable_explain(const char *name, int reason, int code, struct error *err)
+{
+    char path[PATH_MAX];
+
+    if (reason != ENOENT || find_program(name, path) != 0 || path[0] == '\0') {
+        return error_set(err, code, "cannot start %s: %s", name, strerror(reason));
+    }
+    return error_prefix(err, explain_interpreter(path, code, err), "cannot start %s: ", name);
 }

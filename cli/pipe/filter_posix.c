@@ -15,6 +15,7 @@
 #include "base/files/descriptor_posix.h"
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
+#include "cli/common/executable_posix.h"
 
 enum {
     BUFFER_BYTES = 256 << 10, /* also the size of each pipe, if the system allows it */
@@ -79,9 +80,7 @@ static int start_program(struct run *r, struct error *err)
     (void)fcntl(r->stdin_fd, F_SETFL, O_NONBLOCK);
     (void)fcntl(r->stdin_fd, F_SETPIPE_SZ, BUFFER_BYTES);
     (void)fcntl(r->stdout_fd, F_SETPIPE_SZ, BUFFER_BYTES);
-    return rc == 0 ? 0
-                   : error_set(err, FILTER_UNAVAILABLE, "cannot start %s: %s",
-                             r->filter->command[0], strerror(rc));
+    return rc == 0 ? 0 : executable_explain(r->filter->command[0], rc, FILTER_UNAVAILABLE, err);
 }
 
 /* --- input --- */

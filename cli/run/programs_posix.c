@@ -81,6 +81,8 @@ static void export_socket(const char *socket)
 static _Noreturn void exec_program(const struct programs *p, const char *socket)
 {
     char **command = xcalloc(p->cli->arguments_count + 1, sizeof(*command));
+    struct error err;
+    int reason;
 
     memcpy(command, p->cli->arguments, p->cli->arguments_count * sizeof(*command));
     if (p->running > 0) {
@@ -90,8 +92,9 @@ static _Noreturn void exec_program(const struct programs *p, const char *socket)
     (void)unsetenv("NOTIFY_SOCKET");
     (void)signal(SIGPIPE, SIG_DFL);
     (void)execvp(command[0], command);
-    _exit(cmd_fail(errno == ENOENT ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE, "cannot start %s: %s",
-            command[0], strerror(errno)));
+    reason = errno;
+    (void)executable_explain(command[0], reason, ERR_IO, &err);
+    _exit(cmd_fail(reason == ENOENT ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE, "%s", err.text));
 }
 
 static void note_failure(struct programs *p, int exit_code)

@@ -65,6 +65,19 @@ class Run(ProgramTest):
         self.assertIn("write ./here", self.shell("cp /bin/true here && weft dev -- here", 127))
         self.assertFalse((self.dir / "weft-dev").exists())
 
+    def test_missing_loader_or_interpreter_is_named(self):
+        self.shell("echo 'int main(void) {}' | cc -xc - -o foreign -Wl,--dynamic-linker=/no/ld.so")
+        for name, line in ("job", " /no/python -u"), ("dos", "/bin/sh\r"), ("deep", "./foreign"):
+            (self.dir / name).write_text(f"#!{line}\n")
+            (self.dir / name).chmod(0o700)
+        for command, message in (
+            ("weft run -- ./foreign", "its loader /no/ld.so does not"),
+            ("PATH=$PATH:. weft dev --nodes 1 -- job", "its interpreter /no/python does not"),
+            ("weft run -- ./dos", "Unix line endings"),
+            ("weft run -- ./deep", "a loader or interpreter that it needs"),
+        ):
+            self.assertIn(message, self.shell(command, 127))
+
     def test_program_does_not_start_beside_another_node(self):
         self.start("weft", "run", *SLEEP)
         self.assertIn("did not start touch", self.shell("weft run -- touch started", 1))
