@@ -34,6 +34,8 @@ struct weft_sink {
     bool holds_records; /* The program is reading records in the receive buffer. */
     bool is_drained; /* The node has announced the end of the input. */
     uint64_t records; /* The total number of records. Valid only if is_drained is set. */
+    uint64_t sender; /* The node that sent the latest frame of records, or 0. */
+    uint64_t next_sender; /* The node in the latest SENDER, which may only precede a loss. */
     uint64_t lost; /* the number of lost sources */
     struct error loss; /* the message for the first lost source */
     uint64_t acked_records; /* Records and bytes that the program has acknowledged. */
@@ -333,6 +335,11 @@ const char *weft_sink_error(const struct weft_sink *s)
     return s == NULL ? CLIENT_NO_MEMORY : s->stream.error.text;
 }
 
+uint64_t weft_sink_sender(const struct weft_sink *s)
+{
+    return s == NULL ? 0 : s->sender;
+}
+
 uint64_t weft_sink_lost(const struct weft_sink *s)
 {
     return s == NULL ? 0 : s->lost;
@@ -445,6 +452,15 @@ static void on_sources(struct weft_sink *s, struct bytes payload)
     }
 }
 
+static void on_sender(struct weft_sink *s, struct bytes payload)
+{
+    struct shuffle_wire_sender sender;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_SENDER, payload, &sender)) {
+        s->next_sender = sender.node;
+    }
+}
+
 /* Returns true for a frame of records, and stores it in `data`. */
 static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuffle_wire_data *data)
 {
@@ -455,7 +471,11 @@ static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuf
     case SHUFFLE_TAG_STATE:
         on_sink_state(s, frame->payload);
         break;
+    case SHUFFLE_TAG_SENDER:
+        on_sender(s, frame->payload);
+        break;
     case SHUFFLE_TAG_DATA:
+        s->sender = s->next_sender;
         on_first_source(s);
         return shuffle_wire_decode(SHUFFLE_TAG_DATA, frame->payload, data);
     case SHUFFLE_TAG_MARK:
