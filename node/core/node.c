@@ -116,6 +116,13 @@ static int start_gossip(struct node *n, uint64_t now_ms, struct error *err)
     return gossip_init(&n->gossip, &options, now_ms, err);
 }
 
+static bool has_backlog(const void *node, uint32_t program)
+{
+    const struct node *n = node;
+
+    return local_has_backlog(&n->local, node_client_of(program));
+}
+
 static void start_shuffle(struct node *n, uint64_t now_ms)
 {
     struct shuffle_pool_options pool = n->options.pool;
@@ -139,6 +146,7 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.names = &n->commit.decided.named_sources;
     streams.unfinished = &n->commit.decided.unfinished;
     streams.find_job_title = node_find_job_title;
+    streams.has_backlog = has_backlog;
     streams.owner = n;
     shuffle_streams_init(&n->streams, &streams, now_ms);
     shuffle_groups_init(&n->groups, &n->streams, n->options.seed + NODE_SEED_OFFSET_GROUPS);

@@ -63,6 +63,8 @@ static void update_streams(struct node *n, uint64_t id, const struct gossip_memb
             .live = node_session_is_live(n, newest),
             .active = is_in_state(n, id, session_member, "active"),
             .draining = is_in_state(n, id, session_member, "draining"),
+            .has_left = node_member_has_left(session_member) ||
+                        shuffle_info_has_left(&n->pool, id, session_member->id.generation),
             .speaks_weft = speaks_weft,
             .can_place =
                     speaks_weft && node_member_value(session_member, NODE_PLACING_KEY).size > 0,

@@ -218,7 +218,8 @@ void placement_query_on_reject(
 static uint64_t published_number(const struct shuffle_member *facts, struct bytes stage)
 {
     for (size_t i = 0; i < facts->sinks_count; i++) {
-        if (!facts->sinks[i].commits && bytes_equal(facts->sinks[i].stage, stage)) {
+        if (!facts->sinks[i].commits && !shuffle_is_handle_number(facts->sinks[i].number) &&
+                bytes_equal(facts->sinks[i].stage, stage)) {
             return facts->sinks[i].number;
         }
     }

@@ -143,6 +143,7 @@ union message {
     struct shuffle_wire_worker worker;
     struct shuffle_wire_position position;
     struct shuffle_wire_sources sources;
+    struct shuffle_wire_sender sender;
     struct shuffle_wire_done done;
     struct shuffle_wire_fail fail;
     struct shuffle_wire_result result;
@@ -360,6 +361,7 @@ static bool read_frame(struct world *w, struct world_program *c)
             [SHUFFLE_TAG_MARK] = on_mark,
             [SHUFFLE_TAG_OUTCOME] = on_outcome,
             [SHUFFLE_TAG_HEADER] = ignore,
+            [SHUFFLE_TAG_SENDER] = ignore,
             [SHUFFLE_TAG_WORKER] = on_worker,
             [SHUFFLE_TAG_POSITION] = on_position,
             [SHUFFLE_TAG_SOURCES] = on_sources,

@@ -2,6 +2,7 @@
  * fails with its sink, and any failure also fails the running checkpoint (barriers.h). */
 #include "shuffle/cut/barriers.h"
 #include "shuffle/cut/cuts.h"
+#include "shuffle/endpoint/handle.h"
 #include "shuffle/endpoint/sink.h"
 #include "shuffle/endpoint/source.h"
 #include "shuffle/endpoint/workers.h"
@@ -90,12 +91,16 @@ static void laminar_source_lost(struct shuffle_streams *st, const char *text)
 /* ---- sinks ---- */
 
 /* An OPEN waits if the undecided checkpoint will install the placement that it names, or if the
- * peer takes no part in that checkpoint. */
+ * peer takes no part in that checkpoint. The OPEN of an uncut stream never waits. */
 static bool defers_open(
         const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open)
 {
     bool is_installed = open->sinks.epoch != 0 && open->sinks.epoch == cut(st)->epoch;
 
+    if (open->placement_id == SHUFFLE_PLACEMENT_HANDLE ||
+            shuffle_is_handle_number(shuffle_wire_sink_at(&open->sinks, 0).number)) {
+        return false;
+    }
     return shuffle_cut_is_undecided(cut(st)) &&
            (is_installed || !shuffle_barriers_includes(st, peer));
 }
@@ -111,6 +116,15 @@ static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct s
 {
     return shuffle_sink_accepts(st, sink, open) ? SHUFFLE_OPENED_OK
                                                 : SHUFFLE_OPENED_OTHER_PLACEMENT;
+}
+
+static void first_records(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (shuffle_instream_is_uncut(in)) {
+        shuffle_handle_drop_predecessors(st, in);
+    } else {
+        shuffle_barriers_on_first_records(st, in);
+    }
 }
 
 static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *in)
@@ -165,7 +179,7 @@ const struct shuffle_mode shuffle_at_most_once = {
         .defers_new_stream = defers_new_stream,
         .admit = admit,
         .stream_added = shuffle_barriers_on_new_stream,
-        .first_records = shuffle_barriers_on_first_records,
+        .first_records = first_records,
         .stream_drained = stream_drained,
         .source_lost = source_lost,
         .is_loss_settled = is_loss_settled,

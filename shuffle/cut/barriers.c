@@ -92,7 +92,7 @@ void shuffle_barriers_on_source_failed(struct shuffle_streams *st,
         const struct shuffle_source *source, const struct shuffle_outstream *culprit,
         const char *why)
 {
-    if (!shuffle_source_is_established(source)) {
+    if (!shuffle_source_is_established(source) || shuffle_source_is_uncut(source)) {
         return;
     }
     st->barriers->has_failed_source = st->barriers->cut.phase == SHUFFLE_PHASE_WRITTEN;
@@ -162,7 +162,7 @@ static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_c
         for (size_t i = 0; i < s->streams_count; i++) {
             const struct shuffle_outstream *out = s->streams[i];
 
-            if (out->state == SHUFFLE_OUT_OPEN &&
+            if (out->state == SHUFFLE_OUT_OPEN && !shuffle_source_is_uncut(s) &&
                     is_unlisted(st, order, out->sink.node, out->sink.generation)) {
                 return out->sink.node;
             }
@@ -207,8 +207,10 @@ static void drop_unlisted(struct shuffle_streams *st)
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
             s != NULL; s = next) {
         next = shuffle_source_with_mode(s->next, &shuffle_at_most_once);
-        (void)shuffle_route_cut(s);
-        check_acked(st, s);
+        if (!shuffle_source_is_uncut(s)) {
+            (void)shuffle_route_cut(s);
+            check_acked(st, s);
+        }
     }
 }
 
@@ -229,7 +231,8 @@ static void find_blocked(struct shuffle_streams *st)
             struct shuffle_barriers_peer *peer =
                     shuffle_barriers_find_peer(st, s->streams[i]->sink.node);
 
-            if (peer != NULL && shuffle_outstream_owes_mark(s->streams[i])) {
+            if (peer != NULL && !shuffle_source_is_uncut(s) &&
+                    shuffle_outstream_owes_mark(s->streams[i])) {
                 peer->is_blocked = true;
             }
         }
@@ -483,13 +486,15 @@ static void notify_clients(
 
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
             s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
-        if (shuffle_source_is_established(s)) {
+        if (shuffle_source_is_established(s) && !s->is_handle) {
             shuffle_coverage_notify_source(st, s, outcome, is_for_all);
         }
     }
     for (struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
             s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_at_most_once)) {
-        (void)shuffle_cut_notify_sink(st, s, outcome, is_for_all);
+        if (!shuffle_sink_is_handle(s)) {
+            (void)shuffle_cut_notify_sink(st, s, outcome, is_for_all);
+        }
     }
     for (size_t i = 0; i < laminar->sources_count; i++) {
         (void)shuffle_notify_outcome(

@@ -120,6 +120,9 @@ static void count_stream(const struct shuffle_streams *st, const struct shuffle_
 {
     uint64_t next = in->received_records;
 
+    if (shuffle_instream_is_uncut(in)) {
+        return;
+    }
     if (in->mark.cut_id == st->barriers->cut.cut_id) {
         next = in->mark.records_before;
     } else if (in->has_end && in->state == SHUFFLE_IN_OPEN) {
@@ -213,7 +216,9 @@ void shuffle_streams_list_cut_blockers(
     add_unsent_barriers(&desc);
     for (struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
             s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_at_most_once)) {
-        add_sink(&desc, s);
+        if (!shuffle_sink_is_handle(s)) {
+            add_sink(&desc, s);
+        }
     }
 }
 

@@ -201,7 +201,7 @@ bool shuffle_barriers_on_stream_end(
 void shuffle_barriers_on_new_stream(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     /* The node has aligned without this stream, so all its records are after the cut. */
-    if (in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING) {
+    if (in->sink->cut.state == SHUFFLE_SINK_CUT_PENDING && !shuffle_instream_is_uncut(in)) {
         const struct shuffle_wire_mark mark = shuffle_cut_make_mark(&st->barriers->cut, 0);
 
         shuffle_cut_park_after_mark(in, &mark);
@@ -227,6 +227,9 @@ void shuffle_barriers_on_stream_lost(struct shuffle_streams *st, const struct sh
 {
     char text[SHUFFLE_CUT_TEXT_BYTES];
 
+    if (shuffle_instream_is_uncut(in)) {
+        return;
+    }
     (void)snprintf(text, sizeof(text),
             "source %" PRIu32 " of node %" PRIu64 " was lost on stage %s", in->source.number,
             in->source.node, in->stage);
@@ -238,6 +241,9 @@ void shuffle_barriers_on_stream_lost(struct shuffle_streams *st, const struct sh
 
 void shuffle_barriers_on_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
+    if (shuffle_sink_is_handle(sink)) {
+        return;
+    }
     shuffle_barriers_fail(st, 0, "the sink of %s on this node has exited", sink->stage->name);
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
         shuffle_laminar_unpark(st->laminar);

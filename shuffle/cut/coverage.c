@@ -61,7 +61,11 @@ void shuffle_coverage_notify_source(struct shuffle_streams *st, struct shuffle_s
             source->streams[i]->is_uncovered = is_sink_missing(st, source->streams[i]);
         }
     }
-    if (is_committed && is_uncovered) {
+    if (is_committed && shuffle_source_is_uncut(source)) {
+        reported.code = SHUFFLE_OUTCOME_ABORTED;
+        reported.text = bytes_text("this source sends to a peer, and checkpoints do not cover the "
+                                   "records of peers; finish the source to confirm its records");
+    } else if (is_committed && is_uncovered) {
         (void)snprintf(reason, sizeof(reason),
                 "the checkpoint was committed without the sink of %s on node %" PRIu64
                 ", which has records of this source; try again when that node takes part, or "

@@ -127,7 +127,8 @@ static bool needs_mark(const struct shuffle_outstream *out)
 
 static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    if (out->source->mode->marks_node(st, out->sink.node)) {
+    if (!shuffle_source_is_uncut(out->source) &&
+            out->source->mode->marks_node(st, out->sink.node)) {
         out->has_cut_mark = true;
         shuffle_outstream_mark_cut(st, out);
     }
@@ -227,7 +228,8 @@ uint64_t shuffle_cut_mark_sources(struct shuffle_streams *st, const struct shuff
     assert(shuffle_cut_is_running(cut));
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
             s = shuffle_source_with_mode(s->next, cut->mode)) {
-        if (shuffle_source_is_lingering(s) || !shuffle_cut_includes(cut, s->stage)) {
+        if (s->is_handle || shuffle_source_is_lingering(s) ||
+                !shuffle_cut_includes(cut, s->stage)) {
             continue;
         }
         if (is_quiet(st, cut, s)) {
@@ -279,7 +281,7 @@ void shuffle_cut_mark_new_source(struct shuffle_streams *st, struct shuffle_sour
 {
     const struct shuffle_cut *cut = source->mode->cut(st);
 
-    if (shuffle_cut_is_undecided(cut)) {
+    if (shuffle_cut_is_undecided(cut) && !source->is_handle) {
         shuffle_notify_mark(
                 st, source->program.client, shuffle_cut_make_mark(cut, 0), &source->cut.outcomes);
     }
@@ -297,7 +299,7 @@ struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *s
 {
     struct shuffle_instream *in = shuffle_instream_next(st, after);
 
-    while (in != NULL && in->sink->mode != cut->mode) {
+    while (in != NULL && (in->sink->mode != cut->mode || shuffle_instream_is_uncut(in))) {
         in = shuffle_instream_next(st, in);
     }
     return in;
@@ -362,6 +364,9 @@ void shuffle_cut_begin_writing(struct shuffle_streams *st, struct shuffle_cut *c
     cut->phase = SHUFFLE_PHASE_WRITING;
     for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, cut->mode); sink != NULL;
             sink = shuffle_sink_with_mode(sink->next, cut->mode)) {
+        if (shuffle_sink_is_handle(sink)) {
+            continue;
+        }
         if (sink->state != SHUFFLE_SINK_END_SENT && !shuffle_claims_are_pending(sink) &&
                 shuffle_cut_includes(cut, sink->stage)) {
             sink->cut.state = SHUFFLE_SINK_CUT_PENDING;
@@ -389,7 +394,7 @@ static bool are_delivered(const struct shuffle_streams *st, const struct shuffle
     if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
         return st->laminar->waiting.head == NULL;
     }
-    while (in != NULL && is_delivered(cut, in)) {
+    while (in != NULL && (shuffle_instream_is_uncut(in) || is_delivered(cut, in))) {
         in = in->next;
     }
     return in == NULL;

@@ -114,8 +114,8 @@ void shuffle_cut_hold_new_source(struct shuffle_streams *st, struct shuffle_sour
 
 /* --- at the sinks --- */
 
-/* Iterates over the incoming streams of the cut's delivery mode. Pass NULL to get the first.
- * Returns NULL after the last. */
+/* Iterates over the incoming streams of the cut's delivery mode, except for the uncut ones. Pass
+ * NULL to get the first. Returns NULL after the last. */
 struct shuffle_instream *shuffle_cut_next_stream(const struct shuffle_streams *st,
         const struct shuffle_cut *cut, const struct shuffle_instream *after);
 

@@ -84,6 +84,12 @@ bool shuffle_direct_why_refused(const struct shuffle_streams *st,
                 "stage %s is exactly-once, so a source cannot send to one node; " USE_PARTITIONS,
                 source->stage->name);
     }
+    if (node != NULL && source->is_handle && shuffle_compat_lacks_handles(node)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OLDER_NODE, id,
+                "node %" PRIu64 " runs a release before 0.9, which cannot receive from a peer; "
+                "upgrade that node",
+                id);
+    }
     if (node != NULL && shuffle_compat_lacks_sending_to_peers(node)) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_OLDER_NODE, id,
                 "node %" PRIu64 " runs a release before 0.8, which cannot receive from a source "
@@ -116,6 +122,8 @@ void shuffle_direct_describe_wait(
 
     if (is_unknown(st, id)) {
         cause = "no known member has that id";
+    } else if (node != NULL && node->has_left) {
+        cause = "that node has left the cluster";
     } else if (node != NULL && !node->live) {
         cause = "that node is dead";
     } else if (node != NULL && node->draining) {

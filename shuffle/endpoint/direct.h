@@ -4,7 +4,7 @@
  * Such a source has one stream, which is outside the stage's placement. Its OPEN lists only that
  * sink, under the id SHUFFLE_PLACEMENT_DIRECT, and the sink accepts it beside any placement. The
  * source publishes no placement, and a checkpoint that moves the stage neither holds nor moves it.
- * Checkpoints mark its stream like any other, and it fails with its sink.
+ * Checkpoints mark its stream unless either end is a handle (handle.h). It fails with its sink.
  *
  * This file decides whether a waiting direct source can start. open_send.h opens its stream. */
 #pragma once

@@ -2,10 +2,13 @@
 #include "shuffle/endpoint/open_accept.h"
 
 #include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/xmalloc.h"
 #include "shuffle/endpoint/sink.h"
+#include "shuffle/flow/compat.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/mode.h"
@@ -16,6 +19,7 @@
 #include "shuffle/flow/window.h"
 #include "shuffle/state/member_table.h"
 #include "shuffle/state/key_owners.h"
+#include "shuffle/wire/legacy_texts.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/endpoint/claims.h"
 
@@ -145,7 +149,8 @@ static void answer_ok(struct shuffle_streams *st, uint32_t link, const struct sh
             .next = in->received_records,
             .limit = in->credit_limit + in->returned_bytes};
 
-    if (in->received_records > 0 || shuffle_window_record_max(st, in->sink) > 0) {
+    if (in->received_records > 0 || shuffle_window_record_max(st, in->sink) > 0 ||
+            (in->sink != NULL && shuffle_sink_is_handle(in->sink))) {
         shuffle_instream_report(st, in, link);
     }
     shuffle_send(st, link, SHUFFLE_TAG_OPENED, &opened);
@@ -163,17 +168,21 @@ static bool accepts_format(const struct shuffle_sink *sink, uint8_t format)
 /* The id of a placement with fixed partitions covers owners that OPEN does not carry. It is checked
  * when the stream is admitted, against the id of the sink's own placement. A source that does not
  * know the owners, such as one of an earlier release, cannot compute that id. Only an at-most-once
- * sink accepts a direct stream. */
+ * sink accepts a direct stream, and a handle accepts no other. */
 static bool is_id_plausible(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         const struct shuffle_wire_open *open)
 {
     bool is_id_without_owners =
             shuffle_placement_id(st->options.vnodes, &open->sinks) == open->placement_id;
 
-    if (open->placement_id == SHUFFLE_PLACEMENT_DIRECT) {
+    if (open->placement_id == SHUFFLE_PLACEMENT_HANDLE && open->format != SHUFFLE_FORMAT_WHOLE) {
+        return false;
+    }
+    if (shuffle_placement_is_direct(open->placement_id)) {
         return !sink->mode->is_placed_by_epochs;
     }
-    return is_id_without_owners == (shuffle_claims_of(sink) == NULL);
+    return !shuffle_sink_is_handle(sink) &&
+           is_id_without_owners == (shuffle_claims_of(sink) == NULL);
 }
 
 /* Returns the stage's sink if it accepts streams and the placement in the OPEN includes it.
@@ -192,6 +201,39 @@ static struct shuffle_sink *find_target_sink(
     return shuffle_sink_is_in(st, sink, &open->sinks) ? stage->sink : NULL;
 }
 
+/* Refuses an ordinary source for a handle unless its node is known to support handles, because
+ * release 0.8 would report the records as covered by checkpoints. Returns true if it did.
+ *
+ * That release shows our text only if an open stream fails because of its columns, so the stream is
+ * first accepted without credit. */
+static bool refuse_older_source(
+        struct shuffle_streams *st, uint32_t link, const struct shuffle_wire_open *open)
+{
+    const struct shuffle_member_entry *entry =
+            shuffle_members_find(&st->members, open->source.node);
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    if (open->placement_id == SHUFFLE_PLACEMENT_HANDLE || open->source.node == st->options.id) {
+        return false;
+    }
+    if (entry == NULL || !shuffle_members_is_usable(entry) ||
+            entry->facts.generation != open->source.generation) {
+        refuse_open(st, link, open->stream, SHUFFLE_OPENED_NO_SINK, NULL);
+        return true;
+    }
+    if (!shuffle_compat_lacks_handles(&entry->facts)) {
+        return false;
+    }
+    (void)snprintf(text, sizeof(text),
+            SHUFFLE_LEGACY_COLUMNS "node %" PRIu64 " runs a release before 0.9, which cannot send "
+                                   "to a peer; upgrade that node",
+            open->source.node);
+    shuffle_send(st, link, SHUFFLE_TAG_OPENED,
+            &(struct shuffle_wire_opened){.stream = open->stream, .code = SHUFFLE_OPENED_OK});
+    shuffle_send_fail(st, link, open->stream, 0, SHUFFLE_FAIL_SOURCE_LOST, text);
+    return true;
+}
+
 /* Creates the stream that an OPEN requests, or refuses the OPEN with the reason. */
 static void accept_stream(
         struct shuffle_streams *st, uint32_t link, const struct shuffle_wire_open *open)
@@ -206,6 +248,9 @@ static void accept_stream(
     }
     if (!accepts_format(sink, open->format)) {
         refuse_open(st, link, open->stream, SHUFFLE_OPENED_FORMAT, NULL);
+        return;
+    }
+    if (shuffle_sink_is_handle(sink) && refuse_older_source(st, link, open)) {
         return;
     }
     code = sink->mode->admit(st, sink, open);
@@ -284,7 +329,7 @@ static void handle_open(struct shuffle_streams *st, uint32_t link, uint64_t peer
             answer_ok(st, link, in);
         }
         shuffle_instream_report_end(st, in, link);
-    } else if (stage != NULL && open->placement_id != SHUFFLE_PLACEMENT_DIRECT &&
+    } else if (stage != NULL && !shuffle_placement_is_direct(open->placement_id) &&
                mode->defers_new_stream(st, stage)) {
         defer_open(st, link, peer, open->stream, payload);
     } else {

@@ -10,6 +10,7 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/endpoint/direct.h"
+#include "shuffle/endpoint/handle.h"
 #include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/sink.h"
@@ -71,6 +72,9 @@ void shuffle_open_send_notify(
             opening->next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
         opening->next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
     }
+    if (source->is_handle && latest.code != opening->waits_for.code) {
+        opening->next_status_ms = st->now_ms; /* A handle decides by the code how long it waits. */
+    }
     opening->waits_for = latest;
     if (cause != NULL) {
         /* The program may use this text as an error, which must begin with the cause. */
@@ -97,6 +101,7 @@ static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_sour
     size_t count = shuffle_wire_sinks_count(live);
     const char *stage = source->stage->name;
     const struct shuffle_sink *own = source->stage->sink;
+    uint64_t peer = shuffle_handle_find_node(st, source->stage);
     char nodes[SHUFFLE_MESSAGE_BYTES];
     struct shuffle_reason why;
 
@@ -106,7 +111,12 @@ static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_sour
         shuffle_open_send_notify(st, source, &why);
         return;
     }
-    if (source->want == 1) {
+    if (count == 0 && peer != 0) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NO_SINK, 0,
+                "waiting for a sink of stage %s: only peers read it, and they accept no records "
+                "by key; send to one node, as in --to %llu",
+                stage, (unsigned long long)peer);
+    } else if (source->want == 1) {
         (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NO_SINK, 0,
                 "waiting for a sink of stage %s: " SHUFFLE_LEGACY_NO_SINK, stage);
     } else if (count == 0) {
@@ -180,26 +190,28 @@ static bool is_excluded(const struct shuffle_excluded *excluded, uint64_t node)
     return false;
 }
 
-/* Returns the number of the member's at-most-once sink of the stage, or 0. */
-static uint64_t sink_of(const struct shuffle_member_entry *entry, struct bytes stage)
+/* Returns the member's at-most-once sink of the stage. Its number is 0 if there is none. */
+static struct shuffle_sink_id sink_of(const struct shuffle_member_entry *entry, struct bytes stage)
 {
-    for (size_t i = 0; i < entry->facts.sinks_count; i++) {
-        if (!entry->facts.sinks[i].commits && bytes_equal(entry->facts.sinks[i].stage, stage)) {
-            return entry->facts.sinks[i].number;
-        }
-    }
-    return 0;
+    return (struct shuffle_sink_id){
+            entry->facts.id, entry->facts.generation, shuffle_members_find_sink(entry, stage)};
 }
 
-/* Writes the id of the stage's local sink, if that is a running at-most-once sink. */
-static void put_own_sink(const struct shuffle_streams *st, struct bytes name, struct writer *w)
+/* Returns the stage's local sink. Its number is 0 unless it is a running at-most-once sink. */
+static struct shuffle_sink_id own_sink(const struct shuffle_streams *st, struct bytes name)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(st, name);
 
     if (stage != NULL && stage->sink != NULL && !stage->sink->mode->is_placed_by_epochs &&
             stage->sink->state == SHUFFLE_SINK_RUNNING) {
-        struct shuffle_sink_id id = shuffle_sink_id(st, stage->sink);
+        return shuffle_sink_id(st, stage->sink);
+    }
+    return (struct shuffle_sink_id){.number = 0};
+}
 
+static void put_if_placeable(struct writer *w, struct shuffle_sink_id id)
+{
+    if (id.number != 0 && !shuffle_is_handle_number(id.number)) {
         shuffle_wire_put_sink(w, &id);
     }
 }
@@ -212,19 +224,18 @@ struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_stre
 
     for (size_t i = 0; i < st->members.count; i++) {
         const struct shuffle_member_entry *entry = &st->members.items[i];
-        struct shuffle_sink_id id = {
-                entry->facts.id, entry->facts.generation, sink_of(entry, stage)};
+        struct shuffle_sink_id id = sink_of(entry, stage);
 
         if (!is_own_put && id.node > st->options.id) {
-            put_own_sink(st, stage, &w);
+            put_if_placeable(&w, own_sink(st, stage));
             is_own_put = true;
         }
-        if (id.number != 0 && shuffle_members_is_usable(entry) && !is_excluded(excluded, id.node)) {
-            shuffle_wire_put_sink(&w, &id);
+        if (id.number != 0 && !is_excluded(excluded, id.node)) {
+            put_if_placeable(&w, id);
         }
     }
     if (!is_own_put) {
-        put_own_sink(st, stage, &w);
+        put_if_placeable(&w, own_sink(st, stage));
     }
     w.size -= w.size % SHUFFLE_SINK_BYTES;
     return (struct shuffle_wire_sinks){.packed = writer_bytes(&w)};
@@ -481,7 +492,7 @@ void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source
     }
     shuffle_placement_init(&plan.placement, st->owner_tables, sinks);
     if (shuffle_source_is_direct(source)) {
-        plan.placement.id = SHUFFLE_PLACEMENT_DIRECT;
+        plan.placement.id = source->is_handle ? SHUFFLE_PLACEMENT_HANDLE : SHUFFLE_PLACEMENT_DIRECT;
     }
     for (size_t i = 0; i < plan.placement.sinks_count; i++) {
         struct shuffle_sink_id id = shuffle_placement_sink(&plan.placement, i);
@@ -607,6 +618,7 @@ static void open_direct(struct shuffle_streams *st, struct shuffle_source *sourc
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, source->to_node);
     struct bytes stage = bytes_text(source->stage->name);
+    struct shuffle_sink_id sink = {.number = 0};
     uint8_t packed[SHUFFLE_SINK_BYTES];
     struct writer w = writer_of(packed, sizeof(packed));
     struct shuffle_reason why;
@@ -615,12 +627,12 @@ static void open_direct(struct shuffle_streams *st, struct shuffle_source *sourc
         return; /* Our callers still use the source, so shuffle_source_check_nodes refuses it. */
     }
     if (source->to_node == st->options.id) {
-        put_own_sink(st, stage, &w);
-    } else if (entry != NULL && shuffle_members_is_usable(entry) && sink_of(entry, stage) != 0) {
-        shuffle_wire_put_sink(&w, &(struct shuffle_sink_id){entry->facts.id,
-                                          entry->facts.generation, sink_of(entry, stage)});
+        sink = own_sink(st, stage);
+    } else if (entry != NULL) {
+        sink = sink_of(entry, stage);
     }
-    if (w.size > 0) {
+    if (sink.number != 0) {
+        shuffle_wire_put_sink(&w, &sink);
         open_first_streams(st, source, &(struct shuffle_wire_sinks){.packed = writer_bytes(&w)});
         return;
     }

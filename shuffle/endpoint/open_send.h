@@ -54,7 +54,7 @@ bool shuffle_open_send_why_unlisted(const struct shuffle_streams *st,
         const struct shuffle_source *source, struct shuffle_reason *why);
 
 /* Returns the stage's at-most-once sinks on all live, active nodes, sorted by node id and limited
- * to SHUFFLE_SINKS_MAX. The result points into the scratch buffer. */
+ * to SHUFFLE_SINKS_MAX. Handles are omitted. The result points into the scratch buffer. */
 struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_streams *st,
         struct bytes stage, const struct shuffle_excluded *excluded);
 

@@ -249,7 +249,8 @@ bool shuffle_shares_hold(const struct shuffle_sink *sink)
 
 /* ---- records ---- */
 
-static void send_part(struct shuffle_streams *st, struct shuffle_worker *worker)
+static void send_part(struct shuffle_streams *st, const struct shuffle_instream *in,
+        struct shuffle_worker *worker)
 {
     struct block *part = worker->part;
     uint64_t first = worker->delivered_records;
@@ -261,20 +262,21 @@ static void send_part(struct shuffle_streams *st, struct shuffle_worker *worker)
         worker->part = NULL;
         worker->delivered_records += part->records;
         worker->delivered_bytes += part->size;
-        shuffle_notify_records(st, worker->program.client, first, part);
+        shuffle_notify_records(st, worker->program.client, first, part,
+                shuffle_sender_update(&worker->sender, in));
     }
 }
 
 /* Appends a record to the worker's part, and first sends the part if it is full. `share_bytes` is
  * the usual size of a part. */
-static void add_record(struct shuffle_streams *st, struct shuffle_worker *worker, struct bytes body,
-        size_t share_bytes)
+static void add_record(struct shuffle_streams *st, const struct shuffle_instream *in,
+        struct shuffle_worker *worker, struct bytes body, size_t share_bytes)
 {
     size_t size = SHUFFLE_WHOLE_HEAD_BYTES + body.size;
     struct writer w;
 
     if (worker->part != NULL && block_room(worker->part) < size) {
-        send_part(st, worker);
+        send_part(st, in, worker);
     }
     if (worker->part == NULL) {
         worker->part =
@@ -307,12 +309,14 @@ static bool is_header(const struct shuffle_streams *st, const struct shuffle_ins
 
 /* Every at-most-once worker receives a CSV header as a record, whereas exactly-once workers already
  * have it from HEADER. */
-static void add_header(struct shuffle_streams *st, const struct shuffle_sink *sink,
+static void add_header(struct shuffle_streams *st, const struct shuffle_instream *in,
         struct bytes header, size_t share_bytes)
 {
+    const struct shuffle_sink *sink = in->sink;
+
     for (size_t i = 0; !sink->mode->sends_header_separately && i < sink->workers->active_count;
             i++) {
-        add_record(st, sink->workers->active[i], header, share_bytes);
+        add_record(st, in, sink->workers->active[i], header, share_bytes);
     }
 }
 
@@ -331,11 +335,11 @@ static void divide(struct shuffle_streams *st, struct shuffle_sink *sink,
         uint64_t hash = is_hashed ? reader_u64le(&key) : 0;
 
         if (is_hashed && is_header(st, in, &record, hash)) {
-            add_header(st, sink, record.body, share_bytes);
+            add_header(st, in, record.body, share_bytes);
         } else if (all->claims != NULL) {
-            add_record(st, all->slots[all->claims->routes[i]], record.body, share_bytes);
+            add_record(st, in, all->slots[all->claims->routes[i]], record.body, share_bytes);
         } else {
-            add_record(st, owner_of(all, is_hashed ? hash : hash_xxh3(record.key)), record.body,
+            add_record(st, in, owner_of(all, is_hashed ? hash : hash_xxh3(record.key)), record.body,
                     share_bytes);
         }
     }
@@ -366,7 +370,7 @@ size_t shuffle_shares_deliver(struct shuffle_streams *st, struct shuffle_sink *s
     for (size_t i = 0; i < all->active_count; i++) {
         uint64_t before = all->active[i]->delivered_bytes;
 
-        send_part(st, all->active[i]);
+        send_part(st, in, all->active[i]);
         bytes += (size_t)(all->active[i]->delivered_bytes - before);
     }
     add_to_span(all, end, bytes);

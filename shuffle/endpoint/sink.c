@@ -10,6 +10,7 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/endpoint/claims.h"
+#include "shuffle/endpoint/handle.h"
 #include "shuffle/endpoint/placements.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/workers.h"
@@ -128,6 +129,9 @@ void shuffle_sink_attach(
     sink->stage = stage;
 
     sink->number = ++st->last_sink_number;
+    if (attach->options.is_handle) {
+        sink->number |= SHUFFLE_SINK_HANDLE;
+    }
     sink->format = attach->format;
     sink->mode = commits ? st->exactly_once : st->at_most_once;
     sink->attached_ms = st->now_ms;
@@ -207,6 +211,9 @@ void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
     struct shuffle_reason why;
     bool is_waiting = why_sink_waits(st, sink, &why);
 
+    if (shuffle_sink_is_handle(sink)) {
+        shuffle_handle_update_peers(st, sink);
+    }
     if (!is_waiting && sink->status.is_waiting) {
         shuffle_notify_ready(st, sink->program.client, "");
     }
@@ -324,6 +331,15 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
     fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
 }
 
+static void abort_open_streams(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN) {
+            shuffle_instream_abort(st, in, "the sink's node has rejoined the cluster");
+        }
+    }
+}
+
 void shuffle_sink_declared_dead(
         struct shuffle_streams *st, struct shuffle_sink *sink, const char *fate)
 {
@@ -331,6 +347,10 @@ void shuffle_sink_declared_dead(
     char got[FORMAT_TEXT_BYTES];
     char text[2 * SHUFFLE_MESSAGE_BYTES];
 
+    if (shuffle_sink_is_handle(sink)) {
+        abort_open_streams(st, sink);
+        return;
+    }
     (void)snprintf(text, sizeof(text),
             "node %llu %s: its sink received %s records of %s and confirmed %s",
             (unsigned long long)st->options.id, fate,
@@ -379,8 +399,7 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
     if (!shuffle_source_has_name(&in->source) && sink->stage->job.listed == NULL) {
         shuffle_job_on_loss_reported(
                 sink, sink->workers == NULL || sink->workers->active_count == sink->workers->count);
-        shuffle_notify_fail(
-                st, sink->program.client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
+        shuffle_sink_notify_gap(st, sink, in, text);
     }
 }
 
@@ -418,16 +437,20 @@ void shuffle_sink_fail_streams(
     }
 }
 
-/* Sends the GRANTs that are due, and ends the streams that are lost or fully acknowledged. */
-static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink)
+/* Sends the GRANTs that are due, and ends the streams that are lost or fully acknowledged. Returns
+ * true if that may have released a stream that was waiting for its predecessors. */
+static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
+    uint32_t streams_before = st->instreams_count;
+    bool has_handle = false;
     struct shuffle_instream *next;
 
     for (struct shuffle_instream *in = sink->due; in != NULL; in = next) {
         next = in->next_due;
+        has_handle |= in->is_from_handle;
         shuffle_instream_flush(st, in);
         if (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) {
-            if (sink->mode->is_loss_settled(in)) {
+            if (in->predecessors == 0 && sink->mode->is_loss_settled(in)) {
                 shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
                 shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
             }
@@ -437,6 +460,7 @@ static void settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
             shuffle_sink_remove_due(sink, in);
         }
     }
+    return has_handle && st->instreams_count < streams_before;
 }
 
 bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)
@@ -517,8 +541,9 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
         return;
     }
     shuffle_shares_settle(st, sink);
-    shuffle_sink_deliver(st, sink);
-    settle_streams(st, sink);
+    do {
+        shuffle_sink_deliver(st, sink);
+    } while (settle_streams(st, sink));
     end_run(st, sink);
     if (st->drain_at_ms != 0) {
         shuffle_sink_drain(st, sink, false);

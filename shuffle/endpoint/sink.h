@@ -49,6 +49,10 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, const char *why);
 
+/* Sends the client FAIL 5 with the text. An at-most-once client is first told the stream's sender. */
+void shuffle_sink_notify_gap(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, const char *text);
+
 /* Rolls an exactly-once sink back to the last commit by evicting it, because it has uncommitted
  * records of a lost source. */
 void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink);
@@ -102,7 +106,7 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_sinks *sinks, bool is_in_time);
 
 /* Fails the sink and all its streams, because this node was declared dead. `fate` completes the
- * sentence "node 7 …". */
+ * sentence "node 7 …". The sink of a handle only loses its open streams. */
 void shuffle_sink_declared_dead(
         struct shuffle_streams *st, struct shuffle_sink *sink, const char *fate);
 

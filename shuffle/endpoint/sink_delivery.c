@@ -3,6 +3,7 @@
 
 #include "base/macros.h"
 #include "shuffle/endpoint/claims.h"
+#include "shuffle/endpoint/envelopes.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/shares.h"
 #include "shuffle/endpoint/sink.h"
@@ -171,8 +172,72 @@ static size_t send_block(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (sink->workers != NULL) {
         return shuffle_shares_deliver(st, sink, in, block);
     }
-    shuffle_notify_records(st, sink->program.client, sink->output.delivered_records, block);
+    shuffle_notify_records(st, sink->program.client, sink->output.delivered_records, block,
+            shuffle_sender_update(&sink->output.sender, in));
     return bytes;
+}
+
+void shuffle_sink_notify_gap(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, const char *text)
+{
+    uint32_t client = sink->program.client;
+
+    if (!sink->mode->is_exactly_once) {
+        (void)shuffle_sender_update(&sink->output.sender, in);
+        shuffle_notify(st, client, SHUFFLE_TAG_SENDER, &sink->output.sender);
+    }
+    shuffle_notify_fail(st, client, in->received_records, SHUFFLE_FAIL_SOURCE_LOST, text);
+}
+
+static struct shuffle_delivery delivery_of(struct shuffle_instream *in, const struct block *block)
+{
+    return (struct shuffle_delivery){.in = in,
+            .records = block->records,
+            .bytes = block->size + shuffle_window_extra_bytes(in, block->records)};
+}
+
+/* Sends the block, and notes that the client owes its acknowledgement. */
+static void hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
+        struct shuffle_delivery delivery, struct block *block)
+{
+    size_t handed_bytes = send_block(st, sink, delivery.in, block);
+
+    shuffle_sink_add_delivery(sink, &delivery);
+    count_delivered(st, sink, delivery.records, handed_bytes);
+    if (handed_bytes == 0) {
+        /* The block may hold only a header, which no worker acknowledges. */
+        shuffle_shares_grant(st, sink);
+    }
+}
+
+static bool must_unwrap(const struct shuffle_instream *in)
+{
+    return in->is_from_handle && !shuffle_sink_is_handle(in->sink);
+}
+
+/* Sends the messages of a peer to an ordinary sink. Only the last of them may report a gap. */
+static void hand_over_unwrapped(struct shuffle_streams *st, struct shuffle_sink *sink,
+        struct shuffle_instream *in, struct block *block)
+{
+    struct shuffle_delivery delivery = delivery_of(in, block);
+    struct shuffle_gap gap = {.is_reported = false};
+    char text[SHUFFLE_REASON_BYTES];
+
+    shuffle_envelopes_unwrap(block, &gap);
+    delivery.dropped_records = delivery.records - block->records;
+    delivery.records = block->records;
+    if (block->records > 0) {
+        hand_over(st, sink, delivery, block);
+    } else {
+        block_free(block);
+        shuffle_sink_add_delivery(sink, &delivery);
+        shuffle_sink_ack_deliveries(st, sink, 0);
+    }
+    if (gap.is_reported) {
+        (void)snprintf(text, sizeof(text), "records from node %llu may have been lost%s%s",
+                (unsigned long long)in->source.node, gap.reason[0] == '\0' ? "" : ": ", gap.reason);
+        shuffle_sink_notify_gap(st, sink, in, text);
+    }
 }
 
 /* Delivers one block of the stream. Returns false if there is none, or if it may not be delivered
@@ -183,12 +248,9 @@ static bool deliver(
     uint64_t credit = credit_of(sink);
     uint64_t records_max = in->park_at - in->delivered_records;
     struct block *block = in->waiting.head;
-    size_t bytes;
-    size_t handed_bytes;
-    uint32_t records;
 
-    if (block == NULL || records_max == 0 || !shuffle_sink_can_deliver(sink, in) ||
-            !admit_header(st, in)) {
+    if (block == NULL || records_max == 0 || in->predecessors > 0 ||
+            !shuffle_sink_can_deliver(sink, in) || !admit_header(st, in)) {
         return false;
     }
     if (is_large(block) && sink->output.acked_records == sink->output.delivered_records) {
@@ -196,6 +258,9 @@ static bool deliver(
     }
     if (shuffle_claims_of(sink) != NULL) {
         records_max = shuffle_claims_route(in, records_max, credit);
+    }
+    if (must_unwrap(in)) {
+        records_max = shuffle_envelopes_count_to_gap(block);
     }
     if (block->size > credit || block->records > records_max) {
         block = split_block(st, in, block, credit, records_max);
@@ -205,15 +270,11 @@ static bool deliver(
     } else {
         (void)block_list_pop(&in->waiting);
     }
-    bytes = block->size;
-    records = block->records;
-    in->waiting_bytes -= bytes;
-    handed_bytes = send_block(st, sink, in, block);
-    shuffle_sink_add_delivery(sink, in, records, bytes + shuffle_window_extra_bytes(in, records));
-    count_delivered(st, sink, records, handed_bytes);
-    if (handed_bytes == 0) {
-        /* The block may hold only a header, which no worker acknowledges. */
-        shuffle_shares_grant(st, sink);
+    in->waiting_bytes -= block->size;
+    if (must_unwrap(in)) {
+        hand_over_unwrapped(st, sink, in, block);
+    } else {
+        hand_over(st, sink, delivery_of(in, block), block);
     }
     return true;
 }
@@ -255,7 +316,7 @@ static bool deliver_laminar(struct shuffle_streams *st, struct shuffle_sink *sin
     }
     bytes = block->size;
     shuffle_notify_records(st, sink->program.client, sink->output.delivered_records,
-            block_list_pop(&st->laminar->waiting));
+            block_list_pop(&st->laminar->waiting), NULL);
     st->laminar->waiting_bytes -= bytes;
     count_delivered(st, sink, 1, bytes);
     return true;

@@ -15,7 +15,7 @@
 
 static bool is_direct(const struct shuffle_instream *in)
 {
-    return in->placement_id == SHUFFLE_PLACEMENT_DIRECT;
+    return shuffle_placement_is_direct(in->placement_id);
 }
 
 bool shuffle_sink_has_placed_stream(const struct shuffle_sink *sink)
@@ -83,7 +83,7 @@ bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink 
         const struct shuffle_wire_open *open)
 {
     assert(!sink->mode->is_placed_by_epochs);
-    if (open->placement_id == SHUFFLE_PLACEMENT_DIRECT) {
+    if (shuffle_placement_is_direct(open->placement_id)) {
         return true;
     }
     if (find_live_stream(sink) != NULL) {
@@ -127,7 +127,7 @@ void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
     if (!is_in_time && sinks->epoch <= sink->placement.epoch && sink->placement.packed != NULL) {
         return; /* This placement has already been applied. */
     }
-    if (contains_former_sink(st, sink, sinks)) {
+    if (shuffle_sink_is_handle(sink) || contains_former_sink(st, sink, sinks)) {
         return;
     }
     shuffle_sink_set_placement(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
@@ -146,7 +146,8 @@ bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink 
 {
     struct shuffle_wire_sinks latest = {0};
 
-    if (shuffle_sink_has_placed_stream(sink) || sink->placement.is_removed) {
+    if (shuffle_sink_is_handle(sink) || shuffle_sink_has_placed_stream(sink) ||
+            sink->placement.is_removed) {
         return false;
     }
     shuffle_open_send_find_latest_placement(st, sink->stage, NULL, &latest);

@@ -40,6 +40,7 @@ void shuffle_source_attach(
 
     source->number = ++st->last_source_number;
     source->to_node = attach->options.to_node;
+    source->is_handle = attach->options.is_handle;
     source->attached_ms = st->now_ms;
     if (attach->name.size > 0 && !shuffle_source_is_direct(source)) {
         source->number |= 1U << 31; /* See shuffle_source_has_name. */
@@ -54,7 +55,8 @@ void shuffle_source_attach(
     source->stage->sources = source;
     source->stage->sources_count++;
     st->must_recheck = true;
-    shuffle_notify_read(st, client, false);
+    /* A handle sends no record before its source has started, but may give up waiting. */
+    shuffle_notify_read(st, client, source->is_handle);
     shuffle_open_send_start(st, source);
 }
 
@@ -276,15 +278,17 @@ static void abandon_input(
     }
 }
 
+/* An at-most-once source is lost with its program, unless it has ended without a record. */
 static bool can_outlive_program(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
+    bool is_empty = source->input.state == SHUFFLE_INPUT_COMPLETE && source->input.records == 0;
     size_t count = 0;
 
     for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         count += s->program.client == 0 ? 1 : 0;
     }
-    return source->mode->ends_with_commit && shuffle_source_is_established(source) &&
+    return (source->mode->ends_with_commit || is_empty) && shuffle_source_is_established(source) &&
            count <= ORPHANS_MAX;
 }
 
@@ -613,6 +617,7 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
     }
     shuffle_outstream_add_credit(out, grant->limit);
     out->may_return_credit = (grant->flags & SHUFFLE_GRANT_RETURNABLE) != 0;
+    out->is_to_handle |= (grant->flags & SHUFFLE_GRANT_HANDLE) != 0;
     out->record_max = grant->record_max;
     out->interval_ms = grant->interval_ms;
     out->is_paused = grant->is_paused != 0;

@@ -345,6 +345,9 @@ void shuffle_workers_notify(
         if (!is_recipient(w, tag, frame)) {
             continue;
         }
+        if (tag == SHUFFLE_TAG_SENDER) {
+            w->sender = *(const struct shuffle_wire_sender *)frame;
+        }
         if (tag == SHUFFLE_TAG_MARK) {
             notify_mark(st, w, frame);
         } else if (tag == SHUFFLE_TAG_FAIL) {

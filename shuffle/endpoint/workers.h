@@ -66,6 +66,7 @@ struct shuffle_worker {
     uint32_t record_max;
     uint32_t interval_ms; /* the commit interval in its latest GRANT */
     struct shuffle_pending_echoes echoes;
+    struct shuffle_wire_sender sender; /* The latest SENDER that the worker was sent. */
     struct block *part; /* this worker's records from the block that is being divided */
     /* The value of `delivered_records` at the end of each span. */
     uint64_t ends[SHUFFLE_WORKER_SPANS];

@@ -38,6 +38,12 @@ static inline bool shuffle_compat_lacks_sending_to_peers(const struct shuffle_me
     return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_8;
 }
 
+/* True if the node would let checkpoints cut a stream from or to the handle of a peer. */
+static inline bool shuffle_compat_lacks_handles(const struct shuffle_member *node)
+{
+    return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_9;
+}
+
 /* Returns a live node that takes part in commits but cannot reopen a finished source name, or 0.
  * With such a node, the table of names could show a failed source as finished. */
 static inline uint64_t shuffle_compat_find_node_without_reruns(const struct shuffle_streams *st)

@@ -42,6 +42,8 @@ struct shuffle_streams_options {
     bool allows_mixed_jobs; /* A job that lists its sources also accepts other names. */
     /* Returns the title of the job that runs at a stage, or no bytes. The function may be NULL. */
     struct bytes (*find_job_title)(const void *owner, const char *stage);
+    /* Returns true if the client has left earlier frames unread. The function may be NULL. */
+    bool (*has_backlog)(const void *owner, uint32_t client);
     const void *owner;
     /* The decided tables of source names and of unfinished sources, which the node keeps current.
      * Both must outlive the streams. */

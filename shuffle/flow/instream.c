@@ -112,6 +112,7 @@ struct shuffle_instream *shuffle_instream_new(
     }
     in->source = open->source;
     in->placement_id = open->placement_id;
+    in->is_from_handle = open->placement_id == SHUFFLE_PLACEMENT_HANDLE;
     in->format = open->format;
     in->credit_limit = in->window_bytes;
     in->expires_ms = UINT64_MAX;
@@ -200,7 +201,7 @@ void shuffle_instream_block(
 void shuffle_instream_report(
         struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link)
 {
-    const struct shuffle_wire_grant grant = {.stream = in->number,
+    struct shuffle_wire_grant grant = {.stream = in->number,
             .taken = in->acked_records,
             .limit = in->credit_limit + in->returned_bytes,
             .flags = SHUFFLE_GRANT_RETURNABLE,
@@ -208,6 +209,9 @@ void shuffle_instream_report(
             .record_max = shuffle_window_record_max(st, in->sink),
             .interval_ms = in->sink != NULL ? in->sink->pace.interval_ms : 0};
 
+    if (in->sink != NULL && shuffle_sink_is_handle(in->sink)) {
+        grant.flags |= SHUFFLE_GRANT_HANDLE;
+    }
     shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
 }
 
@@ -219,6 +223,14 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
     in->credit_limit = MAX(in->credit_limit, limit);
     in->is_grant_due = false;
     shuffle_instream_report(st, in, in->link);
+}
+
+/* A stream that waits for its predecessors must not take the memory that they may need. */
+static void extend_window(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->needed_limit != 0 && in->predecessors == 0) {
+        shuffle_window_extend(st, in);
+    }
 }
 
 bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
@@ -248,7 +260,7 @@ bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *
     if (bytes > in->window_bytes || bytes > SHUFFLE_RECORD_COMMON_MAX) {
         in->needed_limit = need->limit;
         shuffle_sink_wake_stream(in);
-        shuffle_window_extend(st, in);
+        extend_window(st, in);
     }
     return true;
 }
@@ -282,9 +294,7 @@ static bool may_delay_grant(const struct shuffle_instream *in)
 
 void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    if (in->needed_limit != 0) {
-        shuffle_window_extend(st, in);
-    }
+    extend_window(st, in);
     if (in->is_grant_due && in->link != 0 && !may_delay_grant(in)) {
         grant(st, in);
     }

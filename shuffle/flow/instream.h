@@ -37,6 +37,7 @@ struct shuffle_instream {
     struct shuffle_source_id source;
     uint8_t format;
     bool may_lack_keys; /* an earlier release may have removed the hashes */
+    bool is_from_handle; /* The source belongs to the handle of a peer. */
     bool has_end; /* MARK DRAIN has arrived */
     bool got_data; /* records have arrived in this turn */
     bool is_grant_due;
@@ -58,6 +59,8 @@ struct shuffle_instream {
     struct shuffle_instream *next_of_source;
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t placement_id; /* from the latest OPEN */
+    /* The number of the sink's streams that must end before this one is delivered. */
+    uint32_t predecessors;
     uint64_t total_records; /* the total number of records; valid if `has_end` is set */
     uint8_t *header; /* the CSV header of its records, or NULL */
     size_t header_bytes;

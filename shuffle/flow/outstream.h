@@ -63,6 +63,7 @@ struct shuffle_outstream {
     bool is_cut_mark_sent; /* that MARK was sent on the present link */
     /* At-most-once only: the sink has records, but missed the latest committed checkpoint. */
     bool is_uncovered;
+    bool is_to_handle; /* The sink belongs to the handle of a peer. */
     bool is_format_sent; /* an OPEN has announced `format`, so it cannot change */
     uint8_t format; /* the source's record format, or the same without hashes */
     enum shuffle_outstream_state state;

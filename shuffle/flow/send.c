@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "base/frames/frame.h"
 #include "base/macros.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/source_state.h"
@@ -191,8 +192,33 @@ static struct block *shrink_if_sparse(struct block_pool *pool, struct block *blo
                    : block_shrink(pool, block, block->capacity / 2);
 }
 
-void shuffle_notify_records(
-        struct shuffle_streams *st, uint32_t client, uint64_t first, struct block *block)
+const struct shuffle_wire_sender *shuffle_sender_update(
+        struct shuffle_wire_sender *latest, const struct shuffle_instream *in)
+{
+    uint8_t has_envelopes = in->is_from_handle && shuffle_sink_is_handle(in->sink);
+
+    if (in->sink->mode->is_exactly_once ||
+            (latest->node == in->source.node && latest->has_envelopes == has_envelopes)) {
+        return NULL;
+    }
+    *latest = (struct shuffle_wire_sender){in->source.node, has_envelopes};
+    return latest;
+}
+
+/* SENDER uses the head room of the block, so that it needs no memory and no write of its own. */
+static void prepend_sender(struct block *block, const struct shuffle_wire_sender *sender)
+{
+    uint8_t frame[FRAME_HEADER_BYTES + sizeof(*sender)];
+    struct writer w = writer_of(frame + FRAME_HEADER_BYTES, sizeof(*sender));
+
+    shuffle_wire_encode(&w, SHUFFLE_TAG_SENDER, sender);
+    frame_put_header(frame, SHUFFLE_TAG_SENDER, w.size);
+    block_prepend(block, bytes_of(frame, FRAME_HEADER_BYTES + w.size));
+    block->frames++;
+}
+
+void shuffle_notify_records(struct shuffle_streams *st, uint32_t client, uint64_t first,
+        struct block *block, const struct shuffle_wire_sender *sender)
 {
     uint8_t head[SHUFFLE_DATA_HEAD_BYTES];
     struct writer w = writer_of(head, sizeof(head));
@@ -202,6 +228,9 @@ void shuffle_notify_records(
     shuffle_wire_encode_data_head(&w, 0, first);
     block_prepend(block, writer_bytes(&w));
     block_frame(block, SHUFFLE_TAG_DATA);
+    if (sender != NULL) {
+        prepend_sender(block, sender);
+    }
     action.block = block;
     shuffle_streams_emit(st, &action);
 }

@@ -46,9 +46,14 @@ void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client, uint64_t a
         enum shuffle_fail_code code, const char *text);
 
 /* Sends a block of records as DATA, and takes over the block. `first` is the number of its first
- * record. */
-void shuffle_notify_records(
-        struct shuffle_streams *st, uint32_t client, uint64_t first, struct block *block);
+ * record. Unless `sender` is NULL, a SENDER frame precedes the records. */
+void shuffle_notify_records(struct shuffle_streams *st, uint32_t client, uint64_t first,
+        struct block *block, const struct shuffle_wire_sender *sender);
+
+/* Sets `latest`, which is the sender that a client knows, to the sender of the stream. Returns it if
+ * the client must be told, and otherwise NULL. */
+const struct shuffle_wire_sender *shuffle_sender_update(
+        struct shuffle_wire_sender *latest, const struct shuffle_instream *in);
 
 /* Tells the node to start or stop reading the client's socket. */
 void shuffle_notify_read(struct shuffle_streams *st, uint32_t client, bool on);

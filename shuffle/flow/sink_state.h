@@ -66,6 +66,7 @@ struct shuffle_sink_placement {
 struct shuffle_delivery {
     struct shuffle_instream *in; /* NULL if the stream has ended since */
     uint64_t records; /* not yet acknowledged */
+    uint64_t dropped_records; /* Envelopes that the client was not sent. */
     uint64_t bytes; /* the size that is charged to the stream's credit */
 };
 
@@ -87,6 +88,13 @@ struct shuffle_sink_output {
     uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
     uint32_t record_max; /* the largest record that the client accepts; 0 if no large ones */
     uint64_t header_hash; /* identifies the CSV header that the client has; 0 if it has none */
+    struct shuffle_wire_sender sender; /* The latest SENDER that the client was sent. */
+};
+
+/* The latest PEERS that a handle was sent. */
+struct shuffle_sink_peers {
+    uint64_t hash; /* The hash of its list, or 0 before the first frame. */
+    uint64_t acked_records; /* What the client had acknowledged at that time. */
 };
 
 /* The sink's part in checkpoints and epochs. */
@@ -136,6 +144,9 @@ struct shuffle_sink {
     /* Written by sink_delivery.c. */
     struct shuffle_sink_output output;
 
+    /* Written by handle.c. */
+    struct shuffle_sink_peers peers;
+
     /* Written by cuts.c. */
     struct shuffle_sink_cut cut;
 
@@ -155,6 +166,17 @@ struct shuffle_sink {
     size_t keyless_count; /* streams whose records may have lost their keys */
     struct shuffle_sink_deliveries deliveries;
 };
+
+static inline bool shuffle_sink_is_handle(const struct shuffle_sink *sink)
+{
+    return shuffle_is_handle_number(sink->number);
+}
+
+/* True if the stream's source or sink belongs to a handle, so that checkpoints ignore it. */
+static inline bool shuffle_instream_is_uncut(const struct shuffle_instream *in)
+{
+    return in->is_from_handle || shuffle_sink_is_handle(in->sink);
+}
 
 /* True if the sink accepts no more streams, because its run is over. */
 static inline bool shuffle_sink_is_ending(const struct shuffle_sink *sink)

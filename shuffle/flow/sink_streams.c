@@ -25,6 +25,39 @@ static bool can_merge_delivery(struct shuffle_sink *sink, const struct shuffle_i
            latest_delivery(sink)->bytes < SHUFFLE_DELIVERY_BYTES;
 }
 
+bool shuffle_sink_stream_precedes(
+        const struct shuffle_instream *a, const struct shuffle_instream *b)
+{
+    if (!a->is_from_handle || !b->is_from_handle || a->source.node != b->source.node) {
+        return false;
+    }
+    if (a->source.generation != b->source.generation) {
+        return a->source.generation < b->source.generation;
+    }
+    return a->source.number < b->source.number;
+}
+
+static void count_predecessors(const struct shuffle_sink *sink, struct shuffle_instream *added)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (shuffle_sink_stream_precedes(in, added)) {
+            added->predecessors++;
+        } else if (shuffle_sink_stream_precedes(added, in)) {
+            in->predecessors++;
+        }
+    }
+}
+
+static void release_successors(
+        const struct shuffle_sink *sink, const struct shuffle_instream *removed)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (shuffle_sink_stream_precedes(removed, in)) {
+            in->predecessors--;
+        }
+    }
+}
+
 void shuffle_sink_add(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
 {
@@ -35,6 +68,9 @@ void shuffle_sink_add(
     if (in->may_lack_keys) {
         sink->keyless_count++;
         st->must_recheck = true;
+    }
+    if (in->is_from_handle) {
+        count_predecessors(sink, in);
     }
 
     in->next = sink->streams;
@@ -79,6 +115,9 @@ void shuffle_sink_remove_due(struct shuffle_sink *sink, struct shuffle_instream 
 void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
 {
     shuffle_sink_remove_due(sink, in);
+    if (in->is_from_handle) {
+        release_successors(sink, in);
+    }
     sink->keyless_count -= in->may_lack_keys ? 1 : 0;
     *in->at = in->next;
     if (in->next != NULL) {
@@ -101,31 +140,35 @@ bool shuffle_sink_can_deliver(struct shuffle_sink *sink, const struct shuffle_in
     return sink->deliveries.count < SHUFFLE_DELIVERIES_MAX || can_merge_delivery(sink, in);
 }
 
-void shuffle_sink_add_delivery(
-        struct shuffle_sink *sink, struct shuffle_instream *in, uint64_t records, size_t bytes)
+void shuffle_sink_add_delivery(struct shuffle_sink *sink, const struct shuffle_delivery *delivery)
 {
+    struct shuffle_instream *in = delivery->in;
+
     if (!can_merge_delivery(sink, in)) {
         assert(sink->deliveries.count < SHUFFLE_DELIVERIES_MAX);
         sink->deliveries.count++;
         *latest_delivery(sink) = (struct shuffle_delivery){.in = in};
     }
-    in->delivered_records += records;
-    latest_delivery(sink)->records += records;
-    latest_delivery(sink)->bytes += bytes;
+    in->delivered_records += delivery->records + delivery->dropped_records;
+    latest_delivery(sink)->records += delivery->records;
+    latest_delivery(sink)->dropped_records += delivery->dropped_records;
+    latest_delivery(sink)->bytes += delivery->bytes;
 }
 
 void shuffle_sink_ack_deliveries(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t more)
 {
-    while (more > 0 && sink->deliveries.count > 0) {
+    while (sink->deliveries.count > 0 && (more > 0 || delivery_at(sink, 0)->records == 0)) {
         struct shuffle_delivery *d = &sink->deliveries.items[sink->deliveries.head];
         uint64_t acked = d->records < more ? d->records : more;
         bool is_whole = acked == d->records;
 
         d->records -= acked;
         more -= acked;
-        if (d->in != NULL) {
-            shuffle_instream_acked(st, d->in, acked, is_whole ? d->bytes : 0);
+        if (d->in != NULL && is_whole) {
+            shuffle_instream_acked(st, d->in, acked + d->dropped_records, d->bytes);
+        } else if (d->in != NULL) {
+            shuffle_instream_acked(st, d->in, acked, 0);
         }
         if (is_whole) {
             sink->deliveries.head = (sink->deliveries.head + 1) % SHUFFLE_DELIVERIES_MAX;

@@ -4,6 +4,11 @@
 
 #include "shuffle/flow/sink_state.h"
 
+/* True if both streams come from the handles of one node, and the source of `a` attached first. The
+ * sink is then sent neither a record nor the loss of `b` until `a` has ended. */
+bool shuffle_sink_stream_precedes(
+        const struct shuffle_instream *a, const struct shuffle_instream *b);
+
 /* Adds a new stream to the sink. */
 void shuffle_sink_add(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in);
@@ -24,9 +29,8 @@ void shuffle_sink_set_turn(struct shuffle_sink *sink, struct shuffle_instream *i
 /* True if the ring has room for another delivery from the stream. */
 bool shuffle_sink_can_deliver(struct shuffle_sink *sink, const struct shuffle_instream *in);
 
-/* Records a delivery. `bytes` is its size as the stream's credit counts it. */
-void shuffle_sink_add_delivery(
-        struct shuffle_sink *sink, struct shuffle_instream *in, uint64_t records, size_t bytes);
+/* Records a delivery. Its dropped records are acknowledged together with its last record. */
+void shuffle_sink_add_delivery(struct shuffle_sink *sink, const struct shuffle_delivery *delivery);
 
 /* Passes the acknowledgement of `more` records on to the streams that they came from. */
 void shuffle_sink_ack_deliveries(

@@ -151,6 +151,7 @@ struct shuffle_source {
     uint32_t number;
     uint32_t want; /* how many sinks the source waits for */
     uint64_t to_node; /* The node that receives all records of a direct source, or 0. */
+    bool is_handle; /* The source belongs to the handle of a peer. */
     uint64_t attached_ms;
     uint8_t format;
     /* Set when all records are committed: the time at which the source ends even if its sinks
@@ -222,6 +223,12 @@ static inline bool shuffle_source_can_advance(const struct shuffle_source *sourc
 static inline bool shuffle_source_is_direct(const struct shuffle_source *source)
 {
     return source->to_node != 0;
+}
+
+/* True if the source or its sink belongs to a handle, so that checkpoints ignore its stream. */
+static inline bool shuffle_source_is_uncut(const struct shuffle_source *source)
+{
+    return source->is_handle || (source->streams_count > 0 && source->streams[0]->is_to_handle);
 }
 
 /* True if no more records will be read from the client. */

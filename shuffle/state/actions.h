@@ -18,7 +18,7 @@ enum shuffle_streams_action_type {
     /* Note that a stream has started (`is_used`) or stopped using `link`. */
     SHUFFLE_STREAMS_LINK_USED,
     SHUFFLE_STREAMS_CLIENT_FRAME, /* Send a frame with `tag` and `payload` to `client`. */
-    SHUFFLE_STREAMS_CLIENT_BLOCK, /* Send `block`, which holds one whole frame, to `client`. */
+    SHUFFLE_STREAMS_CLIENT_BLOCK, /* Send `block`, which holds whole frames, to `client`. */
     SHUFFLE_STREAMS_CLIENT_READ, /* Start (`should_read`) or stop reading from `client`. */
     /* Send the summary in `rows` to `client`, as a RESULT frame with id 0. */
     SHUFFLE_STREAMS_CLIENT_SUMMARY,

@@ -21,8 +21,14 @@
 enum {
     /* The id in the OPEN of a stream that is outside its stage's placement (endpoint/direct.h). */
     SHUFFLE_PLACEMENT_DIRECT = 0,
+    SHUFFLE_PLACEMENT_HANDLE = 1, /* The id of a direct stream whose source belongs to a handle. */
     SHUFFLE_UNUSED_TABLES_MAX = 16,
 };
+
+static inline bool shuffle_placement_is_direct(uint64_t id)
+{
+    return id == SHUFFLE_PLACEMENT_DIRECT || id == SHUFFLE_PLACEMENT_HANDLE;
+}
 
 /* A node's cache of the tables of owners. A table outlives its placements, so that short-lived
  * sources need not compute it again. Whenever a table is added, the unused tables beyond the

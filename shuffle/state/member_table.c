@@ -193,6 +193,19 @@ bool shuffle_members_is_usable(const struct shuffle_member_entry *entry)
     return entry->is_member && entry->facts.live && entry->facts.active && entry->facts.speaks_weft;
 }
 
+uint64_t shuffle_members_find_sink(const struct shuffle_member_entry *entry, struct bytes stage)
+{
+    if (!shuffle_members_is_usable(entry)) {
+        return 0;
+    }
+    for (size_t i = 0; i < entry->facts.sinks_count; i++) {
+        if (!entry->facts.sinks[i].commits && bytes_equal(entry->facts.sinks[i].stage, stage)) {
+            return entry->facts.sinks[i].number;
+        }
+    }
+    return 0;
+}
+
 bool shuffle_members_was_declared_dead(
         const struct shuffle_members *m, uint64_t id, uint64_t generation)
 {

@@ -16,6 +16,14 @@ enum {
     SHUFFLE_LEVEL = SHUFFLE_LEVEL_0_9, /* The level of this release. */
 };
 
+/* This bit is set in the number of a sink that belongs to the handle of a peer. */
+#define SHUFFLE_SINK_HANDLE (UINT64_C(1) << 48)
+
+static inline bool shuffle_is_handle_number(uint64_t sink_number)
+{
+    return (sink_number & SHUFFLE_SINK_HANDLE) != 0;
+}
+
 struct shuffle_member_sink {
     struct bytes stage;
     uint64_t number;
@@ -34,6 +42,7 @@ struct shuffle_member {
     bool live; /* the failure detector considers the member alive */
     bool active; /* the member has published that it is active */
     bool draining; /* the member has published that it is leaving */
+    bool has_left; /* The member has shut down in an orderly way. */
     bool speaks_weft;
     uint64_t level;
     bool can_place; /* it takes part in placing at-most-once stages */
@@ -120,6 +129,10 @@ bool shuffle_members_is_old_release(const struct shuffle_members *m, uint64_t id
 
 /* True if the member's sinks and placements may be used. */
 bool shuffle_members_is_usable(const struct shuffle_member_entry *entry);
+
+/* Returns the number of the member's at-most-once sink of the stage, which may belong to a handle.
+ * Returns 0 if the member has none or is not usable. */
+uint64_t shuffle_members_find_sink(const struct shuffle_member_entry *entry, struct bytes stage);
 
 /* True if this node saw that generation alive and then declared it dead, even if it has been seen
  * alive again since. */

@@ -146,6 +146,13 @@ static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
     source->stall.since_ms = 0;
 }
 
+/* Neither a standby nor a handle that watches for the return of a peer holds up its stage. */
+static bool is_meant_to_wait(const struct shuffle_source *source)
+{
+    return source->name.is_standby ||
+           (source->is_handle && source->opening.waits_for.code != SHUFFLE_WAIT_OPENING);
+}
+
 /* If the source is waiting, adds its stage to `found`, and tells its program once the stall has
  * lasted long enough, or at once if a sink cannot store records. */
 static void update_source(
@@ -156,8 +163,7 @@ static void update_source(
 
     note_progress(st, source);
     if (!shuffle_source_is_established(source)) {
-        /* A standby is meant to wait, and does not hold up its stage. */
-        if (source->opening.waits_for.text[0] != '\0' && !source->name.is_standby) {
+        if (source->opening.waits_for.text[0] != '\0' && !is_meant_to_wait(source)) {
             stage_reasons_add(found, stage, &source->opening.waits_for);
         }
         return;

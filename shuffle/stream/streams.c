@@ -165,6 +165,9 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
         return in->sink->mode->is_exactly_once;
     }
     if ((mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
+        if (shuffle_instream_is_uncut(in)) {
+            return false;
+        }
         shuffle_barriers_on_mark(st, in, mark);
         return true;
     }
@@ -359,6 +362,7 @@ void shuffle_streams_set_fenced(struct shuffle_streams *st, uint64_t now_ms, boo
 void shuffle_streams_on_declared_dead(struct shuffle_streams *st, uint64_t now_ms, const char *fate)
 {
     char reason[SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_sink *next;
 
     shuffle_streams_enter(st, now_ms);
     st->is_fenced = false;
@@ -367,8 +371,9 @@ void shuffle_streams_on_declared_dead(struct shuffle_streams *st, uint64_t now_m
     while (st->sources != NULL) {
         shuffle_source_fail(st, st->sources, reason);
     }
-    while (st->sinks != NULL) {
-        shuffle_sink_declared_dead(st, st->sinks, fate);
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
+        next = sink->next;
+        shuffle_sink_declared_dead(st, sink, fate);
     }
     shuffle_laminar_end(st, SHUFFLE_FAIL_NODE_LOST, reason);
     shuffle_streams_request_turn(st);
@@ -381,7 +386,10 @@ bool shuffle_streams_is_idle(const struct shuffle_streams *st)
 
 void shuffle_streams_set_generation(struct shuffle_streams *st, uint64_t generation)
 {
-    assert(shuffle_streams_is_idle(st));
+    assert(st->sources == NULL && st->laminar->sources_count == 0);
+    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        assert(shuffle_sink_is_handle(sink));
+    }
     st->options.generation = generation;
     st->is_fenced = false;
 }

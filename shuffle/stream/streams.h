@@ -82,8 +82,8 @@ void shuffle_streams_init(
         struct shuffle_streams *st, const struct shuffle_streams_options *options, uint64_t now_ms);
 void shuffle_streams_close(struct shuffle_streams *st);
 
-/* Continues under a higher generation, and lifts the fence. No client may be attached, because the
- * generation is part of the identity of sources and sinks. */
+/* Continues under a higher generation, and lifts the fence. Only the sinks of handles may be
+ * attached, because the generation is part of the identity of sources and sinks. */
 void shuffle_streams_set_generation(struct shuffle_streams *st, uint64_t generation);
 
 /* --- members and links --- */
@@ -136,7 +136,7 @@ void shuffle_streams_set_fenced(struct shuffle_streams *st, uint64_t now_ms, boo
 
 /* Reports that this node was declared dead, and fails every source and sink with exact record
  * counts. No client may attach afterwards. `fate` completes the sentence "node 7 …", as in "was
- * taken for dead". */
+ * taken for dead". The sink of a handle stays attached, and only loses its streams. */
 void shuffle_streams_on_declared_dead(
         struct shuffle_streams *st, uint64_t now_ms, const char *fate);
 

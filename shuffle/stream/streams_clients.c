@@ -5,6 +5,7 @@
 #include "shuffle/cut/commit_cut.h"
 #include "shuffle/endpoint/claims.h"
 #include "shuffle/endpoint/direct.h"
+#include "shuffle/endpoint/handle.h"
 #include "shuffle/endpoint/laminar.h"
 #include "shuffle/endpoint/named_source.h"
 #include "shuffle/endpoint/sink.h"
@@ -117,6 +118,9 @@ static bool why_refused(const struct shuffle_streams *st, const struct shuffle_w
     if (attach->options.is_direct && shuffle_direct_why_invalid(attach, why)) {
         return true;
     }
+    if (shuffle_handle_why_refused(st, attach, why)) {
+        return true;
+    }
     if (attach->options.has_sources && check_listed_sources(attach, &err) != 0) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0, "%s", err.text);
     }
@@ -170,6 +174,9 @@ static bool from_source(struct shuffle_streams *st, struct shuffle_source *sourc
 {
     switch (tag) {
     case SHUFFLE_TAG_DATA:
+        if (source->is_handle && !shuffle_source_is_established(source)) {
+            shuffle_notify_read(st, source->program.client, false); /* This bounds the spill. */
+        }
         return shuffle_route_data(st, source, &frame->data, own);
     case SHUFFLE_TAG_MARK:
         st->must_recheck |= source->name.rerun != SHUFFLE_RERUN_NONE;

@@ -77,11 +77,21 @@ static struct bytes parse_sources(struct shuffle_sink_options *options, struct b
 static void parse_node(struct shuffle_sink_options *options, struct bytes name)
 {
     size_t size = name.size;
+    struct bytes digits;
     uint64_t id;
 
     (void)bytes_cut(&name, '\0');
     options->is_direct = name.size < size;
-    if (options->is_direct && bytes_to_u64(name, &id)) {
+    if (!options->is_direct) {
+        return;
+    }
+    digits = name;
+    size = bytes_cut(&name, ':').size;
+    if (bytes_equal_text(name, SHUFFLE_HANDLE_OPTION)) {
+        options->is_handle = true;
+        digits.size = size;
+    }
+    if (bytes_to_u64(digits, &id)) {
         options->to_node = id;
     }
 }
@@ -100,7 +110,8 @@ struct shuffle_sink_options shuffle_sink_options_parse(uint8_t role, struct byte
     case SHUFFLE_ROLE_MEMBER:
         break;
     case SHUFFLE_ROLE_SINK:
-        options.has_workers = parse_number(&options, name, &options.workers);
+        options.is_handle = bytes_equal_text(name, SHUFFLE_HANDLE_OPTION);
+        options.has_workers = !options.is_handle && parse_number(&options, name, &options.workers);
         break;
     case SHUFFLE_ROLE_COMMITTING_SINK:
         options.has_since = parse_number(&options, name, &options.since);
@@ -128,6 +139,9 @@ struct bytes shuffle_sink_options_format(uint8_t role, const struct shuffle_sink
 {
     struct writer w = writer_of(text, SHUFFLE_SINK_OPTIONS_BYTES);
 
+    if (role == SHUFFLE_ROLE_SINK && options->is_handle) {
+        writer_put(&w, bytes_text(SHUFFLE_HANDLE_OPTION));
+    }
     if (options->has_workers) {
         put_number(&w, "", options->workers, "");
     }

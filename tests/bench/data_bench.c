@@ -15,6 +15,7 @@
 #include "shuffle/link/tcp_uv.h"
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
+#include "tests/data_payload.h"
 
 enum {
     CLIENT = 1, /* the source's program, or the sink's */
@@ -168,8 +169,7 @@ static void act_streams(struct node *node, const struct shuffle_streams_action *
         take_for_client(node, action->tag, action->payload);
         break;
     case SHUFFLE_STREAMS_CLIENT_BLOCK:
-        take_for_client(
-                node, SHUFFLE_TAG_DATA, bytes_skip(block_bytes(action->block), FRAME_HEADER_BYTES));
+        take_for_client(node, SHUFFLE_TAG_DATA, data_payload(action->block));
         block_free(action->block);
         break;
     case SHUFFLE_STREAMS_CLIENT_READ:

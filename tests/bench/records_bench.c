@@ -18,6 +18,7 @@
 #endif
 #include "shuffle/stream/streams.h"
 #include "shuffle/wire/record.h"
+#include "tests/data_payload.h"
 
 enum {
     SINKS = 3,
@@ -69,7 +70,7 @@ static void carry(struct bench *b, size_t from, const struct shuffle_streams_act
 {
     size_t to = from == SINKS ? a->link - 1 : SINKS;
     uint8_t tag = a->block != NULL ? SHUFFLE_TAG_DATA : a->tag;
-    struct bytes payload = a->block != NULL ? bytes_skip(block_bytes(a->block), 5) : a->payload;
+    struct bytes payload = a->block != NULL ? data_payload(a->block) : a->payload;
     bool is_fine = shuffle_streams_receive(
             &b->nodes[to].st, 1, a->link, b->nodes[from].st.options.id, tag, payload);
 
@@ -80,7 +81,7 @@ static void carry(struct bench *b, size_t from, const struct shuffle_streams_act
 
 static void client_got(struct bench *b, size_t n, const struct shuffle_streams_action *a)
 {
-    struct bytes payload = a->block != NULL ? bytes_skip(block_bytes(a->block), 5) : a->payload;
+    struct bytes payload = a->block != NULL ? data_payload(a->block) : a->payload;
     uint8_t tag = a->block != NULL ? SHUFFLE_TAG_DATA : a->tag;
     struct shuffle_wire_data data;
 

@@ -43,6 +43,21 @@ static void publish_range(struct node *n, const char *key, const struct shuffle_
     publish_list(n, key, list, listed);
 }
 
+/* A checkpoint may move a stage to any sink that does not belong to a handle. */
+static void offer_to_checkpoints(
+        struct node *n, const struct shuffle_member_sink *sinks, size_t count)
+{
+    struct shuffle_member_sink offered[SHUFFLE_STAGES_MAX];
+    size_t offered_count = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        if (!shuffle_is_handle_number(sinks[i].number)) {
+            offered[offered_count++] = sinks[i];
+        }
+    }
+    checkpoint_set_sinks(&n->checkpoint, offered, offered_count);
+}
+
 /* When sinks detach, another sink may move to an earlier list. Peers then briefly see it in both
  * lists. */
 void node_publish_sinks(struct node *n)
@@ -51,7 +66,7 @@ void node_publish_sinks(struct node *n)
     uint64_t numbers[SHUFFLE_STAGES_MAX];
     size_t count = shuffle_streams_list_sinks(&n->streams, false, sinks, SHUFFLE_STAGES_MAX);
 
-    checkpoint_set_sinks(&n->checkpoint, sinks, count);
+    offer_to_checkpoints(n, sinks, count);
     node_note_placement_changed(n);
     for (size_t i = 0; i < count; i++) {
         numbers[i] = sinks[i].number;

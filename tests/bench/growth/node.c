@@ -7,10 +7,10 @@
 #include "base/reader.h"
 #include "bench/bench.h"
 #include "shuffle/wire/record.h"
+#include "tests/data_payload.h"
 
 enum {
     CREDIT_BYTES = 1 << 20,
-    FRAME_HEAD_BYTES = 5,
 };
 
 struct growth_node *growth_node_new(void)
@@ -74,7 +74,7 @@ void growth_node_ack(
 
 static struct bytes payload_of(const struct shuffle_streams_action *a)
 {
-    return a->block == NULL ? a->payload : bytes_skip(block_bytes(a->block), FRAME_HEAD_BYTES);
+    return a->block == NULL ? a->payload : data_payload(a->block);
 }
 
 /* Number of records in a DATA frame. */

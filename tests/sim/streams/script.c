@@ -157,6 +157,7 @@ static void on_data(struct script *s, const struct shuffle_wire_data *data)
 
         memcpy(words, record.body.data, sizeof(words));
         assert_true(words[1] < world_program(world, words[0])->sent);
+        assert_int_equal(s->sender, world_program(world, words[0])->node);
         p->records = grow(p->records, p->records_count, sizeof(p->records[0]));
         p->records[p->records_count++] = (struct world_record){words[0], words[1]};
         world_check_record(world, p);
@@ -187,6 +188,7 @@ static void check_lost(const struct script *sink)
 
     assert_int_equal(
             sscanf(sink->fail_text, "source %" SCNu32 " of node %" SCNu64, &number, &node), 2);
+    assert_int_equal(sink->sender, node);
     while (s != NULL && (s->number != number || s->program->node != node ||
                                 script_records_from(sink, s) != sink->fail_taken)) {
         s = s->next;
@@ -234,6 +236,7 @@ static void on_frame(struct script *s, const struct frame *frame)
         struct shuffle_wire_grant grant;
         struct shuffle_wire_mark mark;
         struct shuffle_wire_outcome outcome;
+        struct shuffle_wire_sender sender;
         struct shuffle_wire_done done;
         struct shuffle_wire_fail fail;
         struct shuffle_wire_result result;
@@ -247,6 +250,9 @@ static void on_frame(struct script *s, const struct frame *frame)
     case SHUFFLE_TAG_REASON:
         assert_int_not_equal(m.reason.code, SHUFFLE_REASON_UNKNOWN);
         s->reason = m.reason;
+        break;
+    case SHUFFLE_TAG_SENDER:
+        s->sender = m.sender.node;
         break;
     case SHUFFLE_TAG_STATE:
         on_state(s, &m.state);

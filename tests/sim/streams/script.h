@@ -54,6 +54,7 @@ struct script {
     size_t rows_count;
 
     /* Of a sink. */
+    uint64_t sender; /* The node in the latest SENDER. */
     uint64_t received;
     uint64_t received_bytes;
     uint64_t confirmed;

@@ -4,6 +4,7 @@
 #include "base/macros.h"
 #include "shuffle/endpoint/workers.h"
 #include "shuffle/wire/record.h"
+#include "tests/data_payload.h"
 #include "tests/repeat.h"
 #include "tests/unit/shuffle/streams_fixture.h"
 
@@ -105,7 +106,7 @@ static void perform(struct fixture *f, const struct shuffle_streams_action *acti
     switch (action->type) {
     case SHUFFLE_STREAMS_CLIENT_BLOCK:
         assert_true(is_worker);
-        take_records(f, action->client, bytes_skip(block_bytes(action->block), FRAME_HEADER_BYTES));
+        take_records(f, action->client, data_payload(action->block));
         block_free(action->block);
         break;
     case SHUFFLE_STREAMS_CLIENT_FRAME:

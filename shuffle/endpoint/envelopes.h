@@ -1,0 +1,23 @@
+/* Unwrapping: converts the messages of a peer (shuffle/wire/peer_frames.h) into plain records for a
+ * sink that does not belong to a handle. The node does this, so that the clients of earlier releases
+ * receive the right records too. All blocks contain well-formed records of format 1. */
+#pragma once
+
+#include "base/frames/block.h"
+
+enum {
+    SHUFFLE_GAP_REASON_BYTES = 256,
+};
+
+/* A sender's report that some of its messages may be missing. */
+struct shuffle_gap {
+    bool is_reported;
+    char reason[SHUFFLE_GAP_REASON_BYTES]; /* It is valid UTF-8, and may be empty. */
+};
+
+/* Counts the block's records up to and including the first report of a gap. */
+uint32_t shuffle_envelopes_count_to_gap(const struct block *block);
+
+/* Removes the escapes from the block's records, and drops all other envelopes, which may leave the
+ * block empty. Fills in `gap` if one of them reports a gap. */
+void shuffle_envelopes_unwrap(struct block *block, struct shuffle_gap *gap);
