@@ -16,13 +16,13 @@ import griffe
 
 WIDTH = 100
 # The most used names of a module come first. Any others follow in the order of the source.
-ORDER = ["Producer", "Batch", "connect", "Node", "Source", "Batches", "Sink", "Group", "Keys",
-         "Changes", "partition_of", "WeftError", "NoNodeError", "StreamError", "LeftOutError",
-         "GroupError"]
+ORDER = ["Producer", "Batch", "connect", "Node", "Source", "Batches", "Sink", "Peers", "Message",
+         "Barrier", "Group", "Keys", "Changes", "partition_of", "WeftError", "NoNodeError",
+         "StreamError", "LeftOutError", "PeerError", "GroupError"]
 # The same for the members of a class.
-MEMBER_ORDER = ["source", "batches", "sink", "group", "send", "send_to", "send_many", "barrier",
-                "finish", "wait_for_commit", "text", "table", "csv", "lines", "get", "set",
-                "delete", "list", "close"]
+MEMBER_ORDER = ["source", "batches", "sink", "peers", "group", "send", "send_to", "send_many",
+                "fan_out_barrier", "recv", "drain", "barrier", "finish", "wait_for_commit", "text",
+                "table", "csv", "lines", "get", "set", "delete", "list", "close"]
 INTRODUCTION = """\
 <!-- Do not edit this page. `./dev reference` generates it from the library's docstrings. -->
 

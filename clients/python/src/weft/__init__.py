@@ -21,7 +21,8 @@ the block, and repeat that call after each `TimeoutError`.
 
 Threads can share nodes, producers, sources and sinks, but only one thread may iterate over a given
 `Batches`. After a fork, the child can keep using nodes and producers, and must open its own
-sources, sinks and batches. [Groups](#weftgroup) have rules of their own for threads and signals.
+sources, sinks and batches. [Peers](#weftpeers) and [groups](#weftgroup) have rules of their own for
+threads and signals.
 
 ## Ctrl-C and other signals
 
@@ -45,6 +46,8 @@ from ._batches import Batches
 from ._client import Changes, Keys, Node, Sink, Source, connect
 from ._group import Group, GroupError
 from ._partition import partition_of
+from ._peer_protocol import Barrier, Message, PeerError
+from ._peers import Peers
 from ._producer import Producer
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
 
@@ -53,6 +56,6 @@ from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, We
 # written by `pip freeze` can never install that project by mistake.
 __version__ = "0.9.0+cluster"
 
-__all__ = ["Batch", "Batches", "Changes", "Group", "GroupError", "Keys", "LeftOutError", "Mark",
-           "NoNodeError", "Node", "Outcome", "Producer", "Sink", "Source", "StreamError",
-           "WeftError", "connect", "partition_of"]
+__all__ = ["Barrier", "Batch", "Batches", "Changes", "Group", "GroupError", "Keys", "LeftOutError",
+           "Mark", "Message", "NoNodeError", "Node", "Outcome", "PeerError", "Peers", "Producer",
+           "Sink", "Source", "StreamError", "WeftError", "connect", "partition_of"]

@@ -10,7 +10,17 @@ import threading
 import time
 import weakref
 from types import TracebackType
-from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVar, Union
+from typing import (
+    Any,
+    Callable,
+    Iterable,
+    Iterator,
+    Optional,
+    Sequence,
+    SupportsIndex,
+    TypeVar,
+    Union,
+)
 
 from . import _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
@@ -19,6 +29,8 @@ from ._batches import Batches, BatchReader
 from ._blocking import deadline_of, run, wait_for_input
 from ._group import Group
 from ._link import socket_path
+from ._peer_protocol import to_u64
+from ._peers import Peers
 from ._protocol import (
     KeyOf,
     Mark,
@@ -191,6 +203,24 @@ class Node:
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
         return Batches(reader, timeout)
+
+    def peers(self, stage: str, timeout: Optional[float] = None) -> Peers:
+        """Opens [`Peers`](#weftpeers), which exchanges messages with the programs that have opened
+        this stage on other nodes. It must be the only reader of the stage on its own node.
+
+            with node.peers("mesh") as peers:
+                peers.send_to(peers.id, "hello")
+                print(peers.recv())
+
+        `timeout` is the default time limit of the handle's calls."""
+        return Peers(self.path, stage, timeout, self.timeout)
+
+    def register_peer(self, node: SupportsIndex, address: str,
+                      timeout: Optional[float] = None) -> None:
+        """Makes the local node reach the member with this id at an [address](peers.md#addresses)
+        such as "192.0.2.7:7742", until the local node stops or you register another address."""
+        self.call("register_peer", timeout, node=str(to_u64("node", node, 1)),
+                  address=check_text(address))
 
     def group(self, name: str, size: int, on_record: Callable[[int, bytes], object],
               timeout: Optional[float] = None,
@@ -614,6 +644,13 @@ class Sink(_Stream):
     def lost(self) -> list[str]:
         """One message for each source that has failed, and whose records may be incomplete."""
         return self._steps.stream.lost
+
+    @property
+    def sender(self) -> Optional[int]:
+        """The id of the node that sent the latest record or list of records. It is None before the
+        first record, on an exactly-once stage, and if the local node is too old to report it. It is
+        meaningful only if a single thread or task reads the sink."""
+        return self._steps.stream.sender
 
     def _next_batch(self) -> list[bytes]:
         while self._do(self._steps.fill, deadline_of(self.timeout)):

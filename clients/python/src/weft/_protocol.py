@@ -31,12 +31,13 @@ _Event = TypeVar("_Event")
 
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
-WORKER, POSITION, REASON, SOURCES = 0x46, 0x47, 0x48, 0x49
+WORKER, POSITION, REASON, SOURCES, SENDER, PEERS = 0x46, 0x47, 0x48, 0x49, 0x4D, 0x4E
 ATTACHED, WAITING, REFUSED = 0, 1, 2
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK, PARTITION_SINK = 1, 2, 3, 4, 5
 FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
 WHOLE, KEYED, HASHED = 1, 2, 4
 AT_MOST_ONCE, EXACTLY_ONCE = 1, 2  # The delivery modes in a source's GRANT.
+INVALID_REQUEST = 2  # The exit code in a RESULT frame.
 COMMITTED = 1  # The code of an OUTCOME frame.
 MARKS_MAX = 16  # A source remembers this many marks.
 DRAIN = 2  # The flag of the MARK frame that ends the input.
@@ -46,6 +47,7 @@ NODE_LOST, SOURCE_LOST = 3, 5
 FRAME_BYTES = 60 * 1024  # The size limit of a DATA frame that holds several records.
 RECORD_BYTES = 16 * 1024 * 1024  # The size of the longest record, without its head.
 SAFE_RECORD_BYTES = 256 * 1024  # Every sink accepts a record of this size, including its head.
+LENGTH_BYTES = 4  # The size of the head of a record in the format WHOLE.
 POSITION_BYTES = 64  # The size of the longest position of a named source.
 WINDOW_BYTES = 4 * 1024 * 1024  # How many unacknowledged bytes the node may send to a sink.
 
@@ -203,6 +205,9 @@ class Answers:
     def _check(self, code: int, text: str) -> Any:
         if self._command == "metrics" and code == 0:
             return text
+        if self._command == "register_peer" and code == INVALID_REQUEST:
+            raise WeftError("the local node runs a release before 0.9, and cannot register a peer; "
+                            "upgrade it, or use the setting shuffle.peer")
         answer = json.loads(text)
         if code != 0 and isinstance(answer, dict) and "error" in answer:
             raise WeftError(answer["error"])
@@ -320,6 +325,43 @@ def _data_frames(parts: list[bytes], first: int, estimate: int) -> list[bytes]:
         frames += _data_head(starts[end] - starts[at], first + at), b"".join(parts[2 * at:2 * end])
         at = end
     return frames
+
+
+def split_data(payload: bytes) -> list[bytes]:
+    """Returns the records of a DATA frame in the format WHOLE."""
+    records = []
+    at, end, unpack = _DATA.size, len(payload), _LENGTH.unpack_from
+    while at < end:
+        size = unpack(payload, at)[0]
+        at += 4
+        records.append(payload[at:at + size])
+        at += size
+    return records
+
+
+def measure_data(payload: bytes) -> tuple[int, int]:
+    """Returns the number of records in such a frame, and their size including their heads."""
+    count, at, end, unpack = 0, _DATA.size, len(payload), _LENGTH.unpack_from
+    while at < end:
+        at += 4 + unpack(payload, at)[0]
+        count += 1
+    return count, end - _DATA.size
+
+
+def sink_grant(records: int, size: int, interval_ms: int = 0) -> bytes:
+    """Returns the GRANT that acknowledges these totals of records and bytes."""
+    grant = _GRANT.pack(0, records, size + WINDOW_BYTES, 0, RECORD_BYTES + _KEYED.size)
+    return frame(GRANT, grant + (_LENGTH.pack(interval_ms) if interval_ms else b""))
+
+
+def granted_record_bytes(payload: bytes) -> int:
+    """Returns the size of the longest record, including its head, that a GRANT allows."""
+    return max(int(_GRANT.unpack_from(payload.ljust(_GRANT.size, b"\0"))[4]), SAFE_RECORD_BYTES)
+
+
+def decode_failure(payload: bytes) -> tuple[int, str]:
+    """Returns the code and the text of a FAIL frame."""
+    return _FAIL.unpack_from(payload)[2], payload[_FAIL.size:].decode()
 
 
 class SourceStream(Stream):
@@ -555,7 +597,7 @@ class SourceStream(Stream):
     def _handle_grant(self, payload: bytes) -> None:
         """The node sends GRANT before the source is attached. Its last fields may be missing."""
         self.has_grant = True
-        _, self.committed, self._mode, has_ended, longest, _, flags = _SOURCE_GRANT.unpack(
+        _, self.committed, self._mode, has_ended, _, _, flags = _SOURCE_GRANT.unpack(
             payload[:_SOURCE_GRANT.size].ljust(_SOURCE_GRANT.size, b"\0"))
         has_callbacks = self._on_mark is not None or self._on_outcome is not None
         flags &= _REPORTS_END if has_callbacks else _REPORTS_END | _OWN_MARKS
@@ -564,7 +606,7 @@ class SourceStream(Stream):
             self.output.extend(frame(GRANT, _SOURCE_GRANT.pack(0, 0, 0, 0, 0, 0, self._sent_flags)))
         # GRANT does not report the earlier end if a rerun has failed since.
         self.has_ended = self.has_ended or bool(has_ended or self._sent_flags & _REPORTS_END)
-        self.record_bytes = min(max(longest, SAFE_RECORD_BYTES) - _KEYED.size, RECORD_BYTES)
+        self.record_bytes = min(granted_record_bytes(payload) - _KEYED.size, RECORD_BYTES)
 
     def _refuses_hashes(self, tag: int, payload: bytes) -> bool:
         """Returns True if the frame refuses the format HASHED and the source may attach again,
@@ -700,6 +742,8 @@ class SinkStream(Stream):
         # Frames that have been received but not yet handled.
         self._waiting: deque[tuple[int, bytes]] = deque()
         self.lost: list[str] = []
+        self.sender: Optional[int] = None  # The node that sent the latest DATA frame.
+        self._next_sender: Optional[int] = None  # A SENDER frame may also precede a loss.
         self._on_header = on_header
         self._is_committing = is_committing
         self._records = self._bytes = 0
@@ -718,10 +762,7 @@ class SinkStream(Stream):
 
     def _grant(self) -> None:
         self._granted_bytes = self._bytes
-        grant = _GRANT.pack(0, self._records, self._bytes + WINDOW_BYTES, 0,
-                            RECORD_BYTES + _KEYED.size)
-        interval = _LENGTH.pack(self._interval_ms) if self._interval_ms else b""
-        self.output += frame(GRANT, grant + interval)
+        self.output += sink_grant(self._records, self._bytes, self._interval_ms)
 
     def receive(self, data: bytes) -> None:
         """Queues the frames in `data`. Empty data means that the node closed the connection."""
@@ -734,7 +775,8 @@ class SinkStream(Stream):
         while self._waiting and not self.is_over:
             tag, payload = self._waiting.popleft()
             if tag == DATA:
-                return self._split(payload)
+                self.sender = self._next_sender
+                return split_data(payload)
             self._handle(tag, payload)
         self.grant_rest()
         return None
@@ -749,16 +791,6 @@ class SinkStream(Stream):
         self._bytes += sum(map(len, records)) + _LENGTH.size * len(records)
         if self._bytes - self._granted_bytes > WINDOW_BYTES // 4:
             self._grant()
-
-    def _split(self, payload: bytes) -> list[bytes]:
-        records = []
-        at, end, unpack = _DATA.size, len(payload), _LENGTH.unpack_from
-        while at < end:
-            size = unpack(payload, at)[0]
-            at += 4
-            records.append(payload[at:at + size])
-            at += size
-        return records
 
     def _handle(self, tag: int, payload: bytes) -> None:
         if tag == STATE:
@@ -775,6 +807,8 @@ class SinkStream(Stream):
             self._report_mark(payload)
             self._grant()
             self.output += frame(MARK, payload)
+        elif tag == SENDER:
+            self._next_sender = int.from_bytes(payload[:8], "little")
         elif tag == HEADER:
             self._report(self._on_header, payload.decode(errors="surrogateescape"))
         elif tag == SOURCES:
@@ -786,8 +820,7 @@ class SinkStream(Stream):
             self._handle_fail(payload)
 
     def _handle_fail(self, payload: bytes) -> None:
-        _, _, code = _FAIL.unpack_from(payload)
-        text = payload[_FAIL.size:].decode()
+        code, text = decode_failure(payload)
         if code == SOURCE_LOST:
             self.lost.append(text)
         elif code == NODE_LOST and self._is_committing:

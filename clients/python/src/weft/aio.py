@@ -17,6 +17,8 @@ return a source, a sink, batches or changes are not coroutines. These are the ot
 - Read a source's `committed`, `position` and `skip` inside `async with`.
 - `send_many()` also accepts an asynchronous iterable, and `after` may be a coroutine function.
 - `Changes` has `aclose()` instead of `close()`.
+- Use `async with node.peers(stage) as peers`, and await all of its methods. A cancelled
+  `fan_out_barrier()` may have reached some of its nodes, so prefer its `timeout`.
 - There are no groups.
 
 Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).
@@ -29,6 +31,7 @@ and batches."""
 from __future__ import annotations
 
 import asyncio
+import builtins
 import contextlib
 import inspect
 import math
@@ -47,17 +50,19 @@ from typing import (
     Iterable,
     Optional,
     Sequence,
+    SupportsIndex,
     TypeVar,
     Union,
 )
 
-from . import _steps
+from . import _peer_steps, _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._arguments import INTERVAL_S, MAX_BYTES
 from ._batch import Batch
 from ._batches import BatchReader
 from ._blocking import deadline_of
 from ._link import Link, socket_path
+from ._peer_protocol import Message, encode_barrier, encode_record, to_u64
 from ._producer import Call, SenderPerProcess
 from ._protocol import (
     KeyOf,
@@ -242,6 +247,16 @@ class Node:
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
                              commit_interval)
         return Batches(reader, timeout)
+
+    def peers(self, stage: str, timeout: Optional[float] = None) -> Peers:
+        """The asyncio version of [`weft.Node.peers`](#weftnodepeers)."""
+        return Peers(self.path, stage, timeout, self.timeout)
+
+    async def register_peer(self, node: SupportsIndex, address: str,
+                            timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Node.register_peer`](#weftnoderegister_peer)."""
+        await self.call("register_peer", timeout, node=str(to_u64("node", node, 1)),
+                        address=check_text(address))
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
                         on_outcome: Callable[[Outcome], None], sources: int = 1,
@@ -590,6 +605,11 @@ class Sink:
         """The asyncio version of [`weft.Sink.lost`](#weftsinklost)."""
         return self._steps.stream.lost
 
+    @property
+    def sender(self) -> Optional[int]:
+        """The asyncio version of [`weft.Sink.sender`](#weftsinksender)."""
+        return self._steps.stream.sender
+
     async def _do(self, steps: Steps[_Result]) -> _Result:
         return await _run(steps, deadline_of(self.timeout),
                           lambda: f"timed out: {self._steps.waits_for}")
@@ -644,6 +664,115 @@ class _RecordLists(AsyncIterator[list[bytes]]):
         except BaseException as error:
             steps.interrupt(error)
             raise
+
+
+# --- peers ---
+
+class Peers:
+    """The asyncio version of [`weft.Peers`](#weftpeers). The tasks of one loop may share it."""
+
+    def __init__(self, path: str, stage: str, timeout: Optional[float],
+                 open_timeout: float) -> None:
+        self.timeout = timeout
+        self._open_timeout = open_timeout
+        self._steps = _peer_steps.PeerSteps(path, stage)
+        self._sleeping: set[asyncio.Event] = set()
+
+    async def _run(self, waits: _peer_steps.Waits, timeout: Optional[float]) -> None:
+        await asyncio.sleep(0)  # Let other tasks run after each frame.
+        loop, steps, changed = asyncio.get_running_loop(), self._steps, asyncio.Event()
+        call = _peer_steps.Call(waits, self.timeout if timeout is None else timeout,
+                                _setter_for_threads(changed), _TimeoutError)
+        try:
+            while (seconds := steps.step(call)) is not None:
+                changed.clear()
+                self._sleeping.add(changed)
+                loop.add_reader(steps.epoll.fileno(), self._wake)
+                await _wait_for_event(changed, seconds)
+        finally:
+            steps.waiters.discard(call.wake)
+            if self._sleeping == {changed} and not steps.is_inherited:
+                loop.remove_reader(steps.epoll.fileno())
+            self._sleeping.discard(changed)
+
+    def _wake(self) -> None:
+        for changed in self._sleeping:
+            changed.set()
+
+    @property
+    def id(self) -> int:
+        """The asyncio version of [`weft.Peers.id`](#weftpeersid). Use it inside `async with`."""
+        if self._steps.core.id == 0:
+            raise WeftError("`id` is not known before the handle is attached: use `async with`")
+        return self._steps.core.id
+
+    async def list(self, wait: SupportsIndex = 0,
+                   timeout: Optional[float] = None) -> builtins.list[int]:
+        """The asyncio version of [`weft.Peers.list`](#weftpeerslist)."""
+        found: builtins.list[int] = []
+        await self._run(self._steps.await_peers(wait, found), timeout)
+        return found
+
+    async def send_to(self, node: SupportsIndex, record: object,
+                      timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Peers.send_to`](#weftpeerssend_to)."""
+        to, body = to_u64("node", node, 1), encode_record(record)
+        if not self._steps.append(to, body):
+            await self._run(self._steps.send([to], body), timeout)
+
+    async def fan_out_barrier(self, nodes: Iterable[SupportsIndex], checkpoint: SupportsIndex,
+                              epoch: SupportsIndex = 0, flags: SupportsIndex = 0,
+                              timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Peers.fan_out_barrier`](#weftpeersfan_out_barrier)."""
+        ids, body = _peer_steps.node_ids(nodes), encode_barrier(checkpoint, epoch, flags)
+        await self._run(self._steps.send(ids, body, is_barrier=True), timeout)
+
+    async def recv(self, timeout: Optional[float] = None) -> Message:
+        """The asyncio version of [`weft.Peers.recv`](#weftpeersrecv)."""
+        while True:
+            for message in self._steps.core.rest:
+                return message
+            await self._run(self._steps.receive(), timeout)
+
+    async def drain(self) -> builtins.list[Message]:
+        """The asyncio version of [`weft.Peers.drain`](#weftpeersdrain)."""
+        await asyncio.sleep(0)  # A loop that only drains must let other tasks run.
+        self._steps.drain()
+        return [*self._steps.core.rest]
+
+    async def flush(self, timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Peers.flush`](#weftpeersflush)."""
+        await self._run(self._steps.flush(), timeout)
+
+    async def close(self) -> None:
+        """The asyncio version of [`weft.Peers.close`](#weftpeersclose)."""
+        self._steps.close()
+
+    def __aiter__(self) -> Peers:
+        return self
+
+    async def __anext__(self) -> Message:
+        try:
+            return await self.recv()
+        except WeftError:
+            if self._steps.is_closed:
+                raise StopAsyncIteration from None
+            raise
+
+    async def __aenter__(self) -> Peers:
+        try:
+            await self._run(self._steps.open(), self._open_timeout)
+        except BaseException:
+            self._steps.close()
+            raise
+        return self
+
+    async def __aexit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
+        try:
+            if error is None and not (self._steps.is_closed or self._steps.is_inherited):
+                await self.flush()
+        finally:
+            self._steps.close()
 
 
 # --- batches ---
