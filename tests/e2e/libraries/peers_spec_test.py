@@ -1,0 +1,22 @@
+"""Runs the cmocka tests of tests/e2e/peers_c against three real nodes."""
+
+import os
+import subprocess
+
+from support import BUILD
+from support.cluster import LIMIT_S, SharedClusterTest
+
+
+class PeersInC(SharedClusterTest):
+    usual_seconds = 25
+
+    def run_file(self, name):
+        sockets = {f"SOCKET_{number}": node.socket for number, node in enumerate(self.nodes, 1)}
+        subprocess.run([os.path.join(BUILD, "tests/peers_c"), name], env={**os.environ, **sockets},
+                       check=True, timeout=10 * LIMIT_S)
+
+    def test_calls(self):
+        self.run_file("calls")
+
+    def test_limits(self):
+        self.run_file("limits")

@@ -1,0 +1,173 @@
+/* Peers with threads, forks, event loops, full buffers and the largest records. */
+#include "tests/e2e/peers_c/fixture.h"
+
+#include <poll.h>
+#include <pthread.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/macros.h"
+#include "shuffle/wire/peer_frames.h"
+
+enum {
+    THREADS = 4,
+    RECORDS = 3000,
+    MIB = 1 << 20,
+};
+
+static char buffer[16 * MIB];
+
+PEERS_TEST(records_that_look_like_envelopes_arrive_unchanged_at_every_size)
+{
+    const size_t sizes[] = {7, 8, 32, 65507, 65508, 131072, 262144, sizeof(buffer)};
+
+    for (size_t i = 0; i < sizeof(buffer); i++) {
+        buffer[i] = (char)(i % 251);
+    }
+    memcpy(buffer, SHUFFLE_ENVELOPE_PREFIX "\0\1", SHUFFLE_ENVELOPE_HEAD_BYTES);
+    for (size_t i = 0; i < COUNT_OF(sizes); i++) {
+        struct weft_record record;
+
+        assert_ok(1, weft_peers_send_to(peer[1], 2, buffer, sizes[i]));
+        record = expect(2, WEFT_MESSAGE_RECORD, 1).record;
+        assert_int_equal(record.size, sizes[i]);
+        assert_int_equal(memcmp(record.data, buffer, sizes[i]), 0);
+    }
+}
+
+/* Returns NULL on success. */
+static void *send_numbers(void *thread)
+{
+    uint32_t record[512] = {*(uint32_t *)thread, 0};
+
+    for (; record[1] < RECORDS; record[1]++) {
+        if (weft_peers_send_to(peer[1], 1, record, sizeof(record)) != WEFT_OK ||
+                (record[1] % 1000 == 0 && weft_peers_flush(peer[1]) != WEFT_OK)) {
+            return thread;
+        }
+    }
+    return NULL;
+}
+
+PEERS_TEST(threads_send_and_flush_while_one_receives)
+{
+    uint32_t numbers[THREADS] = {0, 1, 2, 3};
+    uint32_t next[THREADS] = {0};
+    pthread_t threads[THREADS];
+
+    for (size_t i = 0; i < THREADS; i++) {
+        assert_int_equal(pthread_create(&threads[i], NULL, send_numbers, &numbers[i]), 0);
+    }
+    for (int i = 0; i < THREADS * RECORDS; i++) {
+        uint32_t head[2];
+
+        memcpy(head, expect(1, WEFT_MESSAGE_RECORD, 1).record.data, sizeof(head));
+        assert_int_equal(head[1], next[head[0]]++);
+    }
+    for (size_t i = 0; i < THREADS; i++) {
+        void *failed;
+
+        assert_int_equal(pthread_join(threads[i], &failed), 0);
+        assert_null(failed);
+    }
+}
+
+/* Sends as an event loop does, which relies on the descriptor alone. */
+static int send_in_loop(uint64_t to)
+{
+    struct weft_poll wanted = weft_peers_poll(peer[1]);
+    struct weft_message message;
+    size_t count;
+    int rc;
+
+    while ((rc = weft_peers_send_to(peer[1], to, buffer, MIB / 8)) == WEFT_AGAIN) {
+        assert_int_equal(poll(&(struct pollfd){wanted.fd, wanted.events, 0}, 1, LIMIT_MS), 1);
+        assert_ok(1, weft_peers_drain(peer[1], &message, 1, &count));
+    }
+    return rc;
+}
+
+PEERS_TEST(event_loop_is_woken_for_a_connection_for_room_and_for_an_absent_peer)
+{
+    weft_peers_set_timeout(peer[1], 0);
+    for (int i = 0; i < 200; i++) {
+        assert_ok(1, send_in_loop(1));
+    }
+    assert_int_equal(send_in_loop(99), WEFT_ERROR);
+}
+
+/* Returns the number of records that were sent before a call timed out. */
+static int flood(uint64_t to)
+{
+    for (int sent = 0; sent < 200; sent++) {
+        int rc = weft_peers_send_to(peer[1], to, buffer, MIB);
+
+        if (rc != WEFT_OK) {
+            assert_int_equal(rc, WEFT_AGAIN);
+            return sent;
+        }
+    }
+    fail_msg("the sender was never held back");
+    return 0;
+}
+
+PEERS_TEST(slow_peer_holds_up_no_other)
+{
+    say(1, 2, "first");
+    weft_peers_set_timeout(peer[1], 300);
+    (void)flood(2);
+    weft_peers_set_timeout(peer[1], LIMIT_MS);
+    say(1, 3, "unhindered");
+    expect_text(3, 1, "unhindered");
+}
+
+PEERS_TEST(program_that_never_receives_is_told_to_and_loses_nothing)
+{
+    int sent;
+
+    weft_peers_set_timeout(peer[1], -1);
+    sent = flood(1);
+    assert_true(sent >= 64);
+    assert_contains(weft_peers_error(peer[1]), "receive them first");
+    weft_peers_set_timeout(peer[1], LIMIT_MS);
+    for (int i = 0; i < sent; i++) {
+        assert_int_equal(expect(1, WEFT_MESSAGE_RECORD, 1).record.size, MIB);
+    }
+    assert_ok(1, weft_peers_flush(peer[1]));
+}
+
+PEERS_TEST(forked_child_cannot_use_the_handle_and_does_not_disturb_it)
+{
+    pid_t child;
+    int status;
+
+    say(1, 2, "before");
+    expect_text(2, 1, "before");
+    child = fork();
+    if (child == 0) {
+        int rc = weft_peers_send_to(peer[1], 2, "child", 5);
+
+        weft_peers_close(peer[1]);
+        _exit(rc != WEFT_ERROR);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    say(1, 2, "after");
+    expect_text(2, 1, "after");
+}
+
+TEST(handle_without_a_node_or_a_valid_stage_fails_every_call)
+{
+    struct weft_peers *handles[] = {NULL, weft_peers_open("/nonexistent/socket", "mesh"),
+            weft_peers_open(getenv("SOCKET_1"), "a b")};
+    const char *causes[] = {"memory", "no node answers", "the name of a stage"};
+    struct weft_message message;
+
+    for (size_t i = 0; i < COUNT_OF(handles); i++) {
+        assert_int_equal(weft_peers_send_to(handles[i], 1, "", 0), WEFT_ERROR);
+        assert_int_equal(weft_peers_recv(handles[i], &message), WEFT_ERROR);
+        assert_int_equal(weft_peers_flush(handles[i]), WEFT_ERROR);
+        assert_contains(weft_peers_error(handles[i]), causes[i]);
+        weft_peers_close(handles[i]);
+    }
+}
