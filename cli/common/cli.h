@@ -93,6 +93,7 @@ enum cli_flag_id {
     CLI_BINARY,
     CLI_RAW,
     CLI_TO,
+    CLI_SENDER,
     CLI_MARKS,
     CLI_COMMIT_TO,
     CLI_COMMIT_INTERVAL,

@@ -74,6 +74,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_RAW] = {0, "raw", NULL, CLI_NOTHING, 0, 0,
         "exchange binary records with LaminarDB; only for the stage laminar"},
     [CLI_TO] = {0, "to", "NODE", CLI_FIELD, 1, UINT64_MAX, "send all records to the node with this id or name"},
+    [CLI_SENDER] = {0, "sender", NULL, CLI_NOTHING, 0, 0,
+        "print the id of the sending node and a tab before each record; at-most-once only"},
     [CLI_MARKS] = {0, "marks", NULL, CLI_NOTHING, 0, 0,
         "report each checkpoint on standard error, with the number of records printed before it"},
     [CLI_COMMIT_TO] = {0, "commit-to", "DIR", CLI_TEXT, 0, 0,
@@ -237,7 +239,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "--name, --from and --listen require exactly-once sinks, such as weft recv --commit-to.",
         "printf 'red\\ngreen\\nred\\n' | weft send words"},
     [CLI_RECV] = {"recv", "STAGE", 1, 1, CLI_NO_TIMEOUT,
-        BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) |
+        BIT(CLI_SOURCES) | BIT(CLI_FOLLOW) | BIT(CLI_NULL) | BIT(CLI_RAW) | BIT(CLI_SENDER) |
             BIT(CLI_MARKS) | BIT(CLI_COMMIT_TO) | BIT(CLI_SUFFIX) | BIT(CLI_WORKERS) | BIT(CLI_PARTITION) |
             BIT(CLI_COMMIT_INTERVAL),
         "receive this node's share of a stage's records",

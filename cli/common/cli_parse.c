@@ -382,6 +382,7 @@ static const struct rule {
         {CLI_SOURCES, CLI_FOLLOW, false},
         {CLI_WORKERS, CLI_COMMIT_TO, false},
         {CLI_WORKERS, CLI_RAW, false},
+        {CLI_SENDER, CLI_RAW, false},
         {CLI_KEY_FIELD, CLI_RAW, false},
         {CLI_CSV, CLI_RAW, false},
         {CLI_JSON, CLI_RAW, false},
@@ -622,6 +623,11 @@ static int check_values(const struct cli *cli, struct error *err)
     } checks[] = {
             {is_empty(&flag[CLI_CONFIG]), "--config needs a path, but its value is empty"},
             {is_empty(&flag[CLI_COMMIT_TO]), "--commit-to needs a path, but its value is empty"},
+            {flag[CLI_SENDER].given && (flag[CLI_COMMIT_TO].given || flag[CLI_PARTITION].given ||
+                                               flag[CLI_COMMIT_INTERVAL].given),
+                    "--sender is at-most-once, and cannot be combined with --commit-to, "
+                    "--commit-interval or --partition; let the sources put their identity into "
+                    "the records instead"},
             {flag[CLI_COMMIT_INTERVAL].given && cli->verb == CLI_RECV && !flag[CLI_COMMIT_TO].given,
                     "--commit-interval can only be used together with --commit-to"},
             {flag[CLI_COMMIT_INTERVAL].number > SHUFFLE_COMMIT_MAX_MS,

@@ -9,9 +9,11 @@
 #include "cli/common/settings_posix.h"
 #include "cli/recv/standby_posix.h"
 #include "clients/c/stream_posix.h"
+#include "node/api/fields.h"
 
 enum {
     ANSWER_MS = 2000,
+    SENDER_MINOR_VERSION = 9, /* Nodes name the senders of records since release 0.9. */
 };
 
 /* The driver of the life cycle (clients/c/committer_posix.h) for --commit-to. Its functions
@@ -33,6 +35,47 @@ static int connect_and_receive(const struct cli *cli, const struct recv_options 
     int code = cmd_connect(cli, options->deadline_ms, &client);
 
     return code == CLI_EXIT_DONE ? recv_run(client_release(&client), options) : code;
+}
+
+/* --- the senders of records --- */
+
+/* `version` is a JSON string, including its quotes. */
+static bool is_too_old_for_sender(struct bytes version)
+{
+    uint64_t minor;
+
+    return bytes_equal_text(bytes_cut(&version, '.'), "\"0") &&
+           bytes_to_u64(bytes_cut(&version, '.'), &minor) && minor < SENDER_MINOR_VERSION;
+}
+
+/* Checks the node's release before the sink attaches, because a sink that failed at its first record
+ * would make the sources lose records. */
+static int check_node_names_senders(const struct cli *cli, uint64_t deadline_ms)
+{
+    struct client_answer answer;
+    struct client client;
+    struct error err;
+    int code = cmd_connect(cli, deadline_ms, &client);
+    int rc;
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    client_call(&client, &(struct request){.command = REQUEST_INFO});
+    rc = client_wait_full_answer(&client, deadline_ms, &answer, &err);
+    if (rc == CLIENT_TIMED_OUT) {
+        code = cmd_timed_out(cli);
+    } else if (rc != 0) {
+        code = cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
+    } else if (answer.exit != CLI_EXIT_DONE) {
+        code = cmd_fail_answer(&answer);
+    } else if (is_too_old_for_sender(fields_find(answer.json, "version"))) {
+        code = cmd_fail(CLI_EXIT_FAILURE,
+                "the local node runs a release before 0.9, and does not name the senders of "
+                "records; upgrade it to use --sender");
+    }
+    client_close(&client);
+    return code;
 }
 
 /* --- output into files --- */
@@ -262,8 +305,16 @@ int cmd_recv(const struct cli *cli)
             .deadline_ms = cmd_deadline_ms(cli),
             .shows_progress = !flag[CLI_QUIET].given,
             .shows_count = commits || isatty(STDOUT_FILENO) == 0,
+            .shows_sender = flag[CLI_SENDER].given,
             .shows_marks = flag[CLI_MARKS].given,
     };
 
+    if (options.shows_sender) {
+        int code = check_node_names_senders(cli, options.deadline_ms);
+
+        if (code != CLI_EXIT_DONE) {
+            return code;
+        }
+    }
     return commits ? commit_to(cli, &options) : connect_and_receive(cli, &options);
 }

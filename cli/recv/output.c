@@ -1,6 +1,8 @@
 #include "cli/recv/output.h"
 
 #include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,6 +21,12 @@ void output_close(struct output *o)
     free(o->batch);
     free(o->ends);
     *o = (struct output){0};
+}
+
+void output_set_sender(struct output *o, uint64_t node)
+{
+    assert(o->mode != OUTPUT_RAW && !output_has_frame(o));
+    (void)snprintf(o->label, sizeof(o->label), "%" PRIu64 "\t", node);
 }
 
 void output_take(struct output *o, struct bytes records)
@@ -57,14 +65,23 @@ static void copy_lines(struct output *o)
     struct shuffle_record record;
     size_t count = o->ends_count;
     size_t end = o->end;
+    size_t label_size = strlen(o->label);
 
+    if (end > 0 && label_size != o->batch_label_size) {
+        return;
+    }
+    o->batch_label_size = label_size;
     while (count < OUTPUT_BATCH_RECORDS && shuffle_records_next_keyed(&records, &record)) {
-        if (record.body.size >= o->capacity - end) {
+        if (label_size + record.body.size >= o->capacity - end) {
             o->end = end;
-            if (!reserve_output(o, record.body.size + 1)) {
+            if (!reserve_output(o, label_size + record.body.size + 1)) {
                 records.at = record.whole.data; /* Leave the record for the next batch. */
                 break;
             }
+        }
+        if (label_size > 0) {
+            memcpy(o->batch + end, o->label, label_size);
+            end += label_size;
         }
         memcpy(o->batch + end, record.body.data, record.body.size);
         end += record.body.size;
@@ -138,7 +155,7 @@ static void begin_batch(struct output *o)
 void output_written(struct output *o, size_t size)
 {
     /* Credit counts each record with its length field, whereas the output has a one-byte
-     * separator. */
+     * separator, and may have a label. */
     size_t head = o->mode == OUTPUT_RAW ? 0 : (size_t)SHUFFLE_WHOLE_HEAD_BYTES - 1;
 
     assert(size <= o->end - o->start);
@@ -148,7 +165,8 @@ void output_written(struct output *o, size_t size)
         size_t records = o->ends_count - o->ends_first;
 
         o->written_records += records;
-        o->written_bytes += o->end - o->written_end + records * head;
+        o->written_bytes +=
+                o->end - o->written_end + records * head - records * o->batch_label_size;
         begin_batch(o);
         return;
     }
@@ -156,7 +174,7 @@ void output_written(struct output *o, size_t size)
         size_t end = o->ends[o->ends_first++];
 
         o->written_records++;
-        o->written_bytes += end - o->written_end + head;
+        o->written_bytes += end - o->written_end + head - o->batch_label_size;
         o->written_end = end;
     }
 }

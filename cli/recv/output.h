@@ -19,6 +19,7 @@ enum {
     OUTPUT_BATCH_BYTES = 256 << 10,
     OUTPUT_BATCH_RECORDS = 32 << 10,
     OUTPUT_RAW_HEAD_BYTES = 16,
+    OUTPUT_LABEL_BYTES = 22, /* The longest node id, a tab and a NUL. */
 };
 
 enum output_mode {
@@ -38,6 +39,9 @@ struct output {
     size_t written_end; /* end of the last completely written record, or 0 */
     size_t ends_count;
 
+    char label[OUTPUT_LABEL_BYTES]; /* The text before each record of the frame. It may be empty. */
+    size_t batch_label_size; /* All records in the batch have labels of this size. */
+
     struct shuffle_records records; /* rest of the frame */
     bool is_malformed; /* the frame is invalid */
 
@@ -48,6 +52,9 @@ struct output {
 
 void output_init(struct output *o, enum output_mode mode);
 void output_close(struct output *o);
+
+/* Puts the node's id and a tab before each record of the following frames, which must not be raw. */
+void output_set_sender(struct output *o, uint64_t node);
 
 /* Begins a frame. Its records are borrowed until output_has_frame is false. */
 void output_take(struct output *o, struct bytes records);

@@ -41,6 +41,7 @@ struct recv {
     struct header_line previous; /* the header of the records before those */
     bool is_header_new; /* No record has followed `header` yet. */
     struct bytes unprinted; /* the part of `header` that must be printed before the next record */
+    struct bytes unprinted_label; /* The part of the sender's label that precedes `unprinted`. */
     bool has_other_columns; /* A change of the columns has been reported. */
     bool is_attached; /* the node has answered */
     int flags; /* The flags in the result of recv_run. */
@@ -248,6 +249,7 @@ static void apply_header(struct recv *r, struct bytes frame)
     if (r->files != NULL) {
         r->files->header = bytes_of(r->header.data, r->header.size);
     } else if (is_other && !begins_with_header(r, frame)) {
+        r->unprinted_label = bytes_text(r->output.label);
         r->unprinted = bytes_of(r->header.data, r->header.size);
     }
 }
@@ -456,6 +458,9 @@ static void take_records(struct recv *r)
     fill_output(r);
     while (rc == WEFT_OK && can_take_records(r)) {
         rc = weft_sink_take(r->sink, &records, &size);
+        if (rc == WEFT_OK && r->options->shows_sender) {
+            output_set_sender(&r->output, weft_sink_sender(r->sink));
+        }
         if (rc == WEFT_OK && r->is_header_new) {
             apply_header(r, bytes_of(records, size));
         }
@@ -484,13 +489,18 @@ static struct bytes pending(const struct recv *r)
 {
     struct bytes records = output_pending(&r->output);
 
-    return records.size > 0 ? records : r->unprinted;
+    if (records.size > 0) {
+        return records;
+    }
+    return r->unprinted_label.size > 0 ? r->unprinted_label : r->unprinted;
 }
 
 static void note_written(struct recv *r, size_t size)
 {
     if (output_pending(&r->output).size > 0) {
         output_written(&r->output, size);
+    } else if (r->unprinted_label.size > 0) {
+        r->unprinted_label = bytes_skip(r->unprinted_label, size);
     } else {
         r->unprinted = bytes_skip(r->unprinted, size);
     }

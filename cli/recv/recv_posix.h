@@ -39,6 +39,7 @@ struct recv_options {
     uint64_t deadline_ms; /* The end of the wait for the first source. */
     bool shows_progress;
     bool shows_count; /* Show the number of records in the progress line. */
+    bool shows_sender; /* Print the sending node's id and a tab before each record. */
     bool shows_marks; /* Print a line on standard error for each checkpoint. */
 };
 

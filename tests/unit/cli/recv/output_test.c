@@ -76,6 +76,32 @@ TEST(a_truncated_raw_record_is_not_written)
     output_close(&o);
 }
 
+TEST(labels_of_any_size_do_not_count_as_credit)
+{
+    struct writer w = writer_of(frame, sizeof(frame));
+    struct output o;
+
+    shuffle_record_put_whole(&w, bytes_text("a"));
+    shuffle_record_put_whole(&w, bytes_text(""));
+    output_init(&o, OUTPUT_LINES);
+    output_set_sender(&o, 7);
+    output_take(&o, writer_bytes(&w));
+    output_fill(&o);
+    output_set_sender(&o, UINT64_MAX);
+    output_take(&o, writer_bytes(&w));
+    output_fill(&o);
+    assert_true(bytes_equal_text(output_pending(&o), "7\ta\n7\t\n"));
+    output_written(&o, 5);
+    assert_int_equal(o.written_bytes, SHUFFLE_WHOLE_HEAD_BYTES + 1);
+    output_written(&o, 2);
+    output_fill(&o);
+    assert_true(bytes_equal_text(
+            output_pending(&o), "18446744073709551615\ta\n18446744073709551615\t\n"));
+    output_written(&o, output_pending(&o).size);
+    assert_int_equal(o.written_bytes, 2 * w.size);
+    output_close(&o);
+}
+
 /* Writes the output in portions, and counts the records that are written whole. */
 TEST(written_records_are_counted_whole)
 {
