@@ -45,12 +45,14 @@ function showNodes() {
   const nodes = latest.members.map((member) => [member, health(member)])
     .sort((a, b) => (a[1][2] === null) - (b[1][2] === null));
   at("nodes").className = nodes.length > MANY_NODES ? "many" : "";
-  update(at("nodes"), ...nodes.map(([member, [tone, word]]) => make("li", "card",
+  update(at("nodes"), ...nodes.map(([member, [tone, word]]) => withAttributes(make("li", "card",
     make("strong", "", member.name || member.gossip_id), " ", badge(tone, word),
-    make("div", "label", `id ${member.id || "none"}, ${member.gossip_addr}`),
+    make("div", "label", `id ${member.id || "none"}, gossip ${member.gossip_addr}`),
+    member.shuffle_addr && make("div", "label", `shuffle:addr ${member.shuffle_addr}`),
     make("div", "label", `version ${member.version || UNKNOWN}`,
       member.id && member.id === leader && ", leader",
-      voters.some((voter) => voter.id === member.id) && ", voter"))));
+      voters.some((voter) => voter.id === member.id) && ", voter")),
+  {title: `shuffle:addr ${member.shuffle_addr ?? UNKNOWN}`})));
 }
 
 function showCommits() {
@@ -98,31 +100,45 @@ function showCheckpoints() {
       entry.known_us === null ? "" : duration(entry.known_us), phases(entry), entry.reason || ""]);
 }
 
-/* Returns {from, peer, rate} for each pair of nodes between which records have been sent. */
+/* True if the node has sent records, between its last two answers, to a stage that `to` reads. */
+function feedsStageOf({info, before}, to) {
+  const find = (answer, name) => answer?.stages.find((stage) => stage.name === name);
+  return info.stages.some(({name, records_in: records}) =>
+    records > find(before, name)?.records_in && find(latest.infos.get(to)?.info, name)?.sinks > 0);
+}
+
+/* Returns {from, peer, rate, byteRate, isUsed} for a connection. A node counts only the records of
+ * open streams, so only the bytes reveal the traffic of peers that flush, and of short sources. */
+function flowOf(from, polled, peer) {
+  const earlier = polled.before?.shuffle.peers
+    .find((p) => p.id === peer.id && p.direction === "out");
+  const growth = (field) => earlier?.[field] > 0 && peer[field] >= earlier[field]
+    ? (peer[field] - earlier[field]) / polled.seconds : null;
+  const isUsed = peer.records + peer.unconfirmed_records > 0 ||
+    (growth("bytes") > 0 && feedsStageOf(polled, peer.id));
+  return {from, peer, rate: growth("records"), byteRate: growth("bytes"), isUsed};
+}
+
 function flows() {
-  return [...latest.infos].flatMap(([from, {info, before, seconds}]) => (info?.shuffle.peers ?? [])
-    .filter((peer) => peer.direction === "out" && peer.records + peer.unconfirmed_records > 0)
-    .map((peer) => {
-      const earlier = before?.shuffle.peers.find((p) => p.id === peer.id && p.direction === "out");
-      const rate = earlier ? Math.max(0, peer.records - earlier.records) / seconds : null;
-      return {from, peer, rate};
-    })).sort((a, b) => b.rate - a.rate);
+  return [...latest.infos].flatMap(([from, polled]) => (polled.info?.shuffle.peers ?? [])
+    .filter((peer) => peer.direction === "out").map((peer) => flowOf(from, polled, peer)))
+    .filter((flow) => flow.isUsed).sort((a, b) => b.byteRate - a.byteRate);
 }
 
 function showFlows() {
   const rows = flows();
-  const most = Math.max(1, rows[0]?.rate ?? 0);
+  const most = Math.max(1, rows[0]?.byteRate ?? 0);
   showSection("flows", rows.length > 0);
   fill(at("flows"),
-    [["From", ""], ["To", ""], ["Records per second", "number"], ["", "wide"],
-      ["Not acknowledged", "number"]],
-    rows, ({from, peer, rate}) => {
+    [["From", ""], ["To", ""], ["Records per second", "number"], ["Bytes per second", "number"],
+      ["", "wide"], ["Not acknowledged", "number"]],
+    rows, ({from, peer, rate, byteRate}) => {
       const part = make("i", "flow");
-      part.style.width = `${100 * rate / most}%`;
+      part.style.width = `${100 * byteRate / most}%`;
       // A node keeps the last error of a connection that has recovered or is no longer needed.
       const isBlocked = peer.last_error && peer.state !== "up" && peer.unconfirmed_records > 0;
       return [nameOf(from), nameOf(peer.id) + (isBlocked ? `: ${peer.last_error}` : ""),
-        count(rate), make("div", "bar", part), count(peer.unconfirmed_records)];
+        count(rate), size(byteRate), make("div", "bar", part), count(peer.unconfirmed_records)];
     });
 }
 
