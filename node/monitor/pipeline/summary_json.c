@@ -10,6 +10,7 @@
 #include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/flow/job.h"
+#include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/source_state.h"
 #include "shuffle/flow/stage.h"
 #include "shuffle/wire/legacy_texts.h"
@@ -21,13 +22,15 @@ enum {
 
 /* --- writing --- */
 
-/* The node keeps a source whose program has exited until its last records are committed. */
+/* The node keeps a source whose program has exited until its last records are committed. The
+ * handle of a peer counts as one source, because its streams open and close while it keeps sending. */
 static uint64_t count_attached_sources(const struct shuffle_stage_info *stage)
 {
-    uint64_t count = 0;
+    const struct shuffle_sink *sink = stage->stage->sink;
+    uint64_t count = sink != NULL && shuffle_sink_is_handle(sink) ? 1 : 0;
 
     for (const struct shuffle_source *s = stage->stage->sources; s != NULL; s = s->next_of_stage) {
-        count += s->program.client != 0 ? 1 : 0;
+        count += s->program.client != 0 && !s->is_handle ? 1 : 0;
     }
     return count;
 }
