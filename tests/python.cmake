@@ -127,9 +127,11 @@ if(TARGET weft)
         process_test(docs_readme basic 30 docs/commands_test.py ${basic_build}/weft
             ${PROJECT_SOURCE_DIR}/README.md)
         label_test(docs_readme basic TARGETS weft libweft TOOLS sqlite3 postgresql curl)
-        process_test(docs_pagerank extended 30 docs/commands_test.py ${extended_build}/weft
-            ${PROJECT_SOURCE_DIR}/docs/learn/pagerank.md)
-        label_test(docs_pagerank extended TARGETS weft libweft)
+        foreach(name peers pagerank)
+            process_test(docs_${name} extended 30 docs/commands_test.py ${extended_build}/weft
+                ${PROJECT_SOURCE_DIR}/docs/learn/${name}.md)
+            label_test(docs_${name} extended TARGETS weft libweft)
+        endforeach()
     endif()
 endif()
 

@@ -90,6 +90,12 @@ class Pages(unittest.TestCase):
         self.assertEqual("\n".join(pieces), example)
         self.assertLessEqual(example.count("\n"), 120)
 
+    def test_the_tutorial_builds_the_peers_example_that_is_tested(self) -> None:
+        example = (ROOT / "docs/examples/peers/count.c").read_text(encoding="utf-8")
+        page = (ROOT / "docs/learn/peers.md").read_text(encoding="utf-8")
+        pieces = re.findall(r"append: count.c -->\n```c\n(.*?)```", page, re.DOTALL)
+        self.assertEqual("\n".join(pieces), example)
+
     def test_every_sqlite_example_makes_its_transactions_durable(self) -> None:
         paths = [ROOT / "README.md", *ROOT.glob("docs/**/*.*"), *ROOT.glob("clients/*/*.md")]
         texts = [path.read_text(encoding="utf-8") for path in paths

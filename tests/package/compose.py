@@ -3,6 +3,7 @@
 docker/faults starts this script, with the Compose command in $COMPOSE. It works in a copy of the
 source tree without docker/secret, as a user with a fresh clone would."""
 
+import collections
 import json
 import os
 import re
@@ -303,6 +304,48 @@ class PageRank(Project):
             self.assertEqual(len(resumed), count)
             self.assertNotIn("is overridden", log)
             print(f"{time.monotonic() - self.started:5.0f} s  {count} members have resumed")
+
+
+class Peers(Project):
+    directory = "docs/examples/peers"
+
+    def exact_rounds(self, containers: list[str]) -> set[str]:
+        """Returns the barriers at which these peers have counted all words of each other."""
+        rounds: dict[str, collections.Counter[str]] = collections.defaultdict(collections.Counter)
+        for container in containers:
+            log = run("docker", "logs", container)
+            for barrier, shares in re.findall(r"barrier (\d+):(.*) complete", log):
+                for words, sender in re.findall(r"(\d+) from node (\d+)", shares):
+                    rounds[barrier][sender] += int(words)
+        return {barrier for barrier, words in rounds.items()
+                if list(words.values()) == [1000] * len(containers)}
+
+    def await_rounds(self, containers: list[str]) -> None:
+        earlier = self.exact_rounds(containers)
+        wait_until(f"the counts of {len(containers)} peers add up",
+                   lambda: len(self.exact_rounds(containers) - earlier) >= 3)
+        print(f"{time.monotonic() - self.started:5.0f} s  {len(containers)} peers count all words")
+
+    def test_peers_keep_counting_while_others_join_and_restart(self) -> None:
+        self.addCleanup(self.compose, "down", "--volumes", "--rmi", "local", "--timeout", "0")
+        self.compose("up", "--build", "--detach")
+        first = self.container("peer").split()
+        self.assertEqual(len(first), 3)
+        self.await_rounds(first)
+
+        self.compose("up", "--detach", "--scale", "peer=6")
+        added = [each for each in self.container("peer").split() if each not in first]
+        self.assertEqual(len(added), 3)
+        self.await_rounds(first + added)
+
+        run("docker", "kill", added[0])
+        self.await_rounds(first + added[1:])
+        run("docker", "start", added[0])
+        self.await_rounds(first + added)
+
+        self.compose("stop")
+        self.assertEqual(run("docker", "inspect", "--format",
+                             "{{.RestartCount}} {{.State.ExitCode}}", *first, *added), "0 0\n" * 6)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,36 @@
+# Any number of identical containers, each of which runs one node and one copy of the program:
+#   docker compose up --build -d --scale peer=6
+
+services:
+  # Generates the cluster key on the first start, and exits. The nodes run as user 999.
+  key:
+    image: weft-sdk
+    pull_policy: never
+    network_mode: none
+    working_dir: /run/secrets
+    command:
+      - sh
+      - -ec
+      - |
+        umask 077
+        test -s weft.key || weft keys gen >weft.key
+        chown 999:999 weft.key
+    volumes:
+      - secrets:/run/secrets
+
+  peer:
+    build: .
+    deploy:
+      replicas: 3
+    restart: unless-stopped
+    stop_grace_period: 15s # A node leaves within 8 seconds after its program has exited.
+    depends_on:
+      key: {condition: service_completed_successfully}
+    read_only: true
+    volumes:
+      # A mount of the file alone would keep its old contents when an editor replaces the file.
+      - ./config:/etc/weft:ro
+      - secrets:/run/secrets:ro
+
+volumes:
+  secrets:
