@@ -216,6 +216,7 @@ if(NOT WEFT_SHARED)
         COMPONENT libweft-dev)
     install(FILES ${PROJECT_BINARY_DIR}/weft.pc
         DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT libweft-dev)
+    include(packaging/archive.cmake)
 endif()
 
 if(WEFT_TESTS STREQUAL AUTO)
@@ -254,6 +255,9 @@ install(FILES conf/weft.ini conf/a.ini conf/b.ini conf/c.ini
     docs/examples/pagerank.c docs/examples/totals.c docs/examples/totals.py
     docs/examples/sessions.py
     DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
+install(DIRECTORY docs/examples/peers DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples
+    FILES_MATCHING REGEX "/(count\\.c|weft\\.ini|Dockerfile|compose\\.yaml|README\\.md)$"
+    PATTERN weft-dev EXCLUDE)
 install(FILES README.md SECURITY.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} OPTIONAL)
 # Where the README's links lead.
 install(DIRECTORY docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/docs OPTIONAL

@@ -42,8 +42,8 @@ set(CPACK_DEBIAN_LIBWEFT-DEV_PACKAGE_NAME libweft-dev)
 set(CPACK_DEBIAN_LIBWEFT-DEV_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_LIBWEFT-DEV_DESCRIPTION
 "library for programs that use a Weft node, development files
-This package contains the headers, which document all functions, and a
-pkg-config file.")
+This package contains the headers, which document all functions, the static
+library and a pkg-config file.")
 set(CPACK_COMPONENT_LIBWEFT-DEV_DEPENDS libweft0)
 set(CPACK_DEBIAN_ENABLE_COMPONENT_DEPENDS ON)
 include(CPack)
