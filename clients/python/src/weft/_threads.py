@@ -125,8 +125,11 @@ class Lock:
             result = function(argument)
             lock.release()
         except BaseException:
-            if lock._is_owned():
+            # A second signal could arrive in any call before this one, and leave the lock held.
+            try:
                 lock.release()
+            except RuntimeError:
+                pass  # This thread does not hold the lock.
             raise
         return result
 
