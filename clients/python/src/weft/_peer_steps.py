@@ -256,8 +256,9 @@ class PeerSteps:
 
     def _add(self, stream: PeerStream, body: bytes) -> None:
         self._write_soon(stream)
+        framed = stream.sent
         stream.add_message(body)
-        if len(stream.output) + len(body) >= FRAME_BYTES // 2:
+        if stream.sent > framed or len(body) >= FRAME_BYTES // 2:
             self._write(stream)
 
     def _try_send(self, node: int, body: bytes, failed: dict[int, str]) -> Optional[Wait]:
