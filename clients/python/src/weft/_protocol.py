@@ -776,7 +776,7 @@ class SinkStream(Stream):
             tag, payload = self._waiting.popleft()
             if tag == DATA:
                 self.sender = self._next_sender
-                return split_data(payload)
+                return self._split(payload)
             self._handle(tag, payload)
         self.grant_rest()
         return None
@@ -791,6 +791,10 @@ class SinkStream(Stream):
         self._bytes += sum(map(len, records)) + _LENGTH.size * len(records)
         if self._bytes - self._granted_bytes > WINDOW_BYTES // 4:
             self._grant()
+
+    def _split(self, payload: bytes) -> list[bytes]:
+        """A subclass overrides this method to keep the records encoded."""
+        return split_data(payload)
 
     def _handle(self, tag: int, payload: bytes) -> None:
         if tag == STATE:
