@@ -79,6 +79,9 @@ script_test(clients_lifecycle_replay_python unit/clients/lifecycle/replay_test.p
 # The readers of a Python batch must return exactly the records that its files contain.
 script_test(clients_batch_python unit/clients/batch_test.py)
 
+# The core of a Python peer must keep the order of messages, and report every gap.
+script_test(clients_peers_python unit/clients/peers_test.py)
+
 # A PostgreSQL worker with a key must pick the right kinds of keys at the right times.
 script_test(clients_pick_policy_python unit/clients/pick_policy_test.py)
 
