@@ -117,10 +117,10 @@ weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
     LIBRARIES weft_sim_adaptors weft_cli)
 target_sources(sim_tests PRIVATE sim/files/disk.c)
 
-# The simulated programs and the checks of exactly-once delivery and of groups, which weft-sim uses
-# too. They run after every simulated event, so they are worth optimizing.
+# The simulated programs and the checks of exactly-once delivery, groups and peers, which weft-sim
+# uses too. They run after every simulated event, so they are worth optimizing.
 file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/commits/*.c
-    ${CMAKE_CURRENT_SOURCE_DIR}/sim/groups/*.c)
+    ${CMAKE_CURRENT_SOURCE_DIR}/sim/groups/*.c ${CMAKE_CURRENT_SOURCE_DIR}/sim/peers/*.c)
 list(FILTER sources EXCLUDE REGEX "_test\\.c$")
 add_library(sim_commits OBJECT ${sources})
 target_compile_options(sim_commits PRIVATE -O1)

@@ -47,17 +47,26 @@ static void say_member(struct fixture *f, bool live)
             .live = live,
             .active = true,
             .speaks_weft = true,
+            .level = SHUFFLE_LEVEL,
             .sinks = &sink,
             .sinks_count = 1};
 
     shuffle_streams_update_member(&f->st, f->now_ms, &member);
 }
 
-static void attach(struct fixture *f, uint32_t client, uint8_t role)
+static void attach(struct fixture *f, uint32_t client, uint8_t role, bool is_handle)
 {
-    const struct shuffle_wire_attach attach = {
+    static const char to_peer[] = "\0007:" SHUFFLE_HANDLE_OPTION;
+    struct shuffle_wire_attach attach = {
             .role = role, .format = SHUFFLE_FORMAT_WHOLE, .want = 1, .stage = bytes_text("words")};
 
+    if (is_handle && role == SHUFFLE_ROLE_SINK) {
+        attach.want = 0;
+        attach.name = bytes_text(SHUFFLE_HANDLE_OPTION);
+    } else if (is_handle) {
+        attach.name = bytes_of(to_peer, sizeof(to_peer) - 1);
+    }
+    attach.options = shuffle_sink_options_parse(role, attach.name);
     if (shuffle_source_find(&f->st, client) == NULL && shuffle_sink_find(&f->st, client) == NULL) {
         shuffle_streams_attach(&f->st, f->now_ms, client, &attach);
     }
@@ -76,7 +85,7 @@ static void start(struct fixture *f)
     options.budget = &f->budget;
     shuffle_streams_init(&f->st, &options, f->now_ms);
     say_member(f, true);
-    attach(f, SINK, SHUFFLE_ROLE_SINK);
+    attach(f, SINK, SHUFFLE_ROLE_SINK, false);
     shuffle_streams_on_link_up(&f->st, f->now_ms, LINK_IN, PEER, false);
     shuffle_streams_on_link_up(&f->st, f->now_ms, LINK_OUT, PEER, true);
     drain(f);
@@ -88,7 +97,8 @@ static struct bytes with_placement_id(struct bytes payload, struct writer *w)
 {
     struct shuffle_wire_open open;
 
-    if (!shuffle_wire_decode(SHUFFLE_TAG_OPEN, payload, &open)) {
+    if (!shuffle_wire_decode(SHUFFLE_TAG_OPEN, payload, &open) ||
+            open.placement_id == SHUFFLE_PLACEMENT_HANDLE) {
         return payload;
     }
     open.placement_id = shuffle_placement_id(256, &open.sinks);
@@ -243,9 +253,9 @@ static void step(struct fixture *f, uint8_t what, struct bytes bytes)
         break;
     case 7:
         if (bytes.size % 2 == 0) {
-            attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
+            attach(f, SOURCE, SHUFFLE_ROLE_SOURCE, bytes.size % 8 == 6);
         } else {
-            attach(f, SINK, SHUFFLE_ROLE_SINK);
+            attach(f, SINK, SHUFFLE_ROLE_SINK, bytes.size % 8 == 7);
         }
         break;
     case 8:

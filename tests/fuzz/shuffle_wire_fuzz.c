@@ -2,6 +2,7 @@
  * frame encodes to the same bytes. The first byte selects the tag. */
 #include <string.h>
 
+#include "shuffle/endpoint/envelopes.h"
 #include "shuffle/wire/job_names.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
@@ -104,6 +105,34 @@ static void walk_hashed(struct bytes bytes)
     assert(records.failed == (whole != bytes.size));
 }
 
+/* Unwrapping leaves well-formed records, and a reason that can be sent as text. */
+static void try_envelopes(struct bytes records)
+{
+    struct budget budget = {.max_bytes = SIZE_MAX};
+    struct shuffle_gap gap = {.is_reported = false};
+    struct block_pool pool;
+    struct block *block;
+    size_t before;
+    size_t after;
+    size_t to_gap;
+
+    if (records.size == 0 ||
+            !shuffle_records_count(records, SHUFFLE_FORMAT_WHOLE, RECORD_MAX, &before)) {
+        return;
+    }
+    block_pool_init(&pool, &budget, 0);
+    block = block_new(&pool, records.size);
+    assert(block != NULL);
+    block_append(block, records);
+    to_gap = shuffle_envelopes_count_to_gap(block);
+    shuffle_envelopes_unwrap(block, &gap);
+    assert(shuffle_records_count(block_bytes(block), SHUFFLE_FORMAT_WHOLE, RECORD_MAX, &after));
+    assert(after == block->records && after <= before && block->size <= records.size);
+    assert((gap.is_reported || to_gap == before) && bytes_is_utf8(bytes_text(gap.reason)));
+    block_free(block);
+    block_pool_close(&pool);
+}
+
 static void try_data(struct bytes payload, struct writer *w)
 {
     struct shuffle_wire_data d;
@@ -115,6 +144,7 @@ static void try_data(struct bytes payload, struct writer *w)
         walk_records(d.records, SHUFFLE_FORMAT_KEYED);
         walk_records(d.records, SHUFFLE_FORMAT_LAMINAR);
         walk_hashed(d.records);
+        try_envelopes(d.records);
     }
 }
 

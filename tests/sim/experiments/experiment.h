@@ -24,7 +24,8 @@
  * reported as lost, P8 a checkpoint that is a cut, P9 one that ends in time, P11 leaving
  * without loss, P13 a new leader after a failure, P14 each record in one committed file,
  * P15 the same while nodes are added, removed, replaced or emptied, P17 all records of a key in
- * the directory of its fixed partition, P18 the records of a group between the right barriers. */
+ * the directory of its fixed partition, P18 the records of a group between the right barriers,
+ * P27 the messages of peers in order, with every gap reported. */
 #pragma once
 
 #include "tests/sim/harness.h"
@@ -75,6 +76,7 @@ extern const struct experiment record_experiments[]; /* P6, P11 */
 extern const struct experiment checkpoint_experiments[]; /* P8, P9, P13 */
 extern const struct experiment commit_experiments[]; /* P14, P15, P17 */
 extern const struct experiment group_experiments[]; /* P18 */
+extern const struct experiment peer_experiments[]; /* P27 */
 extern const struct experiment packet_experiments[]; /* no IP fragments */
 
 /* --- within a trial --- */

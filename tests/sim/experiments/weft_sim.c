@@ -33,6 +33,7 @@ static const struct experiment *const groups[] = {
         checkpoint_experiments,
         commit_experiments,
         group_experiments,
+        peer_experiments,
         packet_experiments,
 };
 

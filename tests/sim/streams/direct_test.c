@@ -224,6 +224,57 @@ CLUSTER_TEST(a_receiver_of_an_earlier_release_is_refused, 2)
             "node 2 runs a release before 0.8");
 }
 
+CLUSTER_TEST(a_node_of_an_earlier_release_exchanges_no_records_with_a_handle, 2)
+{
+    struct script *handle = script_handle(1, "words");
+    struct shuffle_member facts;
+    struct script *older;
+
+    cluster_run(200);
+    facts = second_member();
+    facts.level = SHUFFLE_LEVEL_0_8;
+    replace_member(&facts);
+    expect_state(begin_direct("2:peer"), SHUFFLE_STATE_REFUSED, SHUFFLE_REFUSED_OLDER_NODE,
+            "node 2 runs a release before 0.9");
+    older = script_direct_source(2, "words", "", "1");
+    cluster_run_until_closed(older, 1000);
+    assert_contains(older->fail_text, "node 2 runs a release before 0.9");
+    assert_int_equal(handle->received + handle->lost, 0);
+}
+
+CLUSTER_TEST(a_checkpoint_neither_awaits_nor_covers_the_records_for_a_handle, 2)
+{
+    struct script *handle = script_handle(2, "words");
+    struct script *direct = begin_direct("2");
+    struct tap_attempt *a;
+
+    handle->pace = 0;
+    cluster_run(100);
+    a = cluster_cut(NULL);
+    assert_true(cluster_run_cut(a, 200));
+    cluster_decide(a, ALL_NODES, committed);
+    assert_null(cluster_mark(handle, a));
+    assert_int_equal(direct->outcomes[committed] + handle->outcomes[committed], 0);
+    assert_int_equal(direct->outcomes[aborted], 1);
+    assert_contains(direct->outcome_text, "this source sends to a peer");
+    handle->pace = SIZE_MAX;
+    expect_all_at(handle, direct);
+}
+
+CLUSTER_TEST(a_handle_that_exits_during_a_checkpoint_does_not_fail_it, 3)
+{
+    struct script *handle = script_handle(2, "words");
+    struct script *direct = begin_direct("2");
+    struct tap_attempt *a = cluster_propose(NULL);
+
+    cluster_prepare(a, 1);
+    cluster_prepare(a, 2);
+    script_leave(handle);
+    cluster_run_until_closed(direct, 100);
+    cluster_prepare(a, 3);
+    assert_true(cluster_run_cut(a, 200));
+}
+
 CLUSTER_TEST(a_member_that_is_not_a_weft_node_is_refused, 2)
 {
     struct shuffle_member facts = second_member();
@@ -249,7 +300,8 @@ CLUSTER_TEST(an_exactly_once_sink_that_is_not_placed_yet_is_refused, 2)
 
 CLUSTER_TEST(a_name_or_a_malformed_node_is_refused, 1)
 {
-    static const char *const malformed[] = {"", "0", "x", "-1", "18446744073709551616"};
+    static const char *const malformed[] = {
+            "", "0", "x", "-1", "peer", ":peer", "1:", "1:peers", "18446744073709551616"};
     struct script *named = script_direct_source(1, "words", "job", "1");
 
     cluster_run(20);

@@ -237,6 +237,7 @@ static void on_frame(struct script *s, const struct frame *frame)
         struct shuffle_wire_mark mark;
         struct shuffle_wire_outcome outcome;
         struct shuffle_wire_sender sender;
+        struct shuffle_wire_peers peers;
         struct shuffle_wire_done done;
         struct shuffle_wire_fail fail;
         struct shuffle_wire_result result;
@@ -253,6 +254,9 @@ static void on_frame(struct script *s, const struct frame *frame)
         break;
     case SHUFFLE_TAG_SENDER:
         s->sender = m.sender.node;
+        break;
+    case SHUFFLE_TAG_PEERS:
+        assert_int_equal(m.peers.self, s->program->node);
         break;
     case SHUFFLE_TAG_STATE:
         on_state(s, &m.state);
@@ -354,6 +358,15 @@ struct script *script_direct_source(
 struct script *script_sink(uint64_t node, const char *stage, uint32_t want)
 {
     struct script *s = script_attach(node, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, want, stage);
+
+    script_grant(s, CREDIT_BYTES);
+    return s;
+}
+
+struct script *script_handle(uint64_t node, const char *stage)
+{
+    struct script *s = attach(node, SHUFFLE_ROLE_SINK, SHUFFLE_FORMAT_WHOLE, 0, stage,
+            bytes_text(SHUFFLE_HANDLE_OPTION));
 
     script_grant(s, CREDIT_BYTES);
     return s;
