@@ -112,7 +112,7 @@ static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_sour
         return;
     }
     if (count == 0 && peer != 0) {
-        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NO_SINK, 0,
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_MORE_SINKS, 0,
                 "waiting for a sink of stage %s: only peers read it, and they accept no records "
                 "by key; send to one node, as in --to %llu",
                 stage, (unsigned long long)peer);

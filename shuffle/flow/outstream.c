@@ -339,6 +339,10 @@ static void send_open(struct shuffle_streams *st, struct shuffle_outstream *out)
             .sinks = shuffle_placement_sinks(&source->placement),
     };
 
+    /* An uncut stream has no epoch, and uses that field to say that it resumes. */
+    if (shuffle_source_is_uncut(source) && out->was_open) {
+        open.sinks.epoch = 1;
+    }
     shuffle_send(st, out->link, SHUFFLE_TAG_OPEN, &open);
 }
 

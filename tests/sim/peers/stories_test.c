@@ -107,7 +107,7 @@ STORY(keyed_source_says_why_it_waits_and_then_uses_only_ordinary_sinks)
             w, &(struct world_source_options){.node = 1, .stage = HANDLES_STAGE, .pace_us = 20000});
     size_t sink;
 
-    expect_reason(world_program(w, source), SHUFFLE_WAIT_NO_SINK, "only peers read it");
+    expect_reason(world_program(w, source), SHUFFLE_WAIT_MORE_SINKS, "only peers read it");
     sink = world_sink(w, &(struct world_sink_options){.node = 3, .stage = HANDLES_STAGE});
     world_run(w, GOSSIP_MS);
     expect_success(world_barrier(w, 1));
@@ -206,6 +206,28 @@ STORY(empty_source_is_lost_unless_it_has_finished)
     world_kill_program(w, start(sender, 2)->program->number);
     world_run(w, MOMENT_MS);
     assert_int_equal(receiver->losses[1], 1);
+}
+
+/* Peers that flush often soon fill the table of ended streams. */
+STORY(forgotten_stream_is_not_delivered_again_after_a_reconnect)
+{
+    struct outlet *o = start(sender, 2);
+
+    set_reading(receiver, false);
+    outlet_send(o, RECORD_BYTES, false);
+    outlet_finish(o);
+    world_run(w, MOMENT_MS);
+    world_set_tcp_cut(w, 2, 1, true);
+    set_reading(receiver, true);
+    for (int i = 0; i < SHUFFLE_ENDED_MAX; i++) {
+        outlet_finish(start(receiver, 2));
+    }
+    world_run(w, MOMENT_MS);
+    world_break(w, 1, 2);
+    world_set_tcp_cut(w, 2, 1, false);
+    world_run(w, GOSSIP_MS);
+    assert_int_equal(o->program->state, WORLD_FAILED);
+    assert_int_equal(o->received, 1);
 }
 
 STORY(handle_survives_when_its_node_is_declared_dead)
