@@ -1,5 +1,6 @@
 #include "clients/c/peers/peer_sources_posix.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -294,6 +295,7 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
     }
     packer_begin(&s->packer, memory, room);
     w = writer_of(packer_reserve(&s->packer, head, content.size), head + content.size);
+    assert(w.data != NULL);
     writer_u32le(&w, (uint32_t)(envelope + content.size));
     if (envelope > 0) {
         shuffle_envelope_put_head(&w, kind);

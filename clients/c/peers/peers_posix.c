@@ -163,8 +163,8 @@ int weft_peers_send_to(struct weft_peers *p, uint64_t node, const void *record, 
     if (!handle_lock(p)) {
         return WEFT_ERROR;
     }
-    if (body.data != NULL && size < PACKER_ROOM_BYTES &&
-            peer_sources_append(&p->sources, node, body)) {
+    if (p->sink.inbox.state == PEER_INBOX_ATTACHED && body.data != NULL &&
+            size < PACKER_ROOM_BYTES && peer_sources_append(&p->sources, node, body)) {
         return handle_unlock(p, WEFT_OK);
     }
     return send_when_ready(p, node, body);
