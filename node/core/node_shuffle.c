@@ -125,7 +125,8 @@ static void log_first_contact(struct node *n, const struct shuffle_pool_action *
 
     node_log(n, NODE_NOTICE, "first contact with %s at %s, found in %s",
             node_peer_text(n, action->peer, name), addr_format(&action->address, address),
-            action->is_registered ? "the setting shuffle.peer" : "its KV entry shuffle:addr");
+            action->is_registered ? "the setting shuffle.peer or a program's registration"
+                                  : "its KV entry shuffle:addr");
 }
 
 /* Gossip considers the member live, so no other message would reveal the problem. */

@@ -384,7 +384,11 @@ static void lost_while_connecting(
     default:
         break;
     }
-    if (shuffle_close_reason_advice(ending->reason) == SHUFFLE_ADVICE_STOP) {
+    if (ending->reason == SHUFFLE_CLOSE_GENERATION && peer->is_registered &&
+            !peer->registered_failed) {
+        /* The right node has answered there, but gossip has not reported its restart yet. */
+        attempt_failed(pool, peer, ERR_IO);
+    } else if (shuffle_close_reason_advice(ending->reason) == SHUFFLE_ADVICE_STOP) {
         end_failed_round(pool, peer, ERR_INVALID, SHUFFLE_PEER_STOPPED);
     } else {
         address_failed(pool, peer);

@@ -68,6 +68,20 @@ POOL_TEST(a_registered_address_is_tried_first_and_never_forgotten)
     assert_true(addr_equal(&pool_of(net, 0)->peers.items[0]->registered_addr, &elsewhere));
 }
 
+POOL_TEST(a_registered_address_is_not_skipped_because_its_node_has_restarted)
+{
+    struct net *net = begin(2, true);
+    struct addr registered = net->kv[2].address;
+
+    net->kv[2].address = addr_ipv4(10, 0, 0, 66, 66);
+    net->kv[2].generation--;
+    net_report(net, 0, 2);
+    shuffle_pool_register(pool_of(net, 0), net->now_ms, 2, &registered);
+    net_want(net, 0, 2);
+    assert_int_equal(pool_of(net, 0)->peers.items[0]->close_reason, SHUFFLE_CLOSE_GENERATION);
+    assert_true(addr_equal(&pool_of(net, 0)->peers.items[0]->tried, &registered));
+}
+
 POOL_TEST(while_wanted_a_peer_is_tried_again_at_least_every_second)
 {
     struct net *net = begin(2, true);
