@@ -1,8 +1,10 @@
 # Weft's image contains the static executable, its license notices and sources, and examples.
-#   docker build -t weft -f docker/Dockerfile .
-FROM debian:bookworm-slim AS build
+#   docker build -t weft --target node -f docker/Dockerfile .
+FROM debian:bookworm-slim AS tools
 RUN apt-get update && apt-get install -y --no-install-recommends \
         cmake dpkg-dev gcc libc6-dev ninja-build
+
+FROM tools AS build
 WORKDIR /weft
 COPY . .
 RUN packaging/static/build "$(uname -m)" \
@@ -28,12 +30,31 @@ STOPSIGNAL SIGTERM
 ENTRYPOINT ["weft"]
 CMD ["run"]
 
+# The executable above uses musl. The C library is compiled for glibc instead, so that a program
+# can also use Debian's other libraries.
+FROM tools AS library
+RUN apt-get update && apt-get install -y --no-install-recommends pkg-config libinih-dev \
+        libjson-c-dev libmicrohttpd-dev libsodium-dev libuv1-dev libxxhash-dev libzstd-dev zlib1g-dev
+WORKDIR /weft
+COPY . .
+RUN cmake -B build/library -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE=-O2 \
+    && cmake --build build/library --target libweft \
+    && cmake --install build/library --prefix /library --component libweft0 \
+    && cmake --install build/library --prefix /library --component libweft-dev
+
+# The image in which users compile their programs has gcc, weft.h, libweft and the executable.
+#   docker build -t weft-sdk --target sdk -f docker/Dockerfile .
+FROM tools AS sdk
+COPY --from=build /image/usr/ /usr/
+COPY --from=library /library/ /usr/local/
+RUN ldconfig
+WORKDIR /src
+
 # The image of docker/pagerank/compose.yaml adds a program and its input. The program is linked
-# statically with the libraries that the first stage has built, because the image has no C library.
-FROM build AS program
-RUN static=build/static/$(uname -m) \
-    && gcc -O2 -specs="$static.specs" -static -fno-lto -I clients/c docs/examples/pagerank.c \
-        -Wl,--start-group "$static"/*.a -Wl,--end-group -s -o pagerank \
+# statically, because the image has no C library.
+FROM sdk AS program
+COPY docs/examples/pagerank.c .
+RUN cc -O2 -static pagerank.c -s -o pagerank -lweft \
     && install -D -t /program/usr/bin pagerank \
     && install -d -m 0777 /program/snapshots \
     && seq 0 499999 | awk '{ print $1 % 5000, int(($1 * $1 % 9973) ^ 2 / 20000) }' \

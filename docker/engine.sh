@@ -29,7 +29,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 build_image() {
     local image=weft${2:+-$2}
     "$root/docker/base"
-    docker build --network host --tag "$image" ${2:+--target "$2"} \
+    docker build --network host --tag "$image" --target "${2:-node}" \
         --file "$root/docker/Dockerfile" "$root" >"$1" 2>&1 || {
         tail -n 20 "$1" >&2
         return 1

@@ -22,6 +22,7 @@ services:
     build:
       context: ..
       dockerfile: docker/Dockerfile
+      target: node
     environment:
       WEFT_NODE_ID: "1"
       WEFT_NODE_NAME: alpha
