@@ -1,14 +1,17 @@
 # shellcheck shell=bash
-# A guided tour that checks each of its claims. It shows how three nodes find each other. It then
-# counts the words of a text, first with a checkpoint halfway through, and then while a node stops.
+# A guided tour that checks each of its claims. It shows how three nodes find each other, and how
+# peers stream while one of them moves. It then counts the words of a text, first with a checkpoint
+# halfway through, and then while a node stops.
 #
 # tests/demo/loopback and docker/demo source this and say where the nodes live:
 #   start_nodes, stop_nodes, show_logs
-#   on NODE ARGS...       runs `weft ARGS` beside that node
-#   terminate NODE        sends it SIGTERM
-#   move_node NODE PORT   restarts it with another TCP port
-#   show_settings NODE    prints its configuration
-#   log_of NODE           prints its log
+#   on NODE ARGS...           runs `weft ARGS` beside that node
+#   run_peer NODE             replaces the shell with docs/examples/peers, beside that node
+#   terminate NODE            sends it SIGTERM
+#   await_exit NODE           waits for its exit, and succeeds if that was clean
+#   start_on_port NODE PORT   starts it again with another TCP port
+#   show_settings NODE        prints its configuration
+#   log_of NODE               prints its log
 # and then call `demo [FILE...]`. $work is theirs too, and goes away at the end.
 
 export LC_ALL=C # sort, uniq and tr must agree on what a byte is
@@ -19,6 +22,8 @@ licences=(/usr/share/common-licenses/*)
 rounds=51 # the licences alone are over before anybody has seen them pass
 declare -A id=([a]=1 [b]=2 [c]=3)
 other_port=7772
+has_examples=true # Whether the programs in C are available.
+declare -A peers
 
 # Short, because the path of a socket has room for about 100 bytes.
 work=$(mktemp -d /tmp/weft-demo.XXXXXX)
@@ -128,23 +133,16 @@ contact_with() {
     log_of a | grep -o "first contact with .* at $1, .*shuffle:addr"
 }
 
-# greet_gamma STAGE: sends a record from alpha to gamma, and checks how alpha found gamma.
-greet_gamma() {
-    local sink address
+show_contact_with_gamma() {
+    local address
     address=$(address_of c)
-    on c recv "$1" --quiet --timeout 30s >"$work/greeting" &
-    sink=$!
-    echo hello | on a send "$1" --quiet --timeout 30s || fail "the source failed"
-    wait "$sink" || fail "the sink at gamma failed"
-    [[ $(<"$work/greeting") == hello ]] || fail "gamma did not receive the record"
     eventually "alpha has logged no contact with $address" contact_with "$address"
-    echo "  alpha logs     $(contact_with "$address")"
-    echo "  gamma prints   $(<"$work/greeting")"
+    echo "  alpha logs     $(contact_with "$address" | tail -n 1)"
 }
 
 show_gossip() {
     local node
-    step "Start three nodes, and watch them find each other"
+    step "Start three nodes, which find each other and connect their programs"
     explain "The nodes alpha, beta and gamma find each other by gossip, starting from the" \
         "seeds. Each publishes its TCP address in the KV store, which gossip replicates."
     start_nodes
@@ -160,19 +158,78 @@ show_gossip() {
     done
 }
 
-show_first_contact() {
+# --- peers: a streaming count, while one of them moves ---
+
+start_peer() {
+    run_peer "$1" >"$work/$1.rounds" 2>"$work/$1.said" &
+    peers[$1]=$!
+}
+
+# find_round NODE...: advances $barrier to a later one that exactly these peers have completed, and
+# at which their counts add up to the 1,000 words of each sender. Fails if there is none yet.
+find_round() {
+    local node found files=()
+    for node in "$@"; do
+        files+=("$work/$node.rounds")
+    done
+    found=$(awk -v peers=$# -v after="$barrier" '
+        $NF == "complete" && NF == 3 + 4 * peers && $2 + 0 > after {
+            exact = 0
+            for (i = 3; i < NF; i += 4) {
+                words[$2, $(i + 3)] += $i
+                exact += words[$2, $(i + 3)] == 1000
+            }
+            if (++reports[$2] == peers && exact == peers) {
+                print $2 + 0
+                exit
+            }
+        }' "${files[@]}")
+    [[ -n $found ]] && barrier=$found
+}
+
+# show_round NODE...
+show_round() {
+    local node
+    eventually "the counts of the peers on $* do not add up at any barrier" find_round "$@"
+    for node in "$@"; do
+        printf '  %-14s %s\n' "${name[$node]} prints" \
+            "$(grep "^barrier $barrier:" "$work/$node.rounds")"
+    done
+}
+
+show_peers() {
+    local node barrier=0
     echo
-    explain "The first record or health probe for a peer looks it up and connects."
-    echo "  on gamma       weft recv greeting"
-    echo "  on alpha       echo hello | weft send greeting"
-    greet_gamma greeting
+    explain "A copy of docs/examples/peers/count.c starts beside each node. Every second, it" \
+        "divides 1,000 words among its peers, and sends a barrier after them. The first" \
+        "record or health probe for a peer looks up its address and connects."
+    for node in "${nodes[@]}"; do
+        start_peer "$node"
+    done
+    show_round a b c
+    show_contact_with_gamma
     echo
-    explain "Now gamma restarts on port $other_port, and alpha sends another record."
-    move_node c "$other_port"
+    explain "Now gamma stops. The other two peers keep streaming, and share its words."
+    terminate c
+    await_exit c || fail "gamma did not shut down cleanly"
+    ! wait "${peers[c]}" || fail "the peer on gamma did not report that its node has stopped"
+    show_round a b
+    echo
+    explain "Then gamma returns on port $other_port, and the running peers reconnect by themselves."
+    start_on_port c "$other_port"
     await_nodes
+    start_peer c
     eventually "alpha has not learned gamma's new address" gamma_has_moved
-    on c members --wait 3 --timeout 30s >/dev/null || fail "gamma did not rejoin"
-    greet_gamma moved
+    show_round a b c
+    show_contact_with_gamma
+    ! grep 'from node [12] may be missing' "$work"/[ab].said ||
+        fail "words were lost between alpha and beta"
+    kill -TERM "${peers[@]}"
+    for node in "${nodes[@]}"; do
+        wait "${peers[$node]}" || fail "the peer on ${name[$node]} failed"
+    done
+    echo
+    echo "  Checked: at these barriers, the counts add up to 1,000 words from each peer."
 }
 
 # --- one run: a sink at each node, a source at a ---
@@ -304,7 +361,9 @@ demo() {
     exec </dev/null
 
     show_gossip
-    show_first_contact
+    if "$has_examples"; then
+        show_peers
+    fi
 
     step "Count words on all three nodes"
     explain "A source on alpha sends the text, one word per record, to the stage \"words\"." \
