@@ -70,6 +70,18 @@ static size_t shared_part(size_t body_bytes)
     return body_bytes > SERVER_SMALL_BYTES ? body_bytes - SERVER_SMALL_BYTES : 0;
 }
 
+/* Returns the size of the allocation for a body. A large body grows in steps, because some
+ * allocators copy it each time. All sizes from `size` up to the result have the same result. */
+static size_t capacity_for(size_t size)
+{
+    size_t step = 1;
+
+    while (8 * step < size) {
+        step *= 2;
+    }
+    return (size + step - 1) / step * step;
+}
+
 static void drop_body(struct server_client *c)
 {
     c->server->shared_bytes -= shared_part(c->request.body.size);
@@ -361,7 +373,9 @@ static void add_to_body(struct server_client *c, const char *data, size_t size)
                 SERVER_SHARED_BYTES >> 20);
     } else {
         c->server->shared_bytes += growth;
-        body->data = xrealloc(body->data, body->size + size);
+        if (body->size + size > capacity_for(body->size)) {
+            body->data = xrealloc(body->data, capacity_for(body->size + size));
+        }
         memcpy(body->data + body->size, data, size);
         body->size += size;
     }
