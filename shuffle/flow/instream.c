@@ -18,6 +18,11 @@
 #include "shuffle/flow/window.h"
 #include "shuffle/state/member_table.h"
 
+enum {
+    SMALL_GRANT_BYTES = 4 << 10,
+    SMALL_GRANT_INTERVAL_MS = 5,
+};
+
 /* ---- links and buckets ---- */
 
 static struct shuffle_instream **instream_bucket(
@@ -222,6 +227,7 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
 
     in->credit_limit = MAX(in->credit_limit, limit);
     in->is_grant_due = false;
+    in->granted_ms = st->now_ms;
     shuffle_instream_report(st, in, in->link);
 }
 
@@ -292,11 +298,30 @@ static bool may_delay_grant(const struct shuffle_instream *in)
            in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
 }
 
+/* Returns the earliest time for a GRANT that is due. As with TCP's delayed ACK, requests and replies
+ * do not each cost a second packet. This applies only if no cut can be waiting for the GRANT, and
+ * if it would add little credit. DONE and FAIL always carry the current count. */
+static uint64_t earliest_grant_ms(const struct shuffle_instream *in)
+{
+    uint64_t limit = in->acked_bytes + in->window_bytes;
+
+    if (!shuffle_instream_is_uncut(in) || limit >= in->credit_limit + SMALL_GRANT_BYTES) {
+        return 0;
+    }
+    return in->granted_ms + SMALL_GRANT_INTERVAL_MS;
+}
+
 void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     extend_window(st, in);
     if (in->is_grant_due && in->link != 0 && !may_delay_grant(in)) {
-        grant(st, in);
+        uint64_t due_ms = earliest_grant_ms(in);
+
+        if (st->now_ms >= due_ms) {
+            grant(st, in);
+        } else {
+            shuffle_streams_arm_turn(st, due_ms);
+        }
     }
     in->is_grant_delayed = in->is_grant_due;
     in->got_data = false;

@@ -78,6 +78,7 @@ struct shuffle_instream {
     uint64_t acked_bytes; /* counts only fully acknowledged deliveries */
     uint64_t credit_limit; /* how many bytes the source may send in total */
     uint64_t returned_bytes; /* credit that the source has returned, and `credit_limit` omits */
+    uint64_t granted_ms; /* when GRANT last acknowledged records */
     size_t window_bytes;
     uint64_t period_ms; /* when the use of the window was last measured from zero */
     uint64_t period_bytes; /* the bytes that were acknowledged since then */
@@ -159,7 +160,8 @@ void shuffle_instream_report_end(
         struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link);
 
 /* Sends a GRANT that is due, and is called at the end of each turn. While data keeps arriving, the
- * GRANT may be delayed by one turn if the source has credit for the largest record. */
+ * GRANT may be delayed by one turn if the source has credit for the largest record. In a stream of
+ * peers, small acknowledgements are combined for a few milliseconds. */
 void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in);
 
 void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instream *in);

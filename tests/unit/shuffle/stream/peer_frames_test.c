@@ -152,11 +152,12 @@ struct peer_open {
     uint64_t number;
     uint64_t other; /* another sink node of the placement, 0 = none */
     uint64_t id_off_by; /* from the right placement id */
+    bool is_from_handle;
 };
 
 static struct peer_open open_of(uint32_t stream, uint32_t source)
 {
-    return (struct peer_open){stream, PEER, source, OUR_GENERATION, 1, 0, 0};
+    return (struct peer_open){stream, PEER, source, OUR_GENERATION, 1, 0, 0, false};
 }
 
 static bool send_open(struct fixture *f, const struct peer_open *o)
@@ -176,6 +177,9 @@ static bool send_open(struct fixture *f, const struct peer_open *o)
     }
     open.sinks.packed = writer_bytes(&s);
     open.placement_id = shuffle_placement_id(256, &open.sinks) + o->id_off_by;
+    if (o->is_from_handle) {
+        open.placement_id = SHUFFLE_PLACEMENT_HANDLE;
+    }
     return receive(f, IN, SHUFFLE_TAG_OPEN, encoded(SHUFFLE_TAG_OPEN, &open));
 }
 
@@ -302,14 +306,14 @@ static const struct {
     struct peer_open peer_open;
     enum shuffle_opened_code code;
 } opens[] = {
-        {"a sink of an earlier life", {2, PEER, 2, OUR_GENERATION - 1, 1, 0, 0},
+        {"a sink of an earlier life", {2, PEER, 2, OUR_GENERATION - 1, 1, 0, 0, false},
                 SHUFFLE_OPENED_NO_SINK},
-        {"yesterday's sink", {2, PEER, 2, OUR_GENERATION, 7, 0, 0}, SHUFFLE_OPENED_NO_SINK},
-        {"a number that is not the placement's", {2, PEER, 2, OUR_GENERATION, 1, 0, 1},
+        {"yesterday's sink", {2, PEER, 2, OUR_GENERATION, 7, 0, 0, false}, SHUFFLE_OPENED_NO_SINK},
+        {"a number that is not the placement's", {2, PEER, 2, OUR_GENERATION, 1, 0, 1, false},
                 SHUFFLE_OPENED_NO_SINK},
-        {"another placement", {2, PEER, 2, OUR_GENERATION, 1, 11, 0},
+        {"another placement", {2, PEER, 2, OUR_GENERATION, 1, 11, 0, false},
                 SHUFFLE_OPENED_OTHER_PLACEMENT},
-        {"the same", {2, PEER, 2, OUR_GENERATION, 1, 0, 0}, SHUFFLE_OPENED_OK},
+        {"the same", {2, PEER, 2, OUR_GENERATION, 1, 0, 0, false}, SHUFFLE_OPENED_OK},
 };
 
 FIXTURE_TEST(open_gets_the_documented_answer)
@@ -455,6 +459,39 @@ FIXTURE_TEST(credit_is_granted_before_a_source_lacks_it)
     ack_while_data_arrives(f, 1);
     assert_int_equal(f->sent[SHUFFLE_TAG_GRANT], 1);
     assert_int_equal(f->grant.taken, 1);
+}
+
+/* Passes one record to the sink, which acknowledges it. */
+static void pass_record(struct fixture *f, uint64_t number, size_t size)
+{
+    assert_true(send_data(f, IN, 1, number, 1, size));
+    sink_grants(f, number + 1, 10 << 20);
+    turn(f);
+}
+
+FIXTURE_TEST(only_small_acks_to_a_handle_are_combined)
+{
+    struct fixture *f = *state;
+    struct peer_open peer_open = open_of(1, 1);
+
+    peer_open.is_from_handle = true;
+    shuffle_streams_on_link_up(&f->st, f->now_ms, IN, PEER, false);
+    attach(f, SINK, SHUFFLE_ROLE_SINK);
+    assert_true(send_open(f, &peer_open));
+    sink_grants(f, 0, 10 << 20);
+    f->now_ms = 100;
+    for (uint64_t i = 0; i < 3; i++) {
+        pass_record(f, i, 100);
+        assert_int_equal(f->grant.taken, 1);
+    }
+
+    assert_int_equal(f->st.turn_ms, 105);
+    f->now_ms = 105;
+    turn(f);
+    assert_int_equal(f->grant.taken, 3);
+
+    pass_record(f, 3, 5000);
+    assert_int_equal(f->grant.taken, 4);
 }
 
 FIXTURE_TEST(with_credit_left_a_grant_waits_for_one_turn)
