@@ -35,6 +35,10 @@ class AtMost(NamedTuple):
 
 # A target applies to the row's ratio if the row has a baseline, and otherwise to its value.
 TARGETS = {
+    "peers, records of 64 B": AtLeast(3, 2.1),
+    "peers, records of 4 KiB": AtLeast(2, 1.1),
+    "peers, records of 1 MiB": AtLeast(0.6, 0.29),
+    "peers, round trip of 64 B, p50": AtMost(1.8, 2.4),
     "round of a group, no records": AtMost(2, 2.6),
     "round of a group, 1,000 records": AtMost(3, 3.9),
     "round of a group, 1,000,000 records": AtMost(3, 3.9),
