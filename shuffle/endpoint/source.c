@@ -213,6 +213,11 @@ static void fail_source(struct shuffle_streams *st, struct shuffle_source *sourc
         end_source(st, source, NULL);
         return;
     }
+    if (source->is_handle) {
+        /* The counts would include barriers, and omit the messages in the handle's buffer. */
+        end_source(st, source, &(struct failure){code, reason, culprit});
+        return;
+    }
     (void)snprintf(text, sizeof(text), "%s: %s of %s %s%s%s not confirmed", reason,
             format_count(records - acked, lost), format_count(records, all),
             shuffle_records_word(records), is_all ? " of " : "", is_all ? source->stage->name : "");
