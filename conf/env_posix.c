@@ -88,10 +88,11 @@ static void assign_file(struct conf *conf, const struct conf_setting *setting, c
     }
 }
 
+/* WEFT_GROUP_SIZE is meant for the libraries, and is no setting of a node. */
 static bool is_ours(const char *variable)
 {
     return strncmp(variable, "WEFT_", strlen("WEFT_")) == 0 && strchr(variable, '=') != NULL &&
-           !is_kubernetes(variable);
+           !is_kubernetes(variable) && !is_named(variable, "WEFT_GROUP_SIZE", "");
 }
 
 bool conf_env_has_effect(const char *variable)

@@ -379,7 +379,10 @@ static void watch_nodes(struct dev *d, FILE *out)
 static int run_programs(struct dev *d)
 {
     char socket[DEV_PATH_BYTES];
+    char size[sizeof("4294967295")];
 
+    (void)snprintf(size, sizeof(size), "%u", d->cluster.nodes_count);
+    (void)setenv("WEFT_GROUP_SIZE", size, 1);
     dev_cluster_ready(&d->cluster);
     for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
         programs_start(&d->programs, dev_cluster_socket(&d->cluster, node, socket));

@@ -172,6 +172,10 @@ class Dev(ProgramTest):
                               ["127.0.0.1:7742 input", "127.0.0.1:7752", "127.0.0.1:7762"])
         self.assertEqual(list(self.dir.glob("weft-dev/*.pid")), [])
 
+    def test_copies_learn_their_number(self):
+        said = self.shell("WEFT_GROUP_SIZE=9 weft dev --nodes 2 -- printenv WEFT_GROUP_SIZE")
+        self.assertEqual(said, "2\n2\n")
+
     def test_failing_copy_stops_the_others(self):
         script = "case $WEFT_NODE_SOCKET in *.2) exit 200; esac; exec sleep 600"
         self.finish(self.spawn("weft", "dev", "--", "sh", "-c", script), 200)
