@@ -116,7 +116,8 @@ static void add_flag(struct writer *w, const char *name, bool flag)
 char *request_format(const struct request *r)
 {
     size_t capacity = ESCAPE_MAX * (r->key.size + r->value.size + r->prefix.size + r->stage.size +
-                                           r->name.size + r->address.size + r->source.error.size) +
+                                           r->name.size + r->address.size + r->reason.size +
+                                           r->source.error.size) +
                       FIELDS_BYTES;
     char *json = malloc(capacity);
     struct writer w = writer_of(json, capacity);
@@ -149,6 +150,11 @@ char *request_format(const struct request *r)
     if (r->command == REQUEST_REGISTER_PEER) {
         json_write(&w, ",\"address\":");
         json_write_text(&w, r->address);
+    }
+    if (r->command == REQUEST_ABORT_GROUP) {
+        add_text(&w, ",\"name\":", r->name);
+        json_write(&w, ",\"reason\":");
+        json_write_text(&w, r->reason);
     }
     if (r->command == REQUEST_OWNER) {
         add_digits(&w, ",\"hash\":", r->hash);

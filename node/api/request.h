@@ -44,6 +44,7 @@ struct request {
     struct bytes stage;
     struct bytes name;
     struct bytes address; /* For REQUEST_REGISTER_PEER. */
+    struct bytes reason; /* For REQUEST_ABORT_GROUP. */
     uint64_t node; /* A node's id, or 0 for the local node. */
     uint64_t nodes[REQUEST_NODES_MAX];
     size_t nodes_count;

@@ -191,6 +191,7 @@ static int read_fields(struct request *r, struct json_object *object, struct err
     r->stage = json_text(object, "stage");
     r->name = json_text(object, "name");
     r->address = json_text(object, "address");
+    r->reason = json_text(object, "reason");
     r->wait = json_number(object, "wait");
     r->ttl = json_flag(object, "ttl");
     r->keep = json_flag(object, "keep");

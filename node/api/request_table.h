@@ -41,6 +41,8 @@
     X(REQUEST_OWNER, "owner", node_request_owner, SOCKET_ONLY)                                     \
     /* Sets the `address` at which this node connects to `node`. */                                \
     X(REQUEST_REGISTER_PEER, "register_peer", node_request_register_peer, SOCKET_ONLY)             \
+    /* Fails this node's member of the group `name`, and tells the others the `reason`. */         \
+    X(REQUEST_ABORT_GROUP, "abort_group", request_abort_group, SOCKET_ONLY)                        \
     X(REQUEST_KV_GET, "kv_get", node_kv_get, READ("/v1/kv/", 404))                                 \
     X(REQUEST_KV_SET, "kv_set", node_kv_set, WRITE("PUT", "/v1/kv/", 400))                         \
     X(REQUEST_KV_DEL, "kv_del", node_kv_del, WRITE("DELETE", "/v1/kv/", 400))                      \

@@ -369,6 +369,9 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
     case SHUFFLE_STREAMS_PUBLISH_GROUP:
         node_publish_group(n, action->stage, action->name);
         break;
+    case SHUFFLE_STREAMS_GROUP_FAILED:
+        node_log(n, NODE_WARNING, "%s", (const char *)action->text.data);
+        break;
     case SHUFFLE_STREAMS_PLACE:
         placement_request(&n->placement, n->now_ms, action->stage, action->count);
         break;

@@ -21,6 +21,7 @@
 #include "shuffle/link/accept_uv.h"
 #include "shuffle/stream/streams.h"
 
+struct exit_watch;
 struct node;
 struct node_action;
 
@@ -35,6 +36,8 @@ struct local_uv_client {
     struct local_uv_client *next_dirty;
     uint32_t number; /* The client's number in the node. */
     int fd;
+    bool is_member; /* The client has attached as a member of a group. */
+    struct exit_watch *exit_watch; /* Watches the process of a member. It may be NULL. */
     bool reading;
     bool blocked; /* The socket buffer is full. */
     bool dirty; /* The client has output to write at the end of the turn. */

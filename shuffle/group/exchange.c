@@ -67,6 +67,7 @@ static const char *on_meet(
     }
     g->meet = meet;
     g->is_at_barrier = true;
+    g->has_met = true;
     for (uint32_t i = 0; i < g->size; i++) {
         if (!g->peers[i].is_gone) {
             shuffle_channel_add_mark(all->streams, &g->peers[i].channel, &meet);

@@ -1,6 +1,7 @@
 /* The transitions of a group, and its failure. */
 #include "shuffle/group/group.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +20,22 @@ struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g
         }
     }
     return NULL;
+}
+
+enum shuffle_group_activity shuffle_group_activity(const struct shuffle_group *g)
+{
+    assert(g->state != SHUFFLE_GROUP_LINGERING);
+    if (g->state != SHUFFLE_GROUP_RUNNING) {
+        return SHUFFLE_ACTIVITY_JOINING;
+    }
+    return g->wait.text[0] == '\0' ? SHUFFLE_ACTIVITY_RUNNING : SHUFFLE_ACTIVITY_WAITING;
+}
+
+const char *shuffle_group_activity_name(enum shuffle_group_activity activity)
+{
+    static const char *const names[SHUFFLE_ACTIVITY_COUNT] = {"joining", "running", "waiting"};
+
+    return names[activity];
 }
 
 /* ---- joining ---- */
@@ -92,12 +109,19 @@ void shuffle_group_free(struct shuffle_groups *all, struct shuffle_group *g)
     free(g);
 }
 
+/* A long reason may have been truncated in the middle of a character. */
+static void trim_partial_character(char *text)
+{
+    text[bytes_trim_partial_utf8(bytes_text(text)).size] = '\0';
+}
+
 const char *shuffle_group_blame(const struct shuffle_group *g, uint32_t rank, const char *what,
         char text[static SHUFFLE_GROUP_TEXT_BYTES])
 {
     (void)snprintf(text, SHUFFLE_GROUP_TEXT_BYTES,
             "member %" PRIu32 " (node %" PRIu64 ") of group %s %s", rank,
             g->peers[rank].channel.node, g->name, what);
+    trim_partial_character(text);
     return text;
 }
 
@@ -128,6 +152,11 @@ static void fail_member(struct shuffle_groups *all, struct shuffle_group *g,
 {
     if (g->state <= SHUFFLE_GROUP_FORMING) {
         publish(all, g, false);
+    } else {
+        all->failures++;
+        shuffle_actions_push(&all->streams->actions,
+                &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_GROUP_FAILED},
+                bytes_of(text, strlen(text) + 1));
     }
     if (g->client != 0) {
         shuffle_notify_fail(all->streams, g->client, 0, code, text);
@@ -157,6 +186,7 @@ void shuffle_group_fail_own(struct shuffle_groups *all, struct shuffle_group *g,
 
     if (g->state == SHUFFLE_GROUP_WAITING) {
         (void)snprintf(text, sizeof(text), "this member of group %s %s", g->name, what);
+        trim_partial_character(text);
     } else {
         announce_failure(all, g, shuffle_group_blame(g, g->rank, what, text));
     }

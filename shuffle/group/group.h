@@ -25,6 +25,14 @@ enum shuffle_group_state {
     SHUFFLE_GROUP_LINGERING,
 };
 
+/* The state of a member as monitoring shows it. */
+enum shuffle_group_activity {
+    SHUFFLE_ACTIVITY_JOINING,
+    SHUFFLE_ACTIVITY_RUNNING,
+    SHUFFLE_ACTIVITY_WAITING, /* It has waited for another member for SHUFFLE_GROUP_EXPLAIN_MS. */
+    SHUFFLE_ACTIVITY_COUNT,
+};
+
 /* What this node knows of one member of a run, which may be its own. */
 struct shuffle_group_peer {
     struct shuffle_channel channel;
@@ -59,6 +67,7 @@ struct shuffle_group {
     /* The member's latest barrier, and whether it is waiting there. */
     struct shuffle_wire_meet meet;
     bool is_at_barrier;
+    bool has_met; /* The member has reached its first barrier. */
     bool is_paused; /* The node does not read from the member. */
     bool is_due; /* The next turn has work to do. */
     size_t output_cost; /* What the member was sent since its queue was last empty. */
@@ -82,6 +91,7 @@ struct shuffle_groups {
     struct shuffle_group *first;
     struct shuffle_failed_run failed[SHUFFLE_FAILED_RUNS_MAX];
     size_t failed_count; /* The total, so the oldest entry is at this index modulo the limit. */
+    uint64_t failures; /* The runs that have failed after the local member had started. */
     uint64_t ticked_ms;
     uint64_t deadline_ms;
     uint64_t drain_at_ms; /* When the remaining groups fail, or 0 unless the node is leaving. */
@@ -96,6 +106,10 @@ static inline size_t shuffle_group_bytes(uint32_t size, uint32_t window)
 
 /* Returns the member on that node, or NULL. */
 struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g, uint64_t node);
+
+/* The group must not be lingering. */
+enum shuffle_group_activity shuffle_group_activity(const struct shuffle_group *g);
+const char *shuffle_group_activity_name(enum shuffle_group_activity activity);
 
 /* Takes a new ticket, and publishes it. */
 void shuffle_group_take_ticket(struct shuffle_groups *all, struct shuffle_group *g);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/macros.h"
+#include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/flow/send.h"
 #include "shuffle/group/exchange.h"
@@ -40,6 +41,17 @@ static struct shuffle_group *find_client(const struct shuffle_groups *all, uint3
     struct shuffle_group *g = all->first;
 
     while (g != NULL && g->client != client) {
+        g = g->next;
+    }
+    return g;
+}
+
+/* A lingering group has no member, and may share its name with a later run. */
+static struct shuffle_group *find_member(const struct shuffle_groups *all, struct bytes name)
+{
+    struct shuffle_group *g = all->first;
+
+    while (g != NULL && (g->client == 0 || !bytes_equal_text(name, g->name))) {
         g = g->next;
     }
     return g;
@@ -182,6 +194,26 @@ void shuffle_groups_on_client_closed(struct shuffle_groups *all, uint64_t now_ms
     } else {
         shuffle_group_fail_own(all, g, "was lost, because its program ended without finishing");
     }
+}
+
+bool shuffle_groups_abort(
+        struct shuffle_groups *all, uint64_t now_ms, struct bytes name, struct bytes reason)
+{
+    struct shuffle_group *g = find_member(all, name);
+    char printable[SHUFFLE_GROUP_TEXT_BYTES];
+    char what[sizeof("failed: ") + sizeof(printable)];
+
+    if (g == NULL || g->meet.kind == SHUFFLE_MEET_FINAL) {
+        return false;
+    }
+    if (reason.size == 0 || !bytes_is_utf8(reason)) {
+        reason = bytes_text("its program gave no readable reason");
+    }
+    (void)snprintf(what, sizeof(what), "failed: %s",
+            format_printable(reason, printable, sizeof(printable)));
+    all->streams->now_ms = now_ms;
+    shuffle_group_fail_own(all, g, what);
+    return true;
 }
 
 /* ---- other nodes ---- */

@@ -32,6 +32,7 @@ enum shuffle_streams_action_type {
     /* Publish `name` as the gossip entry of the group `stage`, or delete that entry if `name` is
      * empty. */
     SHUFFLE_STREAMS_PUBLISH_GROUP,
+    SHUFFLE_STREAMS_GROUP_FAILED, /* Log `text`, which says why the run of a group has failed. */
     /* Find a placement of `stage` for a source that waits for `count` sinks, and answer with
      * shuffle_streams_on_placement_chosen. */
     SHUFFLE_STREAMS_PLACE,

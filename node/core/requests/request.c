@@ -257,6 +257,19 @@ static void request_source_status(
     node_answer_report(n, client, call, 0, report_state(n->state));
 }
 
+/* --- groups --- */
+
+static void request_abort_group(
+        struct node *n, uint32_t client, uint32_t call, const struct request *r)
+{
+    if (!shuffle_groups_abort(&n->groups, n->now_ms, r->name, r->reason)) {
+        node_refuse_request(
+                n, client, call, 1, "this node has no unfinished member of a group with that name");
+        return;
+    }
+    node_answer_report(n, client, call, 0, report_state(n->state));
+}
+
 /* --- dispatch --- */
 
 #define HANDLER(command, name, handler, access) [command] = (handler),

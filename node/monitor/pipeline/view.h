@@ -109,6 +109,15 @@ struct pipeline_member {
     bool has_answered;
 };
 
+struct pipeline_group_member {
+    uint64_t node;
+    uint64_t rank; /* ROW_UNKNOWN while the member is joining, and for a node of release 0.8. */
+    uint64_t
+            barrier; /* The latest barrier that it has reached. Valid only if has_barrier is set. */
+    bool has_barrier;
+    uint8_t activity; /* enum shuffle_group_activity */
+};
+
 /* The members of all runs of a group with one name. */
 struct pipeline_group {
     char name[SHUFFLE_STAGE_MAX + 1];
@@ -116,6 +125,10 @@ struct pipeline_group {
     uint64_t running_count;
     uint64_t joining_count;
     char wait[SHUFFLE_REASON_BYTES]; /* What one of the members is waiting for, or empty. */
+    uint64_t wait_ms; /* How long that member has waited, or 0 if that is unknown. */
+    /* Sorted by node. Members beyond SHUFFLE_GROUP_SIZE_MAX are only counted. */
+    struct pipeline_group_member *members;
+    size_t members_count;
 };
 
 struct pipeline_view {
