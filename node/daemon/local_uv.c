@@ -16,6 +16,7 @@
 #include "node/api/client_posix.h"
 #include "node/api/socket_path_posix.h"
 #include "node/core/node.h"
+#include "node/daemon/exit_watch_uv.h"
 
 enum {
     PIECES_MAX = 64,
@@ -70,6 +71,7 @@ static void remove_dirty(struct local_uv_client *client)
 static void close_client(struct local_uv_client *client)
 {
     remove_dirty(client);
+    exit_watch_close(client->exit_watch);
     client->owner->clients[client->number] = NULL;
     uv_close((uv_handle_t *)&client->poll, on_client_closed);
 }
@@ -93,6 +95,18 @@ static void wipe_request(const struct local_uv_client *client, size_t size)
 
     if (!local_is_attached(role)) {
         keyring_wipe(self->buffer, size);
+    }
+}
+
+/* A member of a group ends with the process that opened it. Otherwise the child of a crashed member
+ * would keep all other members waiting. */
+static void watch_new_member(struct local_uv_client *client)
+{
+    struct local_uv *self = client->owner;
+
+    if (!client->is_member && self->node->local.clients[client->number].role == LOCAL_MEMBER) {
+        client->is_member = true;
+        client->exit_watch = exit_watch_start(self->loop, client->fd);
     }
 }
 
@@ -122,6 +136,7 @@ static bool read_client(struct local_uv_client *client)
     if (room == self->buffer) {
         wipe_request(client, (size_t)size);
     }
+    watch_new_member(client);
     self->options.on_turn(self->options.owner);
     return true;
 }
