@@ -368,11 +368,50 @@ static void put_notes(FILE *out, struct json_object *answer)
     }
 }
 
+/* Shows, for example, "3 (weft-2)". */
+static void put_node(struct columns *c, struct json_object *sink)
+{
+    struct bytes id = json_text(sink, "node");
+    char name[CELL_BYTES / 2];
+    char text[CELL_BYTES];
+
+    if (json_text(sink, "name").size == 0) {
+        put_text(c, id);
+        return;
+    }
+    (void)snprintf(text, sizeof(text), "%.*s (%s)", (int)id.size, (const char *)id.data,
+            format_printable(json_text(sink, "name"), name, sizeof(name)));
+    put_cell(c, text);
+}
+
+/* Lists the members of a group that is waiting, which reveals the missing or late ones. */
+static void put_members(FILE *out, struct json_object *group, const struct columns_style *style)
+{
+    static const struct column columns[] = {
+            {"NODE", false, 0}, {"STATE", false, 0}, {"RANK", true, 0}, {"BARRIER", true, 0}};
+    struct json_object *members = json_field(group, "members");
+    struct columns c;
+
+    if (json_count(members) == 0) {
+        return; /* A node of release 0.8 lists no members. */
+    }
+    columns_init(&c, columns, COUNT_OF(columns), style);
+    for (size_t i = 0; i < json_count(members); i++) {
+        struct json_object *member = json_item(members, i);
+
+        put_node(&c, member);
+        put_text(&c, json_text(member, "state"));
+        put_number(&c, member, "rank", format_count, "-");
+        put_text(&c, json_text(member, "barrier"));
+    }
+    columns_print(&c, out);
+    columns_close(&c);
+}
+
 static void put_groups(FILE *out, struct json_object *groups, const struct columns_style *style)
 {
     static const struct column columns[] = {
             {"GROUP", false, 0}, {"SIZE", true, 0}, {"RUNNING", true, 0}, {"JOINING", true, 0}};
-    bool has_notes = false;
     struct columns c;
 
     columns_init(&c, columns, COUNT_OF(columns), style);
@@ -386,8 +425,11 @@ static void put_groups(FILE *out, struct json_object *groups, const struct colum
     columns_close(&c);
     for (size_t i = 0; i < json_count(groups); i++) {
         if (json_text(json_item(groups, i), "wait").size > 0) {
+            bool has_notes = false;
+
             begin_note(out, &has_notes, json_text(json_item(groups, i), "name"));
             end_note(out, ": ", json_text(json_item(groups, i), "wait"));
+            put_members(out, json_item(groups, i), style);
         }
     }
 }
@@ -424,22 +466,6 @@ void stages_show_all(struct json_object *answer, const struct columns_style *sty
 }
 
 /* --- the sinks and sources of one stage --- */
-
-/* Shows, for example, "3 (weft-2)". */
-static void put_node(struct columns *c, struct json_object *sink)
-{
-    struct bytes id = json_text(sink, "node");
-    char name[CELL_BYTES / 2];
-    char text[CELL_BYTES];
-
-    if (json_text(sink, "name").size == 0) {
-        put_text(c, id);
-        return;
-    }
-    (void)snprintf(text, sizeof(text), "%.*s (%s)", (int)id.size, (const char *)id.data,
-            format_printable(json_text(sink, "name"), name, sizeof(name)));
-    put_cell(c, text);
-}
 
 static void put_sink(struct columns *c, struct json_object *stage, struct json_object *sink)
 {

@@ -164,10 +164,12 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "three or four nodes has three voters, and a larger cluster has five.",
         "weft members --wait 3 --timeout 30s"},
     [CLI_STAGES] = {"stages", "[STAGE]", 0, 1, 10000, 0,
-        "show the rate, backlog and faults of all stages",
+        "show the progress and faults of all stages and groups",
         "Queries all nodes twice, about a second apart, and prints a row for each stage of the "
         "cluster. If a stage is behind, failing or stalled, the cause follows the table. With "
         "STAGE, it also prints a row for each sink and each named source of that stage.\n\n"
+        "Groups have a table of their own, and STAGE may be the name of a group. If a group is "
+        "waiting, the cause and a row for each of its members follow.\n\n"
         "The backlog is the number of committed batches that programs have not finished. A "
         "question mark means that a value is unknown. The exit code is 1 if STAGE does not exist; "
         "a fault of a stage does not change the exit code.",

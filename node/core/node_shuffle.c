@@ -304,7 +304,8 @@ static void request_source_name(struct node *n, const struct shuffle_streams_act
     shuffle_streams_set_name_wait_reason(&n->streams, n->now_ms, action->number, is_standby, &why);
 }
 
-/* Sends a frame to a local program, and names the node that it is waiting for. */
+/* Sends a frame to a local program, and names the node that it is waiting for or that has failed
+ * its group. */
 static void send_to_program(struct node *n, const struct shuffle_streams_action *action)
 {
     struct bytes head = action->payload;
@@ -313,7 +314,9 @@ static void send_to_program(struct node *n, const struct shuffle_streams_action 
     struct local_client *c = &n->local.clients[client];
     struct shuffle_wire_reason reason;
     struct shuffle_wire_state state;
+    struct shuffle_wire_fail fail;
     char named[SHUFFLE_REASON_BYTES - 1];
+    struct writer out = writer_of(named, sizeof(named));
 
     if (action->tag == SHUFFLE_TAG_REASON && shuffle_wire_decode(action->tag, head, &reason)) {
         c->reason_node = reason.node;
@@ -321,9 +324,26 @@ static void send_to_program(struct node *n, const struct shuffle_streams_action 
     if (action->tag == SHUFFLE_TAG_STATE && shuffle_wire_decode(action->tag, head, &state) &&
             state.code == SHUFFLE_STATE_WAITING) {
         head.size -= state.text.size; /* The text is the rest of the frame. */
-        text = node_named_text(n, c->reason_node, state.text, writer_of(named, sizeof(named)));
+        if (c->role == LOCAL_MEMBER) {
+            text = node_named_group_text(n, c->reason_node, state.text, out);
+        } else {
+            text = node_named_text(n, c->reason_node, state.text, out);
+        }
+    }
+    if (action->tag == SHUFFLE_TAG_FAIL && c->role == LOCAL_MEMBER &&
+            shuffle_wire_decode(action->tag, head, &fail)) {
+        head.size -= fail.text.size;
+        text = node_named_group_text(n, 0, fail.text, out);
     }
     local_push(&n->local, client, action->tag, head, text);
+}
+
+static void log_group_failure(struct node *n, struct bytes text)
+{
+    char named[SHUFFLE_REASON_BYTES];
+
+    text = node_named_group_text(n, 0, text, writer_of(named, sizeof(named)));
+    node_log(n, NODE_WARNING, "%.*s", (int)text.size, (const char *)text.data);
 }
 
 void node_perform_streams_action(struct node *n, const struct shuffle_streams_action *action)
@@ -370,7 +390,7 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         node_publish_group(n, action->stage, action->name);
         break;
     case SHUFFLE_STREAMS_GROUP_FAILED:
-        node_log(n, NODE_WARNING, "%s", (const char *)action->text.data);
+        log_group_failure(n, action->text);
         break;
     case SHUFFLE_STREAMS_PLACE:
         placement_request(&n->placement, n->now_ms, action->stage, action->count);

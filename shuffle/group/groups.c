@@ -75,6 +75,7 @@ static bool why_refused(const struct shuffle_groups *all, const struct shuffle_w
         struct shuffle_reason *why)
 {
     const struct shuffle_streams_options *options = &all->streams->options;
+    const struct shuffle_group *other = find_member(all, attach->stage);
     size_t count = 0;
 
     if (!shuffle_wire_is_stage(attach->stage)) {
@@ -89,14 +90,13 @@ static bool why_refused(const struct shuffle_groups *all, const struct shuffle_w
     if (attach->format != SHUFFLE_FORMAT_WHOLE) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_FORMAT, 0, "a group needs record format 1");
     }
+    if (other != NULL) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, options->id,
+                "node %" PRIu64 " already has a member of group %s; each member needs a node of "
+                "its own, which WEFT_CONFIG or WEFT_NODE_SOCKET selects",
+                options->id, other->name);
+    }
     for (const struct shuffle_group *g = all->first; g != NULL; g = g->next) {
-        if (g->client != 0 && bytes_equal_text(attach->stage, g->name)) {
-            return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, options->id,
-                    "node %" PRIu64
-                    " already has a member of group %s; each member needs a node of "
-                    "its own, which WEFT_CONFIG or WEFT_NODE_SOCKET selects",
-                    options->id, g->name);
-        }
         count++;
     }
     if (count >= SHUFFLE_GROUPS_MAX) {

@@ -18,8 +18,9 @@ static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
     return true;
 }
 
-/* Only a single word is inserted, because older clients search messages for certain phrases. */
-const char *node_name_suffix(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
+/* Returns the name to insert, or an empty text. Only a single word is inserted, because older clients
+ * search messages for certain phrases. */
+static struct bytes find_name(const struct node *n, uint64_t id)
 {
     struct bytes name = node_value_of(n, id, NODE_NAME_KEY);
     bool is_word =
@@ -28,8 +29,15 @@ const char *node_name_suffix(const struct node *n, uint64_t id, char text[static
     for (size_t i = 0; i < name.size; i++) {
         is_word = is_word && name.data[i] > ' ';
     }
+    return is_word && is_unique(n, id, name) ? name : bytes_text("");
+}
+
+const char *node_name_suffix(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
+{
+    struct bytes name = find_name(n, id);
+
     text[0] = '\0';
-    if (is_word && is_unique(n, id, name)) {
+    if (name.size > 0) {
         (void)snprintf(text, NODE_PEER_BYTES, " (%.*s)", (int)name.size, (const char *)name.data);
     }
     return text;
@@ -71,4 +79,43 @@ struct bytes node_named_text(
     writer_put(&out, bytes_text(node_name_suffix(n, id, suffix)));
     writer_put(&out, bytes_skip(text, end));
     return out.failed ? text : writer_bytes(&out);
+}
+
+/* Appends the name of the node in the first "(node ID)", unless it only repeats the id, as the names
+ * of `weft dev` do. */
+static struct bytes append_name(const struct node *n, struct bytes text, struct writer out)
+{
+    const struct bytes prefix = bytes_text("node ");
+    struct bytes rest = text;
+    char plain[NODE_PEER_BYTES];
+    struct bytes mention;
+    struct bytes name;
+    uint64_t id;
+
+    (void)bytes_cut(&rest, '(');
+    mention = bytes_cut(&rest, ')');
+    if (!bytes_starts_with(mention, prefix) ||
+            !bytes_to_u64(bytes_skip(mention, prefix.size), &id)) {
+        return text;
+    }
+    name = find_name(n, id);
+    (void)snprintf(plain, sizeof(plain), "node%" PRIu64, id);
+    if (name.size == 0 || bytes_equal_text(name, plain)) {
+        return text;
+    }
+    writer_put(&out, text);
+    writer_put(&out, bytes_text("; "));
+    writer_put(&out, mention);
+    writer_put(&out, bytes_text(" is named "));
+    writer_put(&out, name);
+    return out.failed ? text : writer_bytes(&out);
+}
+
+struct bytes node_named_group_text(
+        const struct node *n, uint64_t id, struct bytes text, struct writer out)
+{
+    if (id != 0 && find_mention(text, id) != 0) {
+        return node_named_text(n, id, text, out);
+    }
+    return append_name(n, text, out);
 }

@@ -13,3 +13,9 @@ const char *node_name_suffix(const struct node *n, uint64_t id, char text[static
  * Returns the result, which is written to `out`, or `text` itself if the result does not fit. */
 struct bytes node_named_text(
         const struct node *n, uint64_t id, struct bytes text, struct writer out);
+
+/* Like node_named_text, for a message about a group. Programs may search such a message for
+ * "member 1 (node 2) of group", so that form is kept, and "; node 2 is named beta" is appended. It
+ * needs no `id`, which is 0 for a failure. */
+struct bytes node_named_group_text(
+        const struct node *n, uint64_t id, struct bytes text, struct writer out);

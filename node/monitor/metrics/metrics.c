@@ -464,6 +464,26 @@ static void put_stage_states(struct writer *w, const struct node *n)
     }
 }
 
+/* --- groups --- */
+
+/* The name of a group is no label, because it often differs from run to run. */
+static void put_groups(struct writer *w, const struct node *n)
+{
+    size_t counts[SHUFFLE_ACTIVITY_COUNT] = {0};
+
+    for (const struct shuffle_group *g = n->groups.first; g != NULL; g = g->next) {
+        if (g->state != SHUFFLE_GROUP_LINGERING) {
+            counts[shuffle_group_activity(g)]++;
+        }
+    }
+    put_family(w, "groups", "Groups with a member on this node, by the state of that member.");
+    for (enum shuffle_group_activity a = 0; a < SHUFFLE_ACTIVITY_COUNT; a++) {
+        put(w, "weft_groups{state=\"%s\"} %zu\n", shuffle_group_activity_name(a), counts[a]);
+    }
+    put_family(w, "group_failures_total", "Failed runs of groups that had a member on this node.");
+    put(w, "weft_group_failures_total %" PRIu64 "\n", n->groups.failures);
+}
+
 /* --- commits --- */
 
 static void put_trouble(struct writer *w, const struct node *n)
@@ -609,6 +629,7 @@ char *node_metrics(const struct node *n)
         put_stages(&w, n);
         put_backlogs(&w, n);
         put_stage_states(&w, n);
+        put_groups(&w, n);
         put_commits(&w, n);
         put_trouble(&w, n);
         put_disks(&w, n);

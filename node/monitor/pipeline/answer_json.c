@@ -290,6 +290,6 @@ char *pipeline_answer(const struct node *n, const struct pipeline_view *view, st
         add_stage(json_append_object(stages), faults, n, view, view->stages[i],
                 PIPELINE_ANSWER_ROWS_MAX / view->stages_count);
     }
-    pipeline_groups_answer(json_add_array(object, "groups"), view, name);
+    pipeline_groups_answer(json_add_array(object, "groups"), n, view, name);
     return json_finish(object);
 }

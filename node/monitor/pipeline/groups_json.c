@@ -4,20 +4,33 @@
 
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
+#include "base/xmalloc.h"
+#include "node/core/cluster/named_text.h"
+
+static void write_member(
+        struct json_object *row, const struct node *n, const struct shuffle_group *g)
+{
+    char named[SHUFFLE_REASON_BYTES - 1];
+    struct bytes wait = node_named_group_text(
+            n, g->wait.node, bytes_text(g->wait.text), writer_of(named, sizeof(named)));
+
+    json_add_text(row, "name", g->name);
+    json_add_number(row, "size", g->size);
+    json_add_flag(row, "is_running", g->state == SHUFFLE_GROUP_RUNNING);
+    json_add_bytes_or_null(row, "wait", wait);
+    json_add_number_or_null(row, "wait_ms", wait.size > 0, n->now_ms - g->waiting_ms);
+    json_add_number_or_null(row, "rank", g->state == SHUFFLE_GROUP_RUNNING, g->rank);
+    if (g->has_met && g->meet.kind == SHUFFLE_MEET_BARRIER) {
+        json_add_digits(row, "barrier", g->meet.id);
+    }
+}
 
 void pipeline_groups_write(struct json_object *rows, const struct node *n)
 {
     for (const struct shuffle_group *g = n->groups.first; g != NULL; g = g->next) {
-        struct json_object *row;
-
-        if (g->state == SHUFFLE_GROUP_LINGERING) {
-            continue;
+        if (g->state != SHUFFLE_GROUP_LINGERING) {
+            write_member(json_append_object(rows), n, g);
         }
-        row = json_append_object(rows);
-        json_add_text(row, "name", g->name);
-        json_add_number(row, "size", g->size);
-        json_add_flag(row, "is_running", g->state == SHUFFLE_GROUP_RUNNING);
-        json_add_text_or_null(row, "wait", g->wait.text);
     }
 }
 
@@ -31,22 +44,53 @@ size_t pipeline_groups_find(const struct pipeline_view *view, struct bytes name)
     return at;
 }
 
-static void read_member(struct pipeline_group *group, struct json_object *row)
+static void insert_member(struct pipeline_group *group, const struct pipeline_group_member *member)
 {
+    size_t at = group->members_count;
+
+    if (at == SHUFFLE_GROUP_SIZE_MAX) {
+        return;
+    }
+    group->members_count++;
+    group->members = xreallocarray(group->members, group->members_count, sizeof(*member));
+    for (; at > 0 && group->members[at - 1].node > member->node; at--) {
+        group->members[at] = group->members[at - 1];
+    }
+    group->members[at] = *member;
+}
+
+static void keep_longest_wait(struct pipeline_group *group, struct bytes wait, uint64_t wait_ms)
+{
+    if (wait.size == 0 || wait.size >= sizeof(group->wait) || wait_ms < group->wait_ms) {
+        return;
+    }
+    memcpy(group->wait, wait.data, wait.size);
+    group->wait[wait.size] = '\0';
+    group->wait_ms = wait_ms;
+}
+
+static void read_member(struct pipeline_group *group, uint64_t node, struct json_object *row)
+{
+    struct pipeline_group_member member = {.node = node, .rank = ROW_UNKNOWN};
     struct bytes wait = json_text(row, "wait");
 
     group->size = json_number(row, "size");
     if (json_flag(row, "is_running")) {
         group->running_count++;
+        member.activity = wait.size > 0 ? SHUFFLE_ACTIVITY_WAITING : SHUFFLE_ACTIVITY_RUNNING;
     } else {
         group->joining_count++;
+        member.activity = SHUFFLE_ACTIVITY_JOINING;
     }
-    if (group->wait[0] == '\0' && wait.size > 0 && wait.size < sizeof(group->wait)) {
-        memcpy(group->wait, wait.data, wait.size);
+    if (json_field(row, "rank") != NULL) {
+        member.rank = json_number(row, "rank");
     }
+    member.has_barrier = bytes_to_u64(json_text(row, "barrier"), &member.barrier);
+    insert_member(group, &member);
+    keep_longest_wait(group, wait, json_number(row, "wait_ms"));
 }
 
-void pipeline_groups_read(struct pipeline_view *view, struct json_object *rows)
+void pipeline_groups_read(struct pipeline_view *view, uint64_t node, struct json_object *rows)
 {
     for (size_t i = 0; i < json_count(rows); i++) {
         struct bytes name = json_text(json_item(rows, i), "name");
@@ -60,12 +104,32 @@ void pipeline_groups_read(struct pipeline_view *view, struct json_object *rows)
             view->groups[view->groups_count++] = (struct pipeline_group){.size = 0};
             memcpy(view->groups[at].name, name.data, name.size);
         }
-        read_member(&view->groups[at], json_item(rows, i));
+        read_member(&view->groups[at], node, json_item(rows, i));
     }
 }
 
-void pipeline_groups_answer(
-        struct json_object *rows, const struct pipeline_view *view, struct bytes name)
+static void answer_members(
+        struct json_object *rows, const struct node *n, const struct pipeline_group *group)
+{
+    for (size_t i = 0; i < group->members_count; i++) {
+        const struct pipeline_group_member *member = &group->members[i];
+        struct bytes name = pipeline_cut_text(node_value_of(n, member->node, NODE_NAME_KEY));
+        struct json_object *row = json_append_object(rows);
+
+        json_add_digits(row, "node", member->node);
+        json_add_bytes_or_null(row, "name", bytes_is_utf8(name) ? name : bytes_text(""));
+        json_add_text(row, "state", shuffle_group_activity_name(member->activity));
+        json_add_number_or_null(row, "rank", member->rank != ROW_UNKNOWN, member->rank);
+        if (member->has_barrier) {
+            json_add_digits(row, "barrier", member->barrier);
+        } else {
+            json_add(row, "barrier", NULL);
+        }
+    }
+}
+
+void pipeline_groups_answer(struct json_object *rows, const struct node *n,
+        const struct pipeline_view *view, struct bytes name)
 {
     for (size_t i = 0; i < view->groups_count; i++) {
         const struct pipeline_group *group = &view->groups[i];
@@ -80,5 +144,7 @@ void pipeline_groups_answer(
         json_add_number(row, "running", group->running_count);
         json_add_number(row, "joining", group->joining_count);
         json_add_text_or_null(row, "wait", group->wait);
+        json_add_number_or_null(row, "wait_ms", group->wait_ms != 0, group->wait_ms);
+        answer_members(json_add_array(row, "members"), n, group);
     }
 }

@@ -11,11 +11,11 @@ struct json_object;
 void pipeline_groups_write(struct json_object *rows, const struct node *n);
 
 /* Merges the rows of a summary into the view. */
-void pipeline_groups_read(struct pipeline_view *view, struct json_object *rows);
+void pipeline_groups_read(struct pipeline_view *view, uint64_t node, struct json_object *rows);
 
 /* Returns the index of the group with that name, or `groups_count`. */
 size_t pipeline_groups_find(const struct pipeline_view *view, struct bytes name);
 
 /* Appends the group with that name to the array of an answer, or all groups if `name` is empty. */
-void pipeline_groups_answer(
-        struct json_object *rows, const struct pipeline_view *view, struct bytes name);
+void pipeline_groups_answer(struct json_object *rows, const struct node *n,
+        const struct pipeline_view *view, struct bytes name);

@@ -366,7 +366,7 @@ bool pipeline_summary_read(struct pipeline_view *view, uint64_t node, struct byt
     }
     read_sources(view, is_valid ? json_field(summary, "source_rows") : NULL);
     read_kept_out(view, node, is_valid ? json_field(summary, "kept_out") : NULL);
-    pipeline_groups_read(view, is_valid ? json_field(summary, "groups") : NULL);
+    pipeline_groups_read(view, node, is_valid ? json_field(summary, "groups") : NULL);
     view->is_truncated |= is_valid && json_flag(summary, "is_truncated");
     json_close(summary);
     return is_valid;

@@ -62,6 +62,9 @@ void pipeline_view_free(struct pipeline_view *view)
     for (size_t i = 0; i < view->stages_count; i++) {
         free_stage(view->stages[i]);
     }
+    for (size_t i = 0; i < view->groups_count; i++) {
+        free(view->groups[i].members);
+    }
     free(view->members);
     free(view);
 }

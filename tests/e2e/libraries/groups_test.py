@@ -154,8 +154,12 @@ class Limits(ClusterTest):
             self.assertEqual(nodes[i % 3].json("barrier")["participants_count"], 3)
             self.assertIn(cause, nodes[i % 3].run("stages", members[0].group).stdout.decode())
             time.sleep(0.3)
-        self.assertEqual(nodes[2].json("stages")["groups"], [
-            {"name": members[0].group, "size": 3, "running": 3, "joining": 0, "wait": cause}])
+        (group,) = nodes[2].json("stages")["groups"]
+        self.assertGreaterEqual(group.pop("wait_ms"), 1000)
+        self.assertEqual(group.pop("members")[2], {
+            "node": "3", "name": "n3", "state": "running", "rank": 2, "barrier": None})
+        self.assertEqual(group, {"name": members[0].group, "size": 3, "running": 3, "joining": 0,
+                                 "wait": f"{cause}; node 3 is named n3"})
         members[2].resume()
         for member in members:
             self.assertEqual(member.wait()[-2:], ["barrier 9: 300000 bytes", "finished"])
