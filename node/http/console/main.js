@@ -13,6 +13,7 @@ function show() {
   if (latest.pipeline === null) return;
   showSummary();
   showStages();
+  showGroups();
   showChanges();
   showNodes();
   showCommits();
