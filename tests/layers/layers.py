@@ -42,6 +42,7 @@ ARROWS = {
     "clients/c/lifecycle": ["clients/c/files"],
     "clients/c": ["clients/c/lifecycle"],
     "clients/c/batches": ["clients/c"],
+    "clients/c/groups": ["clients/c"],
     "clients/c/peers": ["clients/c"],
     "node/control": ["base/text", "shuffle/state"],
     "node/checkpoint/state": ["node/control"],
@@ -112,7 +113,7 @@ CORE_HEADERS = {
 }
 
 # The library has a single public header, so other folders define some of its functions.
-SECOND_HOMES = {"clients/c/weft.h": ("clients/c/batches", "clients/c/peers")}
+SECOND_HOMES = {"clients/c/weft.h": ("clients/c/batches", "clients/c/groups", "clients/c/peers")}
 # The installed headers lie side by side, so they cannot name each other from the root.
 INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 
