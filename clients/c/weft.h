@@ -529,25 +529,29 @@ void weft_sink_on_event(struct weft_sink *sink, weft_event_function *function, v
  * at barriers. If one member is lost, all of them fail (docs/reference/groups.md).
  *
  *     struct weft_group *group = weft_group_open(NULL, "ranks", 3, on_record, &state);
+ *     int rc = weft_group_join(group);
  *
- *     weft_group_join(group);
- *     for (uint64_t step = 1; step <= STEPS; step++) {
- *         weft_group_send(group, &edge, sizeof(edge), &edge.to, sizeof(edge.to));
- *         if (weft_group_barrier(group, step) != WEFT_OK) {
- *             fprintf(stderr, "%s\n", weft_group_error(group));
- *             exit(1);
+ *     for (uint64_t step = 1; rc == WEFT_OK && step <= STEPS; step++) {
+ *         rc = weft_group_send(group, &edge, sizeof(edge), &edge.to, sizeof(edge.to));
+ *         if (rc == WEFT_OK) {
+ *             rc = weft_group_barrier(group, step);
  *         }
  *     }
- *     weft_group_finish(group);
+ *     if (rc != WEFT_OK || weft_group_finish(group) != WEFT_OK) {
+ *         fprintf(stderr, "%s\n", weft_group_error(group));
+ *         exit(1);
+ *     }
  *     weft_group_close(group);
  *
  * Records from one member to another arrive once and in order. Every call that waits also receives,
  * so sending cannot deadlock, even in a program with one thread. A group that has failed stays failed.
- * A call with an invalid argument returns WEFT_ERROR, sends nothing, and leaves the group usable. */
+ * A call with an invalid argument returns WEFT_ERROR, sends nothing, and leaves the group usable.
+ * No later call reports that error, so check the result of every call. */
 struct weft_group;
 
 #define WEFT_GROUP_SIZE_MAX 64
 #define WEFT_GROUP_RECORD_MAX 65536 /* bytes */
+#define WEFT_GROUP_BUFFER_MAX (1 << 30) /* bytes */
 #define WEFT_ALL ((uint32_t)-1) /* The rank that stands for all members, including the sender. */
 
 /* Receives a record from the member with the rank `from`. The function runs on the caller's thread,
@@ -557,7 +561,8 @@ struct weft_group;
 typedef int weft_record_function(void *context, uint32_t from, const struct weft_record *record);
 
 /* Opens this program's member of the group. `name` has the syntax of a stage name, and `size` is the
- * number of members. Does not wait. */
+ * number of members. A size of 0 stands for $WEFT_GROUP_SIZE, which `weft dev` sets. `on_record`
+ * may be NULL, and a record that arrives then fails the group. Does not wait. */
 struct weft_group *weft_group_open(const char *path, const char *name, uint32_t size,
         weft_record_function *on_record, void *context);
 
@@ -577,19 +582,61 @@ uint32_t weft_group_owner(const struct weft_group *group, const void *key, size_
 /* These two send a copy of a record to the owner of the key, or to a rank or WEFT_ALL. The key is not
  * delivered. Records are buffered until the next barrier, or until 64 KiB are waiting for one member.
  * A call waits while a receiver is too far behind. */
-int weft_group_send(struct weft_group *group, const void *record, size_t size, const void *key,
-        size_t key_size);
-int weft_group_send_to(struct weft_group *group, uint32_t rank, const void *record, size_t size);
+WEFT_MUST_CHECK int weft_group_send(struct weft_group *group, const void *record, size_t size,
+        const void *key, size_t key_size);
+WEFT_MUST_CHECK int weft_group_send_to(
+        struct weft_group *group, uint32_t rank, const void *record, size_t size);
 
 /* Waits until every member has called this function. The program has then received all records that
  * any member sent to it before its own call, and no later one. If members pass different ids, all of
  * them fail. After WEFT_AGAIN, repeat the call with the same id before you send another record. */
-int weft_group_barrier(struct weft_group *group, uint64_t id);
+WEFT_MUST_CHECK int weft_group_barrier(struct weft_group *group, uint64_t id);
+
+/* Sends the buffer `to[rank]` to each rank, and sets `from[rank]` to the buffer that this rank has
+ * sent. Both arrays have an element for each member, including the caller, and they may be the same
+ * array. A buffer has up to WEFT_GROUP_BUFFER_MAX bytes. It may be empty, so this call also serves
+ * as a broadcast, a scatter or a gather.
+ *
+ * The library owns the received buffers. They are aligned like memory from malloc, and valid until
+ * the next exchange returns WEFT_OK or the group is closed, so you may pass them to that exchange.
+ *
+ * This function and weft_group_allreduce are also barriers, which Weft's messages number from 1. If
+ * members make different calls, all of them fail. After WEFT_AGAIN, repeat the call with the same
+ * arguments. Do not change the data, not even in `on_record`, until the call has succeeded. */
+WEFT_MUST_CHECK int weft_group_exchange(
+        struct weft_group *group, const struct weft_record *to, struct weft_record *from);
+
+/* The two enums have no value in common, so that the library can refuse swapped arguments. */
+enum weft_type {
+    WEFT_INT64 = 1,
+    WEFT_FLOAT = 2,
+    WEFT_DOUBLE = 3
+};
+enum weft_operation {
+    WEFT_SUM = 16,
+    WEFT_MIN = 17,
+    WEFT_MAX = 18
+};
+
+/* Replaces each of the `count` values by its sum, minimum or maximum over all members. All members
+ * must pass the same count, type and operation. The array has up to WEFT_GROUP_BUFFER_MAX bytes,
+ * and is written only if the call returns WEFT_OK.
+ *
+ * Values are combined in the order of the ranks, so every member and every run gets the same bits.
+ * A sum of integers wraps around, and a sum of floating-point numbers overflows to infinity. If any
+ * member's value is NaN, so is the result. As a minimum or maximum of 0 and -0, the first wins. */
+WEFT_MUST_CHECK int weft_group_allreduce(struct weft_group *group, void *values, size_t count,
+        enum weft_type type, enum weft_operation operation);
 
 /* Receives the remaining records, and waits until all members have finished. WEFT_OK means that every
  * member has received everything. After an error, other members may still have succeeded, so store
  * your results before this call. */
 int weft_group_finish(struct weft_group *group);
+
+/* Fails the group. The errors of all members and the logs of their nodes show the reason, which is
+ * shortened if it is long. The call waits for the node for at most a second, may be made from
+ * `on_record`, and does nothing if the group has finished or failed. Close the group afterwards. */
+void weft_group_abort(struct weft_group *group, const char *reason);
 
 /* Frees the member. Unless it has finished, all other members fail. */
 void weft_group_close(struct weft_group *group);

@@ -42,8 +42,8 @@ static int on_record(void *context, uint32_t from, const struct weft_record *rec
         exit(2);
     }
     m->received_bytes += record->size;
-    if (m->replies) {
-        (void)weft_group_send_to(m->group, from, &head, sizeof(head));
+    if (m->replies && weft_group_send_to(m->group, from, &head, sizeof(head)) == WEFT_OK) {
+        exit(2);
     }
     return m->rejects ? 7 : 0;
 }

@@ -1,26 +1,23 @@
-/* The group functions of weft.h.
+/* The group functions of weft.h, except for the collective calls.
  *
  * The member keeps a buffer for each rank, which becomes one RECORDS frame. Its records for itself do
  * not pass through the node, but are delivered when their buffer is flushed. One connection serves
  * both directions, because the member sends no acknowledgements: the node writes as fast as the
- * member reads.
- *
- *   JOINING ──MEMBERS──► PASSING ──the call returns──► SENDING ──barrier──► MEETING
- *                           ▲                                                  │
- *                           └────────────────────── MEET ──────────────────────┘
- *
- * Frames are handled only up to MEMBERS or MEET, so the program sees no record of the next round
- * before the call that ends this round has returned. */
+ * member reads. */
+#include "clients/c/groups/group_posix.h"
+
 #include <inttypes.h>
 #include <poll.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/macros.h"
+#include "clients/c/find_socket_posix.h"
+#include "clients/c/groups/abort_posix.h"
 #include "clients/c/packer.h"
-#include "clients/c/stream_posix.h"
 
 enum {
     HEAD_BYTES = FRAME_HEADER_BYTES + SHUFFLE_RECORDS_HEAD_BYTES,
@@ -33,34 +30,12 @@ static_assert(WEFT_GROUP_SIZE_MAX == SHUFFLE_GROUP_SIZE_MAX &&
                       WEFT_GROUP_RECORD_MAX == SHUFFLE_GROUP_RECORD_MAX,
         "weft.h has the limits of the protocol");
 
-enum phase {
-    JOINING,
-    SENDING,
-    MEETING,
-    PASSING,
-};
-
-struct buffer {
+struct group_buffer {
     size_t size; /* The size of the records. */
     uint8_t frame[HEAD_BYTES + SHUFFLE_GROUP_RECORDS_MAX];
 };
 
-struct weft_group {
-    struct stream stream;
-    enum phase phase;
-    bool is_delivering; /* The program's function is running. */
-    weft_record_function *on_record;
-    void *context;
-    uint32_t size;
-    uint64_t reciprocal; /* UINT64_MAX / size */
-    uint32_t rank;
-    uint64_t nodes[SHUFFLE_GROUP_SIZE_MAX];
-    bool has_met; /* The member has arrived at a barrier before. */
-    struct shuffle_wire_meet meet; /* The latest barrier. */
-    struct buffer *buffers; /* Indexed by rank. */
-};
-
-/* --- receiving --- */
+/* --- failures --- */
 
 /* The other members must learn of a failure now, because the program may not close the group soon. */
 static int result_of(struct weft_group *g)
@@ -73,7 +48,79 @@ static int result_of(struct weft_group *g)
     return stream_result(st);
 }
 
-static void deliver(struct weft_group *g, uint32_t from, struct bytes frame)
+void weft_group_abort(struct weft_group *g, const char *reason)
+{
+    (void)group_fail(g, "%s", reason == NULL || *reason == '\0' ? "no reason was given" : reason);
+}
+
+int group_fail(struct weft_group *g, const char *format, ...)
+{
+    struct error reason; /* An argument may be the group's own error text. */
+    va_list args;
+
+    if (g == NULL || stream_result(&g->stream) != WEFT_OK ||
+            stream_check_process(&g->stream) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    va_start(args, format);
+    (void)vsnprintf(reason.text, sizeof(reason.text), format, args);
+    va_end(args);
+    if (g->phase != GROUP_JOINING && g->path != NULL) {
+        abort_send(g->path, g->name, g->stream.client.fd, reason.text);
+    }
+    (void)stream_fail(&g->stream, "%s", reason.text);
+    return result_of(g);
+}
+
+/* Describes a collective call, or the latest barrier if its kind is PIECE_NONE. */
+static const char *describe_call(const struct weft_group *g, const struct piece_call *call,
+        char text[static PIECE_CALL_TEXT_BYTES])
+{
+    if (call->kind != PIECE_NONE) {
+        return piece_describe_call(call, text);
+    }
+    if (g->meet.kind != SHUFFLE_MEET_BARRIER) {
+        return "finish()";
+    }
+    (void)snprintf(text, PIECE_CALL_TEXT_BYTES, "barrier(%" PRIu64 ")", g->meet.id);
+    return text;
+}
+
+/* Fails the group unless the rank ends this round with the same call as this member. */
+static void compare_call(struct weft_group *g, uint32_t rank)
+{
+    char texts[2][PIECE_CALL_TEXT_BYTES];
+
+    if (!piece_is_same_call(&g->collective.call, &g->incoming[rank].call)) {
+        (void)group_fail(g, "member %" PRIu32 " calls %s, but member %" PRIu32 " calls %s", g->rank,
+                describe_call(g, &g->collective.call, texts[0]), rank,
+                describe_call(g, &g->incoming[rank].call, texts[1]));
+    }
+}
+
+/* Refuses a call because a different one has returned WEFT_AGAIN. */
+static int refuse_while_pending(struct weft_group *g)
+{
+    char text[PIECE_CALL_TEXT_BYTES];
+
+    return error_set(&g->stream.error, WEFT_ERROR,
+            "%s is still pending; repeat that call first, with the same arguments",
+            describe_call(g, &g->collective.call, text));
+}
+
+/* --- receiving --- */
+
+/* This is the record function of a program that has none. */
+static int reject_record(void *context, uint32_t from, const struct weft_record *record)
+{
+    (void)record;
+    return group_fail(context,
+            "member %" PRIu32 " has sent a record, but its receiver has no on_record function",
+            from);
+}
+
+/* Delivers the records at the start of the frame, and returns the rest. */
+static struct bytes deliver_records(struct weft_group *g, uint32_t from, struct bytes frame)
 {
     struct shuffle_records records =
             shuffle_records_of(frame, SHUFFLE_FORMAT_WHOLE, SHUFFLE_GROUP_RECORDS_MAX);
@@ -81,20 +128,47 @@ static void deliver(struct weft_group *g, uint32_t from, struct bytes frame)
     int rc = 0;
 
     g->is_delivering = true;
-    while (rc == 0 && shuffle_records_next_keyed(&records, &next)) {
+    while (rc == 0 && g->stream.state != STREAM_FAILED &&
+            shuffle_records_next_keyed(&records, &next)) {
         rc = g->on_record(g->context, from,
                 &(struct weft_record){(const char *)next.body.data, next.body.size});
     }
     g->is_delivering = false;
-    if (g->stream.state == STREAM_FAILED) {
-        return;
-    }
     if (rc != 0) {
-        (void)stream_fail(&g->stream,
+        (void)group_fail(g,
                 "the program's record function returned %d for a record of member %" PRIu32, rc,
                 from);
-    } else if (records.failed) {
-        (void)stream_fail(&g->stream, "member %" PRIu32 " has sent a truncated record", from);
+    }
+    return bytes_of(records.at, (size_t)(records.end - records.at));
+}
+
+/* Stores the piece at the start of the frame, and returns the rest. */
+static struct bytes store_piece(struct weft_group *g, uint32_t from, struct bytes frame)
+{
+    struct reader r = reader_of(frame);
+    struct piece piece;
+    struct error err;
+
+    if (!piece_decode(&r, &piece)) {
+        (void)group_fail(g, "member %" PRIu32 " has sent a truncated record", from);
+        return bytes_of(NULL, 0);
+    }
+    if (piece_buffer_add(&g->incoming[from], &piece, &err) != 0) {
+        (void)group_fail(g, "cannot receive the buffer of member %" PRIu32 ": %s", from, err.text);
+    } else if (g->phase != GROUP_SENDING) {
+        compare_call(g, from);
+    }
+    return bytes_skip(frame, PIECE_HEAD_BYTES + piece.body.size);
+}
+
+/* The node joins frames, so records and pieces can share one. */
+static void deliver(struct weft_group *g, uint32_t from, struct bytes frame)
+{
+    while (frame.size > 0 && stream_result(&g->stream) == WEFT_OK) {
+        frame = deliver_records(g, from, frame);
+        if (frame.size > 0) {
+            frame = store_piece(g, from, frame);
+        }
     }
 }
 
@@ -103,7 +177,7 @@ static bool on_members(struct weft_group *g, struct bytes payload)
     struct shuffle_wire_members members;
     struct reader r;
 
-    if (g->phase != JOINING || !shuffle_wire_decode(SHUFFLE_TAG_MEMBERS, payload, &members) ||
+    if (g->phase != GROUP_JOINING || !shuffle_wire_decode(SHUFFLE_TAG_MEMBERS, payload, &members) ||
             members.rank >= g->size || members.nodes.size != g->size * sizeof(uint64_t)) {
         return false;
     }
@@ -112,7 +186,7 @@ static bool on_members(struct weft_group *g, struct bytes payload)
         g->nodes[i] = reader_u64le(&r);
     }
     g->rank = members.rank;
-    g->phase = PASSING;
+    g->phase = GROUP_PASSING;
     stream_set_running(&g->stream, "waiting for the other members of the group");
     return true;
 }
@@ -131,11 +205,17 @@ static bool on_records(struct weft_group *g, struct bytes payload)
 static bool on_fail(struct weft_group *g, struct bytes payload)
 {
     struct shuffle_wire_fail fail;
+    char call[PIECE_CALL_TEXT_BYTES];
 
     if (!shuffle_wire_decode(SHUFFLE_TAG_FAIL, payload, &fail)) {
         return false;
     }
     (void)stream_fail(&g->stream, "%.*s", (int)fail.text.size, (const char *)fail.text.data);
+    if (g->collective.call.kind != PIECE_NONE) {
+        /* The node knows a collective call only as a barrier. */
+        (void)error_prefix(&g->stream.error, WEFT_ERROR, "%s failed at barrier %" PRIu64 ": ",
+                piece_describe_call(&g->collective.call, call), g->collective_number);
+    }
     return true;
 }
 
@@ -146,10 +226,10 @@ static bool on_frame(struct weft_group *g, const struct frame *frame)
     case SHUFFLE_TAG_RECORDS:
         return on_records(g, frame->payload);
     case SHUFFLE_TAG_MEET:
-        if (g->phase != MEETING) {
+        if (g->phase != GROUP_MEETING) {
             return false;
         }
-        g->phase = PASSING;
+        g->phase = GROUP_PASSING;
         return true;
     case SHUFFLE_TAG_MEMBERS:
         return on_members(g, frame->payload);
@@ -170,11 +250,11 @@ static bool on_frame(struct weft_group *g, const struct frame *frame)
 
 static void on_disconnect(struct weft_group *g)
 {
-    if (g->phase == JOINING && !g->stream.node_sends_codes) {
+    if (g->phase == GROUP_JOINING && !g->stream.node_sends_codes) {
         (void)stream_fail(&g->stream,
                 "the node closed the connection: it has stopped, or it runs a "
                 "release before 0.8, which has no groups");
-    } else if (g->phase == JOINING) {
+    } else if (g->phase == GROUP_JOINING) {
         (void)stream_fail(&g->stream, "the node closed the connection before the group had formed");
     } else {
         (void)stream_fail(&g->stream,
@@ -186,7 +266,7 @@ static void on_disconnect(struct weft_group *g)
 
 static bool may_receive(const struct weft_group *g)
 {
-    return g->phase != PASSING && stream_result(&g->stream) == WEFT_OK;
+    return g->phase != GROUP_PASSING && stream_result(&g->stream) == WEFT_OK;
 }
 
 /* Handles the frames that have already been read. */
@@ -210,7 +290,7 @@ static void handle_frames(struct weft_group *g)
 }
 
 /* Sends and receives once, without waiting. */
-static void exchange(struct weft_group *g)
+static void transfer(struct weft_group *g)
 {
     struct error err;
 
@@ -241,7 +321,7 @@ static int wait_until(
         if (stream_wait(&g->stream, poll_events(g), deadline_ms) != WEFT_OK) {
             return WEFT_AGAIN;
         }
-        exchange(g);
+        transfer(g);
         /* The socket may always be ready, if records arrive faster than the program takes them. */
         if (stream_result(&g->stream) == WEFT_OK && !is_done(g) &&
                 client_remaining_ms(deadline_ms) == 0) {
@@ -257,7 +337,7 @@ static int wait_until(
 /* Sends the records for one rank, or delivers those for this member. */
 static void flush_buffer(struct weft_group *g, uint32_t rank)
 {
-    struct buffer *b = &g->buffers[rank];
+    struct group_buffer *b = &g->buffers[rank];
     size_t size = b->size;
 
     b->size = 0;
@@ -281,29 +361,28 @@ static void flush_others(struct weft_group *g)
     }
 }
 
-/* Returns WEFT_OK if the program may make a call that sends or waits. */
-static int check_call(struct weft_group *g)
+int group_check_call(struct weft_group *g)
 {
     if (g == NULL || g->stream.state == STREAM_FAILED ||
             stream_check_process(&g->stream) != WEFT_OK) {
         return WEFT_ERROR;
     }
     if (g->is_delivering) {
-        return stream_fail(&g->stream,
-                "the program called the group from its record or event function; store what it "
-                "should send, and send that after the barrier");
+        return group_fail(g,
+                "the program called the group from its record or event function, or from a second "
+                "thread; store what it should send, and send that after the barrier");
     }
     return WEFT_OK;
 }
 
 static bool is_passing(const struct weft_group *g)
 {
-    return g->phase == PASSING;
+    return g->phase == GROUP_PASSING;
 }
 
 static bool has_joined(const struct weft_group *g)
 {
-    return g->phase != JOINING && (g->phase != PASSING || g->has_met);
+    return g->phase != GROUP_JOINING && (g->phase != GROUP_PASSING || g->has_met);
 }
 
 static int join(struct weft_group *g, uint64_t deadline_ms)
@@ -311,7 +390,7 @@ static int join(struct weft_group *g, uint64_t deadline_ms)
     int rc = has_joined(g) ? WEFT_OK : wait_until(g, is_passing, deadline_ms);
 
     if (rc == WEFT_OK && !has_joined(g)) {
-        g->phase = SENDING;
+        g->phase = GROUP_SENDING;
     }
     return rc;
 }
@@ -321,12 +400,12 @@ static bool has_room(const struct weft_group *g)
     return client_queued_bytes(&g->stream.client) < QUEUE_BYTES;
 }
 
-static bool fits(const struct buffer *b, size_t size)
+static bool fits(const struct group_buffer *b, size_t size)
 {
     return b->size + SHUFFLE_WHOLE_HEAD_BYTES + size <= FILLED_BYTES;
 }
 
-static inline void append(struct buffer *b, const void *record, size_t size)
+static inline void append(struct group_buffer *b, const void *record, size_t size)
 {
     uint8_t *at = b->frame + HEAD_BYTES + b->size;
 
@@ -355,7 +434,10 @@ static int check_record(struct weft_group *g, uint32_t rank, size_t size)
     if (g->meet.kind != SHUFFLE_MEET_BARRIER) {
         return error_set(err, WEFT_ERROR, "a record cannot be sent after weft_group_finish");
     }
-    if (g->has_met && g->phase != SENDING) {
+    if (g->collective.call.kind != PIECE_NONE) {
+        return refuse_while_pending(g);
+    }
+    if (g->has_met && g->phase != GROUP_SENDING) {
         return error_set(err, WEFT_ERROR,
                 "a record cannot be sent while barrier %" PRIu64
                 " is pending; repeat that call first",
@@ -373,7 +455,7 @@ __attribute__((noinline)) static int send_slowly(
     uint64_t deadline_ms;
     int rc;
 
-    if (check_call(g) != WEFT_OK || check_record(g, rank, size) != WEFT_OK) {
+    if (group_check_call(g) != WEFT_OK || check_record(g, rank, size) != WEFT_OK) {
         return WEFT_ERROR;
     }
     deadline_ms = stream_deadline_ms(g->stream.timeout_ms);
@@ -392,13 +474,13 @@ __attribute__((noinline)) static int send_slowly(
     for (uint32_t i = first; i < end && stream_result(&g->stream) == WEFT_OK; i++) {
         append(&g->buffers[i], record, size);
     }
-    exchange(g);
+    transfer(g);
     return result_of(g);
 }
 
 static inline bool may_append(const struct weft_group *g, size_t size)
 {
-    return g != NULL && g->phase == SENDING && g->stream.state == STREAM_RUNNING &&
+    return g != NULL && g->phase == GROUP_SENDING && g->stream.state == STREAM_RUNNING &&
            !g->is_delivering && size <= FILLED_BYTES;
 }
 
@@ -472,7 +554,13 @@ static void arrive(struct weft_group *g, struct shuffle_wire_meet meet)
     flush_others(g);
     g->meet = meet;
     g->has_met = true;
-    g->phase = MEETING;
+    g->phase = GROUP_MEETING;
+    /* Pieces may have arrived during a send, when this member's call was not known yet. */
+    for (uint32_t i = 0; i < g->size; i++) {
+        if (g->incoming[i].call.kind != PIECE_NONE) {
+            compare_call(g, i);
+        }
+    }
     stream_queue(&g->stream, SHUFFLE_TAG_MEET, &meet);
     client_flush(&g->stream.client);
     flush_buffer(g, g->rank);
@@ -486,7 +574,10 @@ static int meet_at(struct weft_group *g, struct shuffle_wire_meet meet, uint64_t
     if (rc != WEFT_OK) {
         return rc;
     }
-    if (g->phase == SENDING) {
+    if (g->collective.call.kind != PIECE_NONE) {
+        return refuse_while_pending(g);
+    }
+    if (g->phase == GROUP_SENDING) {
         arrive(g, meet);
     } else if (g->meet.id != meet.id || g->meet.kind != meet.kind) {
         return error_set(&g->stream.error, WEFT_ERROR,
@@ -494,20 +585,20 @@ static int meet_at(struct weft_group *g, struct shuffle_wire_meet meet, uint64_t
     }
     rc = wait_until(g, is_passing, deadline_ms);
     if (rc == WEFT_OK) {
-        g->phase = SENDING;
+        g->phase = GROUP_SENDING;
     }
     return rc;
 }
 
 int weft_group_join(struct weft_group *g)
 {
-    return check_call(g) == WEFT_OK ? join(g, stream_deadline_ms(g->stream.timeout_ms))
-                                    : WEFT_ERROR;
+    return group_check_call(g) == WEFT_OK ? join(g, stream_deadline_ms(g->stream.timeout_ms))
+                                          : WEFT_ERROR;
 }
 
 int weft_group_barrier(struct weft_group *g, uint64_t id)
 {
-    if (check_call(g) != WEFT_OK) {
+    if (group_check_call(g) != WEFT_OK) {
         return WEFT_ERROR;
     }
     if (g->meet.kind != SHUFFLE_MEET_BARRIER) {
@@ -523,7 +614,7 @@ int weft_group_finish(struct weft_group *g)
     uint64_t deadline_ms;
     int rc = WEFT_OK;
 
-    if (check_call(g) != WEFT_OK) {
+    if (group_check_call(g) != WEFT_OK) {
         return WEFT_ERROR;
     }
     if (g->stream.state == STREAM_ENDED) {
@@ -542,6 +633,122 @@ int weft_group_finish(struct weft_group *g)
     return rc;
 }
 
+/* --- the rounds of collective calls --- */
+
+int group_begin_collective(
+        struct weft_group *g, const struct piece_call *call, uint64_t deadline_ms)
+{
+    int rc = join(g, deadline_ms);
+
+    if (rc != WEFT_OK || piece_is_same_call(&g->collective.call, call)) {
+        return rc;
+    }
+    if (g->meet.kind != SHUFFLE_MEET_BARRIER) {
+        return error_set(
+                &g->stream.error, WEFT_ERROR, "nothing can be sent after weft_group_finish");
+    }
+    if (g->phase != GROUP_SENDING) {
+        return refuse_while_pending(g);
+    }
+    g->collective.call = *call;
+    g->collective_number++;
+    return WEFT_OK;
+}
+
+void group_end_collective(struct weft_group *g)
+{
+    free(g->collective.result);
+    g->collective = (struct group_collective){.result = NULL};
+}
+
+static void queue_piece(struct weft_group *g, uint32_t rank, struct bytes buffer)
+{
+    size_t size = MIN(buffer.size - g->split_bytes, PIECE_BODY_MAX);
+    const struct piece piece = {g->collective.call, (uint32_t)buffer.size,
+            bytes_of(buffer.data + g->split_bytes, size)};
+    size_t payload = SHUFFLE_RECORDS_HEAD_BYTES + PIECE_HEAD_BYTES + size;
+    uint8_t *frame = client_reserve(&g->stream.client, FRAME_HEADER_BYTES + payload);
+    struct writer w;
+
+    if (frame == NULL) {
+        return; /* The next read reports the lack of memory. */
+    }
+    frame_put_header(frame, SHUFFLE_TAG_RECORDS, payload);
+    w = writer_of(frame + FRAME_HEADER_BYTES, payload);
+    writer_u32le(&w, rank);
+    piece_encode(&w, &piece);
+    client_queue_reserved(&g->stream.client, FRAME_HEADER_BYTES + payload);
+}
+
+/* Queues the next piece of each buffer, so that all connections are busy. An empty buffer has one
+ * piece too. Returns true if further pieces remain. */
+static bool queue_pieces(struct weft_group *g, const struct bytes *to)
+{
+    size_t longest = 0;
+
+    for (uint32_t i = 1; i < g->size; i++) {
+        uint32_t rank = (g->rank + i) % g->size;
+
+        if (g->split_bytes == 0 || g->split_bytes < to[rank].size) {
+            queue_piece(g, rank, to[rank]);
+        }
+        longest = MAX(longest, to[rank].size);
+    }
+    g->split_bytes += PIECE_BODY_MAX;
+    return g->split_bytes < longest;
+}
+
+static int begin_or_continue_round(struct weft_group *g, const struct bytes *to)
+{
+    if (g->phase == GROUP_SENDING) {
+        g->phase = GROUP_SPLITTING;
+        g->split_bytes = 0;
+        for (uint32_t i = 0; i < g->size; i++) {
+            g->outgoing_bytes[i] = to[i].size;
+        }
+    }
+    for (uint32_t i = 0; i < g->size; i++) {
+        if (g->outgoing_bytes[i] != to[i].size) {
+            return refuse_while_pending(g);
+        }
+    }
+    return WEFT_OK;
+}
+
+/* A member that has passed the barrier without sending a piece has called a plain barrier. */
+static int end_round(struct weft_group *g)
+{
+    for (uint32_t i = 1; i < g->size; i++) {
+        uint32_t rank = (g->rank + i) % g->size;
+
+        compare_call(g, rank);
+        if (g->incoming[rank].size != g->incoming[rank].total) {
+            return group_fail(g, "member %" PRIu32 " has sent a truncated buffer", rank);
+        }
+    }
+    g->phase = GROUP_SENDING;
+    return result_of(g);
+}
+
+int group_run_round(struct weft_group *g, const struct bytes *to, uint64_t deadline_ms)
+{
+    int rc = begin_or_continue_round(g, to);
+
+    while (rc == WEFT_OK && g->phase == GROUP_SPLITTING) {
+        if (!has_room(g) || stream_result(&g->stream) != WEFT_OK) {
+            rc = wait_until(g, has_room, deadline_ms);
+        } else if (!queue_pieces(g, to)) {
+            arrive(g, (struct shuffle_wire_meet){g->collective_number, SHUFFLE_MEET_BARRIER});
+        } else if (!has_room(g)) {
+            transfer(g);
+        }
+    }
+    if (rc == WEFT_OK) {
+        rc = wait_until(g, is_passing, deadline_ms);
+    }
+    return rc == WEFT_OK ? end_round(g) : rc;
+}
+
 /* --- event loops --- */
 
 struct weft_poll weft_group_poll(const struct weft_group *g)
@@ -553,13 +760,14 @@ struct weft_poll weft_group_poll(const struct weft_group *g)
     }
     what = poll_events(g);
     /* The socket is usually writable, so POLLOUT also makes the program return for work that needs no
-     * event: buffered records, and frames that were read together with a barrier. */
+     * event: unsent records and pieces, and frames that were read together with a barrier. */
     for (uint32_t i = 0; i < g->size; i++) {
         if (g->buffers[i].size > 0) {
             what.events |= POLLOUT;
         }
     }
-    if (g->phase == PASSING || client_has_frame(&g->stream.client)) {
+    if (g->phase == GROUP_PASSING || g->phase == GROUP_SPLITTING ||
+            client_has_frame(&g->stream.client)) {
         what.events |= POLLOUT;
     }
     return what;
@@ -567,25 +775,48 @@ struct weft_poll weft_group_poll(const struct weft_group *g)
 
 int weft_group_advance(struct weft_group *g)
 {
-    if (check_call(g) != WEFT_OK || stream_result(&g->stream) != WEFT_OK) {
+    if (group_check_call(g) != WEFT_OK || stream_result(&g->stream) != WEFT_OK) {
         return g == NULL ? WEFT_ERROR : result_of(g);
     }
-    if (g->phase == SENDING) {
+    if (g->phase == GROUP_SENDING) {
         if (has_room(g)) {
             flush_others(g);
         }
         flush_buffer(g, g->rank);
     }
-    exchange(g);
+    transfer(g);
     return result_of(g);
 }
 
 /* --- life cycle --- */
 
+static int read_size_from_environment(struct weft_group *g)
+{
+    const char *text = getenv("WEFT_GROUP_SIZE");
+    unsigned long size;
+
+    if (text == NULL) {
+        return stream_fail(&g->stream,
+                "the size of a group is 0, and WEFT_GROUP_SIZE is not set; pass a size between 1 "
+                "and %d, set that variable, or start the program with `weft dev`",
+                SHUFFLE_GROUP_SIZE_MAX);
+    }
+    size = strtoul(text, NULL, 10);
+    if (text[strspn(text, "0123456789")] != '\0' || size < 1 || size > SHUFFLE_GROUP_SIZE_MAX) {
+        return stream_fail(&g->stream, "WEFT_GROUP_SIZE is \"%.64s\", and must be between 1 and %d",
+                text, SHUFFLE_GROUP_SIZE_MAX);
+    }
+    g->size = (uint32_t)size;
+    return WEFT_OK;
+}
+
 static int check_arguments(struct weft_group *g, const char *name)
 {
-    if (name == NULL || g->on_record == NULL) {
-        return stream_fail(&g->stream, "a group needs a name and a function for its records");
+    if (name == NULL) {
+        return stream_fail(&g->stream, "a group needs a name");
+    }
+    if (g->size == 0 && read_size_from_environment(g) != WEFT_OK) {
+        return WEFT_ERROR;
     }
     if (g->size < 1 || g->size > SHUFFLE_GROUP_SIZE_MAX) {
         return stream_fail(&g->stream,
@@ -593,7 +824,22 @@ static int check_arguments(struct weft_group *g, const char *name)
                 SHUFFLE_GROUP_SIZE_MAX);
     }
     g->buffers = calloc(g->size, sizeof(*g->buffers));
-    return g->buffers != NULL ? WEFT_OK : stream_fail(&g->stream, CLIENT_NO_MEMORY);
+    g->name = strdup(name);
+    if (g->buffers == NULL || g->name == NULL) {
+        return stream_fail(&g->stream, CLIENT_NO_MEMORY);
+    }
+    return WEFT_OK;
+}
+
+/* An abort must reach the same node after the program has changed its directory or environment. */
+static char *resolve_path(const char *path)
+{
+    char found[SOCKET_PATH_BYTES];
+
+    if (path != NULL) {
+        return realpath(path, NULL);
+    }
+    return find_socket(found, NULL) == 0 ? realpath(found, NULL) : NULL;
 }
 
 struct weft_group *weft_group_open(const char *path, const char *name, uint32_t size,
@@ -604,18 +850,22 @@ struct weft_group *weft_group_open(const char *path, const char *name, uint32_t 
     if (g == NULL) {
         return NULL;
     }
-    *g = (struct weft_group){.stream.client.fd = -1,
-            .on_record = on_record,
-            .context = context,
-            .size = size,
-            .reciprocal = UINT64_MAX / MAX(size, 1),
-            .rank = size};
+    *g = (struct weft_group){
+            .stream.client.fd = -1, .on_record = on_record, .context = context, .size = size};
+    if (on_record == NULL) {
+        g->on_record = reject_record;
+        g->context = g;
+    }
     if (check_arguments(g, name) == WEFT_OK) {
         stream_open(&g->stream, path, -1, name,
-                &(struct shuffle_wire_attach){
-                        .role = SHUFFLE_ROLE_MEMBER, .format = SHUFFLE_FORMAT_WHOLE, .want = size});
+                &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_MEMBER,
+                        .format = SHUFFLE_FORMAT_WHOLE,
+                        .want = g->size});
         g->stream.role = "group";
+        g->path = resolve_path(path);
     }
+    g->rank = g->size;
+    g->reciprocal = UINT64_MAX / MAX(g->size, 1);
     if (stream_result(&g->stream) == WEFT_OK) {
         (void)error_set(&g->stream.waiting, 0, "waiting for the other members of group %s", name);
         client_flush(&g->stream.client);
@@ -627,6 +877,13 @@ void weft_group_close(struct weft_group *g)
 {
     if (g != NULL) {
         stream_disconnect(&g->stream.client, g->stream.process);
+        for (size_t i = 0; i < COUNT_OF(g->incoming); i++) {
+            piece_buffer_clear(&g->incoming[i]);
+            piece_buffer_clear(&g->returned[i]);
+        }
+        group_end_collective(g);
+        free(g->name);
+        free(g->path);
         free(g->buffers);
         free(g);
     }

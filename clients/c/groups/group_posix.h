@@ -1,0 +1,70 @@
+/* A member of a group, and the rounds from which its collective calls are built.
+ *
+ *                                                        ┌──► SPLITTING ──┐
+ *                                                        │                ▼
+ *   JOINING ──MEMBERS──► PASSING ──the call returns──► SENDING ─barrier─► MEETING
+ *                           ▲                                             │
+ *                           └───────────────────── MEET ──────────────────┘
+ *
+ * Frames are handled only up to MEMBERS or MEET, so the program sees no record of the next round
+ * before the call that ends this round has returned. */
+#pragma once
+
+#include "clients/c/groups/piece.h"
+#include "clients/c/stream_posix.h"
+
+enum group_phase {
+    GROUP_JOINING,
+    GROUP_SENDING,
+    GROUP_SPLITTING, /* A collective call is sending its buffers in pieces. */
+    GROUP_MEETING,
+    GROUP_PASSING,
+};
+
+/* The progress of a collective call, which continues after WEFT_AGAIN. */
+struct group_collective {
+    struct piece_call call; /* Its kind is PIECE_NONE between calls. */
+    uint8_t *result; /* The result of an allreduce, until it is complete. */
+    size_t done_bytes; /* The size of the complete segments in `result`. */
+    bool has_own_share; /* `result` also contains this member's share of the next segment. */
+};
+
+struct weft_group {
+    struct stream stream;
+    enum group_phase phase;
+    bool is_delivering; /* The program's function is running. */
+    weft_record_function *on_record;
+    void *context;
+    uint32_t size;
+    uint64_t reciprocal; /* UINT64_MAX / size */
+    uint32_t rank;
+    uint64_t nodes[SHUFFLE_GROUP_SIZE_MAX];
+    bool has_met; /* The member has arrived at a barrier before. */
+    struct shuffle_wire_meet meet; /* The latest barrier. */
+    struct group_buffer *buffers; /* The unsent records, indexed by rank. */
+    char *name;
+    char *path; /* The absolute path of the node's socket, or NULL if it is unknown. */
+
+    struct group_collective collective;
+    uint64_t collective_number; /* It counts the collective calls, and is their barriers' id. */
+    size_t split_bytes; /* So much of each of this round's buffers has been queued. */
+    size_t outgoing_bytes[SHUFFLE_GROUP_SIZE_MAX]; /* The sizes of this round's buffers. */
+    struct piece_buffer incoming[SHUFFLE_GROUP_SIZE_MAX];
+    struct piece_buffer returned[SHUFFLE_GROUP_SIZE_MAX]; /* The result of the latest exchange. */
+};
+
+/* Returns WEFT_OK if the program may make a call that sends or waits. */
+int group_check_call(struct weft_group *g);
+
+/* Joins the group if necessary, and then begins the call or checks that it is the pending one. */
+int group_begin_collective(
+        struct weft_group *g, const struct piece_call *call, uint64_t deadline_ms);
+void group_end_collective(struct weft_group *g);
+
+/* Begins or continues a round of the collective call, which sends `to[rank]` to each other rank and
+ * passes a barrier. After WEFT_OK, `incoming` has a complete buffer from each other rank, which the
+ * caller must clear. */
+int group_run_round(struct weft_group *g, const struct bytes *to, uint64_t deadline_ms);
+
+/* Fails the group as weft_group_abort does, and returns WEFT_ERROR. */
+int group_fail(struct weft_group *g, const char *format, ...) __attribute__((format(printf, 2, 3)));
