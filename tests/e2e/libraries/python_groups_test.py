@@ -11,8 +11,7 @@ import threading
 import weft
 from support.c_programs import build, build_example
 from support.cluster import ClusterTest, SharedClusterTest
-
-WAIT_S = 60
+from support.groups import WAIT_S, joined, opened, together
 
 C_MEMBER = r"""
     #include <stdio.h>
@@ -34,37 +33,15 @@ C_MEMBER = r"""
         for (int i = 1; i <= 300; i++) {
             size_t size = (size_t)snprintf(key, sizeof(key), "%0*d", i, i);
 
-            weft_group_send(group, key, size, key, size);
+            if (weft_group_send(group, key, size, key, size) != WEFT_OK) {
+                return 1;
+            }
         }
-        weft_group_barrier(group, UINT64_MAX);
-        rc = weft_group_finish(group);
+        rc = weft_group_barrier(group, UINT64_MAX) || weft_group_finish(group);
         fputs(rc == WEFT_OK ? "" : weft_group_error(group), stderr);
         weft_group_close(group);
         return rc;
     }"""
-
-
-def opened(node, name, size, on_record=None, **options):
-    """Returns a member, which by default collects (sender, record) in its attribute `received`."""
-    received = []
-    group = weft.connect(node.socket).group(
-        name, size, on_record or (lambda *arguments: received.append(arguments)),
-        **{"timeout": WAIT_S, **options})
-    group.timeout, group.received = WAIT_S, received
-    return group
-
-
-def joined(nodes, name):
-    groups = [opened(node, name, len(nodes)) for node in nodes]
-    for group in groups:
-        group.join()
-    return groups
-
-
-def together(function, groups):
-    """Calls the function for each member in a thread of its own, and returns the results."""
-    with concurrent.futures.ThreadPoolExecutor(len(groups)) as threads:
-        return list(threads.map(function, groups))
 
 
 class Basics(SharedClusterTest):
@@ -130,7 +107,7 @@ class Calls(SharedClusterTest):
         node = weft.connect(self.nodes[0].socket)
         for error, arguments in ((ValueError, ("a b", 1, print)), (ValueError, ("a", 0, print)),
                                  (ValueError, ("a", 65, print)), (TypeError, ("a", "1", print)),
-                                 (TypeError, ("a", 1, None))):
+                                 (TypeError, ("a", 1, 7))):
             self.assertRaises(error, node.group, *arguments)
         group = opened(self.nodes[0], "invalid", 1)
         self.assertRaisesRegex(weft.WeftError, "until the group is joined", lambda: group.rank)
@@ -244,8 +221,8 @@ class Calls(SharedClusterTest):
             self.assertTrue(ready)
         self.assertEqual([len(group.received) for group in groups], [3, 3, 3])
 
-    def check_first_is_lost(self, group):
-        with self.assertRaisesRegex(weft.GroupError, "member 0 .* was lost"):
+    def check_first_has_failed(self, group, reason):
+        with self.assertRaisesRegex(weft.GroupError, f"member 0 .* failed: .*{reason}"):
             group.barrier(1)  # The lost member may have reached this barrier.
             group.finish()
 
@@ -262,7 +239,7 @@ class Calls(SharedClusterTest):
             second.advance()
             self.assertRaisesRegex(error, text, first.barrier, 1)
             self.assertRaisesRegex(weft.GroupError, "interrupted", first.send_to, 0, b"x")
-            self.check_first_is_lost(second)
+            self.check_first_has_failed(second, text)
 
     def test_another_thread_can_close_a_waiting_member(self):
         group = opened(self.nodes[0], "closed", 2)
@@ -291,7 +268,7 @@ class Calls(SharedClusterTest):
         self.assertEqual(program.stdout.readline(), "0 b'x'\n")
         program.send_signal(signal.SIGINT)
         self.assertTrue(program.communicate(timeout=WAIT_S)[1].endswith("KeyboardInterrupt\n"))
-        self.check_first_is_lost(other)
+        self.check_first_has_failed(other, "KeyboardInterrupt")
 
     def test_forked_child_neither_uses_nor_disturbs_the_group(self):
         program = self.start_member("fork", 1, """

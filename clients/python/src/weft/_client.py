@@ -222,7 +222,8 @@ class Node:
         self.call("register_peer", timeout, node=str(to_u64("node", node, 1)),
                   address=check_text(address))
 
-    def group(self, name: str, size: int, on_record: Callable[[int, bytes], object],
+    def group(self, name: str, size: int = 0,
+              on_record: Optional[Callable[[int, bytes], object]] = None,
               timeout: Optional[float] = None,
               on_wait: Optional[Callable[[str], object]] = None) -> Group:
         """Opens this program's member of a [`Group`](#weftgroup) of `size` programs.
@@ -232,8 +233,10 @@ class Node:
                 group.barrier(1)
                 group.finish()
 
+        - A `size` of 0 stands for `$WEFT_GROUP_SIZE`, which `weft dev` sets.
         - `on_record` is called with the sender's rank and the record. It [must not send or
-          wait](groups.md#rules).
+          wait](groups.md#rules), and cannot be `async`. Without it, a record that arrives fails the
+          group. `exchange()` and `allreduce()` do not need it.
         - `timeout` limits only the wait for the other members to join.
         - `on_wait` is called with a sentence that names the awaited member once a wait has lasted
           for a second, and with an empty text when a wait after the join is over."""

@@ -11,7 +11,7 @@ import socket
 import stat
 import threading
 import weakref
-from typing import Any, Callable, Optional
+from typing import Any, Callable, Optional, Union
 
 from ._protocol import NoNodeError, WeftError
 
@@ -151,6 +151,36 @@ class Link:
                     raise
                 # The node's explanation may still be waiting to be read.
                 self.is_send_closed = True
+
+    def enlarge_send_buffer(self) -> None:
+        """Lets each write transfer more data, as far as net.core.wmem_max permits."""
+        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 512 * 1024)
+
+    def send_parts(self, parts: list[Union[bytes, memoryview]]) -> None:
+        """Sends the parts, and copies only what the socket does not accept now into `output`. The
+        link is unusable after an exception from a signal handler."""
+        sent = 0
+        try:
+            if not self.output:
+                sent = self._socket.sendmsg(parts)
+        except OSError as error:
+            if error.errno not in (errno.EAGAIN, *_ENDED):
+                raise
+        for part in parts:
+            if sent < len(part):
+                self.output += part[max(sent, 0):]
+            sent -= len(part)
+
+    def receive_at(self, space: memoryview) -> Optional[int]:
+        """Works like `receive`, but stores the bytes in `space`, and returns their number."""
+        try:
+            return self._socket.recv_into(space)
+        except BlockingIOError:
+            return None
+        except OSError as error:
+            if error.errno not in _ENDED:
+                raise
+            return 0
 
     def receive_into(self, received: bytearray) -> Optional[bool]:
         """Appends what has arrived to `received`, in one step. Returns None if nothing has arrived
