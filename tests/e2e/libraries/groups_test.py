@@ -83,9 +83,10 @@ class Rounds(SharedClusterTest):
             "refused: there is no rank 1; the members of this group have the ranks 0 to 0",
             "refused: a record of 65537 bytes is too long; a group accepts at most 65536",
             "barrier 1: 0 bytes", "finished"])
-        for size in (0, 65):
-            self.assertEqual(Member(self, self.nodes[0], size, "join").wait(1), [
-                f"error: the size of a group is {size}, and must be between 1 and 64"])
+        self.assertEqual(Member(self, self.nodes[0], 65, "join").wait(1),
+                         ["error: the size of a group is 65, and must be between 1 and 64"])
+        self.assertIn("is 0, and WEFT_GROUP_SIZE is not set",
+                      Member(self, self.nodes[0], 0, "join").wait(1)[0])
 
 
 class CarelessMembers(SharedClusterTest):
