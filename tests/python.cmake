@@ -105,6 +105,7 @@ if(TARGET weft)
     file(GLOB recipes CONFIGURE_DEPENDS RELATIVE ${PROJECT_SOURCE_DIR}
         ${PROJECT_SOURCE_DIR}/docs/recipes/*.md)
     list(REMOVE_ITEM recipes docs/recipes/s3.md)
+    set(docs_arrays-and-tables_tools readers)
     set(docs_csv-and-json_tools duckdb)
     set(docs_http-endpoint_tools postgresql curl flask)
     set(docs_other-languages_tools curl nodejs)

@@ -38,7 +38,7 @@ SKIPPED = 77
 # A page whose commands contain one of these words has that need (tests/e2e/support/machine.py).
 NEEDS = {"curl": "curl", "duckdb": "duckdb", "sqlite3": "sqlite3", "DATABASE_URL": "postgresql",
          "gunicorn": "flask", "django": "orms", "sqlalchemy": "orms", ".mjs": "nodejs",
-         "pv --": "pv"}
+         "pv --": "pv", "import pyarrow": "readers"}
 BLOCK = re.compile(r"^(?:<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<code>.*?)^```\n"
                    r"(?:\n```text\n(?P<output>.*?)^```\n)?", re.MULTILINE | re.DOTALL)
 REDIRECTIONS = {"file": ">", "append": ">>"}
@@ -154,8 +154,8 @@ def main(weft: str, page: str) -> int:
             start_postgres(directory, environment, cleanups)
         if any("-lweft" in step.script for step in steps):
             provide_c_library(weft, environment)
-        if "flask" in needs:
-            environment["PYTHONPATH"] += f"{os.pathsep}{ROOT}/build/flask"
+        for need in needs & {"flask", "readers"}:
+            environment["PYTHONPATH"] += f"{os.pathsep}{ROOT}/build/{need}"
         problems = run(steps, scratch, environment)
         if problems:
             stderr = (scratch / "stderr").read_text(encoding="utf-8", errors="replace")
