@@ -51,13 +51,14 @@ RUN ldconfig
 WORKDIR /src
 
 # The image of docker/pagerank/compose.yaml adds a program and its input. The program is linked
-# statically, because the image has no C library.
+# statically, because the image has no C library. The edges join close vertices, so the scores
+# converge slowly enough to kill a container in the middle of the job.
 FROM sdk AS program
 COPY docs/examples/pagerank.c .
 RUN cc -O2 -static pagerank.c -s -o pagerank -lweft \
     && install -D -t /program/usr/bin pagerank \
     && install -d -m 0777 /program/snapshots \
-    && seq 0 499999 | awk '{ print $1 % 5000, int(($1 * $1 % 9973) ^ 2 / 20000) }' \
+    && seq 0 999999 | awk '{ print $1 % 5000, int($1 % 5000 * (1 - $1 % 97 / 2048)) }' \
         >/program/edges.txt
 
 FROM node AS pagerank

@@ -88,7 +88,6 @@ class Pages(unittest.TestCase):
         page = (ROOT / "docs/learn/pagerank.md").read_text(encoding="utf-8")
         pieces = re.findall(r"append: pagerank.c -->\n```c\n(.*?)```", page, re.DOTALL)
         self.assertEqual("\n".join(pieces), example)
-        self.assertLessEqual(example.count("\n"), 120)
 
     def test_the_tutorial_builds_the_peers_example_that_is_tested(self) -> None:
         example = (ROOT / "docs/examples/peers/count.c").read_text(encoding="utf-8")

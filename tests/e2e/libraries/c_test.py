@@ -31,6 +31,27 @@ def build_sink_example(directory):
                  f"#include <stdio.h>\n#include <weft.h>\nint main(void)\n{{\n{loop}}}\n")
 
 
+Edges = list[tuple[int, int]]
+
+
+def edge_list(edges: Edges) -> bytes:
+    return b"".join(b"%d %d\n" % edge for edge in edges)
+
+
+def pagerank(edges: Edges) -> tuple[list[str], int]:
+    """Returns the lines that the example must print, and the step at which it converges."""
+    degree = collections.Counter(a for a, _ in edges)
+    score = [10**9] * (max(map(max, edges)) + 1)
+    for step in range(1, 200):
+        total = [0] * len(score)
+        for a, b in edges:
+            total[b] += score[a] // degree[a]
+        previous, score = score, [15 * 10**7 + each * 85 // 100 for each in total]
+        if sum(abs(a - b) for a, b in zip(previous, score)) <= 20 * len(edges):
+            return sorted(f"{v} {each / 1e9:.9f}" for v, each in enumerate(score)), step
+    raise AssertionError("the scores do not converge")
+
+
 class PageRankExample(ClusterTest):
     """The graph is a long path with a few shortcuts, so that every step changes the scores."""
 
@@ -42,27 +63,22 @@ class PageRankExample(ClusterTest):
         with open(os.path.join(ROOT, "docs/examples/pagerank.c"), encoding="utf-8") as f:
             self.program = pathlib.Path(build(self.path("pagerank"), f.read()))
 
-    def run_members(self, edges, size=3, code=0):
-        """Returns the scores that the members have printed, and their messages."""
-        path = self.path("edges", "".join(f"{a} {b}\n" for a, b in edges))
-        members = [self.start_process([self.program, str(size), path], cwd=self.program.parent,
-                                      env={"WEFT_NODE_SOCKET": node.socket}, text=True,
-                                      stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-                   for node in self.nodes[:size]]
+    def run_members(self, *inputs: bytes, code: int = 0) -> tuple[list[str], str]:
+        """Runs one member for each input. Returns their scores and their messages."""
+        members = []
+        for rank, content in enumerate(inputs):
+            (self.program.parent / f"edges{rank}").write_bytes(content)
+            members.append(self.start_process(
+                [self.program, str(len(inputs)), f"edges{rank}"], cwd=self.program.parent,
+                env={"WEFT_NODE_SOCKET": self.nodes[rank].socket}, text=True,
+                stdout=subprocess.PIPE, stderr=subprocess.PIPE))
         scores, said = map("".join, zip(*(member.communicate(timeout=60) for member in members)))
-        self.assertEqual([member.returncode for member in members], [code] * size, said)
+        self.assertEqual([member.returncode for member in members], [code] * len(inputs), said)
         return sorted(scores.splitlines()), said
 
-    def assert_run(self, edges, first_step, size=3):
-        degree = collections.Counter(a for a, _ in edges)
-        score = [10**9] * 401
-        for _ in range(100):
-            total = [0] * 401
-            for a, b in edges:
-                total[b] += score[a] // degree[a]
-            score = [15 * 10**7 + each * 85 // 100 for each in total]
-        scores, said = self.run_members(edges, size)
-        self.assertEqual(scores, sorted(f"{v} {each / 1e9:.9f}" for v, each in enumerate(score)))
+    def assert_run(self, edges: Edges, first_step: int, size: int = 3) -> None:
+        scores, said = self.run_members(*[edge_list(edges)] * size)
+        self.assertEqual(scores, pagerank(edges)[0])
         self.assertEqual(said.count(f"starts after step {first_step}\n"), size, said)
 
     def snapshots(self, pattern="*"):
@@ -70,33 +86,49 @@ class PageRankExample(ClusterTest):
 
     def test_members_resume_only_from_snapshots_that_all_of_them_have(self):
         self.assert_run(self.EDGES, 0)
-        self.assertEqual([path.suffix for path in self.snapshots()], [".100", ".99"] * 3)
+        last = pagerank(self.EDGES)[1]
+        self.assertCountEqual([path.suffix for path in self.snapshots()],
+                              [f".{last - 1}", f".{last}"] * 3)
+        self.assert_run(self.EDGES, last)
         for node in self.nodes:
             contacts = re.findall(r"first contact with .* at (\S+), .* shuffle:addr", node.log())
             self.assertCountEqual(contacts,
                                   [n.get("shuffle:addr") for n in self.nodes if n is not node])
 
-        # Rank 1 crashes when it cannot save step 95, so it is one step behind the others.
-        obstacle = self.snapshots("*-1-of-3.99")[0].with_suffix(".95")
+        # Rank 1 fails when it cannot save step 50, so it is one step behind the others.
+        obstacle = self.snapshots("*-1-of-3.*")[0].with_suffix(".50")
         for path in self.snapshots("*-1-of-3.*"):
             path.unlink()
         obstacle.mkdir()
-        said = self.run_members(self.EDGES, code=1)[1]
+        said = self.run_members(*[edge_list(self.EDGES)] * 3, code=1)[1]
         self.assertEqual(said.count("starts after step 0\n"), 3, said)
-        self.assertEqual(said.count("member 1 (node 2) of group pagerank was lost"), 2, said)
+        self.assertEqual(said.count("member 1 (node 2) of group pagerank"), 2, said)
+        self.assertEqual(said.count(f"cannot create {obstacle.name}"), 3, said)
         obstacle.rmdir()
-        self.assert_run(self.EDGES, 94)
+        self.assert_run(self.EDGES, 49)
 
-        self.snapshots("*-0-of-3.100")[0].write_bytes(b"cut short")
-        self.assert_run(self.EDGES, 99)
+        self.snapshots(f"*-0-of-3.{last}")[0].write_bytes(b"cut short")
+        self.assert_run(self.EDGES, last - 1)
 
-        # The lowest step is now 99, which rank 2 does not have.
-        self.snapshots("*-0-of-3.100")[0].unlink()
-        self.snapshots("*-2-of-3.99")[0].unlink()
+        # The lowest step is now the last but one, which rank 2 does not have.
+        self.snapshots(f"*-0-of-3.{last}")[0].unlink()
+        self.snapshots(f"*-2-of-3.{last - 1}")[0].unlink()
         self.assert_run(self.EDGES, 0)
 
         self.assert_run(self.EDGES, 0, size=1)
         self.assert_run(self.EDGES[:-1], 0)
+
+    def test_edge_list_is_read_completely_or_refused(self) -> None:
+        for content in (b"# Directed graph\r\n# FromNodeId\tToNodeId\r\n0\t1\r\n1\t2\r\n",
+                        b"%" + b" long" * 1000 + b"\n\n  0  1 # first\n1 2",
+                        b"\xef\xbb\xbf0,1\r\n1;2\r\n,\r\n"):
+            self.assertEqual(self.run_members(content)[0], pagerank([(0, 1), (1, 2)])[0])
+        for line in (b"source,target", b"1", b"1 2 0.5", b"-1 2", b"1 2.0", b"1 4294967298",
+                     b"1 2\r2 3", b"1 2" + b" " * 1000 + b"3", "1 2".encode("utf-16-le")):
+            self.assertIn("edges0:3: ", self.run_members(b"#\n0 1\n" + line, code=1)[1])
+        self.assertIn("contains no edges", self.run_members(b"# empty\n", code=1)[1])
+        said = self.run_members(b"0 1\n", b"1 0\n", code=1)[1]
+        self.assertEqual(said.count("different graphs"), 2, said)
 
 
 class CLibrary(SharedClusterTest):
