@@ -229,6 +229,7 @@ static uint64_t receive_round(struct counter *counter)
 
 /* --- starting and stopping --- */
 
+/* NOLINTNEXTLINE(cppcoreguidelines-*): a signal handler can reach only a global variable. */
 static volatile sig_atomic_t is_stopping;
 
 static void on_signal(int number)
