@@ -289,8 +289,9 @@ class Calls(SharedClusterTest):
 class Manual(SharedClusterTest):
     def test_program_of_the_reference_runs_as_printed(self):
         program = build_example(self.cluster.dir, "docs/reference/groups.md")
-        members = [self.start_process([program], env={"WEFT_NODE_SOCKET": node.socket},
-                                      stdout=subprocess.PIPE) for node in self.nodes]
+        members = [self.start_process([program], stdout=subprocess.PIPE,
+                                      env={"WEFT_NODE_SOCKET": node.socket, "WEFT_GROUP_SIZE": "3"})
+                   for node in self.nodes]
         for member in members:
             self.assertEqual((member.communicate(timeout=WAIT_S)[0], member.returncode),
                              (b"the total is 499500\n", 0))
