@@ -1,4 +1,4 @@
-#define _GNU_SOURCE /* environ, program_invocation_name, syscall */
+#define _GNU_SOURCE /* environ */
 #include "cli/pipe/supervisor_posix.h"
 
 #include <assert.h>
@@ -14,23 +14,18 @@
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/files/descriptor_posix.h"
+#include "base/macros.h"
+#include "cli/common/children_posix.h"
 #include "node/api/client_posix.h"
 
 enum {
     TERM_MS = 2000, /* The time from SIGTERM to SIGKILL. */
     KILL_MS = 5000, /* The time from SIGKILL until the supervisor gives up. */
     CHECK_MS = 20, /* The pause between two checks for processes that have exited. */
-    /* How many descriptors are closed one by one if the kernel lacks close_range. */
-    FILES_MAX = 4096,
-    TEXT_BYTES = 256, /* This is enough for the first fields of /proc/PID/stat. */
-    LIST_BYTES = 8 << 10,
-    DEPTH_MAX = 1024, /* The deepest process tree that is searched. */
-    SEARCHES_MAX = 3,
 };
 
 static const char TITLE[] = "(supervisor)";
@@ -49,108 +44,6 @@ struct report {
     enum report_kind kind;
     int value;
 };
-
-/* --- signalling all descendants ---
- *
- * The descendants are found in /proc. Unlike a signal to a process group, this reaches processes
- * that have created a group or a session of their own. A process that is forked during the search
- * may be missed, so the supervisor repeats the search until it has no children. */
-
-/* A directory entry as getdents64 returns it. readdir is not an option, because opendir
- * allocates memory. */
-struct entry {
-    uint64_t inode;
-    int64_t offset;
-    uint16_t size;
-    uint8_t type;
-    char name[];
-};
-
-static pid_t pid_of(const char *text)
-{
-    return (pid_t)strtol(text, NULL, 10);
-}
-
-/* Returns 0 for a process without a parent, and -1 for a process that no longer exists. */
-static pid_t parent_of(int proc_fd, pid_t process)
-{
-    char text[TEXT_BYTES];
-    const char *name_end;
-    ssize_t size;
-    int fd;
-
-    (void)snprintf(text, sizeof(text), "%d/stat", (int)process);
-    fd = openat(proc_fd, text, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return -1;
-    }
-    size = read(fd, text, sizeof(text) - 1);
-    (void)close(fd);
-    text[size > 0 ? size : 0] = '\0';
-    /* The line begins with "PID (NAME) STATE PARENT", and NAME may contain parentheses. */
-    name_end = strrchr(text, ')');
-    return name_end == NULL || strlen(name_end) < sizeof(") S ")
-                   ? -1
-                   : pid_of(name_end + strlen(") S "));
-}
-
-/* An ancestor may exit during the search. The process then has a new parent, so the search
- * starts again. */
-static bool is_descendant(int proc_fd, pid_t process, pid_t self)
-{
-    pid_t at = -1;
-
-    for (int search = 0; at < 0 && search < SEARCHES_MAX; search++) {
-        at = parent_of(proc_fd, process);
-        for (int depth = 0; at > 0 && at != self && depth < DEPTH_MAX; depth++) {
-            at = parent_of(proc_fd, at);
-        }
-    }
-    return at == self;
-}
-
-static bool shows_own_namespace(int proc_fd, pid_t self)
-{
-    char text[TEXT_BYTES] = "";
-
-    return readlinkat(proc_fd, "self", text, sizeof(text) - 1) > 0 && pid_of(text) == self;
-}
-
-static void signal_listed(int proc_fd, pid_t self, int number)
-{
-    char list[LIST_BYTES];
-    uint16_t entry_bytes;
-    long size;
-
-    while ((size = syscall(SYS_getdents64, proc_fd, list, sizeof(list))) > 0) {
-        for (const char *at = list; at < list + size; at += entry_bytes) {
-            pid_t process = pid_of(at + offsetof(struct entry, name));
-
-            memcpy(&entry_bytes, at + offsetof(struct entry, size), sizeof(entry_bytes));
-            if (process > 0 && is_descendant(proc_fd, process, self)) {
-                (void)kill(process, number);
-            }
-        }
-    }
-}
-
-/* Returns false, and sends nothing, if /proc is missing or belongs to another PID namespace. */
-static bool signal_descendants(int number)
-{
-    int proc_fd = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    pid_t self = getpid();
-    bool is_usable;
-
-    if (proc_fd < 0) {
-        return false;
-    }
-    is_usable = shows_own_namespace(proc_fd, self);
-    if (is_usable) {
-        signal_listed(proc_fd, self, number);
-    }
-    (void)close(proc_fd);
-    return is_usable;
-}
 
 /* --- the supervisor process ---
  *
@@ -194,47 +87,12 @@ static int spawn_program(
     return rc;
 }
 
-static bool close_files_from(int first)
-{
-#ifdef SYS_close_range
-    return syscall(SYS_close_range, first, ~0U, 0) == 0;
-#else
-    (void)first;
-    return false;
-#endif
-}
-
 /* The pipe's connections and locks must not stay open when the pipe dies. */
 static void close_inherited_files(const struct watch *w)
 {
-    int last = w->run_fd > w->lifeline_fd ? w->run_fd : w->lifeline_fd;
+    const int kept[] = {w->run_fd, w->lifeline_fd, w->lock_fd};
 
-    last = w->lock_fd > last ? w->lock_fd : last;
-    if (!close_files_from(last + 1)) {
-        last += FILES_MAX;
-    }
-    for (int fd = 0; fd <= last; fd++) {
-        if (fd != w->run_fd && fd != w->lifeline_fd && fd != w->lock_fd) {
-            (void)close(fd);
-        }
-    }
-}
-
-/* Overwrites the name and the command line that ps and pkill see. The kernel stores the
- * arguments one after the other, beginning with the program's name. */
-static void change_title(char *const *command)
-{
-    char *begin = program_invocation_name;
-    const char *last = command[0];
-    size_t size;
-
-    for (size_t i = 1; command[i] != NULL; i++) {
-        last = command[i];
-    }
-    size = (size_t)(last - begin) + strlen(last);
-    memset(begin, 0, size);
-    (void)snprintf(begin, size, "%s", TITLE);
-    (void)prctl(PR_SET_NAME, TITLE);
+    children_close_files(kept, COUNT_OF(kept));
 }
 
 static int open_exits(void)
@@ -263,9 +121,15 @@ static bool reap(struct watch *w)
     return child == 0;
 }
 
+static void signal_descendant(void *number, pid_t process, pid_t child)
+{
+    (void)child;
+    (void)kill(process, *(int *)number);
+}
+
 static void signal_all(const struct watch *w, int number)
 {
-    if (!signal_descendants(number) && w->program != 0) {
+    if (!children_visit_descendants(signal_descendant, &number) && w->program != 0) {
         (void)kill(w->program, number);
     }
 }
@@ -332,7 +196,7 @@ static _Noreturn void supervise(
     reason = spawn_program(w, command, files);
     (void)setsid();
     close_inherited_files(w);
-    change_title(command);
+    children_change_title(TITLE, command);
     w->exits_fd = open_exits();
     send_report(w, REPORT_STARTED, reason);
     if (watch_program(w)) {
