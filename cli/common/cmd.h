@@ -35,6 +35,10 @@ void cmd_exit_on_signals(void);
 int cmd_catch_signals(void);
 void cmd_release_signals(void);
 
+/* Call this instead of cmd_release_signals after a signal has arrived. Repetitions of that request
+ * are ignored (base/stop_requests.h), and a later signal terminates the process. */
+void cmd_await_second_signal(void);
+
 /* Finishes the program. If `exit` is CLI_EXIT_SIGNAL plus a signal number, the process kills
  * itself with that signal, because only then does a calling shell abort its loop. */
 int cmd_end(int exit);

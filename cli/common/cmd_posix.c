@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "base/stop_requests.h"
 #include "base/text/columns.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
@@ -72,13 +74,43 @@ void cmd_release_signals(void)
 {
     sigset_t signals = stop_signals();
 
-    (void)sigprocmask(SIG_UNBLOCK, &signals, NULL);
+    (void)pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
+}
+
+/* This thread becomes the only one that accepts the signals, wherever the others are waiting. */
+static void *release_signals_later(void *unused)
+{
+    sigset_t signals = stop_signals();
+
+    (void)poll(NULL, 0, STOP_REQUESTS_SAME_MS);
+    while (sigtimedwait(&signals, NULL, &(struct timespec){0}) > 0) {
+        /* Discard the repetitions. */
+    }
+    cmd_release_signals();
+    (void)pause();
+    return unused;
+}
+
+void cmd_await_second_signal(void)
+{
+    pthread_t thread;
+
+    if (pthread_create(&thread, NULL, release_signals_later, NULL) == 0) {
+        (void)pthread_detach(thread);
+    } else {
+        cmd_release_signals();
+    }
 }
 
 int cmd_end(int exit)
 {
     if (exit > CLI_EXIT_SIGNAL) {
+        sigset_t only;
+
+        (void)sigemptyset(&only);
+        (void)sigaddset(&only, exit - CLI_EXIT_SIGNAL);
         (void)signal(exit - CLI_EXIT_SIGNAL, SIG_DFL);
+        (void)pthread_sigmask(SIG_UNBLOCK, &only, NULL);
         (void)raise(exit - CLI_EXIT_SIGNAL);
     }
     return exit;

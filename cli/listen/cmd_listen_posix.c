@@ -51,7 +51,7 @@ static void begin_stop(struct listener *l)
     struct signalfd_siginfo signal;
 
     (void)!read(l->stop_fd, &signal, sizeof(signal));
-    cmd_release_signals();
+    cmd_await_second_signal();
     (void)close(l->listen_fd);
     l->listen_fd = -1;
     l->stop_fd = -1;

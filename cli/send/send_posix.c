@@ -345,7 +345,7 @@ static void on_signal(struct send *s)
         atomic_store(&s->options->files.spool->is_interrupted, true);
     }
     (void)!read(s->options->stop_fd, &signal, sizeof(signal));
-    cmd_release_signals();
+    cmd_await_second_signal();
     progress_clear(&s->progress);
     (void)error_set(&s->failure, ERR_IO, "interrupted");
     give_up(s, CLI_EXIT_SIGNAL + (int)signal.ssi_signo);
@@ -820,7 +820,9 @@ int send_run(int fd, const struct send_options *options)
     if (s.failure.text[0] == '\0') {
         progress_report_resumed(&s.progress, options->files.stage);
     }
-    cmd_release_signals();
+    if (s.exit <= CLI_EXIT_SIGNAL) {
+        cmd_release_signals();
+    }
     if (s.exit != SEND_AGAIN) {
         print_end(&s);
     }

@@ -1,5 +1,6 @@
 #include "node/daemon/process_uv.h"
 
+#include <signal.h>
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
@@ -329,6 +330,16 @@ void process_on_adaptor_closed(void *owner)
     (void)owner;
 }
 
+/* A normal exit would wait for libuv's threads, which may hang in a lookup or on a
+ * disk. */
+static void exit_immediately(struct process *p, int exit_code)
+{
+    if (p->failure.text[0] != '\0') {
+        log_line(&p->log, LOG_ERROR, "%s", p->failure.text);
+    }
+    _exit(exit_code);
+}
+
 void process_on_signal(uv_signal_t *handle, int number)
 {
     struct process *p = handle->data;
@@ -338,8 +349,18 @@ void process_on_signal(uv_signal_t *handle, int number)
         log_line(&p->log, LOG_INFO,
                 "ignoring SIGHUP: settings are read only at startup; restart the node to apply "
                 "changes");
-        if (p->has_local) {
+        if (p->has_local && p->phase != CLOSING) {
             local_uv_check(&p->local_uv);
+        }
+        return;
+    }
+    if (!stop_requests_add(&p->stop_requests, uv_now(&p->loop))) {
+        return;
+    }
+    if (p->phase == CLOSING) {
+        /* The node has left, but its last write may hang on the disk. */
+        if (p->has_stopped && p->stop_requests.count > 1) {
+            exit_immediately(p, 1);
         }
         return;
     }
@@ -347,12 +368,11 @@ void process_on_signal(uv_signal_t *handle, int number)
         stop_process(p, 0); /* The node has not been advertised yet, so it need not drain. */
         return;
     }
-    if (p->stopping) {
+    if (p->stop_requests.count > 1) {
         (void)error_set(&err, 0, "exiting on a second signal, without leaving the cluster cleanly");
         process_fail(p, 1, &err);
         return;
     }
-    p->stopping = true;
     node_stop(&p->node, uv_now(&p->loop));
     process_drain(p);
 }
@@ -380,8 +400,16 @@ static void close_handles(struct process *p)
     }
     seeds_uv_close(&p->seeds);
     uv_close((uv_handle_t *)&p->deadline, NULL);
+}
+
+/* The process is about to exit, and a repeated signal must not change its exit code. */
+static void close_signals(struct process *p)
+{
     for (size_t i = 0; i < p->signals_count; i++) {
+        int number = p->signals[i].signum;
+
         uv_close((uv_handle_t *)&p->signals[i], NULL);
+        (void)signal(number, SIG_IGN);
     }
 }
 
@@ -416,22 +444,13 @@ static bool close_loop(struct process *p)
     (void)uv_run(&p->loop, UV_RUN_NOWAIT);
     close_handles(p);
     finish_commits(p);
+    close_signals(p);
     uv_timer_start(&p->retry, on_close_timeout, CLOSE_MS, 0);
     uv_unref((uv_handle_t *)&p->retry);
     (void)uv_run(&p->loop, UV_RUN_DEFAULT);
     uv_close((uv_handle_t *)&p->retry, NULL);
     (void)uv_run(&p->loop, UV_RUN_NOWAIT);
     return uv_loop_close(&p->loop) == 0;
-}
-
-/* A normal exit would wait for libuv's threads, which may hang in a lookup or on a
- * disk. */
-static void exit_immediately(struct process *p, int exit_code)
-{
-    if (p->failure.text[0] != '\0') {
-        log_line(&p->log, LOG_ERROR, "%s", p->failure.text);
-    }
-    _exit(exit_code);
 }
 
 int process_run(const struct conf *conf, void (*on_active)(void), struct error *err)

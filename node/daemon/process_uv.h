@@ -9,6 +9,7 @@
 #include <uv.h>
 
 #include "base/error.h"
+#include "base/stop_requests.h"
 #include "conf/conf.h"
 #include "gossip/udp_uv.h"
 #include "node/api/socket_path_posix.h"
@@ -61,7 +62,7 @@ struct process {
     uv_timer_t retry; /* Drives the search for an address, and later the shutdown timeout. */
     uv_signal_t signals[PROCESS_SIGNALS];
     size_t signals_count; /* The number of signal handles that are initialised. */
-    bool stopping; /* A signal has requested shutdown. */
+    struct stop_requests stop_requests;
     bool has_stopped; /* The node has shut down in an orderly way. */
     bool has_loop; /* The has_ flags record which parts must be closed. */
     bool has_gossip;
@@ -94,7 +95,8 @@ struct process {
 
 /* Runs the node in the foreground until it has left. Returns the exit code. If that is not 0, `err`
  * may hold a message that has not been logged yet. `on_active` may be NULL, and is called each time
- * that the node becomes active in its cluster. */
+ * that the node becomes active in its cluster. A node with `on_active` has a supervisor, which
+ * stops it with SIGRTMIN instead of SIGTERM. */
 int process_run(const struct conf *conf, void (*on_active)(void), struct error *err);
 
 /* --- process_uv.c: event loop --- */

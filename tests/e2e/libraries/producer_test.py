@@ -13,6 +13,7 @@ import socket
 import subprocess
 import sys
 import textwrap
+import time
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
@@ -191,6 +192,7 @@ class Restarts(ProducerTest):
         self.node.signal(signal.SIGTERM)
         sink.end()
         wait_until("the source has ended", lambda: "0 of 1 record" in self.node.log())
+        time.sleep(0.25)  # Two signals within 200 ms count as one.
         self.node.stop()
         held = self.pool.submit(self.producer.send, "held")
         self.node.start()

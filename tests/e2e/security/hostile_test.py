@@ -346,6 +346,7 @@ class Hostile(ClusterTest):
             self.flood(FAKE_PEER + i)
         self.b.signal(signal.SIGTERM)
         wait_until("the node leaves", lambda: "draining" in self.b.log())
+        time.sleep(0.25)  # Two signals within 200 ms count as one.
         self.b.signal(signal.SIGTERM)
         self.assertEqual(self.b.process.wait(LIMIT_S), 1, self.b.log())
         self.assertIn("exiting on a second signal, without leaving the cluster "

@@ -269,6 +269,19 @@ class Failures(Listening):
         self.assertEqual((self.listener.wait(LIMIT_S), sink.wait(LIMIT_S)), (0, 0))
         self.assert_stored(b"first", b"second")
 
+    def test_repeated_signal_is_one_request_and_a_later_one_ends_the_process(self):
+        self.start("--timeout", "1m")
+        idle = self.connect()
+        self.assertEqual(self.post(b"first", connection=idle)[0], 200)
+        slow = self.begin(6, more="Expect: 100-continue\r\n")
+        self.assertIn(b" 100 ", slow.recv(4096))
+        for number in signal.SIGSTOP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT:
+            self.listener.send_signal(number)
+        wait_until("it stops", lambda: self.ask("GET", "/readyz", connection=idle)[0] == 503)
+        wait_until("it exits",
+                   lambda: self.listener.send_signal(signal.SIGINT) or self.listener.poll())
+        self.assertEqual(self.listener.returncode, -signal.SIGINT)
+
     def test_exit_code_is_1_if_records_remain_uncommitted(self):
         self.start("--timeout", "200ms")
         freeze(self.sink)
