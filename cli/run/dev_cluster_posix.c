@@ -8,8 +8,10 @@
 #include <sys/file.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/un.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
 #include "base/xmalloc.h"
 
 enum {
@@ -111,11 +113,27 @@ static bool are_ports_free(const struct dev_cluster *c)
     return true;
 }
 
+/* Ports look free until the nodes bind them, and while a node is down. An abstract socket reserves
+ * them, because its name belongs to the same network namespace and vanishes with this process.
+ * Returns false only if another cluster has the reservation. */
+static bool reserve_ports(struct dev_cluster *c)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+
+    (void)snprintf(
+            address.sun_path + 1, sizeof(address.sun_path) - 1, "weft-dev-ports-%u", c->first_port);
+    descriptor_close(&c->ports_fd);
+    c->ports_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    return c->ports_fd < 0 ||
+           bind(c->ports_fd, (const struct sockaddr *)&address, sizeof(address)) == 0 ||
+           errno != EADDRINUSE;
+}
+
 static int choose_ports(struct dev_cluster *c, struct error *err)
 {
     for (unsigned range = 0; range < PORT_RANGES; range++) {
         c->first_port = FIRST_PORT + range * PORTS_PER_CLUSTER;
-        if (are_ports_free(c)) {
+        if (reserve_ports(c) && are_ports_free(c)) {
             return 0;
         }
     }
@@ -170,6 +188,23 @@ static int read_earlier_settings(struct dev_cluster *c, unsigned node, struct er
     conf_report_close(&report);
     free(conf);
     return code;
+}
+
+/* A program is often tried with several numbers of nodes, but a cluster's size cannot change. */
+static void choose_directory(struct dev_cluster *c, const struct cli *cli)
+{
+    const struct cli_value *nodes = &cli->flag[CLI_NODES];
+
+    if (cli->flag[CLI_DIR].given) {
+        c->dir = cli->flag[CLI_DIR].text;
+        return;
+    }
+    c->dir = "weft-dev";
+    if (cli->arguments_count > 0 && nodes->given && read_earlier_settings(c, 1, NULL) == 0 &&
+            c->nodes_count != 0 && c->nodes_count != nodes->number) {
+        (void)snprintf(c->sized_dir, sizeof(c->sized_dir), "weft-dev-%u", (unsigned)nodes->number);
+        c->dir = c->sized_dir;
+    }
 }
 
 /* Each directory gets its own cluster name, so that two clusters never merge when one
@@ -321,11 +356,10 @@ static int write_settings(const struct dev_cluster *c, unsigned node, struct err
 
 int dev_cluster_open(struct dev_cluster *c, const struct cli *cli, struct error *err)
 {
-    const struct cli_value *dir = &cli->flag[CLI_DIR];
     int code;
 
-    *c = (struct dev_cluster){
-            .dir = dir->given ? dir->text : "weft-dev", .dir_fd = -1, .starting_fd = -1};
+    *c = (struct dev_cluster){.dir_fd = -1, .starting_fd = -1, .ports_fd = -1};
+    choose_directory(c, cli);
     code = open_directory(c, err);
     if (code == 0) {
         code = choose_socket(c, &cli->flag[CLI_SOCKET], err);
@@ -356,7 +390,6 @@ void dev_cluster_ready(struct dev_cluster *c)
 void dev_cluster_close(struct dev_cluster *c)
 {
     dev_cluster_ready(c);
-    if (c->dir_fd >= 0) {
-        (void)close(c->dir_fd);
-    }
+    descriptor_close(&c->dir_fd);
+    descriptor_close(&c->ports_fd);
 }

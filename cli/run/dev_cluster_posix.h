@@ -24,9 +24,11 @@ enum {
 
 struct dev_cluster {
     const char *dir; /* The directory as the user wrote it. */
+    char sized_dir[sizeof("weft-dev-4294967295")]; /* `dir` may point to this name. */
     char absolute_dir[PATH_MAX];
     int dir_fd; /* It is locked, so that only one `weft dev` uses the directory. */
     int starting_fd; /* Makes other commands wait (see socket_path_hold), or -1 once ready. */
+    int ports_fd; /* Reserves the range of ports against other clusters. */
     unsigned nodes_count;
     unsigned first_port;
     char name[CONF_NAME_BYTES];
