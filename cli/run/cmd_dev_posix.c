@@ -18,7 +18,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/text/format.h"
@@ -29,7 +28,6 @@
 #include "node/api/client_posix.h"
 
 enum {
-    POLL_MS = 50,
     ANSWER_MS = 1000,
     STOP_MS = 10000, /* A node leaves its cluster within 8 seconds. */
     LINE_BYTES = 1024,
@@ -42,7 +40,6 @@ struct dev {
     struct dev_cluster cluster;
     struct programs programs;
     bool has_program;
-    sigset_t stop_signals;
     /* Indexed by node number. A pid is 0 while the node is not running. */
     struct {
         pid_t pid;
@@ -61,30 +58,11 @@ static const char *quoted_file(
     return format_shell_word(dev_cluster_file(&d->cluster, node, suffix, path), word, WORD_BYTES);
 }
 
-/* --- signals --- */
-
-/* SIGHUP stays ignored under nohup. */
-static void block_stop_signals(struct dev *d)
+/* Waits for a moment. Returns the signal with which the user has asked to stop, or 0. */
+static int wait_for_stop_signal(struct dev *d)
 {
-    struct sigaction hangup;
-
-    (void)sigemptyset(&d->stop_signals);
-    (void)sigaddset(&d->stop_signals, SIGINT);
-    (void)sigaddset(&d->stop_signals, SIGTERM);
-    if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) {
-        (void)sigaddset(&d->stop_signals, SIGHUP);
-    }
-    (void)sigprocmask(SIG_BLOCK, &d->stop_signals, NULL);
-    (void)signal(SIGCHLD, SIG_DFL); /* waitpid needs the default action. */
-}
-
-/* Waits for up to POLL_MS. Returns the signal with which the user has asked to stop, or 0. */
-static int wait_for_stop_signal(const struct dev *d)
-{
-    const struct timespec timeout = {.tv_nsec = POLL_MS * 1000000L};
-    int number = sigtimedwait(&d->stop_signals, NULL, &timeout);
-
-    return number > 0 ? number : 0;
+    programs_wait(&d->programs);
+    return d->programs.fatal_signal;
 }
 
 /* --- processes --- */
@@ -152,7 +130,7 @@ static int start_node(struct dev *d, unsigned node, struct error *err)
     if (log_fd < 0) {
         return error_set(err, ERR_IO, "cannot write \"%s\": %s", path, strerror(errno));
     }
-    pid = programs_fork();
+    pid = programs_fork(NULL);
     if (pid == 0) {
         exec_node(d, node, log_fd);
     }
@@ -164,7 +142,7 @@ static int start_node(struct dev *d, unsigned node, struct error *err)
     return 0;
 }
 
-/* Reaps all children that have exited, including the orphans that process 1 inherits. */
+/* Reaps all children that have exited, including adopted orphans. */
 static void reap_children(struct dev *d)
 {
     int status;
@@ -378,20 +356,22 @@ static void watch_nodes(struct dev *d, FILE *out)
 /* Returns the exit code of the first copy that fails, or 0. */
 static int run_programs(struct dev *d)
 {
-    char socket[DEV_PATH_BYTES];
+    char paths[CLI_DEV_NODES_MAX][DEV_PATH_BYTES];
+    const char *sockets[CLI_DEV_NODES_MAX] = {NULL};
     char size[sizeof("4294967295")];
 
     (void)snprintf(size, sizeof(size), "%u", d->cluster.nodes_count);
     (void)setenv("WEFT_GROUP_SIZE", size, 1);
     dev_cluster_ready(&d->cluster);
     for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
-        programs_start(&d->programs, dev_cluster_socket(&d->cluster, node, socket));
+        sockets[node - 1] = dev_cluster_socket(&d->cluster, node, paths[node - 1]);
     }
-    while (d->programs.running > 0) {
-        (void)programs_wait(&d->programs);
+    programs_start(&d->programs, sockets, d->cluster.nodes_count);
+    while (!programs_are_over(&d->programs)) {
+        programs_wait(&d->programs);
         watch_nodes(d, stderr);
     }
-    return d->programs.exit_code;
+    return d->programs.policy.exit_code;
 }
 
 static void signal_nodes(struct dev *d, int number)
@@ -410,11 +390,11 @@ static void signal_nodes(struct dev *d, int number)
 static bool wait_for_nodes(struct dev *d)
 {
     uint64_t deadline_ms = client_now_ms() + STOP_MS;
+    unsigned earlier = d->programs.policy.requests.count;
 
     while (count_running(d) > 0) {
-        int number = wait_for_stop_signal(d);
-
-        if ((number != 0 && number != SIGHUP) || client_now_ms() >= deadline_ms) {
+        programs_wait(&d->programs);
+        if (d->programs.policy.requests.count > earlier || client_now_ms() >= deadline_ms) {
             return false;
         }
         for (unsigned node = 1; node <= d->cluster.nodes_count; node++) {
@@ -475,15 +455,14 @@ int cmd_dev(const struct cli *cli)
 {
     struct dev d = {.has_program = cli->arguments_count > 0};
     struct error err;
-    int code = d.has_program ? programs_open(&d.programs, cli) : CLI_EXIT_DONE;
+    int code = programs_open(&d.programs, cli);
 
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    block_stop_signals(&d);
     code = dev_cluster_open(&d.cluster, cli, &err) == 0
                    ? run_cluster(&d)
                    : cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
     dev_cluster_close(&d.cluster);
-    return cmd_finish(code);
+    return cmd_finish(programs_close(&d.programs, code));
 }

@@ -11,6 +11,7 @@
 
 #include "cli/common/settings_posix.h"
 #include "cli/run/programs_posix.h"
+#include "node/api/client_posix.h"
 #include "node/daemon/notify_posix.h"
 #include "node/daemon/process_uv.h"
 
@@ -40,54 +41,47 @@ static void wake_supervisor(void)
     (void)kill(getppid(), SIGRTMIN);
 }
 
-/* SIGTERM kills a node only just after its start or just before its exit, which does no harm. */
+/* SIGRTMIN kills a node only just after its start or just before its exit, which does no harm. */
 static void note_node_exit(struct supervised *s, int status)
 {
     s->node = 0;
     if (WIFEXITED(status)) {
         s->has_node_failed = WEXITSTATUS(status) != 0;
-    } else if (WTERMSIG(status) != SIGTERM) {
+    } else if (WTERMSIG(status) != SIGRTMIN) {
         s->has_node_failed = true;
         cmd_notice("the node was killed by signal %d", WTERMSIG(status));
     }
-    programs_stop(&s->programs);
+    stop_policy_fail(&s->programs.policy, client_now_ms());
 }
 
-/* Waits for a signal, and returns it or 0. Reaps all children that have exited, including the
- * orphans that process 1 inherits. */
-static int wait_for_event(struct supervised *s)
+/* Waits for a signal, and reaps all children that have exited, including adopted orphans. */
+static void wait_for_event(struct supervised *s)
 {
-    int number = programs_wait(&s->programs);
     int status;
     pid_t pid;
 
+    programs_wait(&s->programs);
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
         programs_note_exit(&s->programs, pid, status);
         if (pid == s->node) {
             note_node_exit(s, status);
         }
     }
-    return number;
 }
 
 /* Returns 0 once the node is active, or else the exit code of the command. */
 static int wait_for_node(struct supervised *s)
 {
-    struct sigaction hangup; /* It is ignored under nohup. */
-
-    (void)sigaction(SIGHUP, NULL, &hangup);
     for (;;) {
-        int number = wait_for_event(s);
-
-        if (number == SIGINT || number == SIGTERM || number == SIGQUIT ||
-                (number == SIGHUP && hangup.sa_handler != SIG_IGN)) {
-            return CLI_EXIT_SIGNAL + number;
+        wait_for_event(s);
+        if (s->programs.fatal_signal != 0) {
+            return CLI_EXIT_SIGNAL + s->programs.fatal_signal;
         }
         if (s->node == 0) {
             return cmd_fail(CLI_EXIT_FAILURE, "did not start %s, because the node has stopped",
                     s->programs.cli->arguments[0]);
         }
-        if (number == SIGRTMIN) {
+        if (s->programs.is_node_active) {
             return 0;
         }
     }
@@ -95,15 +89,16 @@ static int wait_for_node(struct supervised *s)
 
 static void stop_node(struct supervised *s)
 {
+    const struct stop_requests *requests = &s->programs.policy.requests;
+    unsigned earlier = requests->count;
+
     notify("STOPPING=1");
     if (s->node != 0) {
-        (void)kill(s->node, SIGTERM);
+        (void)kill(s->node, SIGRTMIN);
     }
     while (s->node != 0) {
-        int number = wait_for_event(s);
-
-        if ((number == SIGINT || number == SIGTERM) && s->programs.stop_requests > 1 &&
-                s->node != 0) {
+        wait_for_event(s);
+        if (requests->count > earlier && requests->count > 1 && s->node != 0) {
             (void)kill(s->node, SIGKILL);
         }
     }
@@ -114,12 +109,12 @@ static int supervise(struct supervised *s, const char *socket)
     int code = wait_for_node(s);
 
     if (code == 0) {
-        programs_start(&s->programs, socket);
+        programs_start(&s->programs, &socket, 1);
         notify("READY=1");
-        while (s->programs.running > 0) {
-            (void)wait_for_event(s);
+        while (!programs_are_over(&s->programs)) {
+            wait_for_event(s);
         }
-        code = s->programs.exit_code;
+        code = s->programs.policy.exit_code;
     }
     stop_node(s);
     return code == 0 && s->has_node_failed ? CLI_EXIT_FAILURE : code;
@@ -131,6 +126,7 @@ static int run_with_program(const struct cli *cli, const struct conf *conf)
     struct supervised s = {0};
     char socket[SOCKET_PATH_BYTES];
     struct error err;
+    sigset_t ignored;
     int code = programs_open(&s.programs, cli);
 
     if (code != CLI_EXIT_DONE) {
@@ -139,12 +135,15 @@ static int run_with_program(const struct cli *cli, const struct conf *conf)
     if (socket_path(conf->node.socket, socket, &err) != 0) {
         return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
     }
-    s.node = programs_fork();
+    /* A scheduler may signal every process of a job, but the program still needs its node. */
+    ignored = s.programs.signals;
+    (void)sigdelset(&ignored, SIGRTMIN);
+    s.node = programs_fork(&ignored);
     if (s.node < 0) {
         return cmd_fail(CLI_EXIT_FAILURE, "cannot start the node: %s", strerror(errno));
     }
     if (s.node > 0) {
-        return supervise(&s, socket);
+        return programs_close(&s.programs, supervise(&s, socket));
     }
     (void)setsid();
     (void)unsetenv("NOTIFY_SOCKET"); /* systemd listens only to the main process. */

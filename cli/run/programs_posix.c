@@ -6,40 +6,61 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/deadline.h"
+#include "base/files/descriptor_posix.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
+#include "cli/common/children_posix.h"
 #include "cli/common/cmd.h"
 #include "cli/common/executable_posix.h"
+#include "cli/run/forming_posix.h"
 #include "node/api/client_posix.h"
 #include "node/api/socket_path_posix.h"
 
 enum {
-    POLL_MS = 100,
-    TERMINATE_AFTER_MS = 1000,
-    KILL_AFTER_MS = 5000,
-    /* `timeout` signals its child and then the process group, which is only one request to stop. */
-    SAME_REQUEST_MS = 200,
+    POLL_MS = 50,
+    OUTPUT_MS = 2000, /* How long an interrupted command waits for the reader of its output. */
     /* These two exit codes are the same as in a shell. */
     EXIT_CANNOT_EXECUTE = 126,
     EXIT_NOT_FOUND = 127,
 };
 
+/* The witness queues this signal, with the number of the signal that it has seen as the value. */
+#define WITNESS_SIGNAL (SIGRTMIN + 1)
+
+static const int signal_numbers[] = {
+        [STOP_HUP] = SIGHUP,
+        [STOP_INT] = SIGINT,
+        [STOP_QUIT] = SIGQUIT,
+        [STOP_TERM] = SIGTERM,
+        [STOP_USR1] = SIGUSR1,
+        [STOP_USR2] = SIGUSR2,
+        [STOP_KILL] = SIGKILL,
+};
+
 int programs_open(struct programs *p, const struct cli *cli)
 {
-    const int numbers[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGCHLD, SIGRTMIN};
+    const int always[] = {SIGHUP, SIGINT, SIGTERM, SIGCHLD, SIGRTMIN, WITNESS_SIGNAL};
+    bool has_program = cli->arguments_count > 0;
     struct error err;
-    int rc = executable_check(cli->arguments[0], &err);
+    int rc = has_program ? executable_check(cli->arguments[0], &err) : 0;
 
     if (rc != 0) {
         return cmd_fail(rc == ERR_NOT_FOUND ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE, "%s", err.text);
     }
-    *p = (struct programs){.cli = cli};
+    *p = (struct programs){.cli = cli, .stderr_fd = -1};
     (void)sigemptyset(&p->signals);
-    for (size_t i = 0; i < COUNT_OF(numbers); i++) {
-        (void)sigaddset(&p->signals, numbers[i]);
+    for (size_t i = 0; i < COUNT_OF(always); i++) {
+        (void)sigaddset(&p->signals, always[i]);
+    }
+    if (has_program) {
+        for (size_t i = 0; i < STOP_KILL; i++) {
+            (void)sigaddset(&p->signals, signal_numbers[i]);
+        }
     }
     (void)sigprocmask(SIG_BLOCK, &p->signals, NULL);
     (void)signal(SIGCHLD, SIG_DFL); /* waitpid needs the default action. */
@@ -48,7 +69,7 @@ int programs_open(struct programs *p, const struct cli *cli)
 
 /* --- starting --- */
 
-pid_t programs_fork(void)
+pid_t programs_fork(const sigset_t *blocked)
 {
     pid_t parent = getpid();
     pid_t pid = fork();
@@ -61,7 +82,7 @@ pid_t programs_fork(void)
         _exit(CLI_EXIT_FAILURE);
     }
     (void)sigemptyset(&none);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)sigprocmask(SIG_SETMASK, blocked != NULL ? blocked : &none, NULL);
     return 0;
 }
 
@@ -78,15 +99,24 @@ static void export_socket(const char *socket)
 }
 
 /* Runs in the child process. */
-static _Noreturn void exec_program(const struct programs *p, const char *socket)
+static _Noreturn void exec_program(const struct programs *p, size_t copy, const char *socket)
 {
     char **command = xcalloc(p->cli->arguments_count + 1, sizeof(*command));
     struct error err;
     int reason;
 
     memcpy(command, p->cli->arguments, p->cli->arguments_count * sizeof(*command));
-    if (p->running > 0) {
+    if (copy > 0) {
         (void)dup2(open("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
+    }
+    if (p->output.pid != 0) {
+        (void)dup2(p->output.pipes[copy], STDOUT_FILENO);
+    }
+    if (p->errors.pid != 0) {
+        (void)dup2(p->errors.pipes[copy], STDERR_FILENO);
+    }
+    if (p->is_output_merged) {
+        (void)dup2(STDERR_FILENO, STDOUT_FILENO);
     }
     export_socket(socket);
     (void)unsetenv("NOTIFY_SOCKET");
@@ -97,108 +127,316 @@ static _Noreturn void exec_program(const struct programs *p, const char *socket)
     _exit(cmd_fail(reason == ENOENT ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE, "%s", err.text));
 }
 
-static void note_failure(struct programs *p, int exit_code)
+/* Programs keep a terminal, to which they write line by line anyway. */
+static bool needs_relay(int fd, struct stat *file)
 {
-    if (p->exit_code == 0) {
-        p->exit_code = exit_code;
+    return fstat(fd, file) == 0 && !S_ISCHR(file->st_mode);
+}
+
+/* The command's own messages are relayed too, so that they neither splice a line nor block. */
+static bool open_relays(struct programs *p, size_t count)
+{
+    struct stat output;
+    struct stat errors;
+    bool relays_output = needs_relay(STDOUT_FILENO, &output);
+    bool relays_errors = needs_relay(STDERR_FILENO, &errors);
+
+    p->is_output_merged = relays_output && relays_errors && output.st_dev == errors.st_dev &&
+                          output.st_ino == errors.st_ino;
+    if (relays_output && !p->is_output_merged && !relay_open(&p->output, STDOUT_FILENO, count)) {
+        return false;
     }
-    /* After a request to stop, each program may take as long as it needs. */
-    if (p->stop_requests == 0) {
-        programs_stop(p);
+    if (!relays_errors) {
+        return true;
+    }
+    p->stderr_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
+    return p->stderr_fd >= 0 && relay_open(&p->errors, STDERR_FILENO, count) &&
+           dup2(p->errors.pipes[count], STDERR_FILENO) >= 0;
+}
+
+/* The witness has another name, so that `pkill weft` does not look like a signal to the group. */
+static _Noreturn void run_witness(const struct programs *p)
+{
+    char *const last[] = {p->cli->arguments[p->cli->arguments_count - 1], NULL};
+    pid_t command = getppid();
+
+    children_change_title("(witness)", last);
+    children_close_files(NULL, 0);
+    for (;;) {
+        const union sigval seen = {.sival_int = sigwaitinfo(&p->signals, NULL)};
+
+        (void)sigqueue(command, WITNESS_SIGNAL, seen);
     }
 }
 
-void programs_start(struct programs *p, const char *socket)
+/* The witness starts after the programs, so that it sees no signal that they have missed. The
+ * programs can run even if these two processes cannot be started. */
+static void start_observers(struct programs *p, const char *const *sockets, size_t count)
 {
-    pid_t pid = programs_fork();
+    pid_t pid = programs_fork(&p->signals);
 
     if (pid == 0) {
-        exec_program(p, socket);
+        run_witness(p);
     }
-    if (pid < 0) {
-        cmd_notice("cannot start %s: %s", p->cli->arguments[0], strerror(errno));
-        note_failure(p, EXIT_CANNOT_EXECUTE);
+    p->witness = pid > 0 ? pid : 0;
+    pid = programs_fork(&p->signals);
+    if (pid == 0) {
+        children_close_files(&(int){STDERR_FILENO}, 1);
+        forming_report(sockets, count);
+    }
+    p->reporter = pid > 0 ? pid : 0;
+}
+
+static void spare_child(void *context, pid_t process, pid_t child)
+{
+    struct programs *p = context;
+
+    if (process == child && p->spared_count < PROGRAMS_SPARED_MAX) {
+        p->spared[p->spared_count++] = child;
+    }
+}
+
+static void fail_to_start(struct programs *p)
+{
+    cmd_notice("cannot start %s: %s", p->cli->arguments[0], strerror(errno));
+    stop_policy_start(&p->policy);
+    stop_policy_exit(&p->policy, client_now_ms(), EXIT_CANNOT_EXECUTE, false);
+}
+
+void programs_start(struct programs *p, const char *const *sockets, size_t count)
+{
+    if (count > 1 && !open_relays(p, count)) {
+        fail_to_start(p);
         return;
     }
-    p->pids[p->running++] = pid;
+    (void)children_visit_descendants(spare_child, p);
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+    p->is_supervising = true;
+    for (size_t copy = 0; copy < count; copy++) {
+        pid_t pid = programs_fork(NULL);
+
+        if (pid == 0) {
+            exec_program(p, copy, sockets[copy]);
+        }
+        if (pid < 0) {
+            fail_to_start(p);
+            return;
+        }
+        p->pids[copy] = pid;
+        stop_policy_start(&p->policy);
+    }
+    start_observers(p, sockets, count);
 }
 
-/* --- signals and exits --- */
+/* --- signals --- */
 
-static void signal_all(const struct programs *p, int number)
+struct delivery {
+    const struct programs *programs;
+    int number; /* The signal, or 0 to count the processes only. */
+    bool skips_group;
+    size_t reached;
+};
+
+static void deliver(void *context, pid_t process, pid_t child)
 {
-    for (size_t i = 0; i < p->running; i++) {
-        (void)kill(p->pids[i], number);
+    struct delivery *d = context;
+    const struct programs *p = d->programs;
+
+    if (child == p->witness || child == p->reporter) {
+        return;
+    }
+    for (size_t i = 0; i < p->spared_count; i++) {
+        if (child == p->spared[i]) {
+            return;
+        }
+    }
+    if ((!d->skips_group || getpgid(process) != getpgrp()) && kill(process, d->number) == 0) {
+        d->reached++;
     }
 }
 
-/* A terminal sends Ctrl-C and Ctrl-\ to the whole process group, but may report a hangup only to
- * the leader of its session. */
-static void pass_on(const struct programs *p, const siginfo_t *info)
+static void perform(const struct programs *p, const struct stop_action *action)
 {
-    bool is_for_group = info->si_code == SI_KERNEL && info->si_signo != SIGHUP;
+    struct delivery d = {p, signal_numbers[action->signal], action->skips_group, 0};
 
-    for (size_t i = 0; i < p->running; i++) {
-        if (!is_for_group || getpgid(p->pids[i]) != getpgrp()) {
-            (void)kill(p->pids[i], info->si_signo);
+    if (action->includes_descendants && children_visit_descendants(deliver, &d)) {
+        return;
+    }
+    for (size_t i = 0; i < p->policy.started; i++) {
+        if (p->pids[i] != 0) {
+            deliver(&d, p->pids[i], p->pids[i]);
         }
     }
 }
 
-void programs_stop(struct programs *p)
+/* SIGHUP is ignored under nohup. */
+static bool is_fatal(int number)
 {
-    if (p->next_signal == 0) {
-        p->next_signal = SIGTERM;
-        p->next_signal_ms = client_now_ms() + TERMINATE_AFTER_MS;
+    struct sigaction hangup;
+
+    if (number == SIGHUP) {
+        return sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN;
+    }
+    return number == SIGINT || number == SIGTERM || number == SIGQUIT;
+}
+
+static void note_signal(struct programs *p, const siginfo_t *info)
+{
+    int of_group = 0;
+
+    if (info->si_signo == SIGRTMIN) {
+        p->is_node_active = true;
+    } else if (info->si_signo == WITNESS_SIGNAL) {
+        of_group = info->si_value.sival_int;
+    } else if (info->si_code == SI_KERNEL && info->si_signo != SIGHUP) {
+        /* A terminal signals the whole group, but may report a hangup only to a session leader. */
+        of_group = info->si_signo;
+    }
+    if (is_fatal(info->si_signo)) {
+        p->fatal_signal = info->si_signo;
+    }
+    for (enum stop_signal signal = STOP_HUP; signal < STOP_KILL; signal++) {
+        if (signal_numbers[signal] == info->si_signo) {
+            stop_policy_receive(&p->policy, client_now_ms(), signal);
+        }
+        if (signal_numbers[signal] == of_group) {
+            stop_policy_witness(&p->policy, client_now_ms(), signal);
+        }
     }
 }
 
-int programs_wait(struct programs *p)
+static void accept_signals(struct programs *p, long timeout_ms)
 {
-    const struct timespec timeout = {.tv_nsec = POLL_MS * 1000000L};
+    struct timespec timeout = {.tv_nsec = timeout_ms * 1000000L};
     siginfo_t info;
-    int number = sigtimedwait(&p->signals, &info, &timeout);
 
-    if (p->next_signal != 0 && client_now_ms() >= p->next_signal_ms) {
-        signal_all(p, p->next_signal);
-        p->next_signal = SIGKILL;
-        p->next_signal_ms = client_now_ms() + KILL_AFTER_MS;
+    while (sigtimedwait(&p->signals, &info, &timeout) > 0) {
+        note_signal(p, &info);
+        timeout.tv_nsec = 0;
     }
-    if (number < 0) {
-        return 0;
+}
+
+void programs_wait(struct programs *p)
+{
+    struct stop_action action;
+
+    accept_signals(p, POLL_MS);
+    while (p->is_supervising && stop_policy_next(&p->policy, client_now_ms(), &action)) {
+        perform(p, &action);
     }
-    if (number == SIGINT || number == SIGTERM) {
-        if (p->stop_requests > 0 && client_now_ms() < p->requested_ms + SAME_REQUEST_MS) {
-            return 0;
-        }
-        p->stop_requests++;
-        p->requested_ms = client_now_ms();
+}
+
+/* --- exits --- */
+
+/* The code of a single program needs no message, because the command exits with it. */
+static void note_program_exit(struct programs *p, size_t copy, int status)
+{
+    int number = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+    int code = number != 0 ? CLI_EXIT_SIGNAL + number : WEXITSTATUS(status);
+    char place[sizeof(" on node4294967295")] = "";
+
+    accept_signals(p, 0); /* The signal that has ended the program may be pending here too. */
+    if (p->policy.started > 1) {
+        (void)snprintf(place, sizeof(place), " on node%u", (unsigned)copy + 1);
     }
-    if ((number == SIGINT || number == SIGTERM) && p->stop_requests > 1) {
-        signal_all(p, SIGKILL);
-    } else if (number != SIGCHLD && number != SIGRTMIN) {
-        pass_on(p, &info);
+    if (number != 0 && !stop_policy_expects_deaths(&p->policy)) {
+        cmd_notice("%s (process %d)%s was ended by signal %d: %s", p->cli->arguments[0],
+                (int)p->pids[copy], place, number, strsignal(number));
+    } else if (number == 0 && code != 0 && p->policy.started > 1) {
+        cmd_notice("%s%s exited with code %d", p->cli->arguments[0], place, code);
     }
-    return number;
+    p->pids[copy] = 0;
+    stop_policy_exit(&p->policy, client_now_ms(), code, number == SIGINT);
+}
+
+/* Clears the id of a process that has exited, because the system may use it again. */
+static void forget(pid_t *known, pid_t exited)
+{
+    if (*known == exited) {
+        *known = 0;
+    }
 }
 
 void programs_note_exit(struct programs *p, pid_t pid, int status)
 {
-    int code = WIFSIGNALED(status) ? CLI_EXIT_SIGNAL + WTERMSIG(status) : WEXITSTATUS(status);
+    for (size_t i = 0; i < p->policy.started; i++) {
+        if (p->pids[i] == pid) {
+            note_program_exit(p, i, status);
+        }
+    }
+    for (size_t i = 0; i < p->spared_count; i++) {
+        forget(&p->spared[i], pid);
+    }
+    forget(&p->witness, pid);
+    forget(&p->reporter, pid);
+    if (relay_note_exit(&p->output, pid, status) || relay_note_exit(&p->errors, pid, status)) {
+        p->has_lost_output = true;
+    }
+}
 
-    for (size_t i = 0; i < p->running; i++) {
-        if (p->pids[i] != pid) {
+bool programs_are_over(struct programs *p)
+{
+    struct delivery probe = {.programs = p};
+
+    if (p->is_supervising && p->policy.running == 0) {
+        (void)children_visit_descendants(deliver, &probe);
+        p->is_supervising = !stop_policy_is_over(&p->policy, probe.reached > 0);
+    }
+    return !p->is_supervising;
+}
+
+/* --- closing --- */
+
+static void end_observer(pid_t pid)
+{
+    if (pid != 0) {
+        (void)kill(pid, SIGKILL);
+        (void)waitpid(pid, NULL, 0);
+    }
+}
+
+/* Returns false if a signal has ended the wait. The relays then continue without the command. */
+static bool wait_for_relays(struct programs *p, int code)
+{
+    uint64_t deadline_ms = DEADLINE_NEVER;
+
+    if (code == 0 && p->policy.requests.count == 0) {
+        p->fatal_signal = 0; /* The programs have handled any earlier signal. */
+    }
+    while (p->output.pid != 0 || p->errors.pid != 0) {
+        int status;
+        pid_t pid = waitpid(-1, &status, WNOHANG);
+
+        if (pid > 0) {
+            programs_note_exit(p, pid, status);
             continue;
         }
-        p->pids[i] = p->pids[--p->running];
-        /* A program that is killed cannot say so itself. */
-        if (WIFSIGNALED(status) && p->next_signal == 0 && p->stop_requests == 0) {
-            cmd_notice("%s (process %d) was ended by signal %d: %s", p->cli->arguments[0], (int)pid,
-                    WTERMSIG(status), strsignal(WTERMSIG(status)));
+        if (client_now_ms() >= deadline_ms) {
+            return false;
         }
-        if (code != 0) {
-            note_failure(p, code);
+        accept_signals(p, POLL_MS);
+        if (p->fatal_signal != 0) {
+            deadline_ms = deadline_earlier(deadline_ms, client_now_ms() + OUTPUT_MS);
         }
-        return;
     }
+    return true;
+}
+
+int programs_close(struct programs *p, int code)
+{
+    end_observer(p->witness);
+    end_observer(p->reporter);
+    if (p->stderr_fd >= 0) {
+        (void)dup2(p->stderr_fd, STDERR_FILENO);
+        descriptor_close(&p->stderr_fd);
+    }
+    relay_close(&p->output);
+    relay_close(&p->errors);
+    if (!wait_for_relays(p, code) && code == 0) {
+        code = CLI_EXIT_SIGNAL + p->fatal_signal;
+    }
+    if (p->cli->arguments_count > 0 && stop_policy_dies_of_interrupt(&p->policy)) {
+        return cmd_end(CLI_EXIT_SIGNAL + SIGINT); /* This returns only in process 1. */
+    }
+    return code == 0 && p->has_lost_output ? CLI_EXIT_FAILURE : code;
 }

@@ -1,54 +1,76 @@
 /* The programs that `weft run` and `weft dev` start beside their nodes.
  *
- *   weft run ─┬─► node      in a session of its own, so that only the command signals it
- *             └─► program   in the command's process group, so that it can use the terminal
+ *   command ─┬─► nodes      outside the command's process group
+ *            ├─► relays     merge the output of several programs (relay_posix.h)
+ *            ├─► programs   in the command's process group, so that they can use the terminal
+ *            ├─► witness    in that group too, and reports each signal that it receives
+ *            └─► reporter   says whom a forming group waits for (forming_posix.h)
  *
- * The command blocks the signals that it handles, and waits for them. It passes each signal on to
- * the programs, unless the terminal has already sent it to them. The second SIGINT or SIGTERM kills
- * the programs. The kernel kills them if the command itself is killed.
+ * The command blocks the signals that it handles, waits for them, and obeys stop_policy.h. It needs
+ * the witness because siginfo does not reveal that a signal was sent to a group. It adopts orphans,
+ * so that it can find all descendants. The kernel kills the programs if the command is killed.
  *
  *     programs_open
- *     programs_start, for each node
- *     while any is running: programs_wait, and programs_note_exit for each child that has exited */
+ *     programs_start
+ *     until programs_are_over: programs_wait, and programs_note_exit for each child that has exited
+ *     programs_close */
 #pragma once
 
 #include <signal.h>
 #include <sys/types.h>
 
 #include "cli/common/cli.h"
+#include "cli/common/stop_policy.h"
+#include "cli/run/relay_posix.h"
+
+enum {
+    PROGRAMS_SPARED_MAX = 256, /* Further children count as descendants of the programs. */
+};
 
 struct programs {
     const struct cli *cli; /* Its arguments are the command line of the programs. */
     sigset_t signals; /* The blocked signals, which programs_wait accepts. */
-    pid_t pids[CLI_DEV_NODES_MAX]; /* The programs that are running. */
-    size_t running;
-    unsigned stop_requests; /* How often SIGINT or SIGTERM has arrived. */
-    uint64_t requested_ms; /* When the latest of them arrived. */
-    int exit_code; /* The code of the first program that has failed, or 0. */
-    /* The signal that programs_stop will send at next_signal_ms, or 0. */
-    int next_signal;
-    uint64_t next_signal_ms;
+    struct stop_policy policy;
+    int fatal_signal; /* The latest signal that would have ended an ordinary command, or 0. */
+    bool is_node_active; /* The node of `weft run` has sent SIGRTMIN. */
+
+    /* Each process id is 0 unless that process is running. */
+    pid_t pids[CLI_DEV_NODES_MAX];
+    pid_t witness;
+    pid_t reporter;
+    /* The children that are older than the programs, such as nodes or a shell's `>(tee log)`. */
+    pid_t spared[PROGRAMS_SPARED_MAX];
+    size_t spared_count;
+    bool is_supervising; /* The programs have started, and are not over yet. */
+
+    struct relay output;
+    struct relay errors;
+    bool is_output_merged; /* Both streams are the same file, and `errors` serves them. */
+    bool has_lost_output;
+    int stderr_fd; /* The real standard error while the command writes to `errors`, or -1. */
 };
 
-/* Checks that the program exists, and blocks SIGCHLD, SIGRTMIN and the signals that are passed on.
- * Returns 0, or the exit code after a message. */
+/* Checks that the program exists, if there is one, and blocks the signals that programs_wait
+ * accepts. Returns 0, or the exit code after a message. */
 int programs_open(struct programs *p, const struct cli *cli);
 
-/* Like fork, but the child is killed when this process exits, and blocks no signals. */
-pid_t programs_fork(void);
+/* Waits until the output is written, and returns the command's exit code, which is `code` unless
+ * output was lost. It does not return if the command has to die of SIGINT. */
+int programs_close(struct programs *p, int code);
 
-/* Starts one copy of the program for the node at `socket`. Only the first copy can read the
+/* Like fork, but the child is killed when this process exits. It blocks only `blocked`, or no
+ * signal if that is NULL. */
+pid_t programs_fork(const sigset_t *blocked);
+
+/* Starts one copy of the program for the node at each socket. Only the first copy can read the
  * standard input. A failure is reported, and counts as a program that has failed. */
-void programs_start(struct programs *p, const char *socket);
+void programs_start(struct programs *p, const char *const *sockets, size_t count);
 
-/* Waits for a signal, but not for longer than a fraction of a second, and passes it on. Returns the
- * signal, or 0. SIGCHLD and SIGRTMIN are meant for the command, and are not passed on. */
-int programs_wait(struct programs *p);
+/* Waits for signals for a fraction of a second, and sends the signals that are due. */
+void programs_wait(struct programs *p);
 
-/* Takes a result of waitpid, and ignores it if that child is not one of the programs. If a program
- * has failed, the others are stopped, because they may be waiting for it. */
+/* Takes each result of waitpid. */
 void programs_note_exit(struct programs *p, pid_t pid, int status);
 
-/* Gives the programs a second to notice a failure and report it. After that, programs_wait sends
- * them SIGTERM, and five seconds later SIGKILL. */
-void programs_stop(struct programs *p);
+/* True once the programs have exited, and so have the descendants that must stop with them. */
+bool programs_are_over(struct programs *p);

@@ -531,7 +531,8 @@ static void start_threads(struct process *p)
 
 static int watch_signals(struct process *p, struct error *err)
 {
-    static const int numbers[PROCESS_SIGNALS] = {SIGTERM, SIGINT, SIGHUP};
+    const int numbers[PROCESS_SIGNALS] = {
+            p->on_active != NULL ? SIGRTMIN : SIGTERM, SIGINT, SIGHUP};
     int code = 0;
 
     (void)signal(SIGPIPE, SIG_IGN);

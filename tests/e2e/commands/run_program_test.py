@@ -133,10 +133,10 @@ class Run(ProgramTest):
             self.finish(run, 128 + number)
         self.assertFalse((self.dir / "started").exists())
 
-    def test_killing_the_command_kills_both_children(self):
+    def test_killing_the_command_kills_all_children(self):
         run = self.start("weft", "run", *LISTEN)
+        wait_until("node, program, witness and reporter", lambda: len(children(run.pid)) == 4)
         pids = children(run.pid)
-        self.assertEqual(len(pids), 2)
         run.kill()
         self.await_exit(pids)
 
@@ -189,7 +189,7 @@ class Dev(ProgramTest):
 
     def test_killing_the_command_kills_all_children(self):
         dev = self.start("weft", "dev", *LISTEN, copies=3)
+        wait_until("nodes, copies and three more children", lambda: len(children(dev.pid)) == 9)
         pids = children(dev.pid)
-        self.assertEqual(len(pids), 6)
         dev.kill()
         self.await_exit(pids)

@@ -1,0 +1,119 @@
+#include "cli/run/forming_posix.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <string.h>
+
+#include "base/text/read_json.h"
+#include "cli/common/cmd.h"
+#include "kv/node_keys.h"
+#include "node/api/client_posix.h"
+
+enum {
+    POLL_MS = 1000,
+    POLLS_PER_REPORT = 5,
+    ANSWER_MS = 5000,
+    LINE_BYTES = 2048,
+};
+
+/* Returns the answer, which the caller closes, or NULL. */
+static struct json_object *ask(const char *socket, const struct request *request)
+{
+    struct json_object *json = NULL;
+    struct client_answer answer;
+    struct client client;
+
+    if (client_connect(&client, socket, NULL) != 0) {
+        return NULL;
+    }
+    client_call(&client, request);
+    if (client_wait_full_answer(&client, client_now_ms() + ANSWER_MS, &answer, NULL) == 0) {
+        json = json_parse(answer.json);
+    }
+    client_close(&client);
+    return json;
+}
+
+static void append(char line[static LINE_BYTES], const char *separator, struct bytes text)
+{
+    size_t used = strlen(line);
+
+    if (text.size > 0) {
+        (void)snprintf(line + used, LINE_BYTES - used, "%s%.*s", separator, (int)text.size,
+                (const char *)text.data);
+    }
+}
+
+static void describe(struct json_object *group, char line[static LINE_BYTES])
+{
+    struct json_object *members = json_field(group, "members");
+    uint64_t joining = json_number(group, "joining");
+    uint64_t size = json_number(group, "size");
+    char lack[LINE_BYTES];
+
+    append(line, "group ", json_text(group, "name"));
+    if (joining >= size || json_number(group, "running") > 0) {
+        append(line, " has not formed: ", json_text(group, "wait"));
+        return;
+    }
+    (void)snprintf(
+            lack, sizeof(lack), "%" PRIu64 " of its %" PRIu64 " members", size - joining, size);
+    append(line, " still lacks ", bytes_text(lack));
+    for (size_t i = 0; i < json_count(members); i++) {
+        struct bytes name = json_text(json_item(members, i), "name");
+
+        append(line, i == 0 ? "; it has members on " : ", ",
+                name.size > 0 ? name : json_text(json_item(members, i), "node"));
+    }
+}
+
+/* Reports the group of a KV entry, unless that would repeat the line in `reported`. */
+static void report(const char *socket, struct bytes key, char reported[static LINE_BYTES])
+{
+    size_t prefix = strlen(NODE_GROUP_PREFIX);
+    const struct request request = {
+            .command = REQUEST_PIPELINE, .stage = {key.data + prefix, key.size - prefix}};
+    struct json_object *answer = ask(socket, &request);
+    struct json_object *group = json_item(json_field(answer, "groups"), 0);
+    char line[LINE_BYTES] = "";
+
+    if (json_number(group, "joining") > 0 && json_text(group, "wait").size > 0) {
+        describe(group, line);
+        if (strcmp(line, reported) != 0) {
+            cmd_notice("%s", line);
+            memcpy(reported, line, LINE_BYTES);
+        }
+    }
+    json_close(answer);
+}
+
+_Noreturn void forming_report(const char *const *sockets, size_t count)
+{
+    const struct request list = {.command = REQUEST_KV_LS, .prefix = bytes_text(NODE_GROUP_PREFIX)};
+    char reported[LINE_BYTES] = "";
+    char watched[LINE_BYTES] = ""; /* The entry's value, which is different for each member. */
+    unsigned polls = 0;
+
+    for (;;) {
+        struct json_object *entries = NULL;
+        struct json_object *entry = NULL;
+        const char *socket = NULL;
+
+        (void)poll(NULL, 0, POLL_MS);
+        for (size_t i = 0; i < count && entry == NULL; i++) {
+            json_close(entries);
+            socket = sockets[i];
+            entries = ask(socket, &list);
+            entry = json_item(entries, 0);
+        }
+        if (!bytes_equal_text(json_text(entry, "value"), watched)) {
+            watched[0] = '\0';
+            append(watched, "", json_text(entry, "value"));
+            polls = 0;
+        }
+        if (entry != NULL && ++polls % POLLS_PER_REPORT == 0) {
+            report(socket, json_text(entry, "key"), reported);
+        }
+        json_close(entries);
+    }
+}

@@ -1,0 +1,161 @@
+"""Programs of `weft run` and `weft dev` among shells, terminals, schedulers and pipelines."""
+
+import os
+import pathlib
+import signal
+import sys
+
+from commands import dev_test
+from commands.dev_test import is_running
+from commands.run_program_test import AS_PROCESS_1, LISTEN, SLEEP, ProgramTest, children
+from support.cluster import wait_until
+
+setUpModule = dev_test.setUpModule
+
+# Prints "listening" for each line that it reads.
+READER = "while read line; do echo listening; done"
+# Its child records its process id, and is in a session of its own.
+WRAPPER = "setsid sh -c 'echo $$ > child; echo listening; exec sleep 600' & wait"
+
+
+def status(pid):
+    return pathlib.Path(f"/proc/{pid}/stat").read_text()
+
+
+def await_witness(command):
+    wait_until("the witness", lambda: any("(witness)" in status(pid) for pid in children(command)))
+
+
+class Signals(ProgramTest):
+    def assert_terminated_once(self, process, command):
+        """Signals are forwarded in order, so a second SIGTERM would arrive before the SIGHUP."""
+        self.await_text(process, "SIGTERM")
+        os.kill(command, signal.SIGHUP)
+        self.await_text(process, "SIGHUP")
+        os.kill(command, signal.SIGUSR1)
+        self.assertEqual(self.finish(process, 7).count("SIGTERM"), 1)
+
+    def test_timeout_asks_the_program_once(self):
+        timeout = self.start("timeout", "--preserve-status", "600", "weft", "run", *LISTEN)
+        [command] = children(timeout.pid)
+        await_witness(command)
+        timeout.send_signal(signal.SIGALRM)  # The time is up.
+        self.assert_terminated_once(timeout, command)
+
+    def test_signal_to_every_process_arrives_once_and_spares_the_node(self):
+        run = self.start("weft", "run", *LISTEN)
+        await_witness(run.pid)
+        for pid in *children(run.pid), run.pid:
+            os.kill(pid, signal.SIGTERM)
+        self.assert_terminated_once(run, run.pid)
+
+    def test_node_and_cluster_take_two_signals_at_once_as_one_request(self):
+        for command, ready in ("run", "active in cluster"), ("dev", "Read its log"):
+            process = self.spawn("weft", command)
+            self.await_text(process, ready)
+            for number in signal.SIGSTOP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT:
+                process.send_signal(number)
+            self.finish(process)
+
+    def test_command_dies_only_of_a_sigint_to_its_group(self):
+        for send, code in (os.killpg, -signal.SIGINT), (os.kill, 130):
+            run = self.start("setsid", "weft", "run", *SLEEP)
+            await_witness(run.pid)
+            send(run.pid, signal.SIGINT)
+            self.finish(run, code)
+
+    def test_process_1_exits_with_130_instead(self):
+        unshare = self.start(*AS_PROCESS_1, "setsid", "weft", "run", *SLEEP)
+        [command] = children(unshare.pid)
+        await_witness(command)
+        os.killpg(command, signal.SIGINT)
+        self.finish(unshare, 130)
+
+    def test_hangup_changes_nothing_under_nohup(self):
+        said = self.shell("setsid -w nohup weft dev --nodes 2 -- "
+                          "sh -c 'kill -HUP 0 && weft health >/dev/null && echo alive'")
+        self.assertEqual(said, "alive\nalive\n")
+
+    def test_program_reads_the_terminal_before_and_after_ctrl_z(self):
+        keyboard, terminal = os.openpty()
+        self.addCleanup(os.close, keyboard)
+        self.addCleanup(os.close, terminal)
+        name = os.ttyname(terminal)
+        script = f"weft dev --nodes 2 -- sh -c '{READER}'; echo suspended $?; read; fg >/dev/null"
+        os.write(keyboard, b"first\n")
+        shell = self.start("sh", "-c", f'exec setsid --ctty bash -mc "$0" <{name} 2>{name}', script)
+        [command] = children(shell.pid)
+        os.write(keyboard, b"\x1a")
+        self.await_text(shell, "suspended 148")
+        wait_until("the program is suspended",
+                   lambda: any("(sh) T" in status(pid) for pid in children(command)))
+        os.write(keyboard, b"\nsecond\n\x04")
+        self.assertEqual(self.finish(shell).count("listening"), 2)
+
+    def test_request_stops_descendants_but_not_older_children(self):
+        run = self.start("sh", "-c", 'sleep 600 & echo $! > older; exec weft run -- sh -c "$0"',
+                         WRAPPER)
+        older, child = (int((self.dir / name).read_text()) for name in ("older", "child"))
+        self.addCleanup(os.kill, older, signal.SIGKILL)
+        run.terminate()
+        self.finish(run, 143)
+        self.assertEqual((is_running(older), is_running(child)), (True, False))
+
+
+class Copies(ProgramTest):
+    def test_each_failure_is_reported_and_descendants_are_stopped(self):
+        script = ("case $WEFT_NODE_SOCKET in *.2) until [ -s child ]; do sleep 0.02; done; exit 5;"
+                  f" esac; trap 'exit 42' TERM; {WRAPPER}")
+        said = self.finish(self.spawn("weft", "dev", "--nodes", "2", "--", "sh", "-c", script), 5)
+        self.assertIn("sh on node2 exited with code 5", said)
+        self.assertIn("sh on node1 exited with code 42", said)
+        self.assertFalse(is_running(int((self.dir / "child").read_text())))
+
+    def test_lines_stay_whole_and_incomplete_ones_come_last(self):
+        self.shell("weft dev -- sh -c 'seq 50000; seq 50000 >&2; printf x' 2>errors | cat >output")
+        numbers = [str(n) for n in range(1, 50001)] * 3
+        for name, rest in ("output", "xxx"), ("errors", ""):
+            self.assertCountEqual((self.dir / name).read_text().split("\n"), [*numbers, rest])
+
+    def test_endless_lines_are_passed_on_until_the_reader_leaves(self):
+        self.shell("weft dev --nodes 2 -- cat /dev/zero | head -c 5000000 >output", 141)
+        self.assertEqual((self.dir / "output").stat().st_size, 5000000)
+
+    def test_output_that_cannot_be_written_is_a_failure(self):
+        said = self.shell("touch file; weft dev --nodes 2 -- sh -c 'printf x' 1<file", 1)
+        self.assertIn("cannot write the output", said)
+
+    def test_blocked_output_does_not_block_signals(self):
+        os.mkfifo(self.dir / "fifo")
+        self.addCleanup(os.close, os.open(self.dir / "fifo", os.O_RDONLY | os.O_NONBLOCK))
+        dev = self.spawn("sh", "-c", "exec weft dev --nodes 2 -- "
+                         "sh -c 'seq 10000; touch full$$; exec yes' >fifo 2>&1")
+        wait_until("the output is full", lambda: len(list(self.dir.glob("full*"))) == 2)
+        dev.terminate()
+        self.finish(dev, 143)
+
+    def test_background_process_of_a_successful_run_can_still_print(self):
+        script = "(while [ -e /proc/$PPID ]; do sleep 0.05; done; echo late) &"
+        self.assertEqual(self.shell(f"weft dev --nodes 2 -- sh -c '{script}' | cat"), "late\n" * 2)
+
+    def test_forming_group_is_reported_and_runs_without_a_warning(self):
+        member = "import weft; weft.connect().group('job', 3, print).finish()"
+        script = ("case $WEFT_NODE_SOCKET in *.sock) until [ -e go ]; do sleep 0.1; done; esac; "
+                  '"$@" && ! grep warn weft-dev/*.log')
+        dev = self.spawn("weft", "dev", "--", "sh", "-c", script, "sh",
+                         sys.executable, "-c", member)
+        self.await_text(dev, "job still lacks 1 of its 3 members; it has members on node2, node3")
+        (self.dir / "go").touch()
+        self.finish(dev)
+
+    def test_ports_stay_reserved_while_no_node_has_bound_them(self):
+        first = self.dev("--nodes", "1")
+        os.kill(self.pid(1), signal.SIGTERM)
+        self.await_text(first, "Node 1 has stopped")
+        said = self.shell("weft dev --nodes 1 --dir other -S s -- weft kv get shuffle:addr")
+        self.assertEqual(said, "127.0.0.1:7942\n")
+
+    def test_another_size_gets_another_directory_unless_one_is_given(self):
+        self.shell("weft dev --nodes 2 -- true && weft dev --nodes 1 -- test -e weft-dev-1/1.pid")
+        self.assertIn("created with --nodes 2",
+                      self.shell("weft dev --nodes 1 --dir weft-dev -- true", 1))
