@@ -137,8 +137,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "and start it again with weft run; Ctrl-C stops that node too. For a second cluster, pass "
         "another DIR and -S PATH; node 1 then uses the socket PATH, and node 2 uses PATH.2.\n\n"
         "With a PROGRAM, the command runs one copy of it beside each node, and stops the cluster "
-        "when all copies have exited. If a copy fails, the command stops the others and exits "
-        "with the code of that copy.",
+        "when all copies have exited. WEFT_GROUP_SIZE is set to their number. If a copy fails, the "
+        "command stops the others, reports each failure and exits with the code of the first.",
         "weft dev --nodes 5"},
     [CLI_RUN] = {"run", "[FLAG…] [-- PROGRAM [ARGUMENT…]]", 0, MANY, CLI_NO_TIMEOUT, 0,
         "run one node in the foreground",
