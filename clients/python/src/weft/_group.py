@@ -16,17 +16,13 @@ other than the call's own timeout, fails the group, so a half-changed state is n
 
 from __future__ import annotations
 
-import contextlib
 import enum
-import inspect
 import itertools
-import operator
 import os
 import re
 import select
 import struct
 import threading
-import traceback
 from collections import deque
 from collections.abc import Mapping, Set
 from types import AsyncGeneratorType, CoroutineType, GeneratorType, TracebackType
@@ -42,9 +38,17 @@ from typing import (
     Union,
 )
 
-from . import _collectives, _steps
+from . import _collectives
 from ._blocking import deadline_of, run
 from ._collectives import EMPTY_PIECE, PIECE, PIECE_BYTES, Allreduce, Assembly, Call, view_of
+from ._group_abort import send_abort
+from ._group_arguments import (
+    SIZE_MAX,
+    check_callback,
+    check_range,
+    refuse_deferred,
+    size_from_environment,
+)
 from ._link import left_to_parent
 from ._protocol import (
     ATTACH,
@@ -65,14 +69,10 @@ MEMBERS, RECORDS, MEET = 0x4A, 0x4B, 0x4C
 MEMBER = 6  # The role in ATTACH.
 BARRIER, FINISH, FINAL = 0, 1, 2  # The kinds of MEET.
 
-SIZE_MAX = 64
 RECORD_BYTES = 64 * 1024  # The size of the longest record.
 FILLED_BYTES = 63 * 1024  # A buffer exceeds this size only if it holds a single record.
 INPUT_BYTES = 512 * 1024  # The most that one read returns. Every frame is much shorter.
 WRITE_PIECES = 4  # A collective call collects this many pieces for one write.
-ABORT_S = 1.0  # How long an abort waits for the node.
-DRAIN_S = 0.05  # How long an abort looks for the end of the member's connection.
-REASON_CHARACTERS = 500
 
 _Result = TypeVar("_Result")
 _HEAD = struct.Struct(">IB")
@@ -106,46 +106,9 @@ class _Collective(NamedTuple):
     steps: Steps[Any]
 
 
-def _check_range(name: str, value: SupportsIndex, least: int, most: int) -> int:
-    try:
-        number = operator.index(value)
-    except TypeError:
-        raise TypeError(f"{name} is {value!r}, and must be an int") from None
-    if not least <= number <= most:
-        raise ValueError(f"{name} is {number}, and must be between {least} and {most}")
-    return number
-
-
-def _size_from_environment() -> int:
-    text = os.environ.get("WEFT_GROUP_SIZE")
-    if text is None:
-        raise ValueError("the group has no size, and WEFT_GROUP_SIZE is not set; pass a size, set "
-                         "that variable, or start the program with `weft dev`")
-    if not re.fullmatch("[0-9]+", text) or not 1 <= int(text) <= SIZE_MAX:
-        raise ValueError(f"WEFT_GROUP_SIZE is {text!r}, and must be between 1 and {SIZE_MAX}")
-    return int(text)
-
-
-def _refuse_deferred(name: str) -> TypeError:
-    return TypeError(f"{name} is an async function or a generator, whose body would never run; "
-                     "pass an ordinary function")
-
-
-def _check_callback(name: str, function: object) -> None:
-    if function is not None and not callable(function):
-        raise TypeError(f"{name} is {function!r}, and must be a function")
-    if (inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function)
-            or inspect.isgeneratorfunction(function)):
-        raise _refuse_deferred(name)
-
-
 def _reject_record(sender: int, record: bytes) -> None:
     raise GroupError(f"member {sender} has sent a record, but its receiver has no on_record "
                      "function")
-
-
-def _describe(error: BaseException) -> str:
-    return " ".join("".join(traceback.format_exception_only(type(error), error)).split())
 
 
 def _copy(record: object) -> bytes:
@@ -198,9 +161,9 @@ class Group:
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", check_text(name)):
             raise ValueError(f"the name of the group is {name!r}, and must be 1 to 64 letters, "
                              "digits, dots, dashes or underscores")
-        _check_callback("on_record", on_record)
-        _check_callback("on_wait", on_wait)
-        self.size = size = _check_range("size", size, 0, SIZE_MAX) or _size_from_environment()
+        check_callback("on_record", on_record)
+        check_callback("on_wait", on_wait)
+        self.size = size = check_range("size", size, 0, SIZE_MAX) or size_from_environment()
         self.timeout: Optional[float] = None
         self._name = name
         self._path = os.path.abspath(path)
@@ -246,7 +209,7 @@ class Group:
     def node(self, rank: SupportsIndex) -> int:
         """Returns the id of the node that has the member with this rank."""
         self._check_joined()
-        return self._nodes[_check_range("rank", rank, 0, self.size - 1)]
+        return self._nodes[check_range("rank", rank, 0, self.size - 1)]
 
     def owner(self, key: Union[bytes, str]) -> int:
         """Returns the rank that owns the key. Install `xxhash` or libxxhash to make that fast."""
@@ -274,7 +237,7 @@ class Group:
         """Works like `send()`, but sends the record to this rank, or to `group.ALL`."""
         data = record if type(record) is bytes else _copy(record)
         if type(rank) is not int:
-            rank = _check_range("rank", rank, 0, self.ALL)
+            rank = check_range("rank", rank, 0, self.ALL)
         if self._may_append and not self._link.is_closed:
             piece = _pack_u32(len(data)) + data
             if 0 <= rank < self.size and len(self._buffers[rank]) + len(piece) <= FILLED_BYTES:
@@ -318,7 +281,7 @@ class Group:
     def _ranks_of(self, rank: SupportsIndex) -> range:
         if rank == self.ALL:
             return range(self.size)
-        first = _check_range("rank", rank, 0, self.size - 1)
+        first = check_range("rank", rank, 0, self.size - 1)
         return range(first, first + 1)
 
     def _check_may_send(self) -> None:
@@ -356,7 +319,7 @@ class Group:
 
         `id` is a number from 0 to 2⁶⁴ − 1, which all members must pass. After a timeout, repeat the
         call before you send another record."""
-        meet = _check_range("id", id, 0, 2**64 - 1), BARRIER
+        meet = check_range("id", id, 0, 2**64 - 1), BARRIER
         self._check()
         self._check_pending(meet)
         self._perform(self._meet_at(meet), timeout)
@@ -667,9 +630,9 @@ class Group:
             if at > end:
                 return start - 4
             result = on_record(sender, data[start:at])
-            # A lambda or a decorator can hide an async function from `_check_callback`.
+            # A lambda or a decorator can hide an async function from `check_callback`.
             if result is not None and type(result) in _DEFERRED_TYPES:
-                raise _refuse_deferred("on_record")
+                raise refuse_deferred("on_record")
         return at
 
     def _store_piece(self, sender: int, data: memoryview) -> int:
@@ -694,36 +657,14 @@ class Group:
         self._abort(check_text(reason) or "no reason was given")
 
     def _abort(self, reason: str, cause: Optional[BaseException] = None) -> GroupError:
-        """Fails the group, and tells the other members the cause or else the reason. That needs a
-        second connection, because the node does not read the first while a receiver is behind."""
+        """Fails the group, and tells the other members the cause or else the reason."""
         left_to_parent.detect_fork()
         try:
-            if self._nodes and not self._link.is_closed and self._is_connected():
-                text = (reason if cause is None else _describe(cause))[:REASON_CHARACTERS]
-                text = text.replace("\0", " ").encode(errors="replace").decode()
-                steps = _steps.call(self._path, "abort_group", {"name": self._name, "reason": text})
-                with contextlib.suppress(WeftError, OSError):  # A node before 0.9 refuses it.
-                    run(steps, deadline_of(ABORT_S), str)
+            if self._nodes and not self._link.is_closed:
+                send_abort(self._path, self._name, self._link, reason if cause is None else cause)
         finally:
             failure = self._fail(reason)
         return failure
-
-    def _is_connected(self) -> bool:
-        """A member that the node has already failed must not abort, because another program may
-        have opened the group since. The end of its connection can be hidden behind unread records,
-        which this function discards."""
-        def drain() -> Steps[None]:
-            while self._link.receive() != b"":
-                yield self._link
-
-        self._link.output.clear()
-        if self._link.receive() is None:
-            return True
-        try:
-            run(drain(), deadline_of(DRAIN_S), str)
-        except TimeoutError:
-            return True
-        return False
 
     def _fail(self, reason: str) -> GroupError:
         """Closes the connection at once, which is how the other members learn of the failure."""
