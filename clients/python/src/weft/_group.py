@@ -72,7 +72,7 @@ BARRIER, FINISH, FINAL = 0, 1, 2  # The kinds of MEET.
 RECORD_BYTES = 64 * 1024  # The size of the longest record.
 FILLED_BYTES = 63 * 1024  # A buffer exceeds this size only if it holds a single record.
 INPUT_BYTES = 512 * 1024  # The most that one read returns. Every frame is much shorter.
-WRITE_PIECES = 4  # A collective call collects this many pieces for one write.
+WRITE_PIECES = 8  # A collective call collects this many pieces for one write.
 
 _Result = TypeVar("_Result")
 _HEAD = struct.Struct(">IB")
@@ -459,9 +459,8 @@ class Group:
         parts: list[Union[bytes, memoryview]] = []
         self._flush(range(self.size))
         for start in range(0, max(map(len, views)) or 1, PIECE_BYTES):
-            if len(parts) >= 2 * WRITE_PIECES:
-                self._link.send_parts(parts)
-                parts.clear()
+            while len(parts) >= 2 * WRITE_PIECES:
+                parts = self._link.send_parts(parts)
                 yield from self._until(lambda: not self._link.output)
             for rank in self._others:
                 body = views[rank][start:start + PIECE_BYTES]
@@ -471,7 +470,7 @@ class Group:
                     head += PIECE.pack(EMPTY_PIECE + len(body), *call, len(views[rank]))
                     parts += head, body
         parts.append(self._arrive((self._collective_number, BARRIER)))
-        self._link.send_parts(parts)
+        self._link.output.extend(b"".join(self._link.send_parts(parts)))
         yield from self._pass()
         received = list(views)
         for rank, buffer in self._incoming.items():
@@ -541,6 +540,8 @@ class Group:
             if not has_timed_out:
                 self._abort(f"a call of group {self._name} was interrupted by "
                             f"{type(error).__name__}", error)
+                self._collective = None  # This releases the program's buffers.
+                self._incoming.clear()
             raise
         finally:
             self._busy_thread = None
@@ -637,7 +638,7 @@ class Group:
 
     def _store_piece(self, sender: int, data: memoryview) -> int:
         """Stores the piece at the start of the data. Returns its size, or 0 if it is invalid."""
-        fields = PIECE.unpack_from(data)
+        fields: tuple[int, ...] = PIECE.unpack_from(data)
         end, call, total = PIECE.size + fields[0] - EMPTY_PIECE, fields[1:-1], fields[-1]
         if end > len(data) or total > _collectives.BUFFER_BYTES:
             return 0

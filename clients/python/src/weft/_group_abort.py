@@ -42,4 +42,5 @@ def send_abort(path: str, name: str, link: Link, reason: Union[str, BaseExceptio
     text = reason[:REASON_CHARACTERS].replace("\0", " ").encode(errors="replace").decode()
     if _is_connected(link):
         with contextlib.suppress(WeftError, OSError):  # A node before 0.9 refuses the request.
-            run(call(path, "abort_group", {"name": name, "reason": text}), deadline_of(ABORT_S), str)
+            steps = call(path, "abort_group", {"name": name, "reason": text})
+            run(steps, deadline_of(ABORT_S), str)

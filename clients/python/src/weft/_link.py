@@ -156,9 +156,9 @@ class Link:
         """Lets each write transfer more data, as far as net.core.wmem_max permits."""
         self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 512 * 1024)
 
-    def send_parts(self, parts: list[Union[bytes, memoryview]]) -> None:
-        """Sends the parts, and copies only what the socket does not accept now into `output`. The
-        link is unusable after an exception from a signal handler."""
+    def send_parts(self, parts: list[Union[bytes, memoryview]]) -> list[Union[bytes, memoryview]]:
+        """Sends parts without copying them. Queues the first part that the socket does not accept
+        completely, and returns the later ones. The link is unusable after an exception."""
         sent = 0
         try:
             if not self.output:
@@ -166,10 +166,12 @@ class Link:
         except OSError as error:
             if error.errno not in (errno.EAGAIN, *_ENDED):
                 raise
-        for part in parts:
+        for index, part in enumerate(parts):
             if sent < len(part):
-                self.output += part[max(sent, 0):]
+                self.output += part[sent:]
+                return parts[index + 1:]
             sent -= len(part)
+        return []
 
     def receive_at(self, space: memoryview) -> Optional[int]:
         """Works like `receive`, but stores the bytes in `space`, and returns their number."""
