@@ -2,7 +2,7 @@
  *
  * An exchange is one round. An allreduce works through its array in segments, which bounds the
  * memory for the other members' values. Every member reduces a small segment itself, in one round.
- * A large segment takes a reduce-scatter and an allgather, so each member reduces only one share. */
+ * A large segment takes a reduce-scatter and an allgather, so each member reduces one share. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

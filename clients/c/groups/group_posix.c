@@ -1,9 +1,9 @@
 /* The group functions of weft.h, except for the collective calls.
  *
- * The member keeps a buffer for each rank, which becomes one RECORDS frame. Its records for itself do
- * not pass through the node, but are delivered when their buffer is flushed. One connection serves
- * both directions, because the member sends no acknowledgements: the node writes as fast as the
- * member reads. */
+ * The member keeps a buffer for each rank, which becomes one RECORDS frame. Its records for itself
+ * do not pass through the node, but are delivered when their buffer is flushed. One connection
+ * serves both directions, because the member sends no acknowledgements: the node writes as fast as
+ * the member reads. */
 #include "clients/c/groups/group_posix.h"
 
 #include <inttypes.h>
@@ -37,7 +37,8 @@ struct group_buffer {
 
 /* --- failures --- */
 
-/* The other members must learn of a failure now, because the program may not close the group soon. */
+/* The other members must learn of a failure now, because the program may not close the group
+ * soon. */
 static int result_of(struct weft_group *g)
 {
     struct stream *st = &g->stream;
@@ -446,7 +447,8 @@ static int check_record(struct weft_group *g, uint32_t rank, size_t size)
     return WEFT_OK;
 }
 
-/* The slow path of sending. It waits before it adds the record, so that WEFT_AGAIN has sent nothing. */
+/* The slow path of sending. It waits before it adds the record, so that WEFT_AGAIN has sent
+ * nothing. */
 __attribute__((noinline)) static int send_slowly(
         struct weft_group *g, uint32_t rank, const void *record, size_t size)
 {
@@ -517,8 +519,8 @@ int weft_group_send_to(struct weft_group *g, uint32_t rank, const void *record, 
     return send_to(g, rank, record, size);
 }
 
-/* Returns `hash` modulo the size. On many processors, a 64-bit division costs as much as the rest of a
- * send, so this uses Barrett's reduction, whose quotient is too small by at most 1. */
+/* Returns `hash` modulo the size. On many processors, a 64-bit division costs as much as the rest
+ * of a send, so this uses Barrett's reduction, whose quotient is too small by at most 1. */
 static inline uint32_t reduce(const struct weft_group *g, uint64_t hash)
 {
 #ifdef __SIZEOF_INT128__
@@ -566,7 +568,8 @@ static void arrive(struct weft_group *g, struct shuffle_wire_meet meet)
     flush_buffer(g, g->rank);
 }
 
-/* Arrives at the barrier unless an earlier call has done so, and waits until the member may pass. */
+/* Arrives at the barrier unless an earlier call has done so, and waits until the member may
+ * pass. */
 static int meet_at(struct weft_group *g, struct shuffle_wire_meet meet, uint64_t deadline_ms)
 {
     int rc = join(g, deadline_ms);
@@ -759,8 +762,8 @@ struct weft_poll weft_group_poll(const struct weft_group *g)
         return (struct weft_poll){.fd = -1};
     }
     what = poll_events(g);
-    /* The socket is usually writable, so POLLOUT also makes the program return for work that needs no
-     * event: unsent records and pieces, and frames that were read together with a barrier. */
+    /* The socket is usually writable, so POLLOUT also makes the program return for work that needs
+     * no event: unsent records and pieces, and frames that were read together with a barrier. */
     for (uint32_t i = 0; i < g->size; i++) {
         if (g->buffers[i].size > 0) {
             what.events |= POLLOUT;
