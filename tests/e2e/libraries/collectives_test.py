@@ -108,7 +108,8 @@ class AgainstNumpy(SharedClusterTest):
                 got = together(lambda group, sent=sent: group.exchange(sent[group.rank]), groups)
                 self.assertTrue(got == list(map(list, zip(*sent))))
                 together(lambda group: group.allreduce(array.array("q", [1])), groups)
-                self.assertTrue(together(lambda g, got=got: g.exchange(got[g.rank]), groups) == sent)
+                back = together(lambda group, got=got: group.exchange(got[group.rank]), groups)
+                self.assertTrue(back == sent)
             finish(groups)
 
     def test_result_has_the_kind_and_shape_of_the_values(self):
@@ -205,7 +206,10 @@ class Calls(SharedClusterTest):
                   "finish": lambda group: group.finish()}
         for number, (languages, text) in enumerate(itertools.product(("pc", "cp"), others)):
             def member(group, text=text):
-                with self.assertRaisesRegex(weft.GroupError, f"(?=.*sum of 1 float64).*{text}"):
+                first = "sum of 1 float64"
+                if group.rank == 1 and text in ("barrier.7", "finish"):
+                    first += "|is at barrier 1"  # The nodes' own error can overtake the piece.
+                with self.assertRaisesRegex(weft.GroupError, f"(?=.*({first})).*{text}"):
                     return others[text](group) if group.rank else group.allreduce(one)
 
             together(member, members(self, self.nodes, languages, f"differ-{number}"))

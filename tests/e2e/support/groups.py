@@ -6,6 +6,7 @@ import struct
 import subprocess
 
 import weft
+
 from support import BUILD
 
 WAIT_S = 60
