@@ -302,9 +302,10 @@ class Aborts(SharedClusterTest):
 @needs(EIGHTH)
 class Released(ClusterTest):
     def test_old_node_carries_buffers_and_old_member_fails(self):
-        nodes = [self.cluster.node(1), self.cluster.node(2)]
+        nodes = [self.cluster.node(1).start(), self.cluster.node(2)]
         nodes[1].weft = released_weft(EIGHTH)
-        agree([node.start() for node in nodes], [1, 2])
+        nodes[1].start()
+        agree(nodes, [1, 2])
         first, second = groups = members(self, nodes, "pc", "old-node")
         self.assertEqual(together(lambda group: group.exchange([b"a", b"b"]), groups),
                          [[b"a", b"a"], [b"b", b"b"]])
