@@ -303,6 +303,7 @@ static struct shuffle_pool_action *emit_unreachable(
             shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, peer->id, code, peer->why);
 
     event->action.has_tried_address = peer->close_message_at != 0;
+    event->action.reason = peer->close_reason;
     return &event->action;
 }
 

@@ -141,12 +141,14 @@ class Copies(ProgramTest):
     def test_forming_group_is_reported_and_runs_without_a_warning(self):
         member = "import weft; weft.connect().group('job', 3, print).finish()"
         script = ("case $WEFT_NODE_SOCKET in *.sock) until [ -e go ]; do sleep 0.1; done; esac; "
-                  '"$@" && ! grep warn weft-dev/*.log')
+                  '"$@"')
         dev = self.spawn("weft", "dev", "--", "sh", "-c", script, "sh",
                          sys.executable, "-c", member)
         self.await_text(dev, "job still lacks 1 of its 3 members; it has members on node2, node3")
         (self.dir / "go").touch()
         self.finish(dev)
+        for number in 1, 2, 3:
+            self.assertNotIn("warn", (self.dir / f"weft-dev/{number}.log").read_text())
 
     def test_ports_stay_reserved_while_no_node_has_bound_them(self):
         first = self.dev("--nodes", "1")
