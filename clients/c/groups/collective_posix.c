@@ -4,7 +4,6 @@
  * memory for the other members' values. Every member reduces a small segment itself, in one round.
  * A large segment takes a reduce-scatter and an allgather, so each member reduces one share. */
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/macros.h"
@@ -37,10 +36,9 @@ static int check_buffer(struct weft_group *g, uint32_t rank, const struct weft_r
 static int return_buffers(struct weft_group *g, struct bytes own, struct weft_record *from)
 {
     const struct piece whole = {g->collective.call, (uint32_t)own.size, own};
-    struct error err;
 
-    if (piece_buffer_add(&g->incoming[g->rank], &whole, &err) != 0) {
-        return group_fail(g, "%s", err.text);
+    if (group_add_piece(g, g->rank, &whole) != WEFT_OK) {
+        return WEFT_ERROR;
     }
     for (uint32_t i = 0; i < g->size; i++) {
         piece_buffer_clear(&g->returned[i]);
@@ -180,10 +178,10 @@ static int reduce_segments(struct weft_group *g, void *values, size_t size, uint
     struct group_collective *c = &g->collective;
 
     if (c->result == NULL) {
-        c->result = malloc(MAX(size, 1));
+        c->result = group_allocate(g, size);
     }
     if (c->result == NULL) {
-        return group_fail(g, "there is no memory for a result of %zu bytes", size);
+        return WEFT_ERROR;
     }
     do {
         struct range segment = {c->done_bytes, MIN(size - c->done_bytes, SEGMENT_BYTES)};

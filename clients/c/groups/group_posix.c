@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -24,6 +25,7 @@ enum {
     /* A whole frame fits into one block of the node. Only a single record may exceed this. */
     FILLED_BYTES = 63 << 10,
     QUEUE_BYTES = 128 << 10, /* A call waits while so much output is queued. */
+    HUGE_PAGE_BYTES = 2 << 20,
 };
 
 static_assert(WEFT_GROUP_SIZE_MAX == SHUFFLE_GROUP_SIZE_MAX &&
@@ -143,20 +145,45 @@ static struct bytes deliver_records(struct weft_group *g, uint32_t from, struct 
     return bytes_of(records.at, (size_t)(records.end - records.at));
 }
 
+/* The page faults of a new buffer cost more than copying into it, so this asks for huge pages. */
+uint8_t *group_allocate(struct weft_group *g, size_t size)
+{
+    uint8_t *data = malloc(MAX(size, 1));
+
+    if (data == NULL) {
+        (void)group_fail(g, "there is no memory for a buffer of %zu bytes", size);
+    } else if (size / HUGE_PAGE_BYTES >= 2) {
+        size_t skipped = -(uintptr_t)data % HUGE_PAGE_BYTES;
+
+        (void)madvise(data + skipped, size - skipped, MADV_HUGEPAGE);
+    }
+    return data;
+}
+
+int group_add_piece(struct weft_group *g, uint32_t from, const struct piece *piece)
+{
+    struct piece_buffer *b = &g->incoming[from];
+
+    if (b->data == NULL) {
+        piece_buffer_init(b, piece, group_allocate(g, piece->total));
+    }
+    if (b->data != NULL && !piece_buffer_add(b, piece)) {
+        return group_fail(g, "member %" PRIu32 " has sent pieces that do not fit together", from);
+    }
+    return result_of(g);
+}
+
 /* Stores the piece at the start of the frame, and returns the rest. */
 static struct bytes store_piece(struct weft_group *g, uint32_t from, struct bytes frame)
 {
     struct reader r = reader_of(frame);
     struct piece piece;
-    struct error err;
 
     if (!piece_decode(&r, &piece)) {
         (void)group_fail(g, "member %" PRIu32 " has sent a truncated record", from);
         return bytes_of(NULL, 0);
     }
-    if (piece_buffer_add(&g->incoming[from], &piece, &err) != 0) {
-        (void)group_fail(g, "cannot receive the buffer of member %" PRIu32 ": %s", from, err.text);
-    } else if (g->phase != GROUP_SENDING) {
+    if (group_add_piece(g, from, &piece) == WEFT_OK && g->phase != GROUP_SENDING) {
         compare_call(g, from);
     }
     return bytes_skip(frame, PIECE_HEAD_BYTES + piece.body.size);

@@ -66,5 +66,11 @@ void group_end_collective(struct weft_group *g);
  * caller must clear. */
 int group_run_round(struct weft_group *g, const struct bytes *to, uint64_t deadline_ms);
 
+/* Allocates a buffer that will be filled completely, or fails the group and returns NULL. */
+uint8_t *group_allocate(struct weft_group *g, size_t size);
+
+/* Adds a piece to `incoming[from]`, or fails the group and returns WEFT_ERROR. */
+int group_add_piece(struct weft_group *g, uint32_t from, const struct piece *piece);
+
 /* Fails the group as weft_group_abort does, and returns WEFT_ERROR. */
 int group_fail(struct weft_group *g, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/macros.h"
 #include "clients/c/groups/reduce.h"
 
 /* The length field of a piece without a body. The length does not count its own four bytes. */
@@ -65,26 +64,23 @@ const char *piece_describe_call(
     return text;
 }
 
-int piece_buffer_add(struct piece_buffer *b, const struct piece *piece, struct error *err)
+void piece_buffer_init(struct piece_buffer *b, const struct piece *first, uint8_t *data)
 {
-    if (b->data == NULL) {
-        b->data = malloc(MAX(piece->total, 1));
-        if (b->data == NULL) {
-            return error_set(
-                    err, ERR_FULL, "there is no memory for %" PRIu32 " bytes", piece->total);
-        }
-        b->call = piece->call;
-        b->total = piece->total;
-    }
+    *b = (struct piece_buffer){.call = first->call, .total = first->total};
+    b->data = data;
+}
+
+bool piece_buffer_add(struct piece_buffer *b, const struct piece *piece)
+{
     if (!piece_is_same_call(&b->call, &piece->call) || b->total != piece->total ||
             piece->body.size > b->total - b->size) {
-        return error_set(err, ERR_INVALID, "its pieces do not fit together");
+        return false;
     }
     if (piece->body.size > 0) {
         memcpy(b->data + b->size, piece->body.data, piece->body.size);
         b->size += piece->body.size;
     }
-    return 0;
+    return true;
 }
 
 void piece_buffer_clear(struct piece_buffer *b)

@@ -7,7 +7,6 @@
  * sender's call, which lets the receiver detect that members make different calls. */
 #pragma once
 
-#include "base/error.h"
 #include "base/reader.h"
 #include "base/writer.h"
 
@@ -56,9 +55,11 @@ bool piece_is_same_call(const struct piece_call *a, const struct piece_call *b);
 const char *piece_describe_call(
         const struct piece_call *call, char text[static PIECE_CALL_TEXT_BYTES]);
 
-/* Appends a piece. Returns ERR_FULL if there is no memory for the buffer, and ERR_INVALID if the
- * piece does not continue it. */
-int piece_buffer_add(struct piece_buffer *b, const struct piece *piece, struct error *err);
+/* Prepares the buffer for its first piece. It takes over `data`, which has `first->total` bytes. */
+void piece_buffer_init(struct piece_buffer *b, const struct piece *first, uint8_t *data);
+
+/* Appends a piece. Returns false if the piece does not continue the buffer. */
+bool piece_buffer_add(struct piece_buffer *b, const struct piece *piece);
 
 /* Frees the bytes, and leaves the buffer ready for the next round. */
 void piece_buffer_clear(struct piece_buffer *b);
