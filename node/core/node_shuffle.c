@@ -135,7 +135,9 @@ static void log_unreachable(struct node *n, const struct shuffle_pool_action *ac
     uint64_t peer = action->peer;
     const struct gossip_member *m = node_member(n, peer);
 
-    if (n->state >= NODE_DRAINING || action->reason == SHUFFLE_CLOSE_LEAVING) {
+    /* A node that leaves may close its port before gossip has reported that. */
+    if (n->state >= NODE_DRAINING || action->reason == SHUFFLE_CLOSE_LEAVING ||
+            action->was_just_reachable) {
         return;
     }
     if (m != NULL && gossip_member_is_live(m) && node_is_active(n, peer) &&

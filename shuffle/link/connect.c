@@ -304,6 +304,7 @@ static struct shuffle_pool_action *emit_unreachable(
 
     event->action.has_tried_address = peer->close_message_at != 0;
     event->action.reason = peer->close_reason;
+    event->action.was_just_reachable = peer->ups != peer->ups_at_failure;
     return &event->action;
 }
 
@@ -314,6 +315,7 @@ static void end_failed_round(struct shuffle_pool *pool, struct shuffle_peer *pee
     end_round(peer);
     emit_unreachable(pool, peer, code)->is_port_closed = peer->is_port_closed;
     peer->is_port_closed = false;
+    peer->ups_at_failure = peer->ups;
     shuffle_connect_drop_pending(pool, peer, code, peer->why);
     shuffle_peer_set_state(peer, next);
 }

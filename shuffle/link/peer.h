@@ -72,6 +72,7 @@ struct shuffle_peer {
     uint64_t deadline_ms; /* when RESOLVING or BACKOFF ends */
     uint64_t backoff_ms; /* the next back-off, before jitter */
     uint64_t ups; /* how often the outgoing link came up */
+    uint64_t ups_at_failure; /* The value of `ups` when a round of attempts last failed. */
 
     struct outbox pending; /* frames that wait until the link is up */
     /* The cut ids of the barriers in `pending`. */

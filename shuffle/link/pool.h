@@ -133,6 +133,7 @@ struct shuffle_pool_action {
     bool is_first_contact; /* the peer is new, or was last reached at another address */
     bool is_registered; /* `address` was registered, and not read from shuffle:addr */
     bool is_port_closed; /* the peer's host refused the connection */
+    bool was_just_reachable; /* This is the first failure since a connection to the peer. */
     bool has_tried_address; /* `text` has the form "node 2 at ADDRESS: …" */
     enum shuffle_dialect dialect;
     enum shuffle_close_reason reason;
