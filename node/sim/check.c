@@ -49,7 +49,7 @@ enum {
 /* Returns true if the sink's node is running and the sink still accepts records. */
 static bool is_present(const struct world *w, const struct shuffle_sink_id *id)
 {
-    const struct world_node *n = w->nodes[id->node];
+    const struct world_node *n = w->nodes[world_number_of(w, id->node)];
     const struct shuffle_sink *sink;
 
     if (!n->is_up || n->core.streams.options.generation != id->generation) {

@@ -27,16 +27,21 @@ static bool has_identity(const struct world_node *n, uint64_t id, uint64_t gener
 const struct world_node *world_node_with_id(const struct world *w, const struct gossip_id *id)
 {
     const struct gossip_member m = {.id = *id};
+    uint64_t node_id;
     uint64_t number;
 
-    if (!gossip_member_node_id(&m, &number) || number > w->options.nodes) {
+    if (!gossip_member_node_id(&m, &node_id)) {
         return NULL;
     }
-    if (has_identity(w->nodes[number], number, id->generation)) {
+    number = world_number_of(w, node_id);
+    if (number == 0 || number > w->options.nodes) {
+        return NULL;
+    }
+    if (has_identity(w->nodes[number], node_id, id->generation)) {
         return w->nodes[number];
     }
     for (uint64_t i = 1; w->shares_ids && i <= w->options.nodes; i++) {
-        if (has_identity(w->nodes[i], number, id->generation)) {
+        if (has_identity(w->nodes[i], node_id, id->generation)) {
             return w->nodes[i];
         }
     }

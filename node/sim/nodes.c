@@ -6,10 +6,22 @@
 enum {
     WRITE_US = 200, /* The minimum duration of a write to a disk. */
     JOURNAL_ROOM_BYTES = 16 * 1024, /* It is small, so that journals often fill up. */
+    MONTH_S = 30 * 24 * 3600,
+    HEARTBEATS_PER_S = 40, /* A heartbeat rises with each round and each received message. */
 };
 
 /* The time that the wall clocks show when the simulation starts. */
 static const uint64_t wall_clock_ms = 1700000000000;
+
+/* These factors turn a number into the id of an aged node and back. Their product is 1 modulo
+ * 2^32. */
+static const uint64_t number_to_id = 0x9e3779b1;
+static const uint64_t id_to_number = 0x0e8b2f51;
+
+uint64_t world_number_of(const struct world *w, uint64_t id)
+{
+    return w->options.is_aged ? (uint32_t)(id * id_to_number) : id;
+}
 
 struct world_node *world_node_at(const struct world *w, uint64_t node)
 {
@@ -43,6 +55,10 @@ void world_create_node(struct world *w, uint64_t number)
     n->wake_us = UINT64_MAX;
     *o = *w->options.node_template;
     o->id = number;
+    if (w->options.is_aged) {
+        o->id = (uint32_t)(number * number_to_id);
+        n->wall_offset_ms = -(int64_t)world_random(w, UINT64_C(1000) * MONTH_S / 2);
+    }
     o->name = "loom";
     o->zone =
             w->options.zones > 0 ? zones[(number - 1) * w->options.zones / w->options.nodes] : NULL;
@@ -77,6 +93,17 @@ void world_send_seeds(const struct world *w, struct world_node *n)
     node_seeds(&n->core, seeds, count);
 }
 
+/* Advances the counters as if the node had run for about a month, and had written or deleted a KV
+ * entry every second. */
+static void age_counters(struct world *w, struct gossip_member *self)
+{
+    uint64_t age_s = MONTH_S + world_random(w, MONTH_S / 2);
+
+    self->heartbeat += age_s * HEARTBEATS_PER_S;
+    kv_state_raise_max_version(&self->state, age_s);
+    self->state.last_gc_version = age_s - world_random(w, 3600);
+}
+
 void world_start_process(struct world *w, struct world_node *n)
 {
     struct addr addr = world_shuffle_addr(n->address);
@@ -102,6 +129,9 @@ void world_start_process(struct world *w, struct world_node *n)
     o->seed = prng_u64(&w->rng);
     if (node_init(&n->core, o, world_clock_ms(n), &err) != 0) {
         world_fail(w, n->number, "does not start: %s", err.text);
+    }
+    if (w->options.is_aged) {
+        age_counters(w, n->core.gossip.self);
     }
     world_set_clock(w, n);
     node_listening(&n->core, world_clock_ms(n), &addr);

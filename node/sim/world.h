@@ -107,6 +107,10 @@ struct world_options {
     struct world_link link; /* The initial link between every pair of nodes. */
     size_t buffer_bytes; /* The buffer size of each socket, in each direction. */
     size_t zones; /* Consecutive nodes share one of that many zones, from 0 to 4. */
+    /* Makes gossip as large as in a cluster that has run for a month. Ids have 32 scattered bits
+     * instead of being the nodes' numbers, generations are days apart, and each process starts with
+     * a heartbeat and KV versions in the millions. */
+    bool is_aged;
     bool has_disk; /* Nodes have a data_dir. */
     size_t diskless_nodes; /* This many nodes, the last ones, have none in spite of `has_disk`. */
     uint64_t store_us; /* The maximum duration of a write to the data_dir. */

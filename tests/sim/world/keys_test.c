@@ -47,6 +47,25 @@ TEST(a_key_is_read_everywhere_until_it_is_deleted)
     world_free(w);
 }
 
+TEST(aged_cluster_converges_with_long_ids_and_large_counters)
+{
+    struct world *w = world_open(
+            &(struct world_options){.nodes = 5, .seed = 1, .link = quick, .is_aged = true});
+
+    assert_true(world_within(w, world_agrees, 0, 30000));
+    world_set(w, 2, "job", "words");
+    assert_true(world_within(w, world_converged, 0, 5000));
+    assert_string_equal(world_get(w, 4, 2, "job"), "words");
+    for (uint64_t i = 1; i <= 5; i++) {
+        const struct gossip_member *m = harness_member(w, 1, i);
+
+        assert_ptr_equal(world_node_with_id(w, &m->id), world_node_at(w, i));
+        assert_in_range(world_node(w, i)->options.id, 100000000, UINT32_MAX);
+        assert_true(m->heartbeat > 100000000 && m->state.last_gc_version > 2000000);
+    }
+    world_free(w);
+}
+
 TEST(a_probe_waits_for_all_nodes_that_are_up)
 {
     struct world *w = cluster(5, 2);
