@@ -164,7 +164,7 @@ static bool is_own_addr(const struct gossip *g, const struct addr *addr)
 
 static void send_syn(struct gossip *g, const struct addr *to)
 {
-    (void)gossip_send_syn(g, &(struct gossip_pending_syn){.to = *to});
+    (void)gossip_send_syn(g, &(struct gossip_pending_syn){.to = *to, .is_compact = true});
 }
 
 /* Sorts each known address into the live or the dead set, according to the member that runs there.

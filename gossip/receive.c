@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/macros.h"
+#include "gossip/digest.h"
 #include "gossip/gossip.h"
 
 /* --- deferred messages -------------------------------------------------- */
@@ -260,14 +261,16 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
     }
 }
 
-/* Requests the rest of a reply that was incomplete, if this part made progress. */
+/* Requests the rest of a reply that was incomplete, if this part made progress. The Syn has the same
+ * form as before, because a full span covers fewer members than a compact span. */
 static void request_rest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
-    const struct gossip_pending_syn syn = {.to = *from,
-            .index = m->trailer.request_start_index,
-            .is_single = !m->trailer.request_reaches_end};
-
     if (m->has_trailer && m->trailer.has_more && addr_equal(from, &g->receiving.progress_from)) {
+        const struct gossip_pending_syn syn = {.to = *from,
+                .index = m->trailer.request_start_index,
+                .is_single = !m->trailer.request_reaches_end,
+                .is_compact = gossip_versions_was_compact(&g->versions, from)};
+
         g->receiving.progress_from = (struct addr){.family = ADDR_NONE};
         (void)gossip_send_syn(g, &syn);
     }
@@ -312,6 +315,18 @@ static bool is_for_this_node(
     return gossip_digest_find(m, &g->self->id) != NULL || gossip_versions_has(&g->versions, from);
 }
 
+/* Repeats a compact exchange with full digests at once, so that a mismatch costs no round. Several
+ * spans may report a mismatch, but the exchange is repeated only once. */
+static void repeat_in_full(struct gossip *g, const struct addr *peer)
+{
+    uint64_t until_ms = g->members.now_ms + GOSSIP_MISMATCH_INTERVALS * g->options.interval_ms;
+
+    if (gossip_versions_was_compact(&g->versions, peer)) {
+        gossip_versions_mismatch(&g->versions, peer, until_ms);
+        (void)gossip_send_syn(g, &(struct gossip_pending_syn){.to = *peer});
+    }
+}
+
 static void apply_message(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     switch (m->type) {
@@ -337,6 +352,10 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
             return;
         }
         gossip_reach_reply_received(&g->reach, g->members.now_ms, from);
+        if (m->digest_form == GOSSIP_DIGEST_MISMATCHED) {
+            repeat_in_full(g, from);
+            return;
+        }
         gossip_early_reply_received(g, m, from);
         apply_digest(g, m, from);
         gossip_suspects_message(g, m, from);
@@ -358,12 +377,40 @@ static void apply_message(struct gossip *g, const struct gossip_message *m, cons
     }
 }
 
+static bool may_follow_compact_digest(const struct gossip_message *m)
+{
+    return m->version == GOSSIP_V1 && (m->type == GOSSIP_SYN || m->type == GOSSIP_SYN_ACK) &&
+           m->digest_count == 0 && m->has_trailer && m->trailer.wanted.size == 0;
+}
+
+/* Decodes a message, and expands its digest if that is compact. A compact digest is removed from
+ * `*datagram`, so that a deferred delta can still be decoded after the members have changed. */
+static enum gossip_drop decode_message(
+        struct gossip *g, struct bytes *datagram, struct gossip_message *m)
+{
+    bool is_compact = !g->options.is_plain && gossip_is_compact(*datagram);
+    struct gossip_compact digest;
+    enum gossip_drop why;
+
+    if (is_compact && !gossip_compact_decode(&digest, *datagram, datagram)) {
+        return GOSSIP_DROP_DIGEST;
+    }
+    if (gossip_decode(&g->decoder, *datagram, m, &why) != 0 || !is_compact) {
+        return why;
+    }
+    if (!may_follow_compact_digest(m)) {
+        return GOSSIP_DROP_DIGEST;
+    }
+    gossip_digest_expand(&g->members, &digest, g->decoder.digest, m);
+    return GOSSIP_DROP_NONE;
+}
+
 static void receive_message(struct gossip *g, const struct addr *from, struct bytes datagram)
 {
     struct gossip_message message;
-    enum gossip_drop why;
+    enum gossip_drop why = decode_message(g, &datagram, &message);
 
-    if (gossip_decode(&g->decoder, datagram, &message, &why) != 0) {
+    if (why != GOSSIP_DROP_NONE) {
         g->counters.malformed[why]++;
         return;
     }

@@ -4,12 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gossip/digest.h"
 #include "gossip/gossip.h"
 
 enum {
-    ENTRIES_MIN = 16, /* A datagram must have room for at least this many digest entries. */
     WANTED_MAX = 8, /* How many generations of a requested name a reply lists. */
     LARGE_BYTES = 1400, /* IP may fragment a datagram that is larger than this. */
+    /* The most that a V1 message needs without digest entries, a delta and the cluster's name. */
+    EMPTY_MESSAGE_BYTES = GOSSIP_HEADER_BYTES + 1 + 2 + GOSSIP_TRAILER_MAX_BYTES,
 };
 
 int gossip_sending_init(struct gossip_sending *s)
@@ -79,20 +81,11 @@ static struct bytes split_if_large(struct gossip *g, struct bytes message, const
  * A V1 digest is compressed, so it may hold more members. If it still cannot hold all of them, it
  * is written again with only as many as would fit uncompressed. */
 
-/* True if the member may be listed in a digest. An entry that would take more than a sixteenth of a
- * datagram is never listed, so that a peer cannot displace real members by inventing huge names. */
-static bool belongs_in_digest(const struct gossip *g, const struct gossip_member *m)
-{
-    return gossip_member_is_advertised(&g->members, m) &&
-           gossip_digest_entry_bytes(&m->id) <= GOSSIP_DATAGRAM_BYTES / ENTRIES_MIN;
-}
-
 static bool write_entry(struct gossip *g, const struct gossip_member *m)
 {
-    return gossip_encode_digest_entry(&g->encoder, &(struct gossip_digest_entry){.id = m->id,
-                                                           .heartbeat = m->heartbeat,
-                                                           .last_gc = m->state.last_gc_version,
-                                                           .max_version = m->state.max_version});
+    const struct gossip_digest_entry entry = gossip_digest_entry_of(m);
+
+    return gossip_encode_digest_entry(&g->encoder, &entry);
 }
 
 enum priority {
@@ -124,7 +117,7 @@ static size_t select_priority(struct gossip *g, const struct addr *to, enum prio
     for (size_t i = 0; i < count; i++) {
         struct gossip_member *m = g->members.list[(g->digest_rotation + i) % count];
 
-        if (priority_of(m, to) != priority || !belongs_in_digest(g, m)) {
+        if (priority_of(m, to) != priority || !gossip_digest_lists(&g->members, m)) {
             continue;
         }
         if (*bytes + gossip_digest_entry_bytes(&m->id) > room_bytes) {
@@ -270,8 +263,9 @@ static void estimate_room(struct gossip *g, enum gossip_version version, size_t 
  * none. */
 static bool seek_digest_entry(const struct gossip *g, struct gossip_reply *r)
 {
-    while (r->next < r->end && !(g->members.list[r->next]->is_selected &&
-                                       belongs_in_digest(g, g->members.list[r->next]))) {
+    while (r->next < r->end &&
+            !(g->members.list[r->next]->is_selected &&
+                    gossip_digest_lists(&g->members, g->members.list[r->next]))) {
         r->next++;
     }
     return r->next < r->end;
@@ -286,7 +280,7 @@ static bool write_wanted(struct gossip *g, struct gossip_reply *r)
     for (size_t i = r->wanted; i < r->wanted_end; i++) {
         struct gossip_member *m = g->members.list[i];
 
-        if (belongs_in_digest(g, m) && write_entry(g, m)) {
+        if (gossip_digest_lists(&g->members, m) && write_entry(g, m)) {
             m->is_selected = false;
             any = true;
         }
@@ -393,6 +387,23 @@ static struct bytes write_reply(struct gossip *g)
     return split_if_large(g, message, &r->to);
 }
 
+/* Writes the first datagram of the reply to a compact Syn. Whatever does not fit follows in ordinary
+ * datagrams. */
+static struct bytes write_compact_reply(struct gossip *g)
+{
+    struct gossip_reply *r = &g->sending.reply;
+    struct gossip_compact digest;
+
+    r->next = gossip_digest_compact(&g->members, GOSSIP_SYN_ACK, r->next, r->end,
+            (size_t)GOSSIP_SMALL_BYTES - EMPTY_MESSAGE_BYTES, &digest);
+    begin_message(g, GOSSIP_V1, GOSSIP_SYN_ACK, GOSSIP_SMALL_BYTES - gossip_compact_bytes(&digest));
+    (void)write_delta(g);
+    r->has_started = true;
+    r->is_due = seek_digest_entry(g, r) || g->ranking.count > 0;
+    r->remaining_bytes -= GOSSIP_SMALL_BYTES;
+    return gossip_compact_encode(&digest, g->sending.datagram, finish_message(g, &r->trailer).size);
+}
+
 /* --- Syns --------------------------------------------------------------- */
 
 /* Writes the digest entries of a span, up to an uncompressed size of `room_bytes` but at least
@@ -409,7 +420,7 @@ static size_t write_span_entries(struct gossip *g, struct gossip_pending_syn *sy
     for (; i < g->members.count; i++) {
         const struct gossip_member *m = g->members.list[i];
 
-        if (!belongs_in_digest(g, m)) {
+        if (!gossip_digest_lists(&g->members, m)) {
             continue;
         }
         bytes += gossip_digest_entry_bytes(&m->id);
@@ -442,6 +453,26 @@ static struct bytes write_fitting_span(
     return message;
 }
 
+/* Writes as many members as fit, and advances `syn->index` to the last of them if more follow. */
+static struct bytes write_compact_span(
+        struct gossip *g, struct gossip_pending_syn *syn, struct gossip_trailer *trailer)
+{
+    size_t room_bytes = GOSSIP_SMALL_BYTES - g->options.cluster.size - EMPTY_MESSAGE_BYTES;
+    struct gossip_compact digest;
+    size_t end = gossip_digest_compact(
+            &g->members, GOSSIP_SYN, syn->index, g->members.count, room_bytes, &digest);
+
+    trailer->reaches_end = end == g->members.count;
+    if (!trailer->reaches_end) {
+        syn->index = (uint32_t)end - 1;
+        while (!gossip_digest_lists(&g->members, g->members.list[syn->index])) {
+            syn->index--;
+        }
+    }
+    begin_message(g, GOSSIP_V1, GOSSIP_SYN, GOSSIP_DATAGRAM_BYTES);
+    return gossip_compact_encode(&digest, g->sending.datagram, finish_message(g, trailer).size);
+}
+
 /* Writes the next span. Its first entry repeats the last entry of the previous span, to mark the
  * boundary. */
 static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
@@ -457,7 +488,11 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
     if (syn->wanted.size > 0) {
         trailer.wanted = syn->wanted;
     }
-    message = write_fitting_span(g, syn, &trailer);
+    if (syn->is_compact) {
+        message = write_compact_span(g, syn, &trailer);
+    } else {
+        message = write_fitting_span(g, syn, &trailer);
+    }
     syn->is_open = !trailer.reaches_end && !syn->is_single &&
                    message.size + GOSSIP_SMALL_BYTES <= syn->remaining_bytes;
     syn->remaining_bytes -= syn->is_open ? message.size : 0;
@@ -478,6 +513,7 @@ static bool can_reuse_span(const struct gossip_sending *s, const struct gossip_p
 {
     return s->span.size > 0 && syn->index == s->span_start.index &&
            syn->is_single == s->span_start.is_single &&
+           syn->is_compact == s->span_start.is_compact &&
            syn->wanted.data == s->span_start.wanted.data &&
            syn->is_misaddressed == s->span_start.is_misaddressed &&
            syn->version == s->span_start.version &&
@@ -541,6 +577,14 @@ static struct bytes open_exchange(struct gossip *g, struct gossip_pending_syn *s
             g->options.is_plain ? GOSSIP_FORM_WHOLE : gossip_versions_form(&g->versions, &syn->to);
     enum gossip_version version = choose_version(g, syn);
 
+    if (is_regular(syn)) {
+        /* A passive node asks for members that it does not know, which needs their identities. */
+        bool is_wanted = syn->is_compact && form == GOSSIP_FORM_SPANS && version == GOSSIP_V1 &&
+                         !g->self->is_hidden;
+
+        syn->is_compact =
+                gossip_versions_choose_compact(&g->versions, &g->members, &syn->to, is_wanted);
+    }
     if (form == GOSSIP_FORM_WHOLE) {
         return write_whole_syn(g, version, &syn->to);
     }
@@ -592,6 +636,7 @@ void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum go
 
     *r = (struct gossip_reply){.is_due = true,
             .is_small = m->has_trailer && !g->options.is_plain,
+            .request_form = m->digest_form,
             .type = type,
             .version = m->version,
             .to = *to,
@@ -602,6 +647,10 @@ void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum go
                     .request_reaches_end = m->trailer.reaches_end}};
     if (type == GOSSIP_BAD_CLUSTER) {
         r->is_small = false;
+        return;
+    }
+    if (m->digest_form == GOSSIP_DIGEST_MISMATCHED) {
+        gossip_ranking_begin(&g->ranking, type); /* The reply has an empty span and no delta. */
         return;
     }
     gossip_ranking_compare(&g->ranking, type, &g->members, m, &g->prng);
@@ -636,7 +685,14 @@ static bool next_reply(struct gossip *g, struct addr *to, struct bytes *datagram
         return false;
     }
     *to = r->to;
-    *datagram = r->is_small ? write_reply(g) : write_whole_reply(g);
+    if (!r->is_small) {
+        *datagram = write_whole_reply(g);
+    } else if (r->type == GOSSIP_SYN_ACK && r->request_form != GOSSIP_DIGEST_FULL &&
+               !r->has_started) {
+        *datagram = write_compact_reply(g);
+    } else {
+        *datagram = write_reply(g);
+    }
     return true;
 }
 

@@ -37,7 +37,7 @@ enum {
 struct gossip;
 
 /* An exchange that this node initiates, with one Syn or with one Syn per span. The caller sets the
- * first five fields. */
+ * first six fields. */
 struct gossip_pending_syn {
     struct addr to;
     uint32_t index; /* The index of the first member of the next span. */
@@ -46,6 +46,7 @@ struct gossip_pending_syn {
      * member. */
     struct bytes wanted;
     bool is_early; /* The Syn belongs to an early round (gossip/early_rounds.h). */
+    bool is_compact; /* Send compact digests, if the peer can expand them (gossip/digest.h). */
     bool is_open; /* The first span has been sent, and more are to follow. */
     bool is_misaddressed; /* No member advertises the address `to`. */
     enum gossip_version version;
@@ -60,6 +61,7 @@ struct gossip_reply {
     bool is_due;
     bool is_small; /* The reply is divided into small datagrams. */
     bool has_started; /* The first datagram of the reply has been sent. */
+    enum gossip_digest_form request_form;
     enum gossip_type type;
     enum gossip_version version;
     struct addr to;

@@ -207,10 +207,31 @@ static bool publishes(const struct gossip_version_record *record, const char *ke
     return record->latest != NULL && kv_state_get(&record->latest->state, bytes_text(key)) != NULL;
 }
 
+/* True if the member at this address is a Weft node that has recently shown a sign of life. After a
+ * longer silence, a program that reads only V0 may have taken the address. */
+static bool runs_weft(const struct gossip_version_record *record, uint64_t now_ms)
+{
+    const struct gossip_member *m = record->latest;
+    uint64_t silence_ms;
+
+    if (!publishes(record, NODE_GOSSIP_KEY)) {
+        return false;
+    }
+    if (!gossip_member_silence_ms(m, now_ms, &silence_ms)) {
+        silence_ms = now_ms - m->added_ms;
+    }
+    return silence_ms < (uint64_t)GOSSIP_MISSES_MAX * m->phi.options->min_mean_ms;
+}
+
+static bool must_fall_back(const struct gossip_version_record *record, uint64_t now_ms)
+{
+    return record->unanswered == GOSSIP_MISSES_MAX && !runs_weft(record, now_ms);
+}
+
 static bool wants_v1(const struct gossip_versions *v, const struct gossip_version_record *record,
         uint64_t now_ms)
 {
-    return record != NULL && now_ms >= record->fallback_until_ms &&
+    return record != NULL && (now_ms >= record->fallback_until_ms || runs_weft(record, now_ms)) &&
            (v->protocol == GOSSIP_PROTOCOL_V1 ||
                    (v->protocol == GOSSIP_PROTOCOL_AUTO &&
                            (record->has_sent_v1 || publishes(record, NODE_PROTOCOL_KEY))));
@@ -221,8 +242,7 @@ enum gossip_version gossip_versions_peek(
 {
     const struct gossip_version_record *record = find_address(v, to);
 
-    return wants_v1(v, record, now_ms) && record->unanswered < GOSSIP_MISSES_MAX ? GOSSIP_V1
-                                                                                 : GOSSIP_V0;
+    return wants_v1(v, record, now_ms) && !must_fall_back(record, now_ms) ? GOSSIP_V1 : GOSSIP_V0;
 }
 
 enum gossip_version gossip_versions_begin_syn(
@@ -234,7 +254,7 @@ enum gossip_version gossip_versions_begin_syn(
     if (!wants_v1(v, record, now_ms)) {
         return GOSSIP_V0;
     }
-    if (record->unanswered == GOSSIP_MISSES_MAX) {
+    if (must_fall_back(record, now_ms)) {
         reset_record(record);
         record->fallback_until_ms = now_ms + GOSSIP_FALLBACK_MS;
         *is_new_fallback = now_ms >= record->reported_until_ms;
@@ -243,8 +263,58 @@ enum gossip_version gossip_versions_begin_syn(
         }
         return GOSSIP_V0;
     }
-    record->unanswered++;
+    if (record->unanswered < GOSSIP_MISSES_MAX) {
+        record->unanswered++;
+    }
     return GOSSIP_V1;
+}
+
+/* --- compact digests ------------------------------------------------------ */
+
+static bool reads_compact(const struct gossip_members *members, const struct gossip_member *m)
+{
+    const struct kv_entry *level;
+    size_t next;
+
+    if (m == NULL || !m->is_live) {
+        return false;
+    }
+    next = gossip_members_index_after(members, &m->id);
+    if (next < members->count && gossip_id_precedes(&m->id, &members->list[next]->id)) {
+        return false;
+    }
+    level = kv_state_get(&m->state, bytes_text(NODE_GOSSIP_KEY));
+    return level != NULL && bytes_equal_text(level->value, GOSSIP_COMPACT_LEVEL);
+}
+
+bool gossip_versions_choose_compact(struct gossip_versions *v, const struct gossip_members *members,
+        const struct addr *to, bool is_wanted)
+{
+    struct gossip_version_record *record = find_address(v, to);
+
+    if (record == NULL) {
+        return false;
+    }
+    /* The count of unanswered Syns already includes this Syn. */
+    record->was_compact = is_wanted && members->now_ms >= v->full_until_ms &&
+                          record->unanswered == 1 && reads_compact(members, record->latest);
+    return record->was_compact;
+}
+
+bool gossip_versions_was_compact(const struct gossip_versions *v, const struct addr *to)
+{
+    const struct gossip_version_record *record = find_address(v, to);
+
+    return record != NULL && record->was_compact;
+}
+
+void gossip_versions_mismatch(struct gossip_versions *v, const struct addr *from, uint64_t until_ms)
+{
+    struct gossip_version_record *record = find_address(v, from);
+
+    assert(record != NULL && record->was_compact);
+    record->was_compact = false;
+    v->full_until_ms = until_ms;
 }
 
 /* --- form ----------------------------------------------------------------- */

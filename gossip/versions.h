@@ -19,12 +19,18 @@
  * beating member at that address takes over in the next round.
  *
  * After GOSSIP_MISSES_MAX V1 Syns without a V1 message in return, this node falls back to V0 for
- * that address for GOSSIP_FALLBACK_MS.
+ * that address for GOSSIP_FALLBACK_MS. This does not apply to a Weft node whose heartbeat keeps
+ * rising, because its replies can only have been delayed or lost.
  *
  * Form. Weft nodes send each other small datagrams (gossip/send.h), which chitchat and older Weft
  * nodes would misinterpret. An address supports them if its latest message had a trailer, or if the
  * member that runs there has published the entry weft:gossip. A Weft node writes that entry first,
  * so a member that has other entries but not this one does not support them.
+ *
+ * Compact digests (gossip/digest.h). A member reads them if its weft:gossip has the value
+ * GOSSIP_COMPACT_LEVEL, so the ability ends with its generation. It gets full digests whenever
+ * another program may have taken its address: if it is not live, has a successor, or has not
+ * answered the previous Syn. After a mismatch, all members get full digests for a few rounds.
  *
  * The records are indexed by address, because a datagram identifies its sender in no other way.
  * There is one record for each seed and for each address of a known member. Any other address gets
@@ -39,7 +45,10 @@
 #include "gossip/wire/message.h"
 #include "kv/tree.h"
 
+#define GOSSIP_COMPACT_LEVEL "2"
+
 enum {
+    GOSSIP_MISMATCH_INTERVALS = 4, /* For how long full digests are sent after a mismatch. */
     GOSSIP_MISSES_MAX = 3, /* Consecutive unanswered V1 Syns that trigger the fallback. */
     GOSSIP_FALLBACK_MS = 10 * 60 * 1000, /* How long the fallback to V0 lasts. */
 };
@@ -76,6 +85,7 @@ struct gossip_version_record {
     uint64_t fallback_until_ms;
     uint64_t reported_until_ms; /* Until this time, another fallback is not reported. */
     enum gossip_form form; /* The form of the latest message from this address. */
+    bool was_compact; /* The latest regular exchange was compact, and has had no mismatch. */
     unsigned large_misses; /* The number of large Syns sent since the last SynAck arrived. */
     struct gossip_version_record *next_free;
 };
@@ -88,6 +98,7 @@ struct gossip_versions {
     /* A free list of records that were used and then released. */
     struct gossip_version_record *free;
     struct kv_tree_node *by_addr;
+    uint64_t full_until_ms; /* No Syn is compact before this time. */
     struct prng prng; /* Generates the treap's priorities. */
 };
 
@@ -134,6 +145,18 @@ enum gossip_version gossip_versions_peek(
 
 /* Returns the form in which to send a Syn to this address. */
 enum gossip_form gossip_versions_form(const struct gossip_versions *v, const struct addr *to);
+
+/* Decides whether the Syn that gossip_versions_begin_syn has just counted is compact, and records
+ * the decision. The result is false unless `is_wanted` is set. */
+bool gossip_versions_choose_compact(struct gossip_versions *v, const struct gossip_members *members,
+        const struct addr *to, bool is_wanted);
+
+/* True if the latest regular exchange with this address was compact, and has had no mismatch. */
+bool gossip_versions_was_compact(const struct gossip_versions *v, const struct addr *to);
+
+/* Records a mismatch in such an exchange, and suspends all compact Syns until `until_ms`. */
+void gossip_versions_mismatch(
+        struct gossip_versions *v, const struct addr *from, uint64_t until_ms);
 
 /* Counts a large Syn to this address. Returns true if the previous GOSSIP_MISSES_MAX large Syns got
  * no reply even though the member there is live, which suggests that the network drops IP

@@ -115,6 +115,13 @@ enum {
     GOSSIP_TRAILER_MAX_BYTES = GOSSIP_TRAILER_MIN_BYTES + GOSSIP_WANTED_MAX_BYTES,
 };
 
+/* The form in which the digest of a message arrived (gossip/digest.h). */
+enum gossip_digest_form {
+    GOSSIP_DIGEST_FULL,
+    GOSSIP_DIGEST_COMPACT,
+    GOSSIP_DIGEST_MISMATCHED, /* The digest was compact, and could not be expanded. */
+};
+
 struct gossip_message {
     enum gossip_version version;
     enum gossip_type type;
@@ -122,6 +129,7 @@ struct gossip_message {
     /* Only in a Syn or SynAck. Sorted by identity, with one entry per member. */
     const struct gossip_digest_entry *digest;
     size_t digest_count;
+    enum gossip_digest_form digest_form;
     /* Only in a SynAck or Ack. In the order sent, with one node delta per member. */
     const struct gossip_node_delta *nodes;
     size_t node_count;

@@ -58,7 +58,7 @@ static void publish_self(struct node *n)
     char number[24];
 
     if (!n->options.gossip.is_plain) {
-        node_publish(n, NODE_GOSSIP_KEY, "1");
+        node_publish(n, NODE_GOSSIP_KEY, GOSSIP_COMPACT_LEVEL);
     }
     node_publish_keys(n);
     node_publish(n, NODE_STATE_KEY, node_state_name(n->state));

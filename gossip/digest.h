@@ -1,0 +1,38 @@
+/* Conversion between the member table and digests.
+ *
+ * Most of a full digest consists of identities, which rarely change. A regular round therefore
+ * sends a *compact* digest (gossip/wire/compact.h) to the peers that read it (gossip/versions.h).
+ * The receiver takes the identities from its own table, and checks them against the digest's hash.
+ * The result is the message that a full digest would have produced.
+ *
+ *   initiator                               responder
+ *     compact Syn              --->
+ *                              <---    compact SynAck, with an empty span if the hash differs
+ *     full Syn, in that case   --->
+ *
+ * The position of a span counts only the members that digests list, because nodes remove the other
+ * members at different times. Dead members that are still listed are part of the hash. If they were
+ * left out, the receiver would take them for unknown and send their entries again. */
+#pragma once
+
+#include "gossip/members/members.h"
+#include "gossip/wire/compact.h"
+
+/* True if the member may be listed in a digest. An entry that would take more than a sixteenth of a
+ * datagram is never listed, so that a peer cannot displace real members by inventing huge names. */
+bool gossip_digest_lists(const struct gossip_members *t, const struct gossip_member *m);
+
+struct gossip_digest_entry gossip_digest_entry_of(const struct gossip_member *m);
+
+/* Fills `c` with the members whose indexes are in [first, end), as far as they fit into
+ * `room_bytes`. In a Syn all of them get an entry, and in a SynAck only the selected members do.
+ * Returns the index of the first member that did not fit, or `end`. */
+size_t gossip_digest_compact(const struct gossip_members *t, enum gossip_type type, size_t first,
+        size_t end, size_t room_bytes, struct gossip_compact *c);
+
+/* Expands `c` into the digest of `m`, and sets its `digest_form`. The digest stays empty if this
+ * node lists other members than the sender. It is stored in `entries`, and borrows the names of the
+ * members. */
+void gossip_digest_expand(const struct gossip_members *t, const struct gossip_compact *c,
+        struct gossip_digest_entry entries[static GOSSIP_COMPACT_MEMBERS_MAX],
+        struct gossip_message *m);
