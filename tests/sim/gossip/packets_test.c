@@ -124,3 +124,38 @@ TEST(chitchat_gets_keys_beyond_ascii_with_a_prefix)
     assert_string_equal(world_get(w, 3, 2, "behind"), "y");
     world_free(w);
 }
+
+/* Returns what all nodes have sent, including encryption and the headers of UDP and IPv4. */
+static uint64_t wire_bytes(struct world *w, size_t nodes)
+{
+    uint64_t bytes = 0;
+
+    for (uint64_t node = 1; node <= nodes; node++) {
+        const struct gossip_counters *c = &world_node(w, node)->gossip.counters;
+
+        bytes += c->sent_bytes + c->sent_packets * (GOSSIP_ENVELOPE_BYTES + 8 + 20);
+    }
+    return bytes;
+}
+
+TEST(idle_node_among_a_hundred_aged_nodes_sends_at_most_10_kb_a_second)
+{
+    const size_t nodes = 100;
+    const uint64_t seconds = 3;
+    struct world *w = world_open(&(struct world_options){.nodes = nodes,
+            .seed = 1,
+            .seeds = 1,
+            .is_aged = true,
+            .link = {.delay_us = 500, .jitter_us = 500}});
+    uint64_t before;
+    uint64_t bytes_per_s;
+
+    world_run_intervals(w, 24);
+    assert_true(world_within(w, world_agrees, 0, INTERVAL_MS));
+    before = wire_bytes(w, nodes);
+    world_run(w, seconds * 1000);
+    bytes_per_s = (wire_bytes(w, nodes) - before) / nodes / seconds;
+    print_message("an idle node sends %.1f kB/s\n", (double)bytes_per_s / 1000.0);
+    assert_in_range(bytes_per_s, 1000, 10000);
+    world_free(w);
+}

@@ -1,0 +1,34 @@
+"""Gossip during a rolling upgrade from release 0.8, which lacks compact digests, and a rollback."""
+
+from support.cluster import WEFT, ClusterTest, Node, agree, wait_until
+from support.machine import needs
+from support.released import EIGHTH, released_weft
+
+
+def syns_received(node: Node) -> int:
+    return int(node.info()["gossip"]["syns_received"]["v1"])
+
+
+@needs(EIGHTH)
+class GossipUpgrade(ClusterTest):
+    def check_gossip(self, nodes: list[Node], newest: Node) -> None:
+        agree(nodes, (1, 2, 3))
+        newest.set("home", newest.dir)
+        wait_until("all nodes have the entry",
+                   lambda: all(node.get("home", newest.number) == newest.dir for node in nodes))
+        enough = syns_received(newest) + 16
+        wait_until("several rounds have passed", lambda: syns_received(newest) >= enough)
+        for node in nodes:
+            dropped = node.info()["gossip"]["dropped"]
+            self.assertEqual((dropped["type"], dropped["digest"]), (0, 0))
+
+    def test_old_nodes_get_no_compact_digest_during_an_upgrade_and_a_rollback(self) -> None:
+        old = released_weft(EIGHTH)
+        settings = {"admin.bind": "", "security.key_file": self.key_file()}
+        nodes = self.start_nodes(3, weft=old, **settings)
+        for program in WEFT, old:
+            for i, node in enumerate(nodes):
+                settings["gossip.bind"] = node.gossip_addr()
+                self.assertEqual(node.stop(), 0)
+                nodes[i] = self.start_node(node.number, weft=program, **settings)
+                self.check_gossip(nodes, nodes[i])
