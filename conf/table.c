@@ -45,7 +45,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"gossip", "advertise", CONF_ADVERTISE, AT(gossip.advertise), 0, 0, "auto", "",
      "The gossip address at which other nodes should contact this node. If it has no port, the port of bind is used. The value auto selects the bind address, or one of this machine's addresses if bind is 0.0.0.0 or [::]. In that case the node also switches to a better address when one appears, and rejoins the cluster if necessary."},
     {"gossip", "protocol", CONF_PROTOCOL, AT(gossip.protocol), 0, 0, "auto", "",
-     "The gossip protocol version in which this node starts an exchange. Every version of chitchat understands v0, and chitchat 0.12 or later understands v1. The value auto uses v1 with peers that are known to understand it, and v0 with all others. If a peer does not answer three v1 messages, the node uses v0 with it for 10 minutes."},
+     "The gossip protocol version in which this node starts an exchange. Every version of chitchat understands v0, and chitchat 0.12 or later understands v1. The value auto uses v1 with peers that are known to understand it, and v0 with all others. If a peer does not answer three v1 messages, the node uses v0 with it for 10 minutes, unless it is a running Weft node."},
     {"gossip", "interval", CONF_DURATION, AT(gossip.interval_ms), 50, MINUTE, "500ms", "",
      "The time between two rounds of gossip. A shorter interval spreads changes and detects failures sooner, but causes more traffic."},
     {"gossip", "fanout", CONF_COUNT, AT(gossip.fanout), 1, 16, "3", "",
