@@ -117,9 +117,10 @@ void control_epochs_set(
     struct shuffle_member *member = &shuffle_members_entry(members, id)->facts;
     struct control_epochs *copy = control_epochs_copy(epochs);
 
-    /* A history outlives a restart, so it is kept until the new process's KV entries arrive.
-     * Otherwise an empty node could forget that the history exists, and found a second one. */
-    if (!copy->is_known && !member->active && copy->history == 0) {
+    /* A history outlives a restart, so it is kept until the new process's KV entries arrive, and
+     * while that process runs without its data directory. Otherwise an empty node could forget that
+     * the history exists, and found a second one. */
+    if (!copy->is_known && (!member->active || !member->can_commit) && copy->history == 0) {
         copy->history = control_epochs_of(member)->history;
     }
     free(member->epochs);

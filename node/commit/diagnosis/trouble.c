@@ -166,7 +166,8 @@ static const struct shuffle_member *find_foreign(const struct commit *c)
     for (size_t i = 0; i < c->members->count; i++) {
         const struct shuffle_member_entry *entry = &c->members->items[i];
 
-        if (entry->is_member && entry->facts.live && commit_history_is_foreign(c, &entry->facts)) {
+        if (entry->is_member && entry->facts.live && entry->facts.can_commit &&
+                commit_history_is_foreign(c, &entry->facts)) {
             return &entry->facts;
         }
     }

@@ -93,7 +93,7 @@ uint64_t commit_history_of_proposer(const struct epoch_value *value)
 
 bool commit_history_is_other(const struct commit *c, const struct shuffle_member_entry *entry)
 {
-    return entry->is_member && entry->facts.live &&
+    return entry->is_member && entry->facts.live && entry->facts.can_commit &&
            is_history_id(control_epochs_of(&entry->facts)->history) &&
            control_epochs_of(&entry->facts)->history != c->decided.roster.history;
 }

@@ -3,9 +3,9 @@
 from support.cluster import ClusterTest, Node, agree, wait_until
 from support.files import lines_in
 from support.machine import needs
-from support.programs import DONE, NO, Program, Stories
+from support.programs import DONE, NO, TIMED_OUT, Program, Stories
 from support.released import EIGHTH, released_weft
-from support.voters import Voters, trouble_of, voters_are
+from support.voters import Voters, commits_of, trouble_of, voters_are
 
 PARTITION = ("--partition", "0/1")
 
@@ -87,6 +87,25 @@ class Diskless(ClusterTest, Stories, Voters):
         nodes[0].kill()
         self.start_node(1)
         self.assertEqual(lines_in(self.commit_record(nodes[1], b"third")), [b"third"])
+
+    def test_empty_node_founds_no_history_while_the_only_voter_lacks_its_disk(self) -> None:
+        bystander, voter = self.start_pair()
+        self.commit_record(voter, b"first")
+        history = commits_of(voter)["history"]
+        wait_until("the history is gossiped", lambda: history.encode() in bystander.run(
+            "kv", "get", "weft:epochs", "--node", "2").stdout)
+        voter.stop()
+        empty = self.start_node(3)
+        self.recv(empty, "--follow", "--commit-to", self.path("out"))
+        wait_until("the empty node waits", lambda: "knows the latest commits" in trouble_of(empty))
+
+        voter = self.cluster.node(2).start()
+        agree([bystander, voter, empty], (1, 2, 3))
+        self.assertEqual(self.send(empty, b"early\n", "--timeout", "3s").returncode, TIMED_OUT)
+        voter.stop()
+        self.start_node(2)
+        self.send_well(empty, b"second\n")
+        self.assertEqual(commits_of(empty)["history"], history)
 
     @needs(EIGHTH)
     def test_nodes_of_the_eighth_release_follow_a_new_leader(self) -> None:
