@@ -26,7 +26,8 @@ import rows
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SERF = shutil.which("serf") or ROOT / "build/serf/usr/bin/serf"
 SEEDS, BUSY = 3, 3
-SETTLE_S, IDLE_S = 8, 10
+START_S = 8  # The traffic of the start is counted until this long after all members have met.
+SETTLE_S, IDLE_S = 30, 10  # The traffic then needs a while to fall to its idle level.
 LIMIT_S = 180  # Serf may need several of its periodic exchanges to repair lost messages.
 RECORDS, RECORD_PAUSE_S = 200, 0.05
 NAMES, NAMES_AT_ONCE = 1024, 32  # These fill the table of source names.
@@ -155,11 +156,12 @@ def measure_membership(members):
     size, before_kb = members.size, loopback_kb()
     found = {("all know each other after a start at once", "s"): members.meet()}
     processes = members.processes.values()
+    time.sleep(START_S)
+    found["sent by a node during that start", "kB"] = (loopback_kb() - before_kb) / size
     time.sleep(SETTLE_S)
     settled_kb, settled_ms = loopback_kb(), processor_ms(processes)
     time.sleep(IDLE_S)
     idle_ms = processor_ms(processes) - settled_ms
-    found["sent by a node during that start", "kB"] = (settled_kb - before_kb) / size
     found["an idle node, processor", "ms/s"] = idle_ms / IDLE_S / size
     found["an idle node, traffic", "kB/s"] = (loopback_kb() - settled_kb) / IDLE_S / size
     found["an idle node, memory", "MiB"] = statistics.mean(map(memory_kib, processes)) / 1024
