@@ -1,6 +1,7 @@
 #include "bench/bench_gossip.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -29,12 +30,13 @@ size_t bench_gossip_number(const struct addr *addr)
     return (size_t)addr->octets[1] << 16 | (size_t)addr->octets[2] << 8 | addr->octets[3];
 }
 
-/* The nodes have started one after another within an hour. */
+/* Ids have 32 scattered bits, like those that nodes choose. The nodes have started within an
+ * hour. */
 static struct gossip_id id_of(size_t number, char name[static BENCH_GOSSIP_NAME_BYTES])
 {
     const uint64_t hour_ms = 3600000;
 
-    snprintf(name, BENCH_GOSSIP_NAME_BYTES, "node-%zu", number);
+    snprintf(name, BENCH_GOSSIP_NAME_BYTES, "node-%" PRIu32, (uint32_t)(number * 0x9e3779b1));
     return (struct gossip_id){.node_id = bytes_text(name),
             .generation = 1767225600000 + number * 1299709 % hour_ms,
             .addr = bench_gossip_addr(number)};
@@ -96,10 +98,13 @@ static void introduce(struct bench_teacher *t, size_t first, size_t count, uint6
 
 static const char *const KEYS[BENCH_GOSSIP_KEYS] = {"weft:gossip", "shuffle:addr", "weft:protocol"};
 
-/* The value that key `i` of a member gets with this version. */
+/* The value that a member writes with this version. It writes the keys in turn. */
 static struct bytes value_of(
         size_t number, uint64_t version, char value[static BENCH_GOSSIP_VALUE_BYTES])
 {
+    if (version % BENCH_GOSSIP_KEYS == 1) {
+        return bytes_text(GOSSIP_COMPACT_LEVEL);
+    }
     snprintf(value, BENCH_GOSSIP_VALUE_BYTES, "10.0.%zu.%zu:%d", number >> 8 & 255, number & 255,
             (int)version - 1);
     return bytes_text(value);
@@ -185,8 +190,13 @@ static bool carry_one(struct gossip *from, struct gossip *to, size_t *bytes)
 size_t bench_gossip_exchange(struct gossip *a, struct gossip *b)
 {
     size_t bytes = 0;
-    int code = gossip_test_send_syn(a, 0, &b->self->id.addr);
+    int code;
 
+    /* A node remembers only of seeds and members that they can read more than one span. */
+    if (a->seed_count == 0) {
+        gossip_seeds(a, &b->self->id.addr, 1);
+    }
+    code = gossip_test_send_syn(a, 0, &b->self->id.addr);
     assert(code == 0);
     (void)code;
     for (;;) {

@@ -1,6 +1,8 @@
 /* Gossip of a whole cluster: CPU time and sent bytes of a node per second, with the
  * default settings. They are means over all rounds of a second, since an exchange
  * of 10,000 members takes several gossip rounds, the last of which is short.
+ * The counters are those of a cluster that has run for a month, and the bytes include
+ * what encryption, UDP and IPv4 would add.
  *
  * Whole gossip cores exchange their datagrams in virtual time. They are WHOLE of
  * MEMBERS; the others are played by a few cores with a table of heartbeats, which
@@ -23,9 +25,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hash.h"
 #include "bench/bench.h"
 #include "bench/bench_gossip.h"
-#include "tests/unit/gossip/calls.h"
+#include "gossip/sealing.h"
 
 enum {
     INTERVAL_MS = 500,
@@ -37,6 +40,8 @@ enum {
     AGE_MAX_MS = 1500, /* of a heartbeat in a player's table */
     SETTLE_ROUNDS = 6, /* seconds before the first measured one */
     DETECTION_MAX_MS = 60000,
+    MONTH_S = 30 * 24 * 3600,
+    OVERHEAD_BYTES = GOSSIP_ENVELOPE_BYTES + 8 + 20, /* of each datagram */
 };
 
 struct packet {
@@ -64,6 +69,25 @@ struct cluster {
 
 /* --- nodes -------------------------------------------------------------- */
 
+/* Returns for how long a member has run when the benchmark begins. */
+static uint64_t uptime_s(size_t number)
+{
+    return MONTH_S + hash_xxh3(bytes_of(&number, sizeof(number))) % (MONTH_S / 2);
+}
+
+/* Advances the counters as if each member had written or deleted a KV entry every second. */
+static void age_counters(struct gossip *g)
+{
+    for (size_t i = 0; i < g->members.count; i++) {
+        struct gossip_member *m = g->members.list[i];
+        uint64_t age_s = uptime_s(bench_gossip_number(&m->id.addr));
+
+        m->heartbeat = age_s * 1000 / BEAT_MS;
+        kv_state_raise_max_version(&m->state, age_s);
+        m->state.last_gc_version = age_s - age_s % 3600;
+    }
+}
+
 static struct gossip *make(struct bench_teacher *t, size_t number, const struct cluster *c)
 {
     struct gossip *g = bench_gossip_new(number, c->members);
@@ -78,6 +102,7 @@ static struct gossip *make(struct bench_teacher *t, size_t number, const struct 
         first += count;
     }
     assert(g->members.count == c->members);
+    age_counters(g);
     return g;
 }
 
@@ -175,7 +200,7 @@ static void play(struct cluster *c)
         struct gossip_member *m = g->members.list[i];
         size_t number = bench_gossip_number(&m->id.addr);
         uint64_t age_ms = prng_below(&c->chance, AGE_MAX_MS);
-        uint64_t beat = 2 + number * 7919 % 1000000 + (AGE_MAX_MS + c->now_ms - age_ms) / BEAT_MS;
+        uint64_t beat = (uptime_s(number) * 1000 + AGE_MAX_MS + c->now_ms - age_ms) / BEAT_MS;
 
         if (number > c->whole_count && beat > m->heartbeat) {
             m->heartbeat = beat;
@@ -192,8 +217,10 @@ static void play_syns(struct cluster *c, const struct gossip *to)
 
         if (number > c->whole_count) {
             struct addr from = bench_gossip_addr(number);
+            struct gossip_pending_syn syn = {.to = to->self->id.addr, .is_compact = true};
 
-            (void)gossip_test_send_syn(g, c->now_ms, &to->self->id.addr);
+            gossip_update_clock(g, c->now_ms);
+            (void)gossip_send_syn(g, &syn);
             send_all(c, g, &from);
             deliver_all(c);
         }
@@ -254,7 +281,9 @@ static uint64_t sent_bytes(const struct cluster *c)
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < c->whole_count; i++) {
-        bytes += c->whole[i]->counters.sent_bytes;
+        const struct gossip_counters *counters = &c->whole[i]->counters;
+
+        bytes += counters->sent_bytes + counters->sent_packets * OVERHEAD_BYTES;
     }
     return bytes;
 }
