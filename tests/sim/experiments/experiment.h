@@ -78,6 +78,7 @@ extern const struct experiment commit_experiments[]; /* P14, P15, P17 */
 extern const struct experiment group_experiments[]; /* P18 */
 extern const struct experiment peer_experiments[]; /* P27 */
 extern const struct experiment packet_experiments[]; /* no IP fragments */
+extern const struct experiment traffic_experiments[];
 
 /* --- within a trial --- */
 

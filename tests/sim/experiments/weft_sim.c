@@ -35,6 +35,7 @@ static const struct experiment *const groups[] = {
         group_experiments,
         peer_experiments,
         packet_experiments,
+        traffic_experiments,
 };
 
 struct settings {
