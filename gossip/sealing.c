@@ -129,13 +129,19 @@ static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope 
     return true;
 }
 
-static void learn_token(struct gossip_sealing *s, const struct addr *from, uint64_t token)
+/* Returns false if the token of this address was already known. */
+static bool learn_token(struct gossip_sealing *s, const struct addr *from, uint64_t token)
 {
     struct gossip_sealing_slot *receiver = find_or_add(&s->receivers, key_of(from));
 
-    if (receiver != NULL) {
-        receiver->value = token;
+    if (receiver == NULL) {
+        return true;
     }
+    if (receiver->value == token) {
+        return false;
+    }
+    receiver->value = token;
+    return true;
 }
 
 /* --- datagrams --- */
@@ -230,9 +236,9 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
         s->drops[why]++;
         return opened;
     }
-    learn_token(s, from, envelope.from_token);
+    /* Each rejected span of an exchange gets a token reply, but one repetition covers them all. */
+    opened.must_repeat = learn_token(s, from, envelope.from_token) && envelope.message.size == 0;
     opened.message = envelope.message;
-    opened.must_repeat = envelope.message.size == 0;
     return opened;
 }
 

@@ -96,6 +96,16 @@ PAIR_TEST(a_first_contact_takes_one_repetition)
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_TOKEN], 1);
 }
 
+PAIR_TEST(several_rejected_spans_cause_only_one_repetition)
+{
+    const struct datagram spans[] = {seal(&a, &b, "first"), seal(&a, &b, "second")};
+    struct datagram first = copy_of(deliver(&b, &a, &spans[0]).answer);
+    struct datagram second = copy_of(deliver(&b, &a, &spans[1]).answer);
+
+    assert_true(deliver(&a, &b, &first).must_repeat);
+    assert_false(deliver(&a, &b, &second).must_repeat);
+}
+
 PAIR_TEST(a_datagram_counts_once_and_in_any_order)
 {
     struct datagram sent[70];
