@@ -34,19 +34,34 @@ static size_t next_listed(const struct gossip_members *t, size_t index)
     return index;
 }
 
-size_t gossip_digest_compact(const struct gossip_members *t, enum gossip_type type, size_t first,
+/* Moves the cursor to the member that has this index or is preceded by this many listed members,
+ * whichever comes first. Counting from the start for each span would take quadratic time. If the
+ * table changes unnoticed within a millisecond, the hash of the span reveals a mismatch. */
+static struct gossip_cursor seek(struct gossip_members *t, size_t index, size_t listed)
+{
+    struct gossip_cursor c = t->cursor;
+
+    if (c.now_ms != t->now_ms || c.count != t->count || index == 0 || listed == 0) {
+        c = (struct gossip_cursor){.now_ms = t->now_ms, .count = t->count};
+    }
+    while (c.index > 0 && c.listed > 0 && (c.index > index || c.listed > listed)) {
+        c.listed -= gossip_digest_lists(t, t->list[--c.index]) ? 1 : 0;
+    }
+    while (c.index < t->count && c.index < index && c.listed < listed) {
+        c.listed += gossip_digest_lists(t, t->list[c.index++]) ? 1 : 0;
+    }
+    t->cursor = c;
+    return c;
+}
+
+size_t gossip_digest_compact(struct gossip_members *t, enum gossip_type type, size_t first,
         size_t end, size_t room_bytes, struct gossip_compact *c)
 {
-    *c = (struct gossip_compact){.first = 0};
-    for (size_t i = next_listed(t, 0); i < end; i = next_listed(t, i + 1)) {
+    *c = (struct gossip_compact){.first = (uint32_t)seek(t, first, SIZE_MAX).listed};
+    for (size_t i = next_listed(t, first); i < end; i = next_listed(t, i + 1)) {
         const struct gossip_member *m = t->list[i];
-        struct gossip_digest_entry entry;
+        const struct gossip_digest_entry entry = gossip_digest_entry_of(m);
 
-        if (i < first) {
-            c->first++;
-            continue;
-        }
-        entry = gossip_digest_entry_of(m);
         if (!gossip_compact_add(c, &entry, type == GOSSIP_SYN || m->is_selected, room_bytes)) {
             return i;
         }
@@ -54,20 +69,17 @@ size_t gossip_digest_compact(const struct gossip_members *t, enum gossip_type ty
     return end;
 }
 
-void gossip_digest_expand(const struct gossip_members *t, const struct gossip_compact *c,
+void gossip_digest_expand(struct gossip_members *t, const struct gossip_compact *c,
         struct gossip_digest_entry entries[static GOSSIP_COMPACT_MEMBERS_MAX],
         struct gossip_message *m)
 {
     struct reader counters = reader_of(bytes_of(c->counters, c->counters_bytes));
     struct gossip_digest_entry entry = {.heartbeat = 0};
-    size_t index = next_listed(t, 0);
+    size_t index = next_listed(t, seek(t, SIZE_MAX, c->first).index);
     size_t count = 0;
     uint64_t hash = 0;
 
     m->digest_form = GOSSIP_DIGEST_MISMATCHED;
-    for (size_t i = 0; i < c->first && index < t->count; i++) {
-        index = next_listed(t, index + 1);
-    }
     for (size_t i = 0; i < c->count; i++) {
         if (index == t->count) {
             return;

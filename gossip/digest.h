@@ -27,12 +27,12 @@ struct gossip_digest_entry gossip_digest_entry_of(const struct gossip_member *m)
 /* Fills `c` with the members whose indexes are in [first, end), as far as they fit into
  * `room_bytes`. In a Syn all of them get an entry, and in a SynAck only the selected members do.
  * Returns the index of the first member that did not fit, or `end`. */
-size_t gossip_digest_compact(const struct gossip_members *t, enum gossip_type type, size_t first,
+size_t gossip_digest_compact(struct gossip_members *t, enum gossip_type type, size_t first,
         size_t end, size_t room_bytes, struct gossip_compact *c);
 
 /* Expands `c` into the digest of `m`, and sets its `digest_form`. The digest stays empty if this
  * node lists other members than the sender. It is stored in `entries`, and borrows the names of the
  * members. */
-void gossip_digest_expand(const struct gossip_members *t, const struct gossip_compact *c,
+void gossip_digest_expand(struct gossip_members *t, const struct gossip_compact *c,
         struct gossip_digest_entry entries[static GOSSIP_COMPACT_MEMBERS_MAX],
         struct gossip_message *m);

@@ -149,6 +149,14 @@ struct gossip_members {
     struct gossip_member *last_event;
     /* The member whose removal was reported last. The next gossip_members_next_event frees it. */
     struct gossip_member *removed;
+    /* The place in the table at which gossip/digest.c began the latest compact span. */
+    struct gossip_cursor {
+        size_t index;
+        size_t listed; /* The number of members before `index` that a digest lists. */
+        /* The cursor is valid only at this time and for a table of this size. */
+        uint64_t now_ms;
+        size_t count;
+    } cursor;
 };
 
 /* Allocates room for this node and `members_max` others. The caller must first zero the struct and
