@@ -85,7 +85,7 @@ TARGETS = {
     "gossip exchange at 1000 members": AtMost(2, 4),
     "gossip exchange at 10000 members": AtMost(40, 80),
     "gossip of 1000 members, of a core": AtMost(0.5, 1),
-    "gossip of 1000 members, bytes a second": AtMost(150000, 160000),
+    "gossip of 1000 members, bytes a second": AtMost(90000, 99000),
     "gossip of 1000 members, longest silence": AtMost(2500, 3200),
     "gossip of 1000 members, a death is known after": AtMost(6000, 7800),
     "gossip of 10000 members, of a core": AtMost(3, 6),
