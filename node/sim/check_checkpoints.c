@@ -130,8 +130,7 @@ static void on_outcome(struct world *w, struct world_attempt *a, enum shuffle_ou
     if (outcome == SHUFFLE_OUTCOME_UNKNOWN || a->outcome == outcome) {
         return;
     }
-    if (a->outcome != 0 ||
-            (is_commit && a->number == 0 && node != world_number_of(w, a->leader))) {
+    if (a->outcome != 0 || (is_commit && a->number == 0 && node != world_number_of(w, a->leader))) {
         world_fail(w, 0,
                 "epoch %" PRIu64 " of leader %" PRIu64
                 " has two outcomes, or no Prepare: %s of node %" PRIu64 " says %s",
