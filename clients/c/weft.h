@@ -189,7 +189,7 @@ struct weft_source *weft_source_open(const char *path, const char *stage, uint32
 
 /* Opens a source that can resume after a crash: the cluster counts the committed records of each
  * `name`. A name has the same syntax as a stage name, and the stage needs committing sinks
- * (docs/reference/sending.md). Only one source holds a name at a time, and other sources wait for
+ * (docs/reference/sources.md). Only one source holds a name at a time, and other sources wait for
  * it. */
 struct weft_source *weft_source_open_named(
         const char *path, const char *stage, uint32_t sinks, const char *name);

@@ -13,7 +13,7 @@ from support.pages import saved_file
 from support.programs import joined
 from support.released import THIRD, released_weft
 
-PAGE = "docs/reference/own-sources.md"
+PAGE = "docs/reference/sources.md"
 
 # These two programs behave like `client positions` of tests/e2e/client.c.
 BLOCKING = """

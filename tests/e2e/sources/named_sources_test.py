@@ -13,7 +13,7 @@ from support.programs import DONE, Program, joined
 
 LINES = 400000
 KILLS = 8 * REPEAT
-PAGE = "docs/reference/own-sources.md"
+PAGE = "docs/reference/sources.md"
 
 
 class NamedSources(Files):

@@ -220,7 +220,7 @@ class Batches:
     `node.batches()` returns it. The attribute `timeout` limits the wait for each batch.
 
     **Requesting the next batch deletes the previous batch**, so your transaction must be
-    [durable](batches.md) by then. If a transaction fails, close this iterator, and call
+    [durable](sinks.md#batches) by then. If a transaction fails, close this iterator, and call
     `node.batches()` again with the number that is stored in your database. If you leave a loop
     early, your next loop resumes with the following batch.
 

@@ -103,7 +103,7 @@ class Node:
         return list(self.call("members", timeout, wait=wait))
 
     def checkpoint(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Takes a [checkpoint](at-most-once.md#checkpoints), and returns a dict that describes it.
+        """Takes a [checkpoint](delivery.md#checkpoints), and returns a dict that describes it.
         **An aborted checkpoint raises no exception**, so check that `outcome` is "committed"."""
         return dict(self.call("barrier", timeout))
 
@@ -139,8 +139,9 @@ class Node:
             with node.source("orders") as source:
                 source.send("loom")
 
-        - `name` makes this a [named source](sending.md#named-sources), which can resume after a
-          crash. Your program must [skip its committed records](own-sources.md).
+        - `name` makes this a [named source](sources.md#named-sources), which can resume after a
+          crash. Your program must
+          [skip its committed records](sources.md#writing-a-source-that-resumes).
         - `key` is a function that receives a record as bytes, and returns its key: any bytes, or a
           str that is encoded as UTF-8. By default, the key is the whole record, without a leading
           byte-order mark or a trailing carriage return. You can compute [the same keys as
@@ -148,9 +149,10 @@ class Node:
         - `sinks` is the number of nodes that must have a sink of the stage before the source opens.
         - `timeout` limits [only that wait](#timeouts).
         - `to` is the id of a node whose at-most-once sink [receives all
-          records](at-most-once.md#sending-to-one-node), whatever their keys are.
-        - `on_mark` is called with a [`Mark`](#weftmark) when a [checkpoint](at-most-once.md) passes
-          through the source, and `on_outcome` is called with its [`Outcome`](#weftoutcome).
+          records](delivery.md#sending-to-one-node), whatever their keys are.
+        - `on_mark` is called with a [`Mark`](#weftmark) when a
+          [checkpoint](delivery.md#checkpoints) passes through the source, and `on_outcome` is
+          called with its [`Outcome`](#weftoutcome).
 
         Hashing the results of `key` is slow without the package `xxhash` or the system's
         libxxhash."""
@@ -161,15 +163,17 @@ class Node:
              on_mark: Optional[Callable[[Mark], None]] = None,
              on_outcome: Optional[Callable[[Outcome], None]] = None,
              timeout: Optional[float] = None, workers: int = 1) -> Sink:
-        """Opens a [`Sink`](#weftsink), which receives records [at most once](at-most-once.md).
+        """Opens a [`Sink`](#weftsink), which receives records
+        [at most once](delivery.md#at-most-once-delivery).
 
         - `sources` is the number of sources to wait for. The input ends when that many have
           finished and no other source is still sending. With 0, it never ends.
         - `timeout` limits the wait for each record.
         - `workers` is the number of processes on this node that open a sink of the stage. A value
-          above 1 stops keys from moving between them, as [`--workers`](at-most-once.md) does.
+          above 1 stops keys from moving between them, as
+          [`--workers`](delivery.md#at-most-once-delivery) does.
         - `on_mark` is called with a [`Mark`](#weftmark) between the records before and after a
-          [checkpoint](at-most-once.md#checkpoints). The checkpoint waits for it to return.
+          [checkpoint](delivery.md#checkpoints). The checkpoint waits for it to return.
         - `on_outcome` is called with the checkpoint's [`Outcome`](#weftoutcome)."""
         return Sink(self.path, SinkStream(stage, sources, on_mark, on_outcome, workers=workers),
                     timeout)
@@ -180,7 +184,7 @@ class Node:
                 max_bytes: int = MAX_BYTES, partition: Optional[tuple[int, int]] = None,
                 commit_interval: float = INTERVAL_S) -> Batches:
         """Returns [`Batches`](#weftbatches), which receives the records of a stage exactly once, in
-        numbered batches, if the program follows [three rules](batches.md).
+        numbered batches, if the program follows [three rules](sinks.md#batches).
 
             for batch in node.batches("orders", "orders.batches", after=last_batch):
                 with db:  # one transaction
@@ -192,12 +196,12 @@ class Node:
         - `after` is a function that returns the stored number of the last batch that you processed,
           or 0 if there is none. You receive only later batches. The function is called in your own
           thread once the directory is locked.
-        - `sources` lists the names of the [job's sources](delivery.md#jobs), and the loop ends
+        - `sources` lists the names of the [job's sources](jobs.md), and the loop ends
           after their last batch. With 0, the loop runs forever, even while its node restarts. Any
-          other number [counts sources](delivery.md#counted-jobs).
+          other number [counts sources](jobs.md#counted-jobs).
         - `timeout` limits the wait for each batch.
-        - `max_bytes` limits the [size of the directory](batches.md#when-a-directory-is-full).
-        - `partition=(2, 3)` selects a [fixed partition](partitions.md).
+        - `max_bytes` limits the [size of the directory](sinks.md#when-a-directory-is-full).
+        - `partition=(2, 3)` selects a [fixed partition](sinks.md#fixed-partitions).
         - `commit_interval` is the [time between two commits](delivery.md#the-commit-interval) in
           seconds. 0 selects the shortest interval."""
         reader = BatchReader(self.path, stage, directory, after, sources, max_bytes, partition,
@@ -477,7 +481,7 @@ class Source(_Stream):
 
     def set_position(self, position: bytes) -> None:
         """Declares that all records before this place in the input have been sent. The
-        [position](own-sources.md#resume-from-a-position) is committed together with those records.
+        [position](sources.md#resume-from-a-position) is committed together with those records.
 
         This method does not wait for the node, and may be called after every record. While the
         program skips committed records, positions are ignored until the first record is sent."""
