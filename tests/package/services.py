@@ -113,7 +113,7 @@ class Services(unittest.TestCase):
                              pathlib.Path("/var/lib/orders").glob("large-*")], ["LOOM\n"])
 
     def test_nightly_job_is_scheduled_and_commits_its_file(self):
-        page, export = "recipes/nightly-job.md", "day,customer,cents\n2026-03-01,ada,1200\n"
+        page, export = "learn/shell-job.md", "day,customer,cents\n2026-03-01,ada,1200\n"
         self.start_like_clicks("billing.service",
                                "StateDirectory=billing\n" + block(page, "ExecStart=/usr/bin/weft"))
         run("install", "-d", "-o", "weft", "/srv/billing", "/srv/billing/exports")

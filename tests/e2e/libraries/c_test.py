@@ -23,8 +23,8 @@ MEMORY_KIB = 16 * 1024  # that a source may take while its sink is full
 
 
 def build_sink_example(directory):
-    """The receiving loop of the C library's README, as the body of a program."""
-    with open(os.path.join(ROOT, "clients", "c", "README.md"), encoding="utf-8") as f:
+    """The receiving loop of the C library's reference page, as the body of a program."""
+    with open(os.path.join(ROOT, "docs", "reference", "c.md"), encoding="utf-8") as f:
         loop = re.search(r"^    struct weft_sink \*sink = weft_sink_open\(.*?_close\(sink\);\n",
                          f.read(), re.MULTILINE | re.DOTALL)[0]
     return build(os.path.join(directory, "sink-example"),
@@ -241,14 +241,14 @@ class CLibrary(SharedClusterTest):
             'another name',
             'there is no command "nonsense"'])
 
-    def test_examples_of_the_readme_run_as_printed(self):
+    def test_examples_of_the_reference_run_as_printed(self):
         sink = build_sink_example(self.cluster.dir)
-        source = build_example(self.cluster.dir, "clients/c/README.md")
+        source = build_example(self.cluster.dir, "docs/reference/c.md")
         environment = {**os.environ, "WEFT_NODE_SOCKET": self.nodes[0].socket}
         reading = subprocess.Popen([sink], env=environment, stdout=subprocess.PIPE)
         subprocess.run([source], env=environment, check=True, timeout=60)
         self.assertEqual(reading.communicate(timeout=60)[0], b"loom\n")
-        listing = build_example(self.cluster.dir, "clients/c/README.md", 1)
+        listing = build_example(self.cluster.dir, "docs/reference/c.md", 1)
         self.assertRegex(subprocess.check_output([listing], env=environment, text=True, timeout=60),
                          r"^service/api = 10.0.0.5:8080\n(.+ is active\n){3}$")
 

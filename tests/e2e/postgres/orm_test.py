@@ -246,7 +246,7 @@ reader.begin()
     def test_filter_of_the_recipe_hides_our_tables_from_alembic(self):
         self.start()
         self.send("a")
-        check = self.start(first=saved_file("docs/recipes/sqlalchemy.md", "env.py") + """
+        check = self.start(first=saved_file("docs/recipes/orms-and-testing.md", "env.py") + """
 from alembic import autogenerate, migration
 context = migration.MigrationContext.configure(engine.connect(),
                                                opts={"include_name": include_name})

@@ -2,7 +2,7 @@
 
 This module needs SQLAlchemy 2.0 or later, and an engine for `postgresql+psycopg://`. It opens its
 own connections with the engine's settings, and takes none from the engine's pool. [Use
-SQLAlchemy](../recipes/sqlalchemy.md) has an example."""
+SQLAlchemy](../recipes/orms-and-testing.md#use-sqlalchemy) has an example."""
 
 from __future__ import annotations
 
