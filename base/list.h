@@ -27,7 +27,7 @@
     } while (0)
 
 /* Removes `item`, which must be in the list. The item's own `next` field is left unchanged. */
-#define LIST_REMOVE(tag, head, item, next)                                                         \
+#define LIST_UNLINK(tag, head, item, next)                                                         \
     do {                                                                                           \
         struct tag **list_at = (head);                                                             \
         while (*list_at != (item)) {                                                               \

@@ -37,7 +37,7 @@ static void settle(struct intake *in, struct intake_request *r, enum intake_outc
     if (in->reader.body == &r->body) {
         stop_reading(in);
     }
-    LIST_REMOVE(intake_request, &in->requests, r, next);
+    LIST_UNLINK(intake_request, &in->requests, r, next);
     in->on_outcome(r, outcome, reason);
 }
 

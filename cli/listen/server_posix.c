@@ -482,7 +482,7 @@ static void on_connection(void *owner, struct MHD_Connection *connection, void *
         s->clients_count++;
         *context = c;
     } else {
-        LIST_REMOVE(server_client, &s->clients, c, next);
+        LIST_UNLINK(server_client, &s->clients, c, next);
         s->clients_count--;
         free(c);
     }

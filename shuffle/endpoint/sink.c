@@ -555,7 +555,7 @@ void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
     while (sink->streams != NULL) {
         shuffle_instream_free(st, sink->streams);
     }
-    LIST_REMOVE(shuffle_sink, &st->sinks, sink, next);
+    LIST_UNLINK(shuffle_sink, &st->sinks, sink, next);
     shuffle_workers_close(st, sink);
     shuffle_programs_remove_sink(st, sink);
     sink->stage->sink = NULL;

@@ -62,8 +62,8 @@ void shuffle_source_attach(
 
 void shuffle_source_close(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    LIST_REMOVE(shuffle_source, &st->sources, source, next);
-    LIST_REMOVE(shuffle_source, &source->stage->sources, source, next_of_stage);
+    LIST_UNLINK(shuffle_source, &st->sources, source, next);
+    LIST_UNLINK(shuffle_source, &source->stage->sources, source, next_of_stage);
     shuffle_programs_remove_source(st, source);
     shuffle_open_send_close(st, source);
     shuffle_route_close(source);

@@ -49,7 +49,7 @@ void shuffle_worker_free(struct shuffle_streams *st, struct shuffle_worker *work
 {
     struct shuffle_workers *all = worker->sink->workers;
 
-    LIST_REMOVE(shuffle_worker, &all->first, worker, next);
+    LIST_UNLINK(shuffle_worker, &all->first, worker, next);
     all->count--;
     for (size_t slot = 0; slot < SHUFFLE_WORKER_SLOTS; slot++) {
         if (all->slots[slot] == worker) {

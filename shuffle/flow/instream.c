@@ -39,7 +39,7 @@ static void unbind(struct shuffle_streams *st, struct shuffle_instream *in)
     if (link == 0) {
         return;
     }
-    LIST_REMOVE(shuffle_instream, instream_bucket(st, link, in->number), in, next_in_bucket);
+    LIST_UNLINK(shuffle_instream, instream_bucket(st, link, in->number), in, next_in_bucket);
     in->link = 0;
     shuffle_streams_use_link(st, link, false);
 }
@@ -82,7 +82,7 @@ struct shuffle_instream *shuffle_instream_of_source(
 /* Frees a stream that has already been removed from its sink or from the remembered streams. */
 static void free_instream(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    LIST_REMOVE(
+    LIST_UNLINK(
             shuffle_instream, &st->source_buckets[source_bucket(&in->source)], in, next_of_source);
     free(in);
 }

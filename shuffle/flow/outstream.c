@@ -299,7 +299,7 @@ void shuffle_outstream_free(struct shuffle_streams *st, struct shuffle_outstream
 {
     drop_kept(st, out, UINT64_MAX);
     set_link(st, out, 0, SHUFFLE_OUT_DONE);
-    LIST_REMOVE(shuffle_outstream, outstream_bucket(st, out->number), out, next_in_bucket);
+    LIST_UNLINK(shuffle_outstream, outstream_bucket(st, out->number), out, next_in_bucket);
     remove_unsent(out);
     block_free(out->filling);
     block_free(out->full);

@@ -65,7 +65,7 @@ void shuffle_program_make_idle(struct shuffle_streams *st, struct shuffle_progra
 void shuffle_program_remove(struct shuffle_streams *st, struct shuffle_program *program)
 {
     shuffle_program_make_idle(st, program);
-    LIST_REMOVE(shuffle_program, program_bucket(st, program->client), program, next_in_bucket);
+    LIST_UNLINK(shuffle_program, program_bucket(st, program->client), program, next_in_bucket);
 }
 
 void shuffle_programs_make_all_due(struct shuffle_streams *st)

@@ -39,7 +39,7 @@ void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
 
 static void remove_idle_stage(struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
-    LIST_REMOVE(shuffle_stage, &st->stage_buckets[stage_bucket(bytes_text(stage->name))], stage,
+    LIST_UNLINK(shuffle_stage, &st->stage_buckets[stage_bucket(bytes_text(stage->name))], stage,
             next_in_bucket);
 }
 

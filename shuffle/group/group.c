@@ -105,7 +105,7 @@ void shuffle_group_free(struct shuffle_groups *all, struct shuffle_group *g)
 {
     close_run(all, g);
     budget_release(all->streams->options.budget, shuffle_group_bytes(g->size, g->window));
-    LIST_REMOVE(shuffle_group, &all->first, g, next);
+    LIST_UNLINK(shuffle_group, &all->first, g, next);
     free(g);
 }
 

@@ -95,7 +95,7 @@ void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *l
     if (!link->waits_for_memory) {
         return;
     }
-    LIST_REMOVE(shuffle_link, &pool->waiting, link, next_waiting);
+    LIST_UNLINK(shuffle_link, &pool->waiting, link, next_waiting);
     link->next_waiting = NULL;
     link->waits_for_memory = false;
 }

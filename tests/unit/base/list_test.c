@@ -34,7 +34,7 @@ TEST(list_keeps_its_order_when_any_item_is_removed_and_appended_again)
             append(&list, &items[j]);
         }
         assert_int_equal(digits(list), 123);
-        LIST_REMOVE(item, &list, &items[i], next);
+        LIST_UNLINK(item, &list, &items[i], next);
         assert_int_equal(digits(list), without[i]);
         append(&list, &items[i]);
         assert_int_equal(digits(list), 10 * without[i] + items[i].digit);
@@ -46,6 +46,6 @@ TEST(list_is_empty_after_its_only_item_is_removed)
     struct item only = {.digit = 1};
     struct item *list = &only;
 
-    LIST_REMOVE(item, &list, &only, next);
+    LIST_UNLINK(item, &list, &only, next);
     assert_null(list);
 }
