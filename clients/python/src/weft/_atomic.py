@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import itertools
 from functools import partial
-from typing import Any
+from typing import Any, Callable, Iterator
 
 _CALL = partial.__call__
 
@@ -17,6 +17,22 @@ _CALL = partial.__call__
 def at_once(*calls: partial[Any]) -> None:
     """Makes all calls as one step. Each must be a `partial` of a built-in function."""
     list(map(_CALL, calls))
+
+
+def sending_steps(send: Callable[[bytearray], int], output: bytearray) -> Iterator[None]:
+    """Returns an endless iterator, each step of which stands for `del output[:send(output)]`.
+
+    With that plain statement, a signal after the send would cause the bytes to be sent twice. The
+    test InterruptedSource in tests/e2e/libraries/python_signals_test.py shows this."""
+    return map(output.__delitem__, map(slice, map(send, itertools.repeat(output))))
+
+
+def append_next(buffer: bytearray, chunks: Iterator[bytes]) -> bool:
+    """Stands for `buffer.extend(next(chunks))`, and returns False if there is no further chunk.
+
+    With that plain statement, a signal after the read would lose the chunk. The test
+    InterruptedSource shows this too."""
+    return bool(list(map(buffer.extend, itertools.islice(chunks, 1))))
 
 
 class Transactions:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import errno
 import functools
-import itertools
 import os
 import re
 import socket
@@ -13,6 +12,7 @@ import threading
 import weakref
 from typing import Any, Callable, Optional, Union
 
+from ._atomic import append_next, sending_steps
 from ._protocol import NoNodeError, WeftError
 
 _SYSTEM_FILE = "/etc/weft/weft.ini"
@@ -125,10 +125,7 @@ class Link:
         self.waiters: set[Callable[[], None]] = set()
         self._pid = os.getpid()
         self._socket = connected
-        # Each step of this iterator is `del output[:send(output)]`. No signal can separate the two
-        # operations (see `_atomic`), which would cause the bytes to be sent twice.
-        self._sending = map(output.__delitem__,
-                            map(slice, map(connected.send, itertools.repeat(output))))
+        self._sending = sending_steps(connected.send, output)
         self._receiving = iter(functools.partial(connected.recv, _READ_BYTES), b"")
         left_to_parent.add(self)
 
@@ -188,7 +185,7 @@ class Link:
         """Appends what has arrived to `received`, in one step. Returns None if nothing has arrived
         yet, and False at the end of the connection."""
         try:
-            is_open = bool(list(map(received.extend, itertools.islice(self._receiving, 1))))
+            is_open = append_next(received, self._receiving)
         except BlockingIOError:
             return None
         except OSError as error:
