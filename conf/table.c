@@ -80,7 +80,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"shuffle", "peer", CONF_PEERS, AT(shuffle.peer), 0, CONF_PEERS_MAX, "", "42@10.0.0.2:7742",
      "A fixed TCP address for another node, written as id@address:port. This node tries it before the address that it learns by gossip, and never forgets it."},
     {"shuffle", "vnodes", CONF_COUNT, AT(shuffle.vnodes), 1, 65535, "256", "",
-     "The number of partitions (vnodes) into which the keys of records are hashed. It must be the same on every node."},
+     "The number of buckets (vnodes) into which the keys of records are hashed. It must be the same on every node."},
     {"shuffle", "max_frame", CONF_SIZE, AT(shuffle.max_frame_bytes), MIB, GIB, "64MiB", "",
      "The maximum payload size of one LaminarDB frame. It also limits the size of a record."},
     {"shuffle", "window", CONF_SIZE, AT(shuffle.window_bytes), 256 * KIB, GIB, "2MiB", "",

@@ -63,7 +63,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_SKIP_LINES] = {0, "skip-lines", "N", CLI_NUMBER, 1, UINT32_MAX, "skip the first N lines of each file"},
     [CLI_JSON] = {0, "json", "FIELD", CLI_TEXT, 0, 0, "parse each line as a JSON object whose FIELD is the key"},
     [CLI_SOURCES] = {0, "sources", "NAME,…|N", CLI_FIELD, 1, UINT32_MAX, "exit when the named sources, or any N, have finished (default: 1)"},
-    [CLI_FOLLOW] = {0, "follow", NULL, CLI_NOTHING, 0, 0, "keep waiting for more sources, more lines of FILE, or files of --from"},
+    [CLI_FOLLOW] = {0, "follow", NULL, CLI_NOTHING, 0, 0,
+        "keep running at the end of the input, and wait for more"},
     [CLI_WORKERS] = {0, "workers", "N", CLI_NUMBER, 1, 256,
         "share this node's keys among exactly N sinks, so that no key moves between them"},
     [CLI_NULL] = {'0', "null", NULL, CLI_NOTHING, 0, 0, "separate records with NUL instead of a line feed"},
@@ -246,7 +247,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
             BIT(CLI_COMMIT_INTERVAL),
         "receive this node's share of a stage's records",
         "This command is a sink of STAGE. It prints the records whose keys are assigned to this "
-        "node, and exits when its sources (see weft send) have finished. The exit code is 1 if "
+        "node, and exits when its sources (see weft send) have finished. With --follow, it "
+        "keeps running while sources come and go. The exit code is 1 if "
         "a source was lost. --timeout limits the wait for the first source. Several sinks on "
         "one node share that node's keys.\n\n"
         "By default, delivery is at-most-once: records can be lost if a process crashes. With "
@@ -538,8 +540,10 @@ static void print_flags(FILE *out, enum cli_verb_id verb, const char *heading,
 static void print_program(FILE *out)
 {
     print_wrapped(out,
-            "Weft distributes a stream of records across several machines by "
-            "key, and can deliver each record exactly once. To try it out, run "
+            "Weft is a node that finds its peers by gossip, and carries records and barriers "
+            "between programs. Peers send to a node, the members of a group send to a rank in "
+            "rounds, and sources send to the sink that owns a key, which can commit each record "
+            "exactly once. Peers and groups use the C or Python library. To try Weft out, run "
             "weft dev.",
             0);
     (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
