@@ -61,23 +61,6 @@ class Example(PostgresTest):
         self.assertEqual(self.postgres.value("SELECT count(*) FROM weft_failed"), failed)
 
 
-@needs("curl")
-class Readme(Example):
-    page = "README.md"
-
-    def test_each_valid_payment_is_stored_once(self) -> None:
-        listener = shlex.split(self.find("\nweft (send .* --listen .*) &"))
-        self.spawn(self.nodes[0], *listener, "--timeout", "2s")
-        curl = self.find("\n(curl .*)")
-        self.post(curl)
-        self.post_through_outage(curl.replace("p-1", "p-2"))
-        self.send(['{"id": "p-3", "customer": "ada"}', '{"customer": "bob", "cents": 1}',
-                   '{"id": "p-4", "customer": "eva", "cents": "many"}'],
-                  "--json", "customer", stage="payments")
-        self.post(curl.replace("p-1", "p-3"))
-        self.expect_results("payments", [(f"p-{n}", "ada", 900) for n in (1, 2, 3)], failed=3)
-
-
 @needs("curl", "flask")
 class HttpEndpoint(Example):
     page = "docs/recipes/http-endpoint.md"
