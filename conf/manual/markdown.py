@@ -1,0 +1,134 @@
+"""Prints the manual's page on commands or on settings. `./dev reference` runs this program.
+
+usage: markdown.py commands|settings
+
+The commands come from the man page, and the settings from the sample configuration. Both are in
+the source tree, so nothing has to be compiled. Only the mdoc macros that the man page uses are
+translated, and a line that begins with any other macro is an error.
+"""
+
+import pathlib
+import re
+import sys
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+
+CODE_MACROS = {"Ar", "Cm", "Ev", "Fl", "Ic", "In", "Nm", "Oo", "Op", "Pa", "Ql", "Sq", "Va", "Xr"}
+TEXT_MACROS = {"Dq": '"', "Em": "*", "Sy": "**"}
+MACROS = {*CODE_MACROS, *TEXT_MACROS, "Ns", "Oc", "Sx"}
+PUNCTUATION = {".", ",", ";", ":", ")"}
+
+
+def expand(words: list[str]) -> str:
+    """Returns the text of a macro line. Arguments are in capitals, as in `weft --help`."""
+    text = macro = space = ""
+    for word in words:
+        if word in ("Oo", "Op"):
+            text += space + "["
+            space = ""
+        elif word == "Oc":
+            text += "]"
+        elif word == "Ns":
+            space = ""
+        elif word == "Nm":
+            text += space + "weft"
+            space = " "
+        elif word in MACROS:
+            macro = word
+        elif word in PUNCTUATION:
+            text += word
+        else:
+            if macro == "Fl" and word != "|":
+                word = "-" + word
+            elif macro == "Ar":
+                word = word.upper()
+            text += space + word
+            space = " "
+    return text + "]" * words.count("Op")
+
+
+def inline(words: list[str]) -> str:
+    """Returns a macro line as Markdown, with its final punctuation outside the markup."""
+    macro = words[0]
+    if macro not in MACROS:
+        sys.exit(f"markdown.py cannot translate the macro {macro} of docs/weft.1.in")
+    if words[-1] in PUNCTUATION:
+        return inline(words[:-1]) + words[-1]
+    if macro == "Xr":
+        return f"`{words[1]}({words[2]})`"
+
+    text = expand(words)
+    if macro == "Sx":
+        return f"[{text.capitalize()}](commands.md#{text.lower().replace(' ', '-')})"
+    if macro == "Pa" and text.endswith(".md"):
+        for page in ROOT.glob(f"docs/*/{pathlib.Path(text).name}"):
+            return f"[{page.name}](../{page.parent.name}/{page.name})"
+    markup = TEXT_MACROS.get(macro, "`")
+    return markup + text + markup
+
+
+def section(title: str, heading: str = "##") -> str:
+    """Returns a section of the man page without its title. Each command gets a heading."""
+    source = (ROOT / "docs/weft.1.in").read_text(encoding="utf-8")
+    lines = iter(source.split(f"\n.Sh {title}\n")[1].split("\n.Sh ")[0].splitlines())
+    indents = [""]  # The indentation of the section, and of the current item of each open list.
+    text = ""
+    for line in lines:
+        if not line.startswith("."):
+            text += re.sub(r"([*<_])", r"\\\1", line) + " "
+            continue
+        macro, *words = line[1:].replace('"', "").split()
+        if macro == "Ss":
+            text += f"\n\n{heading} {' '.join(words)}\n\n"
+        elif macro == "Pp":
+            text += "\n\n" + indents[-1]
+        elif macro == "Bl":
+            indents.append(indents[-1])
+            text += "\n"
+        elif macro == "El":
+            indents.pop()
+            text += "\n\n" + indents[-1]
+        elif macro == "It" and words[0] == "Cm" and len(indents) == 2:
+            name = re.split(r" [^a-z]", expand(words))[0]
+            text += f"\n\n### weft {name}\n\n    weft {expand(words)}\n\n"
+        elif macro == "It":
+            tag = inline(words) if words[0] in MACROS else expand(words)
+            text += f"\n{indents[-2]}- {tag}: "
+            indents[-1] = indents[-2] + "  "
+        elif macro == "Bd":
+            code = list(iter(lambda: next(lines), ".Ed"))
+            text += f"\n{indents[-1]}".join(["", "", "```", *code, "```", "", ""])
+        else:
+            text += inline([macro, *words]) + " "
+    return text.replace("\\&", "").replace("@DOCDIR@", "PREFIX/share/doc/weft") + "\n\n"
+
+
+def commands() -> str:
+    text = "# Commands\n\nThis page is generated from the man page, which `man weft` shows.\n\n"
+    text += section("COMMANDS")
+    for title in ("COMMON FLAGS", "ENVIRONMENT", "FILES", "EXIT STATUS", "COUNTERS"):
+        text += f"## {title.capitalize()}\n\n{section(title, '###')}"
+    return text
+
+
+def settings() -> str:
+    text = "# Settings\n\n" + section("SETTINGS").replace("@SETTINGS@", "")
+    text += ("The following lists are generated from [weft.ini](../../conf/weft.ini). Each setting "
+             "is shown with its default, or with an example if it is empty by default.\n\n")
+    sample = (ROOT / "conf/weft.ini").read_text(encoding="utf-8")
+    for paragraph in sample.split("\n\n")[1:]:
+        *comments, last = paragraph.splitlines()
+        if last.startswith("["):
+            text += f"## {last.strip('[]')}\n\n"
+        else:
+            description = " ".join(comment.removeprefix("# ") for comment in comments)
+            text += f"- **`{last.removeprefix(';').strip()}`**\n\n  {description}\n\n"
+    return text
+
+
+if __name__ == "__main__":
+    pages = {"commands": commands, "settings": settings}
+    if len(sys.argv) != 2 or sys.argv[1] not in pages:
+        sys.exit(__doc__)
+    markdown = re.sub(r" +\n", "\n", pages[sys.argv[1]]())
+    print(re.sub(r"\n{3,}", "\n\n", markdown).strip())
