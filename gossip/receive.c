@@ -261,8 +261,8 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
     }
 }
 
-/* Requests the rest of a reply that was incomplete, if this part made progress. The Syn has the same
- * form as before, because a full span covers fewer members than a compact span. */
+/* Requests the rest of a reply that was incomplete, if this part made progress. The Syn has the
+ * same form as before, because a full span covers fewer members than a compact span. */
 static void request_rest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     if (m->has_trailer && m->trailer.has_more && addr_equal(from, &g->receiving.progress_from)) {

@@ -387,8 +387,8 @@ static struct bytes write_reply(struct gossip *g)
     return split_if_large(g, message, &r->to);
 }
 
-/* Writes the first datagram of the reply to a compact Syn. Whatever does not fit follows in ordinary
- * datagrams. */
+/* Writes the first datagram of the reply to a compact Syn. Whatever does not fit follows in
+ * ordinary datagrams. */
 static struct bytes write_compact_reply(struct gossip *g)
 {
     struct gossip_reply *r = &g->sending.reply;

@@ -41,8 +41,8 @@ static int check_in_path(const char *name, const char *directories, char path[st
     return reason;
 }
 
-/* Returns the same as check_file, and stores the program's file in `path`. Without $PATH, the search
- * is left to the C library, so the result is 0 and `path` is empty. */
+/* Returns the same as check_file, and stores the program's file in `path`. Without $PATH, the
+ * search is left to the C library, so the result is 0 and `path` is empty. */
 static int find_program(const char *name, char path[static PATH_MAX])
 {
     const char *directories = getenv("PATH");

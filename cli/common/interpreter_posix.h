@@ -1,5 +1,5 @@
-/* Finds the file that the kernel needs to start a program: the interpreter in the #! line of a script,
- * or the dynamic loader in the PT_INTERP header of an ELF executable. */
+/* Finds the file that the kernel needs to start a program: the interpreter in the #! line of a
+ * script, or the dynamic loader in the PT_INTERP header of an ELF executable. */
 #pragma once
 
 #include <limits.h>

@@ -205,9 +205,9 @@ static bool send_requests(struct intake *in)
     return false;
 }
 
-/* Asks for immediate commits while a request is near its deadline. Otherwise, a long commit interval
- * would make clients repeat their records although nothing has failed. Returns the time at which
- * the intake must advance again. */
+/* Asks for immediate commits while a request is near its deadline. Otherwise, a long commit
+ * interval would make clients repeat their records although nothing has failed. Returns the time at
+ * which the intake must advance again. */
 static uint64_t hurry_late_requests(struct intake *in, uint64_t now_ms)
 {
     uint64_t hurry_ms = UINT64_MAX;

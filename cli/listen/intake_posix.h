@@ -62,7 +62,8 @@ struct intake {
 
 void intake_submit(struct intake *in, struct intake_request *request);
 
-/* Reports the outcome of a submitted request at once, and drops the records that are not sent yet. */
+/* Reports the outcome of a submitted request at once, and drops the records that are not sent
+ * yet. */
 void intake_cancel(struct intake *in, struct intake_request *request, const char *reason);
 
 /* Does all that is possible without waiting. Returns the time at which it must be called again, unless

@@ -1,7 +1,7 @@
 /* Rate limiting for the log of requests that were answered with an error.
  *
- * The first refusal is logged at once. Those that follow within REFUSALS_INTERVAL_MS share one line,
- * which shows the latest and counts the others. No I/O and no allocation. */
+ * The first refusal is logged at once. Those that follow within REFUSALS_INTERVAL_MS share one
+ * line, which shows the latest and counts the others. No I/O and no allocation. */
 #pragma once
 
 #include <stdbool.h>

@@ -2,14 +2,14 @@
  *
  * A request that is refused is still read to its end, and its body is discarded. Answering earlier would
  * close the connection, and a client that is still sending would see a reset instead of the answer. Only
- * a client that has sent `Expect: 100-continue` is refused at once. A request that does not arrive in
- * time is answered at its deadline, with a lingering close as in nginx.
+ * a client that has sent `Expect: 100-continue` is refused at once. A request that does not arrive
+ * in time is answered at its deadline, with a lingering close as in nginx.
  *
  * Bounds. The first SERVER_SMALL_BYTES of each body are always accepted, so that large and slow uploads
  * cannot block ordinary requests. All other bytes share SERVER_SHARED_BYTES until their requests are
  * answered. When all connections are in use, further clients wait in the listen backlog, and the server
- * makes room for them: it closes each connection after its answer, and evicts clients that have hung up
- * or are silent. */
+ * makes room for them: it closes each connection after its answer, and evicts clients that have
+ * hung up or are silent. */
 #pragma once
 
 #include "cli/listen/intake_posix.h"
@@ -59,8 +59,8 @@ void server_close(struct server *s);
 /* Serves a new connection, and takes ownership of `fd`. */
 void server_add(struct server *s, int fd, const struct sockaddr *from, socklen_t from_size);
 
-/* Makes room for a client that is waiting. Evicts all clients that have hung up or are lingering, or
- * else the client that has been silent longest, if there is one. */
+/* Makes room for a client that is waiting. Evicts all clients that have hung up or are lingering,
+ * or else the client that has been silent longest, if there is one. */
 void server_evict(struct server *s, uint64_t now_ms);
 
 /* Does all that is possible without waiting, and returns the time of the next call. */

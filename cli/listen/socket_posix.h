@@ -1,5 +1,5 @@
-/* Queries about a client's TCP socket that libmicrohttpd does not answer. The library does not watch
- * a suspended connection, and reports a request only when its header is complete. */
+/* Queries about a client's TCP socket that libmicrohttpd does not answer. The library does not
+ * watch a suspended connection, and reports a request only when its header is complete. */
 #pragma once
 
 #include <stdbool.h>

@@ -48,8 +48,8 @@ static bool is_too_old_for_sender(struct bytes version)
            bytes_to_u64(bytes_cut(&version, '.'), &minor) && minor < SENDER_MINOR_VERSION;
 }
 
-/* Checks the node's release before the sink attaches, because a sink that failed at its first record
- * would make the sources lose records. */
+/* Checks the node's release before the sink attaches, because a sink that failed at its first
+ * record would make the sources lose records. */
 static int check_node_names_senders(const struct cli *cli, uint64_t deadline_ms)
 {
     struct client_answer answer;

@@ -53,7 +53,8 @@ struct output {
 void output_init(struct output *o, enum output_mode mode);
 void output_close(struct output *o);
 
-/* Puts the node's id and a tab before each record of the following frames, which must not be raw. */
+/* Puts the node's id and a tab before each record of the following frames, which must not be
+ * raw. */
 void output_set_sender(struct output *o, uint64_t node);
 
 /* Begins a frame. Its records are borrowed until output_has_frame is false. */

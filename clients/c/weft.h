@@ -129,8 +129,8 @@ struct weft_peers *weft_peers_open(const char *path, const char *stage);
 int weft_peers_id(struct weft_peers *peers, uint64_t *id);
 
 /* Waits until at least `wait` live nodes, including this one, read the stage. Stores their ids in
- * ascending order, and their number in `count`. If they exceed `capacity`, the result is WEFT_ERROR,
- * and `count` is the capacity that is needed. */
+ * ascending order, and their number in `count`. If they exceed `capacity`, the result is
+ * WEFT_ERROR, and `count` is the capacity that is needed. */
 int weft_peers_list(
         struct weft_peers *peers, size_t wait, uint64_t *nodes, size_t capacity, size_t *count);
 
@@ -143,8 +143,8 @@ int weft_peers_list(
 WEFT_MUST_CHECK int weft_peers_send_to(
         struct weft_peers *peers, uint64_t node, const void *record, size_t size);
 
-/* Sends a barrier to each of the nodes, after the records that were sent to it. Nobody waits for the
- * barrier to arrive. `results`, unless it is NULL, receives what weft_peers_send_to would have
+/* Sends a barrier to each of the nodes, after the records that were sent to it. Nobody waits for
+ * the barrier to arrive. `results`, unless it is NULL, receives what weft_peers_send_to would have
  * returned for each node. The call returns WEFT_ERROR if any of them has failed, and otherwise
  * WEFT_AGAIN if any has timed out. Repeat it only for the nodes whose result is WEFT_AGAIN. */
 WEFT_MUST_CHECK int weft_peers_fan_out_barrier(struct weft_peers *peers, const uint64_t *nodes,
@@ -158,8 +158,8 @@ int weft_peers_drain(
         struct weft_peers *peers, struct weft_message *messages, size_t capacity, size_t *count);
 
 /* Waits until all messages that were sent before this call have reached their receivers' handles.
- * Returns WEFT_ERROR if a message since the previous flush may have been lost. The next send to each
- * peer opens a new stream, so do not flush after every record. */
+ * Returns WEFT_ERROR if a message since the previous flush may have been lost. The next send to
+ * each peer opens a new stream, so do not flush after every record. */
 WEFT_MUST_CHECK int weft_peers_flush(struct weft_peers *peers);
 
 /* Frees the handle, which no other thread may be using. Each peer that was sent a message since the

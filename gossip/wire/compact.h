@@ -2,9 +2,9 @@
  *
  *   [53 b0 01 05][hash u64][first varint][size varint][bitmap][counters][message]
  *
- * `size` is twice the number of members in the span, plus one if a bitmap says which of them have an
- * entry. Without a bitmap, all of them have one. An entry consists of the heartbeat, last_gc, and
- * max_version minus last_gc. Each is written as a zigzag varint of its difference from the same
+ * `size` is twice the number of members in the span, plus one if a bitmap says which of them have
+ * an entry. Without a bitmap, all of them have one. An entry consists of the heartbeat, last_gc,
+ * and max_version minus last_gc. Each is written as a zigzag varint of its difference from the same
  * field of the previous entry, modulo 2^64, so no value is ever truncated. The message is an
  * ordinary Syn or SynAck with an empty digest.
  *

@@ -1,8 +1,8 @@
 /* Admission of sources on a node without a data directory.
  *
- * Such a node takes no part in commits, so it learns no placement and cannot send to an exactly-once
- * sink. Its sources of an exactly-once stage wait, and are told which setting is missing. The node
- * recognizes those stages from gossip, by the sinks that live members publish. */
+ * Such a node takes no part in commits, so it learns no placement and cannot send to an
+ * exactly-once sink. Its sources of an exactly-once stage wait, and are told which setting is
+ * missing. The node recognizes those stages from gossip, by the sinks that live members publish. */
 #pragma once
 
 #include "node/core/state/state.h"

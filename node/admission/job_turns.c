@@ -127,8 +127,8 @@ static void withdraw_stale_bids(struct node *n)
 
 /* --- waiting sinks --- */
 
-/* Returns the bid of the job for which the program must wait, if there is one. The programs of a node
- * share one sink, so even a finished job waits for another list on its own node. */
+/* Returns the bid of the job for which the program must wait, if there is one. The programs of a
+ * node share one sink, so even a finished job waits for another list on its own node. */
 static struct bid find_obstacle(const struct node *n, const struct local_program *program)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, bytes_text(program->stage));

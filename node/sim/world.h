@@ -160,7 +160,8 @@ void world_apply(struct world *w, uint64_t node, enum world_fault fault);
  * unless `with_data` is set. */
 void world_restart(struct world *w, uint64_t node, bool with_data);
 
-/* Starts a node that is down without the setting data_dir. Its data remains for the next restart. */
+/* Starts a node that is down without the setting data_dir. Its data remains for the next
+ * restart. */
 void world_restart_without_disk(struct world *w, uint64_t node);
 
 /* Steps the wall clock. A node derives only its generation from it, at its start. */

@@ -1,6 +1,6 @@
 /* Unwrapping: converts the messages of a peer (shuffle/wire/peer_frames.h) into plain records for a
- * sink that does not belong to a handle. The node does this, so that the clients of earlier releases
- * receive the right records too. All blocks contain well-formed records of format 1. */
+ * sink that does not belong to a handle. The node does this, so that the clients of earlier
+ * releases receive the right records too. All blocks contain well-formed records of format 1. */
 #pragma once
 
 #include "base/frames/block.h"

@@ -123,7 +123,8 @@ void shuffle_handle_update_peers(struct shuffle_streams *st, struct shuffle_sink
 /* ---- the order of streams ---- */
 
 /* A node repeats the OPENs of all its streams as soon as it has a new link, and sends records only
- * after an answer. A stream that has not moved to that link by now has therefore lost its source. */
+ * after an answer. A stream that has not moved to that link by now has therefore lost its
+ * source. */
 void shuffle_handle_drop_predecessors(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     if (in->predecessors == 0) {

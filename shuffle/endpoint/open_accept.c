@@ -246,7 +246,8 @@ static void accept_stream(
         refuse_open(st, link, open->stream, SHUFFLE_OPENED_NO_SINK, NULL);
         return;
     }
-    /* A stream that has ended and is forgotten must not begin again, or its records would repeat. */
+    /* A stream that has ended and is forgotten must not begin again, or its records would
+     * repeat. */
     if (shuffle_placement_is_direct(open->placement_id) && open->sinks.epoch != 0) {
         shuffle_send_fail(
                 st, link, open->stream, 0, SHUFFLE_FAIL_NODE_LOST, "the stream has ended");

@@ -49,7 +49,8 @@ void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, c
 void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, const char *why);
 
-/* Sends the client FAIL 5 with the text. An at-most-once client is first told the stream's sender. */
+/* Sends the client FAIL 5 with the text. An at-most-once client is first told the stream's
+ * sender. */
 void shuffle_sink_notify_gap(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_instream *in, const char *text);
 

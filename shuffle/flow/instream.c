@@ -298,9 +298,9 @@ static bool may_delay_grant(const struct shuffle_instream *in)
            in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
 }
 
-/* Returns the earliest time for a GRANT that is due. As with TCP's delayed ACK, requests and replies
- * do not each cost a second packet. This applies only if no cut can be waiting for the GRANT, and
- * if it would add little credit. DONE and FAIL always carry the current count. */
+/* Returns the earliest time for a GRANT that is due. As with TCP's delayed ACK, requests and
+ * replies do not each cost a second packet. This applies only if no cut can be waiting for the
+ * GRANT, and if it would add little credit. DONE and FAIL always carry the current count. */
 static uint64_t earliest_grant_ms(const struct shuffle_instream *in)
 {
     uint64_t limit = in->acked_bytes + in->window_bytes;

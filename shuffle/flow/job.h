@@ -89,8 +89,8 @@ uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names);
 enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_source_id *source);
 
-/* True if all these names have ended, judging by a table that may be outdated. The sink of such a job
- * only has to publish its files, and need not wait for the jobs that have followed. */
+/* True if all these names have ended, judging by a table that may be outdated. The sink of such a
+ * job only has to publish its files, and need not wait for the jobs that have followed. */
 bool shuffle_job_seems_finished(const struct shuffle_streams *st, struct bytes stage,
         const struct shuffle_job_names *names);
 

@@ -46,8 +46,8 @@ void shuffle_groups_on_client_flushed(struct shuffle_groups *all, uint32_t clien
 
 void shuffle_groups_on_client_closed(struct shuffle_groups *all, uint64_t now_ms, uint32_t client);
 
-/* Fails the local member of the group with a reason in UTF-8, which is escaped and may be truncated.
- * Returns false if there is no such member, or if it has reached its final barrier. */
+/* Fails the local member of the group with a reason in UTF-8, which is escaped and may be
+ * truncated. Returns false if there is no such member, or if it has reached its final barrier. */
 bool shuffle_groups_abort(
         struct shuffle_groups *all, uint64_t now_ms, struct bytes name, struct bytes reason);
 

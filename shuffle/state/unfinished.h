@@ -4,9 +4,9 @@
  * source's id, and a name that is derived from it. In both, `began` is an epoch within the latest
  * job in which the source took part.
  *
- * A *tombstone* is the entry of a name that was forgotten and has not finished since. It overrules a
- * sink that remembers the name as finished. Its `ended` is the epoch of the removal, and its `began`
- * is 0 unless the name was unfinished in a job.
+ * A *tombstone* is the entry of a name that was forgotten and has not finished since. It overrules
+ * a sink that remembers the name as finished. Its `ended` is the epoch of the removal, and its
+ * `began` is 0 unless the name was unfinished in a job.
  *
  * A full table drops its oldest entry. Tombstones with a `began` of 0 can displace at most half of
  * the table, so that forgetting many old names does not affect a running job.

@@ -3,10 +3,10 @@
  * A call takes the lock, and then alternates between an attempt that never blocks and handle_wait,
  * which serves all sockets of the handle. That is why every call that waits also receives.
  *
- * Waiting threads share the epoll set as sharing_posix.h describes. Unlike there, any thread may read
- * and write the sockets, so a thread that has changed something wakes the leader before it releases
- * the lock. An event loop is woken for the same changes by a timer, which a second epoll set combines
- * with the first. */
+ * Waiting threads share the epoll set as sharing_posix.h describes. Unlike there, any thread may
+ * read and write the sockets, so a thread that has changed something wakes the leader before it
+ * releases the lock. An event loop is woken for the same changes by a timer, which a second epoll
+ * set combines with the first. */
 #pragma once
 
 #include <sys/types.h>
@@ -17,8 +17,8 @@
 
 struct weft_peers {
     pid_t process;
-    /* A flag in a page that the kernel clears in a forked child, or NULL if it cannot. Reading it is
-     * much cheaper than getpid. */
+    /* A flag in a page that the kernel clears in a forked child, or NULL if it cannot. Reading it
+     * is much cheaper than getpid. */
     bool *is_own_process;
     struct linger linger; /* Its mutex is the handle's lock. */
     struct sharing sharing;
@@ -63,5 +63,6 @@ void handle_begin_wait(const struct weft_peers *p, struct handle_wait *wait);
  * WEFT_AGAIN instead. */
 bool handle_wait(struct weft_peers *p, struct handle_wait *wait);
 
-/* Works like handle_unlock, and makes the wait's reason the handle's error unless `rc` is WEFT_OK. */
+/* Works like handle_unlock, and makes the wait's reason the handle's error unless `rc` is
+ * WEFT_OK. */
 int handle_end_wait(struct weft_peers *p, const struct handle_wait *wait, int rc);

@@ -86,8 +86,8 @@ static inline bool peer_inbox_is_full(const struct peer_inbox *in)
     return in->queued_bytes >= PEER_INBOX_BYTES;
 }
 
-/* Deadlock detection for one waiting call, which initializes this struct with zeros. Peers that only
- * send would otherwise wait for each other forever once their inboxes are full. */
+/* Deadlock detection for one waiting call, which initializes this struct with zeros. Peers that
+ * only send would otherwise wait for each other forever once their inboxes are full. */
 struct peer_stall {
     uint64_t until_ms;
     uint64_t progress;

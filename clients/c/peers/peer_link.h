@@ -68,13 +68,14 @@ void peer_link_open(struct peer_link *link, uint64_t now_ms);
 void peer_link_announce_loss(struct peer_link *link);
 void peer_link_finish(struct peer_link *link);
 
-/* These handle a frame from the node, and the end of the connection. `sent` is the number of records
- * that the stream has been given. */
+/* These handle a frame from the node, and the end of the connection. `sent` is the number of
+ * records that the stream has been given. */
 enum peer_link_event peer_link_on_frame(
         struct peer_link *link, uint64_t now_ms, const struct frame *frame, uint64_t sent);
 enum peer_link_event peer_link_on_disconnect(
         struct peer_link *link, const char *reason, uint64_t sent);
 
-/* Handles a message from the peer, or a list that contains it. The first request of a restarted peer
- * can overtake the gossip about its sink, so sends wait once more, and the reply does not fail. */
+/* Handles a message from the peer, or a list that contains it. The first request of a restarted
+ * peer can overtake the gossip about its sink, so sends wait once more, and the reply does not
+ * fail. */
 void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms);

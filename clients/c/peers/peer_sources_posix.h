@@ -1,7 +1,7 @@
 /* The sending side of a handle: a lazy pool with one source for each peer.
  *
- * Each source has its own connection and buffer, so a slow peer holds up no other. peer_link.h makes
- * the decisions, and this file performs them. No function waits. */
+ * Each source has its own connection and buffer, so a slow peer holds up no other. peer_link.h
+ * makes the decisions, and this file performs them. No function waits. */
 #pragma once
 
 #include "clients/c/packer.h"
@@ -54,6 +54,6 @@ void peer_sources_advance(struct peer_sources *pool, uint64_t node);
 
 void peer_sources_on_sign_of_life(struct peer_sources *pool, uint64_t node);
 
-/* Finishes the streams that have messages and a number up to `last_number`. Returns WEFT_AGAIN until
- * they have ended, and then WEFT_ERROR if there is a loss to report. */
+/* Finishes the streams that have messages and a number up to `last_number`. Returns WEFT_AGAIN
+ * until they have ended, and then WEFT_ERROR if there is a loss to report. */
 int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct error *err);

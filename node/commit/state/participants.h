@@ -35,9 +35,9 @@ const struct shuffle_member_entry *commit_participants_find_node(
 uint64_t commit_participants_find_without_feature(
         const struct commit *c, bool (*has_feature)(const struct shuffle_member *));
 
-/* Returns a live, active node that tries to commit although its release is too old for this history,
- * or 0. Its sources could use a stored placement that is out of date. A node without a disk does not
- * count, because it has neither placements nor exactly-once sinks. */
+/* Returns a live, active node that tries to commit although its release is too old for this
+ * history, or 0. Its sources could use a stored placement that is out of date. A node without a
+ * disk does not count, because it has neither placements nor exactly-once sinks. */
 uint64_t commit_participants_find_unable_node(const struct commit *c);
 
 /* Returns whether another node is known to be running without a data directory. */

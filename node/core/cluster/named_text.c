@@ -18,8 +18,8 @@ static bool is_unique(const struct node *n, uint64_t id, struct bytes name)
     return true;
 }
 
-/* Returns the name to insert, or an empty text. Only a single word is inserted, because older clients
- * search messages for certain phrases. */
+/* Returns the name to insert, or an empty text. Only a single word is inserted, because older
+ * clients search messages for certain phrases. */
 static struct bytes find_name(const struct node *n, uint64_t id)
 {
     struct bytes name = node_value_of(n, id, NODE_NAME_KEY);
@@ -81,8 +81,8 @@ struct bytes node_named_text(
     return out.failed ? text : writer_bytes(&out);
 }
 
-/* Appends the name of the node in the first "(node ID)", unless it only repeats the id, as the names
- * of `weft dev` do. */
+/* Appends the name of the node in the first "(node ID)", unless it only repeats the id, as the
+ * names of `weft dev` do. */
 static struct bytes append_name(const struct node *n, struct bytes text, struct writer out)
 {
     const struct bytes prefix = bytes_text("node ");

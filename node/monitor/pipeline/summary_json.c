@@ -23,7 +23,8 @@ enum {
 /* --- writing --- */
 
 /* The node keeps a source whose program has exited until its last records are committed. The
- * handle of a peer counts as one source, because its streams open and close while it keeps sending. */
+ * handle of a peer counts as one source, because its streams open and close while it keeps
+ * sending. */
 static uint64_t count_attached_sources(const struct shuffle_stage_info *stage)
 {
     const struct shuffle_sink *sink = stage->stage->sink;

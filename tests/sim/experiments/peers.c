@@ -1,5 +1,5 @@
-/* Peers under random faults (P27). The sample is the time from the end of the last fault until every
- * peer has reached every other. */
+/* Peers under random faults (P27). The sample is the time from the end of the last fault until
+ * every peer has reached every other. */
 #include "tests/sim/experiments/experiment.h"
 #include "tests/sim/peers/faults.h"
 

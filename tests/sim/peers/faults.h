@@ -1,8 +1,8 @@
-/* Peers that all send to each other under random faults, beside periodic checkpoints. In addition to
- * the invariants of handles.h, this checks:
+/* Peers that all send to each other under random faults, beside periodic checkpoints. In addition
+ * to the invariants of handles.h, this checks:
  *
- *   - Two *healthy* nodes, which no fault strikes or separates, lose no stream between them, even if
- *     their programs stop reading for a while.
+ *   - Two *healthy* nodes, which no fault strikes or separates, lose no stream between them, even
+ *     if their programs stop reading for a while.
  *   - After the last fault, every peer lists all peers and reaches each of them, every gap has been
  *     reported, and no stream is left over. */
 #pragma once
