@@ -135,6 +135,13 @@ if(TARGET weft)
                 ${PROJECT_SOURCE_DIR}/docs/learn/${name}.md)
             label_test(docs_${name} extended TARGETS weft libweft)
         endforeach()
+        process_test(docs_c extended 30 docs/commands_test.py ${extended_build}/weft
+            ${PROJECT_SOURCE_DIR}/clients/c/README.md)
+        label_test(docs_c extended TARGETS weft libweft)
+        process_test(docs_reading_order release 200 docs/reading_order_test.py
+            ${release_build}/weft)
+        label_test(docs_reading_order release TARGETS weft libweft
+            TOOLS curl duckdb flask nodejs orms postgresql pv readers sqlite3)
     endif()
 endif()
 

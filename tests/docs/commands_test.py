@@ -7,8 +7,8 @@ The `sh` blocks of a page run in order in one bash, in an empty directory, with 
 and process ids of their own. Every command must succeed. The standard output of a block must equal
 the `text` block that directly follows it, or be empty if there is none. In expected output, "..."
 matches the rest of a value or line, and the number of spaces between words does not matter.
-A page that uses DATABASE_URL gets an empty PostgreSQL database. `cc` finds the C library that
-was built with WEFT.
+A page that uses DATABASE_URL gets a PostgreSQL server, on which the commands of docs/learn/setup.md
+create the database. `cc` finds the C library that was built with WEFT.
 
 An HTML comment on the line above a block, which readers do not see, changes how it is treated:
 
@@ -24,6 +24,7 @@ import dataclasses
 import os
 import pathlib
 import re
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -33,6 +34,7 @@ sys.path.insert(0, str(ROOT / "tests/e2e"))
 from support import machine, postgres
 from support.cluster import is_sanitized
 
+SETUP = ROOT / "docs/learn/setup.md"
 TIMEOUT_S = 400
 SKIPPED = 77
 # A page whose commands contain one of these words has that need (tests/e2e/support/machine.py).
@@ -47,34 +49,55 @@ REDIRECTIONS = {"file": ">", "append": ">>"}
 ISOLATE = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child",
            "--mount-proc"]
 PROLOGUE = "set -e\nip link set lo up\nmount -t tmpfs none /run\n"
+# The test provides the packages, and its PostgreSQL server trusts all local users.
+SUDO = f"""() {{
+    case "$1 $2" in
+    "apt-get install") ;;
+    "-u postgres") PGUSER={postgres.USER} PGDATABASE=postgres "${{@:3}}" ;;
+    *) echo "the test cannot run: sudo $*" >&2; return 1 ;;
+    esac
+}}"""
 
 
 @dataclasses.dataclass
 class Step:
-    line: int
+    place: str  # the page and the line
+    heading: str
     script: str
     expected: str | None  # None if the output is not compared
 
 
-def read_steps(page: str) -> list[Step]:
+def read_steps(path: pathlib.Path) -> list[Step]:
+    page = path.read_text(encoding="utf-8")
     steps = []
     for block in BLOCK.finditer(page):
         line = page.count("\n", 0, block.start("code"))
+        place = f"{path}:{line}"
+        heading = page[:block.start()].rpartition("\n## ")[2].partition("\n")[0]
         note, code = block["note"] or "", block["code"]
         kind, _, name = note.partition(": ")
         if kind in REDIRECTIONS:
             script = f"cat {REDIRECTIONS[kind]} {name} <<'END_OF_FILE'\n{code}END_OF_FILE\n"
-            steps.append(Step(line, script, ""))
+            steps.append(Step(place, heading, script, ""))
         elif block["language"] != "sh" or note.startswith("not run: "):
             continue
         elif note == "in another terminal":
-            steps.append(Step(line, f"{{\n{code}}} & disown\n", None))
+            script = f"setsid bash -ec {shlex.quote(code)} & terminals+=($!); disown\n"
+            steps.append(Step(place, heading, script, None))
         elif note == "output not shown":
-            steps.append(Step(line, code, None))
+            steps.append(Step(place, heading, code, None))
         elif note:
-            sys.exit(f"line {line}: unknown comment above a block: {note}")
+            sys.exit(f"{place}: unknown comment above a block: {note}")
         else:
-            steps.append(Step(line, code, block["output"] or ""))
+            steps.append(Step(place, heading, code, block["output"] or ""))
+    return steps
+
+
+def setup_steps(heading: str) -> list[Step]:
+    """Returns the commands of one section of the set-up, to which the pages link."""
+    steps = [step for step in read_steps(SETUP) if step.heading == heading]
+    if not steps:
+        sys.exit(f"{SETUP} has no commands under the heading {heading}")
     return steps
 
 
@@ -86,29 +109,32 @@ def matches(expected: str, actual: str) -> bool:
     return re.fullmatch(pattern, squeeze(actual)) is not None
 
 
-def run(steps: list[Step], scratch: pathlib.Path, environment: dict[str, str]) -> list[str]:
+def run(steps: list[Step], scratch: pathlib.Path, environment: dict[str, str],
+        timeout_s: int) -> list[str]:
     """Runs the steps, and returns a description of everything that went wrong."""
-    script = PROLOGUE + "".join(f"exec > ../{step.line}.out\n{step.script}" for step in steps)
+    outputs = [(step, scratch / f"{number}.out") for number, step in enumerate(steps)]
+    script = PROLOGUE + "".join(f"exec > {shlex.quote(str(output))}\n{step.script}"
+                                for step, output in outputs)
     (scratch / "script").write_text(script, encoding="utf-8")
     (scratch / "work").mkdir()
     with open(scratch / "stderr", "wb") as stderr:
         try:
             code = subprocess.run([*ISOLATE, "bash", "../script"], cwd=scratch / "work",
                                   env=environment, stdin=subprocess.DEVNULL, stderr=stderr,
-                                  timeout=TIMEOUT_S, check=False).returncode
+                                  timeout=timeout_s, check=False).returncode
             failure = f"failed with exit code {code}" if code else None
         except subprocess.TimeoutExpired:
-            failure = f"did not finish within {TIMEOUT_S} seconds"
+            failure = f"did not finish within {timeout_s} seconds"
 
     problems = []
-    started = [step for step in steps if (scratch / f"{step.line}.out").exists()]
-    for step in started:
-        actual = (scratch / f"{step.line}.out").read_text(encoding="utf-8")
+    started = [(step, output) for step, output in outputs if output.exists()]
+    for step, output in started:
+        actual = output.read_text(encoding="utf-8")
         if step.expected is not None and not matches(step.expected, actual):
-            problems.append(f"line {step.line}:\n{step.script}"
+            problems.append(f"{step.place}:\n{step.script}"
                             f"-- the page shows:\n{step.expected}-- but the output was:\n{actual}")
     if failure:
-        problems.append(f"the block at line {started[-1].line} {failure}" if started
+        problems.append(f"the block at {started[-1][0].place} {failure}" if started
                         else f"setting up the namespaces {failure}")
     return problems
 
@@ -119,8 +145,9 @@ def start_postgres(directory: str, environment: dict[str, str],
     server = postgres.Postgres(directory)
     cleanups.callback(server.close)
     server.start()
-    environment["DATABASE_URL"] = (f"postgresql://{postgres.USER}@/{postgres.DATABASE}"
-                                   f"?host={server.dir}&port={server.port}")
+    server.query(f"DROP DATABASE {postgres.DATABASE}", database="postgres")
+    environment.update(PGHOST=server.dir, PGPORT=str(server.port))
+    environment["BASH_FUNC_sudo%%"] = SUDO
     environment["PYTHONPATH"] = os.pathsep.join(postgres.PYTHONPATH)
 
 
@@ -132,11 +159,8 @@ def provide_c_library(weft: str, environment: dict[str, str]) -> None:
     environment["BASH_FUNC_cc%%"] = f'() {{ command cc -Wall -Wextra -Werror "$@" {flags}; }}'
 
 
-def main(weft: str, page: str) -> int:
-    steps = read_steps(pathlib.Path(page).read_text(encoding="utf-8"))
-    if not any(step.expected for step in steps):
-        sys.exit(f"{page} has no command with expected output")
-
+def check(weft: str, title: str, steps: list[Step], timeout_s: int) -> int:
+    """Runs the steps with everything that they need, and returns the exit code of the test."""
     path = os.pathsep.join([os.path.dirname(os.path.abspath(weft)), os.path.dirname(sys.executable),
                             machine.search_path()])
     needs = {need for word, need in NEEDS.items() if any(word in step.script for step in steps)}
@@ -144,25 +168,33 @@ def main(weft: str, page: str) -> int:
         return SKIPPED
 
     environment = {name: value for name, value in os.environ.items()
-                   if not name.startswith(("WEFT", "XDG_"))}
+                   if not name.startswith(("WEFT", "XDG_", "PG"))}
     with (tempfile.TemporaryDirectory(prefix="weft-docs-") as directory,
           contextlib.ExitStack() as cleanups):
         scratch = pathlib.Path(directory)
         environment.update(PATH=path, HOME=directory, LC_ALL="C", PYTHONDONTWRITEBYTECODE="1",
-                           PYTHONPATH=str(ROOT / "clients/python/src"))
+                           TMPDIR=directory, PYTHONPATH=str(ROOT / "clients/python/src"))
         if "postgresql" in needs:
             start_postgres(directory, environment, cleanups)
+            steps = setup_steps("PostgreSQL") + steps
         if any("-lweft" in step.script for step in steps):
             provide_c_library(weft, environment)
         for need in needs & {"flask", "readers"}:
             environment["PYTHONPATH"] += f"{os.pathsep}{ROOT}/build/{need}"
-        problems = run(steps, scratch, environment)
+        problems = run(steps, scratch, environment, timeout_s)
         if problems:
             stderr = (scratch / "stderr").read_text(encoding="utf-8", errors="replace")
-            print(page, *problems, f"-- standard error:\n{stderr}", sep="\n")
+            print(title, *problems, f"-- standard error:\n{stderr}", sep="\n")
             return 1
-    print(f"{page}: {len(steps)} blocks behave as shown")
+    print(f"{title}: {len(steps)} blocks behave as shown")
     return 0
+
+
+def main(weft: str, page: str) -> int:
+    steps = read_steps(pathlib.Path(page))
+    if not any(step.expected for step in steps):
+        sys.exit(f"{page} has no command with expected output")
+    return check(weft, page, steps, TIMEOUT_S)
 
 
 if __name__ == "__main__":

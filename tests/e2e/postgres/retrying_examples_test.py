@@ -75,3 +75,13 @@ class HttpEndpoint(Example):
         self.send(['{"id": "view-3"}', "{"], stage="events")
         self.post(curl.replace("$2", "view-3"))
         self.expect_results("views", [("/looms", 3)], failed=2)
+
+    def test_each_valid_event_of_the_listener_is_counted_once(self) -> None:
+        listener = shlex.split(self.find("\nweft (send .* --listen .*) &"))
+        self.spawn(self.nodes[0], *listener, "--timeout", "2s")
+        curl = self.find("\n(curl .*)")
+        self.post(curl)
+        self.post_through_outage(curl.replace("view-0", "view-1"))
+        self.post(curl.replace('"id": "view-0", ', ""))
+        self.post(curl.replace("view-0", "view-2"))
+        self.expect_results("views", [("/yarn", 3)], failed=1)

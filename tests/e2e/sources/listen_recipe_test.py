@@ -85,14 +85,14 @@ class Recipe(ClusterTest):
             return {"totals": [], "seen": []}
 
     def wait_for_worker(self) -> None:
-        wait_until("the inbox is empty", lambda: not any(self.inbox.glob("orders-*")))
+        wait_until("the inbox is empty", lambda: not any(self.inbox.glob("checkouts-*")))
 
 
 class Programs(Recipe):
     def deliver(self, epoch: int, day: int, numbers: list[int]) -> None:
         self.inbox.mkdir(exist_ok=True)
         lines = [json.dumps({"id": str(number), **order_of(number)}) + "\n" for number in numbers]
-        os.utime(self.path(f"inbox/orders-{epoch:012}-1", "".join(lines)), (0, day * DAY_S))
+        os.utime(self.path(f"inbox/checkouts-{epoch:012}-1", "".join(lines)), (0, day * DAY_S))
 
     def test_file_that_is_stored_but_not_deleted_is_not_added_again(self) -> None:
         """The id of the first file expires, so only the stored names can prevent a repetition."""
@@ -108,7 +108,7 @@ class Programs(Recipe):
     def test_invalid_orders_are_set_aside_and_change_no_total(self) -> None:
         self.deliver(2, day=1, numbers=[1])
         invalid = '{\nnull\n{"id": "1", "customer": "customer-1"}\n{"customer": "a", "cents": 1}\n'
-        self.path(f"inbox/orders-{1:012}-1", invalid)
+        self.path(f"inbox/checkouts-{1:012}-1", invalid)
         self.start("node worker")
         self.wait_for_worker()
         self.assertEqual(dict(self.state()["totals"]), totals_of([1]))

@@ -1,0 +1,58 @@
+#!/usr/bin/env python3
+"""Follows the README, the tutorials and the recipes in one shell, with one database.
+
+usage: reading_order_test.py WEFT
+
+commands_test.py isolates each page, so it cannot notice a table, stage, port or variable that one
+page leaves in the way of another. This test follows the order of the index, and between two pages
+does only what docs/learn/setup.md tells the reader to do. It finally resets the database as that
+page describes, and repeats the service tutorial. The build of WEFT replaces the installation.
+"""
+
+import dataclasses
+import pathlib
+import sys
+
+from commands_test import ROOT, Step, check, read_steps, setup_steps
+from pages_test import LINK
+
+TIMEOUT_S = 570  # `./dev test` ends a test after 600 seconds.
+STOP_TERMINALS = """for terminal in "${terminals[@]}"; do
+    kill $terminal
+    while kill -0 -- -$terminal 2> /dev/null; do sleep 0.1; done
+done
+terminals=()
+"""
+
+
+def pages_in_reading_order() -> list[pathlib.Path]:
+    docs = ROOT / "docs"
+    links = [docs / link for link in LINK.findall((docs / "README.md").read_text("utf-8"))]
+    tutorials = [page for page in docs.glob("learn/*.md")
+                 if page.read_text("utf-8").startswith("# Tutorial")]
+    recipes = set(docs.glob("recipes/*.md")) - {docs / "recipes/s3.md"}  # See s3_test.py.
+    return [ROOT / "README.md", *sorted(tutorials, key=links.index),
+            *sorted(recipes, key=links.index), *sorted(ROOT.glob("clients/*/README.md"))]
+
+
+def follow(page: pathlib.Path) -> list[Step]:
+    """Returns the steps of a page, and then a step that stops its programs."""
+    (stop,) = setup_steps("Run a page")
+    # The command fails if the page has left no programs running.
+    script = f"{STOP_TERMINALS}{{\n{stop.script}}} || true\nwait\n"
+    return [*read_steps(page), dataclasses.replace(stop, place=f"the end of {page}", script=script)]
+
+
+def main(weft: str) -> int:
+    pages = pages_in_reading_order()
+    steps = []
+    for page in pages:
+        steps += [Step(f"the start of {page}", "", 'cd "$(mktemp -d)"\n', ""), *follow(page)]
+    steps += setup_steps("Reset") + follow(ROOT / "docs/learn/tutorial.md")
+    return check(weft, f"{len(pages)} pages in reading order", steps, TIMEOUT_S)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    sys.exit(main(sys.argv[1]))
