@@ -129,7 +129,7 @@ if(TARGET weft)
     if(TARGET libweft)
         process_test(docs_readme basic 30 docs/commands_test.py ${basic_build}/weft
             ${PROJECT_SOURCE_DIR}/README.md)
-        label_test(docs_readme basic TARGETS weft libweft TOOLS sqlite3 postgresql curl)
+        label_test(docs_readme basic TARGETS weft libweft)
         foreach(name peers pagerank)
             process_test(docs_${name} extended 30 docs/commands_test.py ${extended_build}/weft
                 ${PROJECT_SOURCE_DIR}/docs/learn/${name}.md)
