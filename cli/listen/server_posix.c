@@ -528,7 +528,9 @@ void server_evict(struct server *s, uint64_t now_ms)
     bool has_evicted = false;
 
     for (struct server_client *c = s->clients; c != NULL; c = c->next) {
-        if (c->state == CLIENT_CLOSING || socket_has_hung_up(c->fd)) {
+        /* A client that has closed only its sending side still reads the answer that is queued. */
+        if (c->state == CLIENT_CLOSING ||
+                (c->state != CLIENT_ANSWERING && socket_has_hung_up(c->fd))) {
             evict(c);
             has_evicted = true;
         } else if (c->state != CLIENT_SUBMITTED &&
