@@ -56,8 +56,18 @@ class Forget(Names):
         self.end_input(source)
         self.assertEqual(self.forget(3, "import").returncode, DONE)
 
-    def test_a_sink_still_counts_a_forgotten_source_as_ended(self):
+    def test_a_name_that_is_forgotten_and_sent_again_counts_once(self):
         sink = self.sink(1, None, "--sources", "2")
+        self.send_as(2, "first", [b"a"])
+        self.assertEqual(self.forget(1, "first").returncode, DONE)
+        self.send_as(2, "first", [b"c"])
+        self.send_as(2, "second", [b"b"])
+        self.end_well(sink)
+        self.assertCountEqual(lines_in(self.dirs[0]), [b"a", b"b", b"c"])
+
+    def test_partial_job_still_counts_a_forgotten_source_as_ended(self):
+        node = self.start_node(4, **{"checkpoint.partial_jobs": "yes"})
+        sink = self.recv(node, "--commit-to", self.path("partial"), "--sources", "2")
         self.send_as(2, "first", [b"a"])
         self.assertEqual(self.forget(1, "first").returncode, DONE)
         self.send_as(2, "second", [b"b"])
