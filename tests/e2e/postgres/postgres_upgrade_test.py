@@ -124,9 +124,11 @@ class FromSeventh(UpgradeTest):
         self.working(old)
         self.assertEqual(self.revision(), REVISION)
         self.assertEqual(self.count("lines WHERE line LIKE '%0'"), 0)
+        retry = ("-m", "weft.postgres", "keys", self.name, url, "0", "--retry")
+        path = [self.library, *PYTHONPATH]
+        self.wait_until("the key can be retried", lambda: python(*retry, path=path).stderr == "")
         self.path(f"{self.name}.released", "")
-        self.assertEqual(python("-m", "weft.postgres", "keys", self.name, url, "0", "--retry",
-                                path=[self.library, *PYTHONPATH]).stderr, "")
+        python(*retry, path=path)  # The worker's own next attempt may have come first.
         finish()
 
     def test_worker_repeats_the_upgrade_after_the_released_script_was_run(self):
