@@ -18,6 +18,7 @@ from support.cluster import LIMIT_S, agree
 from support.machine import needs
 from support.pages import saved_file
 from support.ports import free_port
+from support.postgres import PYTHONPATH
 from support.postgres_workers import PostgresTest, Worker, python
 
 PAGE = "docs/recipes/http-endpoint.md"
@@ -163,6 +164,11 @@ class Service(PostgresTest):
         # Only one confirmed event is repeated, so any other that was lost is missing in the end.
         for answer in self.answers[0], *self.failures():
             self.assertEqual(post(self.ports[0], str(answer.number), page_of(answer.number)), 204)
+        # The broken function has set records aside.
+        self.path("worker.py", self.code)
+        result = python("-m", "weft.postgres", "retry", "events", self.postgres.url(),
+                        "worker:count_views", path=[self.cluster.dir, *PYTHONPATH])
+        self.assertEqual(result.returncode, 0, result.stderr)
         result = python("-m", "weft.postgres", "wait", "events", self.postgres.url())
         self.assertEqual(result.returncode, 0, result.stderr)
         self.assertEqual(dict(self.postgres.query("SELECT page, n FROM views")),
