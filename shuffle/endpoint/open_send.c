@@ -834,7 +834,8 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
     static const char *const why[] = {
             [SHUFFLE_OPENED_NO_SINK] = "has no sink for the stage at the moment",
             [SHUFFLE_OPENED_OTHER_PLACEMENT] = "is using a different set of sinks",
-            [SHUFFLE_OPENED_FULL] = "is not ready for another source yet",
+            [SHUFFLE_OPENED_FULL] =
+                    "is not ready for another source; if this lasts, it lacks memory",
             [SHUFFLE_OPENED_FORMAT] = SHUFFLE_LEGACY_OTHER_FORMAT,
     };
     struct shuffle_source *source = out->source;

@@ -153,7 +153,8 @@ CLUSTER_TEST(without_memory_further_streams_are_refused_and_retried, 2)
     source = script_source(1, "words", 1, 1000);
     cluster_run(11000);
     assert_int_equal(source->state, SHUFFLE_STATE_WAITING);
-    assert_contains(source->state_text, "node 2 has no memory");
+    assert_contains(source->state_text, "node 2 is not ready");
+    assert_contains(source->state_text, "it lacks memory");
     budget_release(budget, taken);
     first->pace = SIZE_MAX;
     expect_success(first, 1000);
