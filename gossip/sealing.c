@@ -129,8 +129,10 @@ static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope 
     return true;
 }
 
-/* Returns false if the token of this address was already known. */
-static bool learn_token(struct gossip_sealing *s, const struct addr *from, uint64_t token)
+/* Returns false if the same token was learned less than a second ago. In the table of receivers,
+ * `seen` holds the time at which it was learned. */
+static bool learn_token(
+        struct gossip_sealing *s, uint64_t now_ms, const struct addr *from, uint64_t token)
 {
     struct gossip_sealing_slot *receiver = find_or_add(&s->receivers, key_of(from));
 
@@ -138,9 +140,10 @@ static bool learn_token(struct gossip_sealing *s, const struct addr *from, uint6
         return true;
     }
     if (receiver->value == token) {
-        return false;
+        return now_ms >= receiver->seen + SECOND_MS;
     }
     receiver->value = token;
+    receiver->seen = now_ms;
     return true;
 }
 
@@ -236,8 +239,11 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
         s->drops[why]++;
         return opened;
     }
-    /* Each rejected span of an exchange gets a token reply, but one repetition covers them all. */
-    opened.must_repeat = learn_token(s, from, envelope.from_token) && envelope.message.size == 0;
+    /* Each rejected span of an exchange gets a token reply, but one repetition covers them all.
+     * Later replies count again, because they are the only way in which a peer can start an
+     * exchange while this node lacks its primary key. */
+    opened.must_repeat =
+            learn_token(s, now_ms, from, envelope.from_token) && envelope.message.size == 0;
     opened.message = envelope.message;
     return opened;
 }

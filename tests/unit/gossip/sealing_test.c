@@ -96,6 +96,17 @@ PAIR_TEST(a_first_contact_takes_one_repetition)
     assert_int_equal(b.s.drops[GOSSIP_ENVELOPE_TOKEN], 1);
 }
 
+PAIR_TEST(later_token_reply_causes_another_repetition)
+{
+    const struct datagram syns[] = {seal(&a, &b, "first"), seal(&a, &b, "second")};
+    struct datagram first = copy_of(deliver(&b, &a, &syns[0]).answer);
+    struct datagram late = copy_of(deliver(&b, &a, &syns[1]).answer);
+    struct bytes bytes = bytes_of(late.data, late.size);
+
+    assert_true(deliver(&a, &b, &first).must_repeat);
+    assert_true(gossip_open(&a.s, 6000, &b.addr, bytes, false).must_repeat);
+}
+
 PAIR_TEST(several_rejected_spans_cause_only_one_repetition)
 {
     const struct datagram spans[] = {seal(&a, &b, "first"), seal(&a, &b, "second")};
