@@ -459,9 +459,15 @@ static void on_request_end(void *owner, struct MHD_Connection *connection, void 
     (void)connection;
     (void)code;
     *context = NULL;
-    if (c != NULL && has_request(c)) {
-        end_request(c, CLIENT_IDLE);
+    if (c == NULL || !has_request(c)) {
+        return;
     }
+    /* When libmicrohttpd resumes a connection, it may read first, and then abandons the request if
+     * the client has closed its sending side. That client still awaits the outcome. */
+    if (c->state == CLIENT_SUBMITTED) {
+        respond_early(c);
+    }
+    end_request(c, CLIENT_IDLE);
 }
 
 static void on_connection(void *owner, struct MHD_Connection *connection, void **context,

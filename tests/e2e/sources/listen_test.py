@@ -343,6 +343,18 @@ class Limits(Listening):
         self.post(b"whole", connection=idle)
         self.assert_stored(b"whole")
 
+    def test_clients_that_have_closed_their_sending_side_are_answered(self):
+        self.listen("--timeout", "10m")
+        self.ask("GET", "/readyz", connection=self.connect())  # This connection stays open.
+        clients = [self.begin(4, b"half") for _ in range(3)]
+        self.await_read()
+        for client in clients:
+            client.shutdown(socket.SHUT_WR)
+        self.start_sink()
+        for client in clients:
+            self.assertEqual(self.read_answer(client), (200, {"committed": 1}))
+        self.assert_stored(*[b"half"] * 3)
+
     def test_clients_that_have_hung_up_make_room_and_lose_their_records(self):
         allow_files(self, 2048)
         self.listen("--timeout", "10m")
