@@ -1,4 +1,4 @@
-/* A source on the node's local socket.
+/* A source on the node's local socket. Its state machine is in source_state.h.
  *
  * Records are packed into DATA frames in the connection's send queue. The open frame is
  * the last one there, and is closed when it is full or when the queue is sent.
@@ -18,10 +18,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/text/format.h"
 #include "clients/c/linger_posix.h"
 #include "clients/c/packer.h"
 #include "clients/c/sharing_posix.h"
+#include "clients/c/source_state.h"
 #include "clients/c/source_status_posix.h"
 #include "clients/c/stream_posix.h"
 #include "shuffle/wire/reason.h"
@@ -33,23 +33,6 @@ enum {
 
 static_assert(WEFT_POSITION_MAX == SHUFFLE_POSITION_MAX, "weft.h has the limit of the protocol");
 
-#define OLDER_NODE "runs a release before 0.8, which cannot send to one node"
-
-/* A place in the program's input. */
-struct position {
-    uint64_t records; /* the number of records before this place */
-    size_t size; /* 0 if there is no position */
-    uint8_t data[WEFT_POSITION_MAX];
-};
-
-/*   OPEN ──weft_source_finish──► DRAINING
- *     └───────weft_source_fail──────┴──► FAILING */
-enum source_input {
-    SOURCE_INPUT_OPEN,
-    SOURCE_INPUT_DRAINING, /* The end of the input has been queued for the node. */
-    SOURCE_INPUT_FAILING, /* The program has failed the source, and awaits the node's answer. */
-};
-
 struct weft_source {
     struct stream stream;
     struct linger linger;
@@ -57,28 +40,10 @@ struct weft_source {
     struct source_status status;
     enum weft_format format;
     struct packer packer;
-    _Atomic uint64_t acked; /* This is also read without the lock. */
-    uint64_t mode; /* The enum shuffle_grant_mode from GRANT, or 0. */
+    struct source_state state;
     bool has_described_commits; /* The reason for the failure says how much is committed. */
-    uint64_t committed; /* Records that were committed under its name before it started. */
-    /* The last committed position. It counts all records under the source's name. */
-    struct position stored;
-    /* The newest position that is not sent yet. It counts only the records of this connection. */
-    struct position unsent;
-    uint32_t node_flags; /* The flags of the node's GRANT, and of this source's latest GRANT. */
-    uint32_t sent_flags;
     bool is_hurried;
     bool wants_own_marks; /* The event function ignores epochs that commit nothing of the source. */
-    bool has_name;
-    bool is_direct; /* The program has called weft_source_set_node. */
-    bool node_stores_positions;
-    bool awaits_answer; /* The source is named or direct, and has received nothing from the node yet. */
-    bool has_grant; /* GRANT has arrived, so `committed` is known and the node accepts HEADER. */
-    bool has_ended; /* An earlier source with this name ended after the committed records. */
-    bool must_report_end; /* The name is unfinished again until this source reports its end. */
-    /* The node's limit for a record and its header, or 0 for the common limit. */
-    size_t record_max;
-    enum source_input input;
 };
 
 /* A record that is not encoded yet. The format determines which fields are used. */
@@ -92,40 +57,15 @@ struct item {
 
 /* --- state --- */
 
-static void store_position(struct position *p, uint64_t records, struct bytes position)
-{
-    assert(position.size > 0 && position.size <= sizeof(p->data));
-    p->records = records;
-    p->size = position.size;
-    memcpy(p->data, position.data, position.size);
-}
-
-/* Returns the number of committed records after the stored position. */
-static uint64_t records_to_skip(const struct weft_source *s)
-{
-    return s->committed - s->stored.records;
-}
-
-/* A position is held back until the source has started, as records are. */
-static bool is_position_due(const struct weft_source *s)
-{
-    return s->unsent.size > 0 && s->stream.state == STREAM_RUNNING;
-}
-
 static bool has_unsent_data(const struct weft_source *s)
 {
     return s->packer.records > s->packer.first || client_queued_bytes(&s->stream.client) > 0 ||
-           is_position_due(s);
+           source_state_is_position_due(&s->state);
 }
 
 bool source_stores_positions(const struct weft_source *s)
 {
-    return s->node_stores_positions;
-}
-
-static bool is_exactly_once(const struct weft_source *s)
-{
-    return s->has_name || s->mode == SHUFFLE_GRANT_EXACTLY_ONCE;
+    return s->state.node_stores_positions;
 }
 
 bool source_lacks_sink(const struct weft_source *s)
@@ -140,7 +80,7 @@ const char *weft_source_error(const struct weft_source *s)
 
 uint64_t weft_source_acknowledged(const struct weft_source *s)
 {
-    return s == NULL ? 0 : s->acked;
+    return s == NULL ? 0 : s->state.acked;
 }
 
 void weft_source_set_timeout(struct weft_source *s, int timeout_ms)
@@ -174,11 +114,11 @@ static void on_source_state(struct weft_source *s, struct bytes payload)
     struct stream *st = &s->stream;
     struct shuffle_wire_state state;
 
-    if (s->input == SOURCE_INPUT_FAILING) {
+    if (s->state.input == SOURCE_INPUT_FAILING) {
         return;
     }
-    if (s->is_direct && shuffle_legacy_is_invalid_name(payload)) {
-        (void)stream_fail(st, "the local node " OLDER_NODE "; upgrade it");
+    if (s->state.is_direct && shuffle_legacy_is_invalid_name(payload)) {
+        (void)stream_fail(st, "the local node " SOURCE_STATE_OLDER_NODE "; upgrade it");
         return;
     }
     if (st->state != STREAM_ATTACHING || !shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
@@ -186,6 +126,7 @@ static void on_source_state(struct weft_source *s, struct bytes payload)
         stream_on_state(st, payload);
         return;
     }
+    source_state_on_start(&s->state);
     stream_set_running(st, "the sinks have not accepted the records yet");
     (void)stream_notify(st, &(struct weft_event){.type = WEFT_STARTED}, state.text);
 }
@@ -209,89 +150,56 @@ static void on_source_mark(struct weft_source *s, struct bytes payload)
     }
 }
 
-/* On an exactly-once stage, a committed checkpoint confirms the records before its mark. */
 static void on_source_outcome(struct weft_source *s, struct bytes payload)
 {
     struct shuffle_wire_outcome outcome;
 
-    if (is_exactly_once(s) && shuffle_wire_decode(SHUFFLE_TAG_OUTCOME, payload, &outcome) &&
-            outcome.code == SHUFFLE_OUTCOME_COMMITTED) {
-        const struct mark *mark = marks_find(&s->stream.marks, outcome.cut_id);
-
-        if (mark != NULL && mark->wire.records_before > s->acked) {
-            s->acked = mark->wire.records_before;
-        }
+    if (shuffle_wire_decode(SHUFFLE_TAG_OUTCOME, payload, &outcome)) {
+        source_state_on_outcome(&s->state, &outcome, &s->stream.marks);
     }
     stream_on_outcome(&s->stream, payload);
 }
 
-/* Handles the node's last frame. If the program has failed the source, the program's reason takes
- * precedence. */
+/* Handles the node's last frame. */
 static void on_end(struct weft_source *s, uint64_t acked, const struct bytes *reason)
 {
     struct stream *st = &s->stream;
-    uint64_t sent = s->packer.records;
-    char counts[2][FORMAT_TEXT_BYTES];
+    struct error err;
+    int rc = source_state_on_end(&s->state, s->packer.records, acked, reason, &err);
 
-    s->acked = acked;
     if (!stream_notify(st, &(struct weft_event){.type = WEFT_CONFIRMED, .records = acked},
                 bytes_of(NULL, 0))) {
         return;
     }
-    if (s->input == SOURCE_INPUT_FAILING) {
-        (void)stream_fail(st, "%s", st->waiting.text);
-    } else if (reason != NULL) {
-        (void)stream_fail(st, "%.*s", (int)reason->size, (const char *)reason->data);
-    } else if (acked != sent) {
-        (void)stream_fail(st, "only %s of %s records were confirmed",
-                format_count(acked, counts[0]), format_count(sent, counts[1]));
-    } else {
-        st->state = STREAM_ENDED;
-    }
-}
-
-/* The node sends POSITION before the GRANT that gives the source its name. */
-static void on_position(struct weft_source *s, struct bytes payload)
-{
-    struct shuffle_wire_position frame;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &frame)) {
+    if (rc != 0) {
+        (void)stream_fail(st, "%s", err.text);
         return;
     }
-    s->node_stores_positions = true;
-    s->stored = (struct position){0};
-    if (frame.position.size > 0) {
-        store_position(&s->stored, frame.records, frame.position);
+    st->state = STREAM_ENDED;
+}
+
+static void on_position(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_position position;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position)) {
+        source_state_on_position(&s->state, &position);
     }
 }
 
-/* The promise is sent at once, because the program may fail before it calls the source again. */
-static void promise_end(struct weft_source *s)
-{
-    s->must_report_end = true;
-    s->has_ended = true; /* GRANT does not say so if an earlier rerun has failed. */
-    stream_queue(&s->stream, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){.flags = s->sent_flags | SHUFFLE_GRANT_REPORTS_END});
-    client_flush(&s->stream.client);
-}
-
-/* The node sends GRANT before the source starts. */
 static void on_grant(struct weft_source *s, struct bytes payload)
 {
     struct shuffle_wire_grant grant;
+    struct shuffle_wire_grant answer;
 
-    if (shuffle_wire_decode(SHUFFLE_TAG_GRANT, payload, &grant)) {
-        s->record_max = grant.record_max;
-        s->committed = grant.taken;
-        s->mode = grant.limit;
-        s->has_ended |= grant.has_ended != 0;
-        s->has_grant = true;
-        s->node_flags = grant.flags;
-        if ((grant.flags & SHUFFLE_GRANT_REPORTS_END) != 0 && s->input == SOURCE_INPUT_OPEN) {
-            promise_end(s);
-        }
-        source_status_running(&s->status);
+    if (!shuffle_wire_decode(SHUFFLE_TAG_GRANT, payload, &grant)) {
+        return;
     }
+    if (source_state_on_grant(&s->state, &grant, &answer)) {
+        stream_queue(&s->stream, SHUFFLE_TAG_GRANT, &answer);
+        client_flush(&s->stream.client);
+    }
+    source_status_running(&s->status);
 }
 
 static void on_done(struct weft_source *s, struct bytes payload)
@@ -314,7 +222,7 @@ static void on_fail(struct weft_source *s, struct bytes payload)
 
 static void on_frame(struct weft_source *s, const struct frame *frame)
 {
-    s->awaits_answer = false;
+    source_state_on_frame(&s->state);
     switch (frame->tag) {
     case SHUFFLE_TAG_REASON:
         stream_on_reason(&s->stream, frame->payload);
@@ -348,36 +256,6 @@ static void on_frame(struct weft_source *s, const struct frame *frame)
     }
 }
 
-static void on_disconnect(struct weft_source *s)
-{
-    char unconfirmed[FORMAT_TEXT_BYTES];
-    char sent[FORMAT_TEXT_BYTES];
-
-    if (s->input == SOURCE_INPUT_FAILING) {
-        (void)stream_fail(&s->stream, "%s", s->stream.waiting.text);
-    } else if (s->awaits_answer && s->is_direct) {
-        (void)stream_fail(
-                &s->stream, "the node closed the connection: it has stopped, or " OLDER_NODE);
-    } else if (s->awaits_answer) {
-        (void)stream_fail(&s->stream, "the node closed the connection: it has stopped, or its "
-                                      "version of Weft does not support pipes and named sources");
-    } else if (s->acked >= s->packer.records) {
-        (void)stream_fail(
-                &s->stream, "the node closed the connection before the source had finished");
-    } else if (s->acked > 0) {
-        (void)stream_fail(&s->stream,
-                "the node closed the connection before confirming the last %s of the %s records "
-                "that were sent; some or all of them may have been delivered",
-                format_count(s->packer.records - s->acked, unconfirmed),
-                format_count(s->packer.records, sent));
-    } else {
-        (void)stream_fail(&s->stream,
-                "the node closed the connection before confirming the %s records that were sent; "
-                "some or all of them may have been delivered",
-                format_count(s->packer.records, sent));
-    }
-}
-
 static void receive(struct weft_source *s)
 {
     struct stream *st = &s->stream;
@@ -390,48 +268,44 @@ static void receive(struct weft_source *s)
         on_frame(s, &frame);
         rc = 0;
     }
+    if (rc >= 0 && st->client.ended && stream_result(st) == WEFT_OK) {
+        rc = source_state_on_disconnect(&s->state, s->packer.records, &err);
+    }
     if (rc < 0) {
         (void)stream_fail(st, "%s", err.text);
-    } else if (st->client.ended && stream_result(st) == WEFT_OK) {
-        on_disconnect(s);
     }
 }
 
 /* --- to the node --- */
 
-static void queue_position(struct weft_source *s)
+static uint32_t wanted_flags(const struct weft_source *s)
 {
-    stream_queue(&s->stream, SHUFFLE_TAG_POSITION,
-            &(struct shuffle_wire_position){
-                    .records = s->unsent.records,
-                    .position = bytes_of(s->unsent.data, s->unsent.size),
-            });
-    s->unsent.size = 0;
-}
+    uint32_t flags = 0;
 
-/* Only an event function can observe the epochs that commit nothing of this source. */
-static void queue_flags_if_changed(struct weft_source *s)
-{
-    uint32_t flags = s->stream.on_event == NULL || s->wants_own_marks
-                             ? s->node_flags & SHUFFLE_GRANT_OWN_MARKS
-                             : 0;
-
-    flags |= s->is_hurried ? s->node_flags & SHUFFLE_GRANT_HURRY : 0;
-    if (flags != s->sent_flags && s->input == SOURCE_INPUT_OPEN) {
-        s->sent_flags = flags;
-        stream_queue(&s->stream, SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.flags = flags});
+    /* Only an event function can observe the epochs that commit nothing of this source. */
+    if (s->stream.on_event == NULL || s->wants_own_marks) {
+        flags |= SHUFFLE_GRANT_OWN_MARKS;
     }
+    if (s->is_hurried) {
+        flags |= SHUFFLE_GRANT_HURRY;
+    }
+    return flags;
 }
 
-/* Queues the open frame, followed by the newest position. */
+/* Queues the open frame, followed by the control frames that are due. */
 static void close_frame(struct weft_source *s)
 {
+    struct shuffle_wire_grant grant;
+    struct shuffle_wire_position position;
+
     client_queue_reserved(&s->stream.client, packer_close(&s->packer));
     /* With no capacity, the next record takes the slow path and opens a new frame. */
     s->packer.capacity = 0;
-    queue_flags_if_changed(s);
-    if (is_position_due(s)) {
-        queue_position(s);
+    if (source_state_next_grant(&s->state, wanted_flags(s), &grant)) {
+        stream_queue(&s->stream, SHUFFLE_TAG_GRANT, &grant);
+    }
+    if (source_state_next_position(&s->state, &position)) {
+        stream_queue(&s->stream, SHUFFLE_TAG_POSITION, &position);
     }
 }
 
@@ -488,7 +362,7 @@ static int exchange_frames(struct weft_source *s, uint64_t deadline_ms)
 
 static bool is_ready(const struct weft_source *s)
 {
-    return s->stream.state == STREAM_RUNNING && s->input == SOURCE_INPUT_OPEN &&
+    return s->stream.state == STREAM_RUNNING && s->state.input == SOURCE_INPUT_OPEN &&
            !s->stream.client.is_send_closed &&
            client_queued_bytes(&s->stream.client) < SOURCE_QUEUE_BYTES;
 }
@@ -533,16 +407,7 @@ static int add_in_next_frame(struct weft_source *s, const struct item *item)
 
 size_t weft_source_record_max(const struct weft_source *s)
 {
-    size_t max_bytes = SHUFFLE_RECORD_COMMON_MAX;
-
-    if (s == NULL || s->stream.state == STREAM_ATTACHING) {
-        return SHUFFLE_BODY_MAX;
-    }
-    if (s->record_max > max_bytes) {
-        max_bytes = s->record_max;
-    }
-    max_bytes -= shuffle_record_head_bytes((uint8_t)s->format);
-    return max_bytes < SHUFFLE_BODY_MAX ? max_bytes : SHUFFLE_BODY_MAX;
+    return s == NULL ? SHUFFLE_BODY_MAX : source_state_record_max(&s->state, (uint8_t)s->format);
 }
 
 /* Rejects an invalid record, without failing the source. */
@@ -561,7 +426,7 @@ static int check_item(struct weft_source *s, const struct item *item)
                 "a record of %zu bytes is too long; the sinks accept at most %zu", item->body.size,
                 max_bytes);
     }
-    if (s->input != SOURCE_INPUT_OPEN) {
+    if (s->state.input != SOURCE_INPUT_OPEN) {
         return error_set(err, WEFT_ERROR, "a record cannot be sent after the end of the input");
     }
     return WEFT_OK;
@@ -639,44 +504,24 @@ static int flush(struct weft_source *s)
     return rc;
 }
 
-/* Adds to the source's error how many of the first `count` records are committed. */
-static void describe_commits(struct weft_source *s, uint64_t count, const char *others)
-{
-    const struct error reason = s->stream.error;
-    char counts[2][FORMAT_TEXT_BYTES];
-    struct error note;
-    struct bytes text = bytes_text(reason.text);
-    size_t room;
-
-    (void)error_set(&note, 0, "; %s of %s records are known to be committed, and the others %s",
-            format_count(s->acked, counts[0]), format_count(count, counts[1]), others);
-    room = sizeof(reason.text) - 1 - strlen(note.text);
-    if (text.size > room) {
-        text = bytes_trim_partial_utf8(bytes_of(text.data, room));
-    }
-    (void)error_set(&s->stream.error, 0, "%.*s%s", (int)text.size, reason.text, note.text);
-}
-
 /* Waits until the stage's delivery mode is known, and returns an error, without failing the source,
- * unless it is exactly-once. A node always sends GRANT for an exactly-once stage. */
+ * unless it is exactly-once. */
 static int require_exactly_once(struct weft_source *s, uint64_t deadline_ms)
 {
     int rc = stream_result(&s->stream);
 
-    while (rc == WEFT_OK && !is_exactly_once(s) && s->stream.state == STREAM_ATTACHING) {
+    while (rc == WEFT_OK && !source_state_is_exactly_once(&s->state) &&
+            s->stream.state == STREAM_ATTACHING) {
         rc = exchange_frames(s, deadline_ms);
     }
-    if (is_exactly_once(s)) {
+    if (source_state_is_exactly_once(&s->state)) {
         return WEFT_OK;
     }
     if (rc == WEFT_ERROR || rc == WEFT_AGAIN) {
         return rc;
     }
     return error_set(&s->stream.error, WEFT_ERROR, "cannot wait for a commit, because %s",
-            s->has_grant && s->mode != SHUFFLE_GRANT_AT_MOST_ONCE
-                    ? "the node is too old to report whether the stage is exactly-once; upgrade "
-                      "the node, or give the source a name"
-                    : "the stage has at-most-once sinks, which do not commit records");
+            source_state_why_no_commits(&s->state));
 }
 
 static int wait_for_commit(struct weft_source *s)
@@ -691,22 +536,23 @@ static int wait_for_commit(struct weft_source *s)
         return rc;
     }
     rc = stream_result(&s->stream);
-    while (rc == WEFT_OK && s->acked < count) {
+    while (rc == WEFT_OK && s->state.acked < count) {
         rc = exchange_frames(s, deadline_ms);
         /* The traffic of other threads must not extend the wait. */
-        if (rc == WEFT_OK && s->acked < count && client_remaining_ms(deadline_ms) == 0) {
+        if (rc == WEFT_OK && s->state.acked < count && client_remaining_ms(deadline_ms) == 0) {
             s->stream.error = s->stream.waiting;
             rc = WEFT_AGAIN;
         }
     }
-    if (s->acked >= count && !had_failed) {
+    if (s->state.acked >= count && !had_failed) {
         return WEFT_OK;
     }
     if (rc == WEFT_AGAIN) {
-        describe_commits(s, count, "may still be committed");
-    } else if (s->acked < count && !s->has_described_commits) {
+        source_state_describe_commits(&s->state, count, "may still be committed", &s->stream.error);
+    } else if (s->state.acked < count && !s->has_described_commits) {
         s->has_described_commits = true;
-        describe_commits(s, s->packer.records, "may have been committed too");
+        source_state_describe_commits(
+                &s->state, s->packer.records, "may have been committed too", &s->stream.error);
     }
     return rc;
 }
@@ -717,48 +563,17 @@ static int wait_for_name(struct weft_source *s)
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
     int rc = stream_result(&s->stream);
 
-    while (rc == WEFT_OK && !s->has_grant && s->stream.state == STREAM_ATTACHING) {
+    while (rc == WEFT_OK && !s->state.has_grant && s->stream.state == STREAM_ATTACHING) {
         rc = exchange_frames(s, deadline_ms);
     }
     return rc;
 }
 
-static void put_position(struct weft_source *s, struct bytes position)
-{
-    if (s->node_stores_positions && s->input == SOURCE_INPUT_OPEN) {
-        store_position(&s->unsent, s->packer.records, position);
-    }
-}
-
-/* True if the program may still be skipping committed records. A position from that time would be
- * stored as if all committed records came before it, and the next run would send some of them
- * again. */
-static bool may_be_skipping(const struct weft_source *s)
-{
-    return s->packer.records == 0 && (!s->has_grant || records_to_skip(s) > 0);
-}
-
 static int set_position(struct weft_source *s, struct bytes position)
 {
-    struct error *err = &s->stream.error;
-
-    if (s->stream.state == STREAM_FAILED) {
+    if (s->stream.state == STREAM_FAILED || source_state_set_position(&s->state, s->packer.records,
+                                                    position, &s->stream.error) != 0) {
         return WEFT_ERROR;
-    }
-    if (!s->has_name) {
-        return error_set(err, WEFT_ERROR,
-                "only a named source can set a position: open the source with a name");
-    }
-    if (position.size == 0 || position.size > WEFT_POSITION_MAX) {
-        return error_set(err, WEFT_ERROR,
-                "the position has %zu bytes, and must have between 1 and %d", position.size,
-                WEFT_POSITION_MAX);
-    }
-    if (s->stream.state == STREAM_ENDED || s->input != SOURCE_INPUT_OPEN) {
-        return error_set(err, WEFT_ERROR, "a position cannot be set after the end of the input");
-    }
-    if (!may_be_skipping(s)) {
-        put_position(s, position);
     }
     return WEFT_OK;
 }
@@ -778,7 +593,7 @@ static int set_node(struct weft_source *s, uint64_t id)
     if (s->stream.state == STREAM_FAILED) {
         return WEFT_ERROR;
     }
-    if (s->is_direct || s->stream.state != STREAM_ATTACHING ||
+    if (s->state.is_direct || s->stream.state != STREAM_ATTACHING ||
             frame_peek(bytes_of(c->out.data + c->out.start, queued_bytes), &attach, &frame_bytes) !=
                     FRAME_WHOLE ||
             attach.tag != SHUFFLE_TAG_ATTACH || frame_bytes != queued_bytes) {
@@ -792,21 +607,18 @@ static int set_node(struct weft_source *s, uint64_t id)
     memcpy(end, suffix, size);
     frame_put_header(end - frame_bytes, SHUFFLE_TAG_ATTACH, attach.payload.size + size);
     client_queue_reserved(c, size);
-    s->is_direct = true;
-    s->awaits_answer = true;
+    source_state_set_direct(&s->state);
     return WEFT_OK;
 }
 
 /* Queues the MARK frame that announces the end of the input. */
 static void queue_drain(struct weft_source *s)
 {
-    close_frame(s);
     stream_queue(&s->stream, SHUFFLE_TAG_MARK,
             &(struct shuffle_wire_mark){
                     .records_before = s->packer.records,
                     .flags = SHUFFLE_FLAG_DRAIN,
             });
-    s->input = SOURCE_INPUT_DRAINING;
 }
 
 static int finish_source(struct weft_source *s)
@@ -814,15 +626,17 @@ static int finish_source(struct weft_source *s)
     uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
     int rc = stream_result(&s->stream);
 
-    if (rc == WEFT_OK && s->stream.state == STREAM_ATTACHING && s->has_ended &&
-            !s->must_report_end) {
-        s->stream.state = STREAM_ENDED; /* No further record was sent. */
-        return WEFT_OK;
-    }
     while (rc == WEFT_OK) {
-        if ((s->stream.state == STREAM_RUNNING || s->must_report_end) &&
-                s->input == SOURCE_INPUT_OPEN) {
+        close_frame(s);
+        switch (source_state_finish(&s->state)) {
+        case SOURCE_FINISH_WAIT:
+            break;
+        case SOURCE_FINISH_DRAIN:
             queue_drain(s);
+            break;
+        case SOURCE_FINISH_DONE:
+            s->stream.state = STREAM_ENDED;
+            return WEFT_OK;
         }
         rc = exchange_frames(s, deadline_ms);
     }
@@ -837,14 +651,14 @@ static void queue_failure(struct weft_source *s, const char *reason)
     }
     source_status_end(&s->status, reason);
     close_frame(s);
-    (void)error_set(&s->stream.waiting, 0, "%s", reason);
+    source_state_fail(&s->state, reason);
+    s->stream.waiting = s->state.failure;
     stream_queue(&s->stream, SHUFFLE_TAG_FAIL,
             &(struct shuffle_wire_fail){
                     .taken = s->packer.records,
                     .code = SHUFFLE_FAIL_SOURCE_LOST,
-                    .text = bytes_text(s->stream.waiting.text),
+                    .text = bytes_text(s->state.failure.text),
             });
-    s->input = SOURCE_INPUT_FAILING;
 }
 
 /* --- public functions, which take the lock --- */
@@ -965,7 +779,7 @@ int weft_source_committed(struct weft_source *s, uint64_t *records)
 {
     int rc = lock_source(s) ? unlock_source(s, wait_for_name(s)) : WEFT_ERROR;
 
-    *records = rc == WEFT_OK ? s->committed : 0;
+    *records = rc == WEFT_OK ? s->state.committed : 0;
     return rc;
 }
 
@@ -977,9 +791,9 @@ int weft_source_position(struct weft_source *s, struct weft_record *position, ui
     *position = (struct weft_record){"", 0};
     *skip = 0;
     if (rc == WEFT_OK) {
-        position->data = (const char *)s->stored.data;
-        position->size = s->stored.size;
-        *skip = records_to_skip(s);
+        position->data = (const char *)s->state.stored.data;
+        position->size = s->state.stored.size;
+        *skip = source_state_records_to_skip(&s->state);
     }
     return rc;
 }
@@ -1001,14 +815,14 @@ void source_hurry(struct weft_source *s, bool is_hurried)
 void source_put_position(struct weft_source *s, struct bytes position)
 {
     if (lock_source(s)) {
-        put_position(s, position);
+        source_state_put_position(&s->state, s->packer.records, position);
         (void)unlock_source(s, WEFT_OK);
     }
 }
 
 int weft_source_has_ended(const struct weft_source *s)
 {
-    return s != NULL && s->has_ended;
+    return s != NULL && s->state.has_ended;
 }
 
 void weft_source_set_header(struct weft_source *s, const void *header, size_t size)
@@ -1016,7 +830,7 @@ void weft_source_set_header(struct weft_source *s, const void *header, size_t si
     if (size > SHUFFLE_HEADER_MAX || !lock_source(s)) {
         return;
     }
-    if (s->has_grant) { /* Older nodes would close the connection. */
+    if (s->state.has_grant) { /* Older nodes would close the connection. */
         close_frame(s);
         client_queue_frame(
                 &s->stream.client, SHUFFLE_TAG_HEADER, bytes_of(header, size), bytes_of(NULL, 0));
@@ -1118,8 +932,7 @@ static struct weft_source *open_source(const char *path, int fd, const char *sta
     if (s != NULL) {
         s->linger = (struct linger){.flush = flush_lingering, .owner = s};
         s->format = format;
-        s->has_name = name != NULL && name[0] != '\0';
-        s->awaits_answer = name != NULL;
+        source_state_init(&s->state, name);
         source_status_init(&s->status, stage, name);
         if (fd < 0) {
             source_status_enable(&s->status, path);
@@ -1181,7 +994,7 @@ static void report_end(struct weft_source *s)
 {
     if (s->stream.state != STREAM_FAILED) {
         source_status_end(&s->status, NULL);
-    } else if (s->has_grant || s->packer.records > 0) {
+    } else if (s->state.has_grant || s->packer.records > 0) {
         source_status_end(&s->status, s->stream.error.text);
     }
 }
