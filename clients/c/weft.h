@@ -146,7 +146,8 @@ WEFT_MUST_CHECK int weft_peers_send_to(
 /* Sends a barrier to each of the nodes, after the records that were sent to it. Nobody waits for
  * the barrier to arrive. `results`, unless it is NULL, receives what weft_peers_send_to would have
  * returned for each node. The call returns WEFT_ERROR if any of them has failed, and otherwise
- * WEFT_AGAIN if any has timed out. Repeat it only for the nodes whose result is WEFT_AGAIN. */
+ * WEFT_AGAIN if any has timed out. Repeat it only for the nodes whose result is WEFT_AGAIN.
+ * A node that is listed twice receives two barriers. */
 WEFT_MUST_CHECK int weft_peers_fan_out_barrier(struct weft_peers *peers, const uint64_t *nodes,
         size_t count, const struct weft_barrier *barrier, int *results);
 
@@ -182,9 +183,8 @@ struct weft_poll weft_peers_poll(struct weft_peers *peers);
 
 struct weft_source;
 
-/* Opens a source, which attaches to its stage when it is first used. Its records wait until the
- * stage has `sinks` sinks.
- * Does not wait. */
+/* Opens a source, which attaches to its stage when it is first used. Its records wait until
+ * `sinks` nodes have a sink of the stage. The call itself does not wait. */
 struct weft_source *weft_source_open(const char *path, const char *stage, uint32_t sinks);
 
 /* Opens a source that can resume after a crash: the cluster counts the committed records of each
@@ -372,62 +372,10 @@ struct weft_batches;
  * if it is missing, and belongs to this stage and to one program at a time. Batches up to `after`
  * have already been processed, and are removed. If a later batch has already been removed,
  * weft_batches_next fails, unless `after` is 0. Several programs of one node share its keys. Does
- * not wait for the node. */
+ * not wait for the node. weft_extra.h has variants for fixed partitions, for another commit
+ * interval, and for a job that lists its sources. */
 struct weft_batches *weft_batches_open(const char *path, const char *stage, uint32_t sources,
         const char *directory, uint64_t after);
-
-/* Stores the number of the last batch that the program has processed, or 0, in `after`. Returns 0,
- * or another value if it cannot, which makes the call of weft_batches_next fail. That call also
- * fails if a later batch has already been removed, even if the number is 0. */
-typedef int weft_after_function(void *context, uint64_t *after);
-
-/* Like weft_batches_open, but the program always receives the same keys, on whichever node it runs:
- * those whose XXH3-64 modulo `partitions` is `partition`. A stage has 1 to 256 partitions, and waits
- * while one of them has no program. Each partition has its own directory, which must move with the
- * program. weft_batches_next fails if the directory lacks the partition's latest commit.
- *
- * A second program for the partition waits, and takes over when the first one stops. It cannot know
- * `after` until then, so weft_batches_next calls `read_after` once the directory is locked, on the
- * caller's thread, and only then attaches the sink. If `read_after` is NULL, `after` is 0, and the
- * batch that a program was processing when it stopped is delivered again.
- *
- * `read_after` is called again, between two batches, whenever another program may have had the
- * partition. While the node is gone, no batch is delivered, and the directory is unlocked. */
-struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
-        uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
-        weft_after_function *read_after, void *context);
-
-/* Like the two functions above, but with a commit interval of up to one hour. An interval of 0
- * selects their default of 7 ms. A stage uses the longest interval of its sinks. Batches come
- * sooner when a source ends or its node is short of memory, and up to a second apart while a
- * program of the stage has two or more batches waiting. */
-struct weft_batches *weft_batches_open_every(const char *path, const char *stage, uint32_t sources,
-        const char *directory, uint64_t after, uint32_t interval_ms);
-struct weft_batches *weft_batches_open_partition_every(const char *path, const char *stage,
-        uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
-        weft_after_function *read_after, void *context, uint32_t interval_ms);
-
-/* These fields have the meanings of the arguments above. Set those that you do not need to 0. */
-struct weft_job_options {
-    uint64_t after; /* Used only without partitions. */
-    uint32_t partition;
-    uint32_t partitions; /* 0 if the stage has no partitions. */
-    weft_after_function *read_after; /* Used only with partitions. */
-    void *context;
-    uint32_t interval_ms;
-    /* Receives `context` and a sentence that names the sources which had finished before this reader
-     * started, if there are any. It is called at most once, on the library's thread. */
-    void (*warn)(void *context, const char *message);
-};
-
-/* Opens the batches of a job that names its sources. `sources` lists up to 256 names of
- * weft_source_open_named, separated by commas, such as "east-0412,west-0412". The input ends when
- * all of them have finished, even if that was before this call, so every job needs new names. Other
- * sources neither count nor delay the end. weft_batches_next fails if the list is invalid, if a node
- * runs a release before 0.8, or, after the last batch, if a listed source has ended incomplete.
- * `options` may be NULL. */
-struct weft_batches *weft_batches_open_job(const char *path, const char *stage, const char *sources,
-        const char *directory, const struct weft_job_options *options);
 
 /* Stops the thread. The latest batch stays in the directory. */
 void weft_batches_close(struct weft_batches *batches);

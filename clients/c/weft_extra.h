@@ -1,10 +1,65 @@
-/* The functions of the C library that few programs need. Most of them serve `weft send` and
+/* The functions of the C library that few programs need. Many of them serve `weft send` and
  * `weft recv`. This file is a part of weft.h, whose conventions apply. */
 #ifndef WEFT_H
 #error "include weft.h, which includes weft_extra.h"
 #endif
 #ifndef WEFT_EXTRA_H
 #define WEFT_EXTRA_H
+
+/* --- other ways to open batches --- */
+
+/* Stores the number of the last batch that the program has processed, or 0, in `after`. Returns 0,
+ * or another value if it cannot, which makes the call of weft_batches_next fail. That call also
+ * fails if a later batch has already been removed, even if the number is 0. */
+typedef int weft_after_function(void *context, uint64_t *after);
+
+/* Like weft_batches_open, but the program always receives the same keys, on whichever node it runs:
+ * those whose XXH3-64 modulo `partitions` is `partition`. A stage has 1 to 256 partitions, and
+ * waits while one of them has no program. Each partition has its own directory, which must move
+ * with the program. weft_batches_next fails if the directory lacks the partition's latest commit.
+ *
+ * A second program for the partition waits, and takes over when the first one stops. It cannot know
+ * `after` until then, so weft_batches_next calls `read_after` once the directory is locked, on the
+ * caller's thread, and only then attaches the sink. If `read_after` is NULL, `after` is 0, and the
+ * batch that a program was processing when it stopped is delivered again.
+ *
+ * `read_after` is called again, between two batches, whenever another program may have had the
+ * partition. While the node is gone, no batch is delivered, and the directory is unlocked. */
+struct weft_batches *weft_batches_open_partition(const char *path, const char *stage,
+        uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
+        weft_after_function *read_after, void *context);
+
+/* Like weft_batches_open and weft_batches_open_partition, but with a commit interval of up to one
+ * hour. An interval of 0 selects their default of 7 ms. A stage uses the longest interval of its
+ * sinks. Batches come sooner when a source ends or its node is short of memory, and up to a second
+ * apart while a program of the stage has two or more batches waiting. */
+struct weft_batches *weft_batches_open_every(const char *path, const char *stage, uint32_t sources,
+        const char *directory, uint64_t after, uint32_t interval_ms);
+struct weft_batches *weft_batches_open_partition_every(const char *path, const char *stage,
+        uint32_t sources, const char *directory, uint32_t partition, uint32_t partitions,
+        weft_after_function *read_after, void *context, uint32_t interval_ms);
+
+/* These fields have the meanings of the arguments above. Set those that you do not need to 0. */
+struct weft_job_options {
+    uint64_t after; /* Used only without partitions. */
+    uint32_t partition;
+    uint32_t partitions; /* 0 if the stage has no partitions. */
+    weft_after_function *read_after; /* Used only with partitions. */
+    void *context;
+    uint32_t interval_ms;
+    /* Receives `context` and a sentence that names the sources which had finished before this
+     * reader started, if there are any. It is called at most once, on the library's thread. */
+    void (*warn)(void *context, const char *message);
+};
+
+/* Opens the batches of a job that names its sources. `sources` lists up to 256 names of
+ * weft_source_open_named, separated by commas, such as "east-0412,west-0412". The input ends when
+ * all of them have finished, even if that was before this call, so every job needs new names. Other
+ * sources neither count nor delay the end, and those with a name wait until the job has ended.
+ * weft_batches_next fails if the list is invalid, if a node runs a release before 0.8, or, after
+ * the last batch, if a listed source has ended incomplete. `options` may be NULL. */
+struct weft_batches *weft_batches_open_job(const char *path, const char *stage, const char *sources,
+        const char *directory, const struct weft_job_options *options);
 
 /* --- sinks that store their pending records themselves --- */
 
@@ -26,8 +81,9 @@ struct weft_sink *weft_sink_open_since(
 
 /* --- answers in JSON --- */
 
-/* These two work like weft_node_list_members and weft_node_take_checkpoint, but return the answer as
- * weft_node_call does. The outcome of an aborted checkpoint is an answer too, and not an error. */
+/* These two work like weft_node_list_members and weft_node_take_checkpoint, but return the answer
+ * as weft_node_call does. The outcome of an aborted checkpoint is an answer too, and not an
+ * error. */
 const char *weft_node_members(struct weft_node *node, uint32_t wait);
 const char *weft_node_checkpoint(struct weft_node *node);
 
