@@ -139,6 +139,38 @@ const char *format_printable(struct bytes text, char *out, size_t capacity)
     return out;
 }
 
+/* Returns the longest prefix of at most `size` bytes that ends with a whole word. */
+static struct bytes whole_words(struct bytes text, size_t size)
+{
+    enum {
+        WORD_BYTES_MAX = 24
+    };
+
+    assert(size < text.size);
+    for (size_t end = size; end > 0 && size - end <= WORD_BYTES_MAX; end--) {
+        if (text.data[end] == ' ') {
+            return bytes_of(text.data, end);
+        }
+    }
+    return bytes_of(text.data, size);
+}
+
+const char *format_shortened(struct bytes text, char *out, size_t capacity)
+{
+    const char *ending = "";
+
+    assert(capacity >= sizeof("..."));
+    if (text.size >= capacity) {
+        ending = "...";
+        text = bytes_trim_partial_utf8(whole_words(text, capacity - sizeof("...")));
+    }
+    for (size_t i = 0; i < text.size; i++) {
+        out[i] = (char)(text.data[i] == 0 ? ' ' : text.data[i]); /* A NUL would hide the rest. */
+    }
+    strcpy(out + text.size, ending);
+    return out;
+}
+
 /* Quotes a word in the shell's $'…' syntax, in which control characters can be escaped. */
 static const char *escaped_word(const char *word, char *out, size_t capacity)
 {

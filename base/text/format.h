@@ -26,5 +26,9 @@ size_t format_control_size(struct bytes text, unsigned *code);
  * control a terminal nor add a line to a log. */
 const char *format_printable(struct bytes text, char *out, size_t capacity);
 
+/* Copies a message. A message that does not fit ends with "..." after its last whole word, or
+ * within a word that is too long to omit. `capacity` must be at least 4 (asserted). */
+const char *format_shortened(struct bytes text, char *out, size_t capacity);
+
 /* Writes one word of a shell command, in quotes if it needs them. */
 const char *format_shell_word(const char *word, char *out, size_t capacity);

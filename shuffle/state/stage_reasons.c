@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/wire/legacy_texts.h"
 
@@ -40,14 +41,12 @@ void stage_reasons_copy(struct stage_reasons *list, const struct stage_reason *i
 void stage_reasons_add(
         struct stage_reasons *list, struct bytes stage, const struct shuffle_reason *reason)
 {
+    char text[STAGE_REASON_BYTES];
     struct stage_reason item = {.stage = stage,
-            .text = bytes_text(reason->text),
+            .text = bytes_text(format_shortened(bytes_text(reason->text), text, sizeof(text))),
             .code = reason->code,
             .node = reason->node};
 
-    if (item.text.size >= STAGE_REASON_BYTES) {
-        item.text = bytes_trim_partial_utf8(bytes_of(reason->text, STAGE_REASON_BYTES - 1));
-    }
     stage_reasons_copy(list, &item);
 }
 

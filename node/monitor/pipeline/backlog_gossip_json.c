@@ -51,9 +51,14 @@ static struct bytes shorten(struct bytes text)
 static void write_report(struct writer *w, const struct node *n, const struct node_report *report)
 {
     struct request_report now = node_report_now(n, report);
+    char error[QUOTED_BYTES];
+    size_t error_bytes;
 
-    now.error =
-            shorten(node_report_is_of_database(report) ? node_error_without_url(&now) : now.error);
+    if (node_report_is_of_database(report)) {
+        now.error = node_error_without_url(&now);
+    }
+    error_bytes = MAX(shorten(now.error).size + 1, sizeof("..."));
+    now.error = bytes_text(format_shortened(now.error, error, error_bytes));
     now.directory = shorten(now.directory);
     now.kind = shorten(now.kind);
     if (!report->is_disk_error) {

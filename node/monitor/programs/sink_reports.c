@@ -363,8 +363,8 @@ int node_store_report(struct node *n, uint32_t client, const struct request *r, 
     copy_text(report->directory, sizeof(report->directory), latest->directory);
     copy_text(report->kind, sizeof(report->kind), latest->kind);
     copy_text(report->to, sizeof(report->to), latest->to);
-    copy_text(report->status, sizeof(report->status), r->value);
-    copy_text(report->error, sizeof(report->error), latest->error);
+    (void)format_shortened(r->value, report->status, sizeof(report->status));
+    (void)format_shortened(latest->error, report->error, sizeof(report->error));
     copy_text(report->fault, sizeof(report->fault), latest->fault);
     copy_text(report->failing_key, sizeof(report->failing_key), latest->failing_key);
     report->is_disk_error = request_report_has_disk_error(latest);

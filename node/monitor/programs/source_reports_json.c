@@ -171,13 +171,13 @@ static void drop(struct node *n, struct node_source *source)
 
 static void set_error(struct node_source *source, struct bytes error, uint64_t since_ms)
 {
-    char text[sizeof(source->error)];
+    char text[NODE_REPORT_ERROR_BYTES];
 
     if (source->error[0] == '\0') {
         source->failing_since_ms = since_ms;
     }
-    copy_text(source->error,
-            bytes_trim_partial_utf8(bytes_text(format_printable(error, text, sizeof(text)))));
+    error = bytes_trim_partial_utf8(bytes_text(format_printable(error, text, sizeof(text))));
+    (void)format_shortened(error, source->error, sizeof(source->error));
 }
 
 void node_note_source_granted(struct node *n, const struct shuffle_name *name)
