@@ -129,6 +129,13 @@ class DatabaseSetup(SharedPostgresTest):
             self.assertNotIn("retrying", worker.log())
             self.assertNotIn(PASSWORD, worker.log() + json.dumps(self.stage()))
 
+    def test_error_of_the_resolver_names_the_host(self):
+        self.worker("import psycopg\n"
+                    "def fail(**parameters):\n"
+                    "    raise psycopg.OperationalError('[Errno -2] Name or service not known')\n"
+                    "psycopg.connect = fail")
+        self.expect_report("failed to resolve host '127.0.0.1': [Errno -2] Name or service")
+
     def test_password_is_not_revealed_by_a_malformed_address_or_an_exception(self):
         # However libpq reads these addresses, their host and port are those of the test's server.
         port = self.postgres.port

@@ -158,6 +158,7 @@ class Database:
         return self.revision >= REVISION
 
     def _set_name(self, host: str, port: object, name: str) -> None:
+        self._host = host
         self.name = f"postgresql://{host}{f':{port}' if port else ''}/{name}"
 
     def describe(self, error: BaseException) -> str:
@@ -166,6 +167,9 @@ class Database:
         text = text or text_of(error)
         if isinstance(error, psycopg.OperationalError):  # libpq indents its general advice.
             text = " ".join(line for line in text.split("\n") if not line.startswith("\t"))
+            # Early versions of psycopg 3.2 pass on the resolver's error without the host.
+            if text.startswith("[Errno -") and self._host:
+                text = f"failed to resolve host {self._host!r}: {text}"
         text = text.replace(self._password, "***") if self._password else text
         return " ".join(text[:ERROR_CHARACTERS].split())
 
