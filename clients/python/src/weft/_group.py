@@ -227,8 +227,9 @@ class Group:
     # --- sending ---
 
     def send(self, record: object, key: Union[bytes, str], timeout: Optional[float] = None) -> None:
-        """Sends a record to the owner of the key, which is not delivered. Both are bytes, or a str
-        that is encoded as UTF-8. The record may also be any other buffer, such as a NumPy array.
+        """Sends a record to the member that owns the key. That member receives only the record, and
+        not the key. Both are bytes, or a str that is encoded as UTF-8. The record may also be any
+        other buffer, such as a NumPy array.
 
         Records are buffered, and the call waits while a receiver is too far behind."""
         self.send_to(self.owner(key), record, timeout)

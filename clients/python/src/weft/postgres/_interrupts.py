@@ -50,12 +50,19 @@ class _Call:
 
 
 def _raise_in(thread: int, kind: Optional[type[BaseException]]) -> None:
-    """None withdraws an exception that has not arrived yet."""
+    """Stands for `raise kind` in another thread, which Python offers only in its C interface. None
+    withdraws an exception that has not arrived yet.
+
+    test_loop_in_another_thread_is_interrupted fails without this."""
     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread),
                                                kind and ctypes.py_object(kind))
 
 
 def _find_greenlet() -> Any:
+    """Stands for `gevent.getcurrent()`, without importing gevent into a program that does not use
+    it. Returns None unless gevent has replaced the threads.
+
+    test_waiting_call_is_interrupted fails without this."""
     monkey = sys.modules.get("gevent.monkey")
     is_patched = monkey is not None and monkey.is_module_patched("threading")
     return sys.modules["gevent"].getcurrent() if is_patched else None
@@ -71,6 +78,10 @@ def _is_inside(frame: Optional[FrameType], function: Optional[str] = None) -> bo
 
 
 def _is_logging(thread: int, call: _Call) -> bool:
+    """Stands for asking whether the call holds a lock of `logging`. A lock does not reveal its
+    owner, so this looks for that module in the call's stack.
+
+    test_threads_are_interrupted_and_leave_no_lock_held fails without this."""
     return _is_inside(sys._current_frames().get(thread) if call.greenlet is None
                       else call.greenlet.gr_frame)
 
@@ -131,7 +142,11 @@ class Interrupts:
                 raise _Overdue
 
     def _on_log_record(self, *arguments: Any, **options: Any) -> logging.LogRecord:
-        """Delivers an interruption that had to wait, unless a handler is logging under its lock."""
+        """Stands for `if call.is_postponed: raise _Overdue` before each log message of the program.
+        The record factory is the one hook that all loggers call before they lock a handler. A
+        handler that logs a message itself already holds its lock, and is not interrupted.
+
+        test_main_thread_is_interrupted fails without this."""
         call = self._calls.get(threading.get_ident())
         if (call is not None and call.is_postponed
                 and not _is_inside(sys._getframe(), "callHandlers")):
