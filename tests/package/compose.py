@@ -189,6 +189,13 @@ class Stack(Project):
         self.assertEqual(self.totals(), expected)
         print(f"each of {count} orders was counted once")
 
+    def restart_nodes(self):
+        """These are the manual's commands for changing a setting."""
+        self.compose("run", "--rm", "--no-deps", "-T", "a", "check-config")
+        self.compose("restart", "a", "b", "c")
+        self.await_progress("restart of the nodes")
+        self.assertNotIn("Traceback", self.compose("logs", "producer-a", "producer-b"))
+
     def survive_failures(self):
         self.compose("up", "--detach")
         self.await_progress("the first start")
@@ -208,6 +215,7 @@ class Stack(Project):
             self.compose("unpause", "c", "worker-a")
         self.await_progress("pause")
 
+        self.restart_nodes()
         self.compose("restart")
         self.await_progress("restart")
         self.assertEqual(self.execute("producer-a", "python3", "-c", ORDINARY), "/tmp\n")
