@@ -270,7 +270,6 @@ static double run_once(int count, struct context context)
 static void run_size(const struct bench_settings *settings, int count)
 {
     double rates[KINDS][BENCH_ROUNDS_MAX];
-    double ratios[BENCH_ROUNDS_MAX];
     char name[64];
     struct bench_row row = {.name = name, .unit = "M/s", .beside = "raw"};
 
@@ -280,12 +279,10 @@ static void run_size(const struct bench_settings *settings, int count)
 
             rates[kind][i] = run_once(count, (struct context){.kind = kind, .ms = settings->ms});
         }
-        ratios[i] = rates[OURS][i] / rates[RAW][i];
     }
     (void)snprintf(name, sizeof(name), "all-to-all of %d, 1 KiB", count);
     row.value = bench_median(rates[OURS], settings->rounds) / 1e6;
     row.baseline = bench_median(rates[RAW], settings->rounds) / 1e6;
-    row.ratio = bench_median(ratios, settings->rounds);
     bench_print(settings, &row);
 }
 

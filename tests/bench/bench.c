@@ -41,7 +41,7 @@ static void print_json(const struct bench_row *row)
     printf("{\"name\":\"%s\",\"value\":%.6g,\"unit\":\"%s\"", row->name, row->value, row->unit);
     if (row->beside != NULL) {
         printf(",\"beside\":\"%s\",\"baseline\":%.6g,\"ratio\":%.4f", row->beside, row->baseline,
-                row->ratio);
+                row->value / row->baseline);
     }
     if (row->kernel > 0) {
         printf(",\"kernel\":%.3f", row->kernel);
@@ -56,7 +56,7 @@ static void print_text(const struct bench_row *row)
 {
     printf("%-38s %10.4g %-8s", row->name, row->value, row->unit);
     if (row->beside != NULL) {
-        printf(" %6.2f of %s %.4g", row->ratio, row->beside, row->baseline);
+        printf(" %6.2f of %s %.4g", row->value / row->baseline, row->beside, row->baseline);
     }
     printf("\n");
 }

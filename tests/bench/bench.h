@@ -1,12 +1,9 @@
-/* What all benches share: clocks, blocking sockets, medians, and how a result
- * is told.
+/* What all benchmarks share: clocks, blocking sockets, medians, and the printing of results.
  *
- * A bench measures us and a baseline in the same rounds, in turns, and tells
- * the median of the rounds' ratios: the numbers swing with the machine, their
- * ratio much less. What it finds it prints, a line a row; with --json the row
- * is an object, for run.py. A bench asserts what it has set up and that all it
- * counts has arrived; it never fails on a number. Whatever the system refuses
- * ends it with a sentence. */
+ * A benchmark measures Weft and a baseline in turns, and prints both medians and their ratio, which
+ * varies much less than they do. Each result is one line, which --json turns into an object for
+ * run.py. A benchmark asserts that everything it counts has arrived, but never fails because of a
+ * measurement. It exits with a message if a system call fails. */
 #pragma once
 
 #include <stdbool.h>
@@ -34,14 +31,13 @@ struct bench_settings {
 /* Changes what the arguments name; the rest stays as the caller set it. */
 void bench_parse(struct bench_settings *settings, int argc, char **argv);
 
-/* One result. Without a baseline, `beside` is NULL and `ratio` not told. */
+/* One result. Without a baseline, `beside` is NULL. */
 struct bench_row {
     const char *name; /* run.py knows what must hold by it */
     double value;
     const char *unit;
     const char *beside;
     double baseline; /* in the same unit */
-    double ratio;
     double kernel; /* share of our processor time that is the system's; 0: not
                       measured */
     bool is_detail; /* run.py shows it only if the next other row is missed */

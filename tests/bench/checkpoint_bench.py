@@ -14,7 +14,6 @@ import contextlib
 import json
 import os
 import socket
-import statistics
 import struct
 import subprocess
 import time
@@ -112,9 +111,7 @@ def time_checkpoints(name, caller, trip, rounds, count):
     for i, quantile in enumerate(("p50", "p99")):
         value = [round[i] for round in ours]
         baseline = [round[i] for round in raw]
-        rows.tell(f"{name}, {quantile}", statistics.median(value), "us", "round trip",
-                  statistics.median(baseline),
-                  statistics.median(v / b for v, b in zip(value, baseline)))
+        rows.compare(f"{name}, {quantile}", "us", "round trip", value, baseline)
 
 
 def bench_idle(cluster, rounds, trip, count):
@@ -195,10 +192,8 @@ def bench_cost(cluster, rounds):
         for turn in range(rounds * PAIRS):
             for kind in sorted(kinds, reverse=turn % 2):
                 found[kind].append(rate(callers, kinds[kind]))
-    rows.tell("lines of 3 nodes, a checkpoint each second",
-              statistics.median(found["with"]) / 1e6, "M/s", "none",
-              statistics.median(found["without"]) / 1e6,
-              statistics.median(w / o for w, o in zip(found["with"], found["without"])))
+    rows.compare("lines of 3 nodes, a checkpoint each second", "M/s", "none",
+                 *([rate / 1e6 for rate in found[kind]] for kind in ("with", "without")))
 
 
 def main():

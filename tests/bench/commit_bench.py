@@ -17,7 +17,6 @@ import glob
 import json
 import os
 import shutil
-import statistics
 import subprocess
 import threading
 import time
@@ -103,9 +102,8 @@ def bench_cost(cluster, rounds):
             found[kind].append(through(kind, turn))
     rates = {kind: [LINES / 1e6 / s for s in took[1:]] for kind, took in found.items()}
     for kind, what in (("committed", "into committed files"), ("piped", "through weft pipe")):
-        rows.tell(f"lines of 100 B {what}", statistics.median(rates[kind]), "M/s",
-                  "one synced file", statistics.median(rates["plain"]),
-                  statistics.median(c / p for c, p in zip(rates[kind], rates["plain"])))
+        rows.compare(f"lines of 100 B {what}", "M/s", "one synced file", rates[kind],
+                     rates["plain"])
 
 
 # --- several sinks of one node ---
@@ -146,9 +144,8 @@ def bench_shared(cluster, rounds):
             found[count].append(time_sinks(nodes, path, f"shared{count}-{turn}", count))
     one, *others = ([LINES / 1e6 / s for s in took[1:]] for took in found.values())
     for count, rates in zip((2, 4), others):
-        rows.tell(f"lines of 100 B into files of {count} sinks of a node", statistics.median(rates),
-                  "M/s", "one sink", statistics.median(one),
-                  statistics.median(r / o for r, o in zip(rates, one)))
+        rows.compare(f"lines of 100 B into files of {count} sinks of a node", "M/s", "one sink",
+                     rates, one)
 
 
 def bench_partitions(cluster, rounds):
@@ -160,9 +157,8 @@ def bench_partitions(cluster, rounds):
         for kind in sorted(found, reverse=turn % 2):
             found[kind].append(time_sinks(nodes, path, f"{kind}{turn}", 2, kind == "fixed"))
     fixed, moving = ([LINES / 1e6 / s for s in took[1:]] for took in found.values())
-    rows.tell("lines of 100 B into files of 2 fixed partitions", statistics.median(fixed), "M/s",
-              "no partitions", statistics.median(moving),
-              statistics.median(f / m for f, m in zip(fixed, moving)))
+    rows.compare("lines of 100 B into files of 2 fixed partitions", "M/s", "no partitions",
+                 fixed, moving)
 
 
 # --- a record that comes alone ---

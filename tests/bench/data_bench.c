@@ -496,17 +496,14 @@ static double rate_of(size_t sinks_count, size_t record_bytes, uint64_t ms)
 static void print_row(
         const struct bench_settings *settings, const char *name, double ours[], const double raw[])
 {
-    double ratios[BENCH_ROUNDS_MAX];
     double baseline[BENCH_ROUNDS_MAX];
     struct bench_row row = {.name = name, .unit = "k/s", .beside = "raw"};
 
     for (int i = 0; i < settings->rounds; i++) {
-        ratios[i] = ours[i] / raw[i];
         baseline[i] = raw[i];
     }
     row.value = bench_median(ours, settings->rounds) / 1e3;
     row.baseline = bench_median(baseline, settings->rounds) / 1e3;
-    row.ratio = bench_median(ratios, settings->rounds);
     bench_print(settings, &row);
 }
 

@@ -77,8 +77,7 @@ def bench_follow(cluster, rounds):
     for turn in range(rounds):
         plain.append(send(f"plain{turn}", [], False))
         followed.append(send(f"followed{turn}", ["--follow", "--name", "log"], turn == rounds - 1))
-    rows.tell("backlog of a followed file", statistics.median(followed), "M/s", "weft send",
-              statistics.median(plain), statistics.median(f / p for f, p in zip(followed, plain)))
+    rows.compare("backlog of a followed file", "M/s", "weft send", followed, plain)
 
 
 def send_rotated_files(node, directory, count):
@@ -111,7 +110,7 @@ def bench_rotated_files(cluster):
     (node,) = start(cluster, 1)
     few, many = (1000 * send_rotated_files(node, pathlib.Path(cluster.dir, f"files{count}"), count)
                  for count in (100, 1000))
-    rows.tell("processor time for 1,000 rotated files", many, "ms", "100 files", few, many / few)
+    rows.compare("processor time for 1,000 rotated files", "ms", "100 files", [many], [few])
 
 
 def main():

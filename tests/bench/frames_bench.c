@@ -191,17 +191,12 @@ static double measure_cipher(uint64_t ms)
 static void print_encrypted(const struct bench_settings *settings, size_t bytes,
         struct column *encrypted, double *cipher)
 {
-    double ratios[BENCH_ROUNDS_MAX];
     char name[BENCH_NAME_BYTES];
     struct bench_row row = {.name = name, .unit = "k/s", .beside = "cipher"};
 
-    for (int i = 0; i < settings->rounds; i++) {
-        ratios[i] = encrypted->rate[i] / cipher[i];
-    }
     bench_name_size(name, "encrypted frames", bytes);
     row.value = bench_median(encrypted->rate, settings->rounds) / 1e3;
     row.baseline = bench_median(cipher, settings->rounds) / 1e3;
-    row.ratio = bench_median(ratios, settings->rounds);
     row.kernel = bench_median(encrypted->kernel, settings->rounds);
     bench_print(settings, &row);
 }
@@ -220,7 +215,6 @@ static void print_calls(const struct bench_settings *settings, size_t bytes, str
 static void print_zmq(const struct bench_settings *settings, size_t bytes,
         const struct column columns[static KINDS])
 {
-    double ratios[BENCH_ROUNDS_MAX];
     double ours[BENCH_ROUNDS_MAX];
     double theirs[BENCH_ROUNDS_MAX];
     char name[BENCH_NAME_BYTES];
@@ -229,13 +223,11 @@ static void print_zmq(const struct bench_settings *settings, size_t bytes,
     for (int i = 0; i < settings->rounds; i++) {
         ours[i] = columns[OURS].rate[i];
         theirs[i] = columns[ZMQ].rate[i];
-        ratios[i] = ours[i] / theirs[i];
     }
     bench_name_size(name, "frames", bytes);
     (void)strcat(name, ", ZeroMQ");
     row.value = bench_median(ours, settings->rounds) / 1e3;
     row.baseline = bench_median(theirs, settings->rounds) / 1e3;
-    row.ratio = bench_median(ratios, settings->rounds);
     bench_print(settings, &row);
 }
 #endif
@@ -243,7 +235,6 @@ static void print_zmq(const struct bench_settings *settings, size_t bytes,
 static void run_size(const struct bench_settings *settings, size_t bytes)
 {
     static struct column columns[KINDS];
-    double ratios[BENCH_ROUNDS_MAX];
     double cipher[BENCH_ROUNDS_MAX];
     char name[BENCH_NAME_BYTES];
     struct bench_row row = {.name = name, .unit = "k/s", .beside = "raw"};
@@ -255,7 +246,6 @@ static void run_size(const struct bench_settings *settings, size_t bytes)
 
             run_once(&columns[kind], i, &what);
         }
-        ratios[i] = columns[OURS].rate[i] / columns[RAW].rate[i];
         cipher[i] = measure_cipher(settings->ms / 4 + 1) / (double)(bytes + FRAME_HEADER_BYTES);
     }
 #ifdef BENCH_ZMQ
@@ -264,7 +254,6 @@ static void run_size(const struct bench_settings *settings, size_t bytes)
     bench_name_size(name, "frames", bytes);
     row.value = bench_median(columns[OURS].rate, settings->rounds) / 1e3;
     row.baseline = bench_median(columns[RAW].rate, settings->rounds) / 1e3;
-    row.ratio = bench_median(ratios, settings->rounds);
     row.kernel = bench_median(columns[OURS].kernel, settings->rounds);
     bench_print(settings, &row);
     print_calls(settings, bytes, &columns[OURS]);

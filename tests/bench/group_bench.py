@@ -9,7 +9,6 @@ beside the program.
 """
 
 import pathlib
-import statistics
 import subprocess
 
 import rows
@@ -68,9 +67,7 @@ def bench_rounds(cluster, library: pathlib.Path, turns: int) -> None:
         for name, load in loads.items():
             pairs = [(time_ms([[group, node.socket] for node in nodes], *load),
                       time_ms([[*MPIRUN, mpi, "none"]], *load)) for _ in range(turns)]
-            rows.tell(f"round of a group, {name}", statistics.median(own for own, _ in pairs), "ms",
-                      "Open MPI", statistics.median(other for _, other in pairs),
-                      statistics.median(own / other for own, other in pairs))
+            rows.compare(f"round of a group, {name}", "ms", "Open MPI", *zip(*pairs))
     rows.tell("memory of a node after those rounds",
               max(node.memory_kib() for node in nodes) / 1024, "MiB")
 

@@ -11,7 +11,6 @@ out.
 
 import json
 import pathlib
-import statistics
 import subprocess
 import sys
 
@@ -59,9 +58,8 @@ def main():
             rate, payload = laminar(flood, size)
             theirs.append(rate)
             ours.append(weft(program, payload))
-        rows.tell(f"frames of {name}, LaminarDB", statistics.median(ours) / 1e3, "k/s",
-                  "LaminarDB", statistics.median(theirs) / 1e3,
-                  statistics.median(o / t for o, t in zip(ours, theirs)))
+        rows.compare(f"frames of {name}, LaminarDB", "k/s", "LaminarDB",
+                     [rate / 1e3 for rate in ours], [rate / 1e3 for rate in theirs])
 
 
 if __name__ == "__main__":

@@ -270,9 +270,8 @@ def bench_size(size, rounds):
     pairs = [[in_new_cluster(measure_membership, system, size) for system in (Weft, Serf)]
              for _ in range(rounds)]
     for row in pairs[0][0]:
-        rows.tell(f"{size} nodes: {row[0]}", statistics.median(own[row] for own, _ in pairs),
-                  row[1], "Serf", statistics.median(other[row] for _, other in pairs),
-                  statistics.median(own[row] / other[row] for own, other in pairs))
+        rows.compare(f"{size} nodes: {row[0]}", row[1], "Serf", [own[row] for own, _ in pairs],
+                     [other[row] for _, other in pairs])
     runs = [in_new_cluster(measure_commits, Weft, size) for _ in range(rounds)]
     for row in runs[0]:
         rows.tell(f"{size} nodes: {row[0]}", statistics.median(run[row] for run in runs), row[1])

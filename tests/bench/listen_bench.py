@@ -15,7 +15,6 @@ import pathlib
 import re
 import select
 import socket
-import statistics
 import subprocess
 import sys
 import time
@@ -145,9 +144,7 @@ def bench_requests(cluster, rounds: int) -> None:
         assert node.run("send", "events", input=b"").returncode == 0  # The sink is now placed.
         pairs = [(measure(listener, listener_request), measure(gunicorn, gunicorn_request))
                  for _ in range(rounds)]
-    rows.tell("confirmed requests on 64 connections", statistics.median(own for own, _ in pairs),
-              "/s", "Gunicorn", statistics.median(other for _, other in pairs),
-              statistics.median(own / other for own, other in pairs))
+    rows.compare("confirmed requests on 64 connections", "/s", "Gunicorn", *zip(*pairs))
 
 
 def main() -> None:

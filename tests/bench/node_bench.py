@@ -72,10 +72,8 @@ def bench_lines(cluster, rounds):
     for _ in range(rounds):
         ours.append(seconds(through_weft))
         cat.append(seconds(through_cat))
-    ratio = statistics.median(c / w for w, c in zip(ours, cat))
-    rate = LINES / statistics.median(ours) / 1e6
-    rows.tell(f"lines of {LINE_BYTES} B, send to recv", rate, "M/s",
-              "cat", LINES / statistics.median(cat) / 1e6, ratio)
+    rows.compare(f"lines of {LINE_BYTES} B, send to recv", "M/s", "cat",
+                 [LINES / took / 1e6 for took in ours], [LINES / took / 1e6 for took in cat])
 
 
 def bench_pipe(cluster, rounds, relay):
@@ -105,9 +103,7 @@ def bench_pipe(cluster, rounds, relay):
     for _ in range(rounds):
         ours.append(spent_s(through_weft) / gigabytes)
         relays.append(spent_s(through_relays) / gigabytes)
-    rows.tell(f"lines of {LINE_BYTES} B into a pipe, two nodes", statistics.median(ours),
-              "s/GB", "copying", statistics.median(relays),
-              statistics.median(w / r for w, r in zip(ours, relays)))
+    rows.compare(f"lines of {LINE_BYTES} B into a pipe, two nodes", "s/GB", "copying", ours, relays)
 
 
 def read_all(pipe):
@@ -164,9 +160,8 @@ def bench_contact(cluster):
             times.append(seconds(lambda s=stage: a.run("send", s, "-q", input=b"x\n")))
             assert recv.communicate()[0] == b"x\n"
             wait_for_no_sink(a, peer)
-    ratio = statistics.median(f / g for f, g in zip(first, again))
-    rows.tell("one record, at first contact", 1e3 * statistics.median(first), "ms",
-              "a second", 1e3 * statistics.median(again), ratio)
+    rows.compare("one record, at first contact", "ms", "a second",
+                 [1e3 * took for took in first], [1e3 * took for took in again])
 
 
 def sinks_of(node, peer):
@@ -213,8 +208,8 @@ def bench_http(cluster):
             answers += answer.read().startswith(b"# HELP")
     assert answers > IDLE_S, answers
     late = [node.info()["loop"]["latest_round_ms"] for node in (asked, quiet)]
-    rows.tell("latest gossip round, with HTTP clients", late[0], "ms",
-              "without", late[1], late[0] / max(late[1], 1))
+    rows.compare("latest gossip round, with HTTP clients", "ms", "without", [late[0]],
+                 [max(late[1], 1)])
 
 
 def cpu_ms(node):

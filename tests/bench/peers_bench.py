@@ -9,7 +9,6 @@ with Weft, and one with ZeroMQ. libweft must be beside the program.
 
 import pathlib
 import socket
-import statistics
 import subprocess
 from typing import NamedTuple
 
@@ -69,9 +68,7 @@ def bench_pair(cluster, library: pathlib.Path, turns: int) -> None:
     for number, load in enumerate(LOADS):
         pairs = [(measure(peers, sockets, f"pair-{number}-{turn}", load),
                   measure(zeromq, [free_endpoint()] * 2, "none", load)) for turn in range(turns)]
-        rows.tell(f"peers, {load.name}", statistics.median(own for own, _ in pairs), load.unit,
-                  "ZeroMQ", statistics.median(other for _, other in pairs),
-                  statistics.median(own / other for own, other in pairs))
+        rows.compare(f"peers, {load.name}", load.unit, "ZeroMQ", *zip(*pairs))
     rows.tell("memory of a node after those records",
               max(node.memory_kib() for node in nodes) / 1024, "MiB")
 

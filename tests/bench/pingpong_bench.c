@@ -208,15 +208,10 @@ static void run_once(struct column *column, int round, struct context context)
 static void print(
         const struct bench_settings *settings, const char *name, double raw[], double ours[])
 {
-    double ratios[BENCH_ROUNDS_MAX];
     struct bench_row row = {.name = name, .unit = "us", .beside = "raw"};
 
-    for (int i = 0; i < settings->rounds; i++) {
-        ratios[i] = ours[i] / raw[i];
-    }
     row.value = bench_median(ours, settings->rounds);
     row.baseline = bench_median(raw, settings->rounds);
-    row.ratio = bench_median(ratios, settings->rounds);
     bench_print(settings, &row);
 }
 

@@ -5,7 +5,10 @@ import contextlib
 import json
 import os
 import pathlib
+import statistics
 import sys
+from collections.abc import Sequence
+from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "e2e"))
 
@@ -43,15 +46,22 @@ def run(benches):
             bench(cluster)
 
 
-def tell(name, value, unit, beside=None, baseline=None, ratio=None):
-    """A row, as the benches of C print theirs."""
-    if JSON:
-        row = {"name": name, "value": value, "unit": unit}
-        if beside is not None:
-            row.update(beside=beside, baseline=baseline, ratio=ratio)
-        print(json.dumps(row), flush=True)
-        return
-    text = f"{name:<42} {value:10.4g} {unit:<8}"
-    if beside is not None:
-        text += f" {ratio:6.2f} of {beside} {baseline:.4g}"
-    print(text.rstrip(), flush=True)
+def tell(name: str, value: float, unit: str) -> None:
+    """Prints a result that has no baseline."""
+    _print({"name": name, "value": value, "unit": unit})
+
+
+def compare(name: str, unit: str, beside: str, values: Sequence[float],
+            baselines: Sequence[float]) -> None:
+    """Prints the medians of Weft's rounds and of the baseline's, their ratio, and their ranges."""
+    value, baseline = statistics.median(values), statistics.median(baselines)
+    _print({"name": name, "value": value, "unit": unit, "beside": beside, "baseline": baseline,
+            "ratio": value / baseline, "range": [min(values), max(values)],
+            "baseline_range": [min(baselines), max(baselines)]})
+
+
+def _print(row: dict[str, Any]) -> None:
+    text = "{name:<42} {value:10.4g} {unit:<8}"
+    if "beside" in row:
+        text += " {ratio:6.2f} of {beside} {baseline:.4g}"
+    print(json.dumps(row) if JSON else text.format(**row).rstrip(), flush=True)

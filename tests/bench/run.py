@@ -147,6 +147,9 @@ def print_row(row):
         target = TARGETS[row["name"]]
         line += f"{target.sign} {target.goal:<7g}{target.sign} {target.limit:<7g}{verdict(row)}"
     print(line.rstrip(), flush=True)
+    if "range" in row:
+        own, other = (" to ".join(map(number, row[key])) for key in ("range", "baseline_range"))
+        print(f"      rounds: {own}; {row['beside']}: {other}", flush=True)
 
 
 def is_missed(row):

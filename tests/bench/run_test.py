@@ -41,6 +41,10 @@ class Verdicts(unittest.TestCase):
         self.assertIn(f"missed goal: {RATE}", output)
         self.assertIn(f"missed goal: {LATENCY}", output)
 
+    def test_ranges_of_the_rounds_are_printed(self):
+        ranged = {**row("no target", 1), "range": [900, 1200], "baseline_range": [0.5, 2]}
+        self.assertIn("rounds: 900 to 1,200; raw: 0.500 to 2.00", self.expect(0, [ranged]))
+
     def test_missed_limit_fails(self):
         for name, factor in ((RATE, 0.99), (LATENCY, 1.01), (LATENCY, float("nan"))):
             output = self.expect(1, [row(name, TARGETS[name].limit * factor)])

@@ -252,8 +252,7 @@ def add_idle_stages(service, stack):
 
 
 def compare(name, unit, alone, beside):
-    rows.tell(name, statistics.median(beside), unit, "alone", statistics.median(alone),
-              statistics.median(b / a for a, b in zip(alone, beside)))
+    rows.compare(name, unit, "alone", beside, alone)
 
 
 def bench_idle(cluster, rounds, what, add_neighbours):

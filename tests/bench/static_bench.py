@@ -12,7 +12,6 @@ import json
 import os
 import platform
 import shutil
-import statistics
 import subprocess
 import sys
 from typing import Any, Callable
@@ -81,16 +80,14 @@ def compare(name: str, work: Callable[[Nodes, str], None], pairs: list[Nodes], p
             before_ms = spent_ms(pairs[side])
             work(pairs[side], path)
             found[side].append(spent_ms(pairs[side]) - before_ms)
-    static, dynamic = found
-    rows.tell(f"static: {name}", statistics.median(static), "ms", "dynamic",
-              statistics.median(dynamic), statistics.median(s / d for s, d in zip(*found)))
+    rows.compare(f"static: {name}", "ms", "dynamic", *found)
 
 
 def bench(cluster: Any, programs: list[str], rounds: int) -> None:
     path = text_file(cluster.dir)
     plain = [start(cluster, weft, False) for weft in programs]
     static, dynamic = (rss_mib(nodes[0]) for nodes in plain)
-    rows.tell("static: memory of an idle node", static, "MiB", "dynamic", dynamic, static / dynamic)
+    rows.compare("static: memory of an idle node", "MiB", "dynamic", [static], [dynamic])
     compare("lines between two nodes", send_lines, plain, path, rounds)
     compare("lines, encrypted", send_lines, [start(cluster, weft, True) for weft in programs],
             path, rounds)

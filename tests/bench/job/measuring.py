@@ -68,8 +68,7 @@ def interleave(rounds: int, *runs: Callable[[], Figures]) -> list[list[Figures]]
 def compare(names: Sequence[str], unit: str, ours: list[Figures], beside: str,
             theirs: list[Figures]) -> None:
     for name, values, baselines in zip(names, zip(*ours), zip(*theirs)):
-        rows.tell(name, statistics.median(values), unit, beside, statistics.median(baselines),
-                  statistics.median(value / base for value, base in zip(values, baselines)))
+        rows.compare(name, unit, beside, values, baselines)
 
 
 def feed(orders: Orders, sender: Any) -> int:
