@@ -44,7 +44,7 @@ def run_tests(build: pathlib.Path, counts: pathlib.Path, arguments: list[str]) -
 
 
 def read_c(build: pathlib.Path, *counts: pathlib.Path) -> list[File]:
-    """Adds up the counts of these runs. The branches inside assert() are left out."""
+    """Adds up the counts of these runs. Assertions are left out, as no test makes them fail."""
     merged = build / "merged.profdata"
     profiles = [path for folder in counts for path in folder.glob("*.profraw")]
     subprocess.run(["llvm-profdata", "merge", "--failure-mode=all", "-o", merged, *profiles],
@@ -62,9 +62,11 @@ def read_c(build: pathlib.Path, *counts: pathlib.Path) -> list[File]:
         if kind == "SF":
             files.append(File(os.path.relpath(value, ROOT)))
             source = pathlib.Path(value).read_bytes().splitlines()
+        elif kind in ("DA", "BRDA") and b"assert(" in source[int(fields[0]) - 1]:
+            continue
         elif kind == "DA":
             files[-1].lines[int(fields[0])] = fields[1] != "0"
-        elif kind == "BRDA" and b"assert(" not in source[int(fields[0]) - 1]:
+        elif kind == "BRDA":
             files[-1].branches.append((int(fields[0]), fields[3] not in ("0", "-")))
     return files
 
