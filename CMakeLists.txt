@@ -61,10 +61,17 @@ endif()
 
 # gcc's release builds see the program as a whole: a frame passes many small
 # functions of several files, and costs a third less when they are one. Objects
-# keep ordinary code as well, for the tests, which need not be fast.
+# keep ordinary code as well, for the tests, which need not be fast. The static
+# executable has no tests, so its build saves that second compilation.
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE MATCHES "^Rel"
         AND NOT WEFT_SANITIZE)
-    target_compile_options(weft_flags INTERFACE -flto=auto -ffat-lto-objects)
+    target_compile_options(weft_flags INTERFACE -flto=auto)
+    if(WEFT_STATIC)
+        set(CMAKE_AR ${CMAKE_C_COMPILER_AR})
+        set(CMAKE_RANLIB ${CMAKE_C_COMPILER_RANLIB})
+    else()
+        target_compile_options(weft_flags INTERFACE -ffat-lto-objects)
+    endif()
     set(WEFT_LINK_WHOLE -flto=auto)
     set(WEFT_LINK_PARTS -fno-lto)
 endif()
