@@ -22,8 +22,8 @@ def trace_line(frame: FrameType, event: str, argument: object) -> Any:
     place = frame.f_code.co_filename, frame.f_lineno
     if place not in reached:
         reached.add(place)
-        # A test may have used up the descriptors, or may run as another user.
-        with contextlib.suppress(OSError), open(OUTPUT, "ab", buffering=0) as output:
+        # A test may have used up the descriptors, and Python removes `open` while it exits.
+        with contextlib.suppress(OSError, NameError), open(OUTPUT, "ab", buffering=0) as output:
             output.write(f"{place[0]}:{place[1]}\n".encode())
     return trace_line
 

@@ -151,6 +151,11 @@ class HungFunctions(SharedPostgresTest):
     def test_loop_in_another_thread_is_interrupted(self):
         self.expect_retry(self.worker(HANGING.format(0.01), "key=bytes, batch_timeout=2"))
 
+    def test_traced_worker_continues_after_an_interruption(self):
+        """A debugger or a coverage tool installs such a function."""
+        self.expect_retry(self.worker(HANGING.format(600) + "sys.settrace(lambda *_: None)",
+                                      "batch_timeout=2"))
+
     def test_blocked_thread_ends_its_worker(self):
         worker = self.worker(HANGING.format(600), "key=bytes, batch_timeout=2, on_error='retry'")
         self.send("a")

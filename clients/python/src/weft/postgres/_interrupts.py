@@ -49,13 +49,23 @@ class _Call:
     is_postponed: bool = False  # The interruption waits for the call's next log message.
 
 
-def _raise_in(thread: int, kind: Optional[type[BaseException]]) -> None:
-    """Stands for `raise kind` in another thread, which Python offers only in its C interface. None
-    withdraws an exception that has not arrived yet.
+def _raise_in(thread: int) -> None:
+    """Stands for `raise _Overdue` in another thread, which Python offers only in its C interface.
 
     test_loop_in_another_thread_is_interrupted fails without this."""
-    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread),
-                                               kind and ctypes.py_object(kind))
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(_Overdue))
+
+
+def _withdraw_from(thread: int) -> None:
+    """Undoes `_raise_in` if the exception has not arrived yet.
+
+    Python 3.11 still expects an exception afterwards, and under a debugger or a coverage tool it
+    then spins at the next call of a Python function. Receiving an exception here ends that state.
+    test_traced_worker_continues_after_an_interruption fails without this."""
+    set_exception = ctypes.pythonapi.PyThreadState_SetAsyncExc
+    with contextlib.suppress(_Overdue):
+        set_exception(ctypes.c_ulong(thread), None)
+        set_exception(ctypes.c_ulong(threading.get_ident()), ctypes.py_object(_Overdue))
 
 
 def _find_greenlet() -> Any:
@@ -176,7 +186,7 @@ class Interrupts:
         with self._lock:
             call = self._calls.pop(thread, None)
             if call is not None and call.interrupted_at > -math.inf and call.greenlet is None:
-                _raise_in(thread, None)
+                _withdraw_from(thread)
 
     def _run(self) -> None:
         while self._is_enabled:
@@ -208,9 +218,9 @@ class Interrupts:
         elif self._signal is not None and thread == threading.main_thread().ident:
             signal.pthread_kill(thread, self._signal)
         else:
-            _raise_in(thread, _Overdue)
+            _raise_in(thread)
             if _is_logging(thread, call):  # The thread has run since the first test.
-                _raise_in(thread, None)
+                _withdraw_from(thread)
                 call.is_postponed = True
 
     def _throw(self, thread: int, call: _Call) -> None:
