@@ -24,7 +24,7 @@ ARROWS = {
     "gossip/members": ["gossip/wire"],
     "gossip": ["gossip/members"],
     "shuffle/wire": ["base/frames"],
-    "shuffle/state": ["shuffle/wire"],
+    "shuffle/state": ["base/text", "shuffle/wire"],
     "shuffle/flow": ["base/text", "shuffle/state"],
     "shuffle/endpoint": ["shuffle/flow"],
     "shuffle/cut": ["shuffle/endpoint"],
@@ -113,7 +113,8 @@ CORE_HEADERS = {
 }
 
 # The library has a single public header, so other folders define some of its functions.
-SECOND_HOMES = {"clients/c/weft.h": ("clients/c/batches", "clients/c/groups", "clients/c/peers")}
+SECOND_HOMES = {"clients/c/weft.h": ("clients/c/batches", "clients/c/groups", "clients/c/peers"),
+                "clients/c/weft_extra.h": ("clients/c/batches",)}
 # The installed headers lie side by side, so they cannot name each other from the root.
 INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 
