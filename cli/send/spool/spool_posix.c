@@ -507,21 +507,39 @@ int spool_check_all_sent(const struct spool *s, struct error *err)
 
 /* --- calls from the thread of a pipe --- */
 
-uint64_t spool_bytes(const struct spool *s)
+/* Adds the sizes of the files to `bytes`. Returns false if a listed file has vanished. */
+static bool add_sizes(const struct spool *s, uint64_t *bytes)
 {
     DIR *list = descriptor_list(s->fd);
     const struct dirent *entry;
-    uint64_t bytes = 0;
+    bool is_complete = true;
     struct stat file;
 
     while (list != NULL && (entry = readdir(list)) != NULL) {
-        if (!bytes_starts_with(bytes_text(entry->d_name), bytes_text(SPOOL_SOURCE_FILE)) &&
-                fstatat(s->fd, entry->d_name, &file, 0) == 0 && S_ISREG(file.st_mode)) {
-            bytes += (uint64_t)file.st_size;
+        if (bytes_starts_with(bytes_text(entry->d_name), bytes_text(SPOOL_SOURCE_FILE))) {
+            continue;
+        }
+        if (fstatat(s->fd, entry->d_name, &file, AT_SYMLINK_NOFOLLOW) != 0) {
+            is_complete &= errno != ENOENT;
+        } else if (S_ISREG(file.st_mode)) {
+            *bytes += (uint64_t)file.st_size;
         }
     }
     if (list != NULL) {
         (void)closedir(list);
+    }
+    return is_complete;
+}
+
+/* A file that has vanished may only have been renamed by the sender, so such a listing does not
+ * prove that the spool is empty. */
+uint64_t spool_bytes(const struct spool *s)
+{
+    uint64_t bytes = 0;
+    bool is_complete = false;
+
+    while (bytes == 0 && !is_complete) {
+        is_complete = add_sizes(s, &bytes);
     }
     return bytes;
 }
