@@ -2,8 +2,8 @@
 """Runs the tests, and reports their coverage of each folder's cores and adaptors.
 
 The exit code is 1 if a unit test or simulation fails, or if these tests reach less than 95 % of the
-lines in any folder's cores. The end-to-end tests only add a second report, which has no limit.
-The simulator's own code is not counted.
+lines in any folder's cores, or if a FILE is not in the report. The end-to-end tests only add a
+second report, which has no limit. The simulator's own code is not counted.
 """
 
 import argparse
@@ -128,7 +128,11 @@ def main() -> int:
     for folder in failed:
         print(f"coverage.py: the unit tests and simulations reach less than {CORES_PERCENT_MIN} % "
               f"of the lines in the cores of {folder}", file=sys.stderr)
-    return 1 if failed else 0
+    unknown = sorted(set(options.files) - {file.name for file in files})
+    for name in unknown:
+        print(f"coverage.py: the report has no file {name}; give its path from the repository's "
+              "root, and add --end-to-end for a Python file", file=sys.stderr)
+    return 1 if failed or unknown else 0
 
 
 if __name__ == "__main__":
