@@ -4,7 +4,7 @@
  * input chooses the order.
  *
  * After each step, all cores check their invariants, memory is within its budgets,
- * and each answer to a program is JSON that `weft` can show. */
+ * and each answer to a program is JSON that `weft` can show, or the text of the metrics. */
 #include "tests/fuzz/fuzz.h"
 #include "tests/sim/harness.h"
 
@@ -27,6 +27,8 @@ enum {
     LINKS = 4,
     FRAME_BYTES = 8192,
     BUDGET_BYTES = 96 << 20,
+    JSON_CALL = 1, /* The id of a call tells which format its answer must have. */
+    METRICS_CALL = 2,
 };
 
 struct fuzz {
@@ -584,9 +586,12 @@ static void call(struct fuzz *f, struct world_node *n)
             "{\"cmd\":\"pipeline\"}", "{\"cmd\":\"metrics\"}", "{\"cmd\":\"events\"}",
             "{\"cmd\":\"status\"," REPORT_FIELDS ",\"key\":\"words\"}",
             "{\"cmd\":\"status\",\"key\":\"words\",\"directory\":\"/w\",\"is_final\":true}"};
-    const struct shuffle_wire_call call = {
-            .id = 1, .json = bytes_text(calls[fuzz_below(&f->r, COUNT_OF(calls))])};
+    const char *json = calls[fuzz_below(&f->r, COUNT_OF(calls))];
+    struct shuffle_wire_call call = {.id = JSON_CALL, .json = bytes_text(json)};
 
+    if (strstr(json, "metrics") != NULL) {
+        call.id = METRICS_CALL;
+    }
     world_put(f->w, add_program(f, n), SHUFFLE_TAG_CALL, &call);
 }
 
@@ -703,7 +708,11 @@ static void read_answers(struct fuzz *f, struct world_program *c)
     while (frame_peek(world_bytes_view(&c->from_node), &frame, &size) == FRAME_WHOLE) {
         if (frame.tag == SHUFFLE_TAG_RESULT) {
             assert(shuffle_wire_decode(frame.tag, frame.payload, &result));
-            show(f, result.json);
+            if (result.id == METRICS_CALL && result.exit == 0) {
+                assert(bytes_starts_with(result.json, bytes_text("# HELP ")));
+            } else {
+                show(f, result.json);
+            }
         }
         world_bytes_drop(&c->from_node, size);
     }
