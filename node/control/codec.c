@@ -10,7 +10,6 @@
 #include "base/text/base64.h"
 #include "base/text/json_walk.h"
 #include "base/text/write_json.h"
-#include "node/control/epoch_message.h"
 #include "node/control/member_epochs.h"
 
 enum {

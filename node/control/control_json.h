@@ -78,6 +78,22 @@ struct control_asked {
     uint64_t token;
 };
 
+/* The latest epoch whose cut included the stage. */
+struct control_stage_epoch {
+    struct bytes stage;
+    uint64_t epoch;
+};
+
+/* A node in a roster (node/commit/tables/roster.h). */
+struct control_node {
+    uint64_t id;
+    /* A voter has a disk id, and a node that is leaving has a generation. */
+    union {
+        uint64_t disk;
+        uint64_t generation;
+    };
+};
+
 /* An optional event time in milliseconds, which LaminarDB reports with its checkpoints. */
 struct control_watermark {
     bool is_set;

@@ -21,22 +21,6 @@ struct epoch_term {
     uint64_t leader;
 };
 
-/* The latest epoch whose cut included the stage. */
-struct control_stage_epoch {
-    struct bytes stage;
-    uint64_t epoch;
-};
-
-/* A node in a roster (node/commit/tables/roster.h). */
-struct control_node {
-    uint64_t id;
-    /* A voter has a disk id, and a node that is leaving has a generation. */
-    union {
-        uint64_t disk;
-        uint64_t generation;
-    };
-};
-
 /* Who decides the next epoch. node/commit/tables/roster.h describes the fields. */
 struct epoch_roster {
     uint64_t history;
