@@ -175,7 +175,7 @@ set(commit_header ${PROJECT_BINARY_DIR}/weft_commit.h)
 set(find_commit ${CMAKE_COMMAND} -D SOURCE=${PROJECT_SOURCE_DIR} -D HEADER=${commit_header}
     -D COMMIT=${WEFT_COMMIT} -P ${PROJECT_SOURCE_DIR}/cli/run/version.cmake)
 execute_process(COMMAND ${find_commit} COMMAND_ERROR_IS_FATAL ANY)
-add_custom_target(weft_commit COMMAND ${find_commit} BYPRODUCTS ${commit_header} VERBATIM)
+add_custom_target(weft_revision COMMAND ${find_commit} BYPRODUCTS ${commit_header} VERBATIM)
 set_source_files_properties(cli/run/cmd_version_uv.c PROPERTIES
     COMPILE_DEFINITIONS
     "WEFT_INIH_VERSION=\"${WEFT_INIH_VERSION}\";WEFT_LIBRARIES=\"${WEFT_LIBRARIES}\""
@@ -187,7 +187,7 @@ target_compile_definitions(weft PRIVATE _POSIX_C_SOURCE=200809L _DEFAULT_SOURCE)
 target_link_libraries(weft PRIVATE
     weft_flags weft_node_adaptors weft_cli_adaptors weft_sim_adaptors)
 target_link_options(weft PRIVATE ${WEFT_LINK_WHOLE})
-add_dependencies(weft weft_commit)
+add_dependencies(weft weft_revision)
 
 # A wheel gets only the program; see pyproject.toml.
 if(SKBUILD AND PROJECT_IS_TOP_LEVEL)
