@@ -84,13 +84,10 @@ set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 
-# The libraries of clients/c are weft_clients_c and weft_clients_c_adaptors, unless NAME is given.
+# The libraries of clients/c are weft_clients_c and weft_clients_c_adaptors.
 function(weft_folder folder)
-    cmake_parse_arguments(ARG "" "NAME;WITHOUT" "CORE;ADAPTORS" ${ARGN})
+    cmake_parse_arguments(ARG "" "WITHOUT" "CORE;ADAPTORS" ${ARGN})
     string(REPLACE "/" "_" name ${folder})
-    if(ARG_NAME)
-        set(name ${ARG_NAME})
-    endif()
     set(CMAKE_POSITION_INDEPENDENT_CODE ON) # for libweft.so
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.c)
     if(ARG_WITHOUT)
@@ -122,17 +119,18 @@ weft_folder(shuffle CORE weft_base ADAPTORS weft_base_adaptors PkgConfig::WEFT_U
 weft_folder(conf WITHOUT manual/ CORE weft_base ADAPTORS PkgConfig::WEFT_INIH)
 
 # The local socket: what both ends share, the C library, and the commands that use it.
-weft_folder(node/api CORE weft_shuffle weft_conf)
-weft_folder(clients/c CORE weft_node_api
-    ADAPTORS weft_node_api_adaptors weft_base_adaptors)
+weft_folder(api CORE weft_shuffle weft_conf)
+weft_folder(clients/c CORE weft_api
+    ADAPTORS weft_api_adaptors weft_base_adaptors)
 weft_folder(cli WITHOUT "run/|main_posix"
     CORE weft_clients_c PkgConfig::WEFT_ZLIB PkgConfig::WEFT_ZSTD
     ADAPTORS weft_clients_c_adaptors weft_conf_adaptors weft_base_adaptors weft_node_adaptors)
 
-weft_folder(node WITHOUT "api/|sim/" CORE weft_gossip weft_shuffle weft_node_api
-    PkgConfig::WEFT_ZLIB
+weft_folder(control CORE weft_shuffle)
+weft_folder(commit CORE weft_control)
+weft_folder(node CORE weft_gossip weft_commit weft_api PkgConfig::WEFT_ZLIB
     ADAPTORS weft_gossip_adaptors weft_shuffle_adaptors weft_conf_adaptors
-    weft_node_api_adaptors PkgConfig::WEFT_UV ${CMAKE_DL_LIBS}
+    weft_api_adaptors PkgConfig::WEFT_UV ${CMAKE_DL_LIBS}
     $<TARGET_NAME_IF_EXISTS:PkgConfig::WEFT_HTTP>)
 # libmicrohttpd is loaded at run time, except in a static executable: the build needs only its
 # header.
@@ -141,7 +139,7 @@ target_include_directories(weft_node_adaptors SYSTEM PUBLIC ${WEFT_HTTP_HEADER_I
 # The simulator of whole nodes is a library of its own, as strict as a core: it
 # drives the node's core where the adaptors over libuv would. Its own adaptors
 # are what `weft sim` needs: files, and processes.
-weft_folder(node/sim NAME sim CORE weft_node ADAPTORS weft_conf_adaptors)
+weft_folder(sim CORE weft_node ADAPTORS weft_conf_adaptors)
 
 # weft_embed(NAME FILE...): writes the bytes of the files, one after another, to NAME.inc as the
 # initializer of a C array.
@@ -212,7 +210,7 @@ if(NOT WEFT_SHARED)
         VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR}
         LINK_DEPENDS ${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
     target_link_libraries(libweft PRIVATE weft_flags
-        weft_node_api_adaptors weft_base_adaptors)
+        weft_api_adaptors weft_base_adaptors)
     target_link_options(libweft PRIVATE ${WEFT_LINK_WHOLE} LINKER:--as-needed
         LINKER:--version-script=${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
     file(RELATIVE_PATH up /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)

@@ -6,12 +6,11 @@
 # same version of gcc could read it.
 set(archive ${PROJECT_BINARY_DIR}/libweft.a)
 set(archive_objects $<TARGET_OBJECTS:weft_clients_c> $<TARGET_OBJECTS:weft_clients_c_adaptors>)
-set(archive_parts weft_node_api_adaptors weft_node_api weft_shuffle weft_conf weft_base_adaptors
-    weft_base)
+set(archive_parts weft_api_adaptors weft_api weft_shuffle weft_conf weft_base_adaptors weft_base)
 list(TRANSFORM archive_parts REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE archive_files)
 
 # Unused functions are dropped. One of them calls getgrnam, about which each static link would warn.
-target_compile_options(weft_node_api_adaptors PRIVATE -ffunction-sections)
+target_compile_options(weft_api_adaptors PRIVATE -ffunction-sections)
 
 add_custom_command(OUTPUT ${archive} BYPRODUCTS libweft.o
     COMMAND ${CMAKE_C_COMPILER} -r -nostdlib -fno-lto -Wl,--gc-sections,--gc-keep-exported

@@ -102,7 +102,7 @@ function(weft_tests program)
     target_link_options(${program} PRIVATE ${WEFT_LINK_PARTS})
 endfunction()
 
-foreach(folder base kv gossip shuffle conf clients node cli)
+foreach(folder base kv gossip shuffle conf control commit api clients node cli)
     file(GLOB_RECURSE sources CONFIGURE_DEPENDS
         ${CMAKE_CURRENT_SOURCE_DIR}/unit/${folder}/*_test.c)
     weft_tests(${folder}_tests FOLDER unit COST 3000 SOURCES ${sources} LIBRARIES
@@ -110,6 +110,7 @@ foreach(folder base kv gossip shuffle conf clients node cli)
         $<TARGET_NAME_IF_EXISTS:weft_${folder}>)
 endforeach()
 target_link_libraries(clients_tests PRIVATE weft_clients_c_adaptors)
+target_link_libraries(control_tests PRIVATE weft_commit)
 target_link_libraries(cli_tests PRIVATE weft_node)
 target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/conf/manual/settings_text.c)
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)

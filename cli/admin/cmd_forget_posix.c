@@ -5,9 +5,9 @@
 
 #include <inttypes.h>
 
+#include "api/client_posix.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
-#include "node/api/client_posix.h"
 
 /* Fetches the cluster's view of the stage. `*view` is NULL if the node does not return one, which
  * does not prevent the command. Returns the exit code of connecting. */

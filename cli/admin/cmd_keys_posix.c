@@ -10,11 +10,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/keyring.h"
 #include "cli/common/progress_posix.h"
 #include "cli/common/show.h"
 #include "conf/key_file_posix.h"
-#include "node/api/client_posix.h"
 
 struct change {
     const struct cli *cli;

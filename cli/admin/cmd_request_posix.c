@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/text/read_json.h"
@@ -15,7 +16,6 @@
 #include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
-#include "node/api/client_posix.h"
 
 enum {
     VALUE_MAX = 64 << 10, /* larger than any value that a node accepts */

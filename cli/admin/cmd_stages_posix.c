@@ -4,8 +4,8 @@
 #include <poll.h>
 #include <stdlib.h>
 
+#include "api/client_posix.h"
 #include "cli/admin/stages_json.h"
-#include "node/api/client_posix.h"
 
 enum {
     /* The time between the two requests. It exceeds the second that lies between two reports of a

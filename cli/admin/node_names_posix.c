@@ -2,9 +2,9 @@
  * with nodes of every release. */
 #include "cli/admin/admin.h"
 
+#include "api/client_posix.h"
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
-#include "node/api/client_posix.h"
 
 enum {
     NAMES_MS = 1000, /* A table is printed without names if the node takes longer to list them. */

@@ -3,10 +3,10 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "api/request.h"
 #include "base/edit_distance.h"
 #include "base/macros.h"
 #include "conf/text.h"
-#include "node/api/request.h"
 #include "shuffle/wire/job_names.h"
 #include "shuffle/wire/wire.h"
 

@@ -12,13 +12,13 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/stop_requests.h"
 #include "base/text/columns.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/start_hint_posix.h"
-#include "node/api/client_posix.h"
 
 enum {
     SENTENCE_BYTES = 8 << 10, /* The size of a message, which may contain the longest path. */

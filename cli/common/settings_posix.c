@@ -9,12 +9,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/socket_path_posix.h"
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
 #include "conf/key_file_posix.h"
 #include "conf/text.h"
 #include "conf/value.h"
-#include "node/api/socket_path_posix.h"
 
 static const char system_file[] = "/etc/weft/weft.ini";
 

@@ -5,6 +5,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/addr_posix.h"
 #include "base/keyring.h"
 #include "base/macros.h"
@@ -12,7 +13,6 @@
 #include "cli/common/settings_posix.h"
 #include "cli/listen/server_posix.h"
 #include "conf/key_file_posix.h"
-#include "node/api/client_posix.h"
 
 enum {
     /* This leaves time for the node's explanation of a stall, which comes after ten seconds. */

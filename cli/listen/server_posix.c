@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "api/client_posix.h"
 #include "base/list.h"
 #include "base/macros.h"
 #include "base/text/format.h"
@@ -13,7 +14,6 @@
 #include "cli/common/cmd.h"
 #include "cli/formats/decompress.h"
 #include "cli/listen/socket_posix.h"
-#include "node/api/client_posix.h"
 #include "node/http/access_posix.h"
 #include "node/http/resource.h"
 #include "node/monitor/answers/report_json.h"

@@ -3,9 +3,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "api/fields.h"
 #include "base/hash.h"
 #include "clients/c/source_posix.h"
-#include "node/api/fields.h"
 #include "shuffle/wire/passed_position.h"
 
 enum {

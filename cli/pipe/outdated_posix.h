@@ -13,10 +13,10 @@
  * Functions return 0, or a negative code with a message, unless they say otherwise. */
 #pragma once
 
+#include "api/client_posix.h"
 #include "cli/pipe/unsent.h"
 #include "clients/c/files/commit_files.h"
 #include "clients/c/weft.h"
-#include "node/api/client_posix.h"
 
 /* The caller sets both fields, and surveys `unsent` before the first check. */
 struct outdated {

@@ -7,6 +7,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
@@ -19,7 +20,6 @@
 #include "cli/send/send_posix.h"
 #include "clients/c/batches/batches_posix.h"
 #include "clients/c/source_posix.h"
-#include "node/api/client_posix.h"
 #include "shuffle/wire/passed_position.h"
 
 enum {

@@ -17,10 +17,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
 #include "cli/common/children_posix.h"
-#include "node/api/client_posix.h"
 
 enum {
     TERM_MS = 2000, /* The time from SIGTERM to SIGKILL. */

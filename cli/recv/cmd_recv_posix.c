@@ -4,12 +4,12 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include "api/fields.h"
 #include "cli/common/cmd.h"
 #include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/recv/standby_posix.h"
 #include "clients/c/stream_posix.h"
-#include "node/api/fields.h"
 
 enum {
     ANSWER_MS = 2000,

@@ -2,9 +2,9 @@
 
 #include <poll.h>
 
+#include "api/client_posix.h"
 #include "cli/common/cmd.h"
 #include "clients/c/files/sink_dir_posix.h"
-#include "node/api/client_posix.h"
 
 enum {
     PAUSE_MS = 20,

@@ -11,13 +11,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/socket_path_posix.h"
 #include "base/text/columns.h"
 #include "base/text/write_json.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/start_hint_posix.h"
 #include "conf/key_file_posix.h"
 #include "conf/table.h"
-#include "node/api/socket_path_posix.h"
 #include "node/daemon/process_uv.h"
 
 /* Where systemd finds the credentials of the installed service. */

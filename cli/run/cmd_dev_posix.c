@@ -20,12 +20,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/text/format.h"
 #include "cli/common/show.h"
 #include "cli/run/dev_cluster_posix.h"
 #include "cli/run/programs_posix.h"
 #include "clients/c/find_socket_posix.h"
-#include "node/api/client_posix.h"
 
 enum {
     ANSWER_MS = 1000,

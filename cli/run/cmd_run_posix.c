@@ -9,9 +9,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/run/programs_posix.h"
-#include "node/api/client_posix.h"
 #include "node/daemon/notify_posix.h"
 #include "node/daemon/process_uv.h"
 

@@ -15,7 +15,7 @@
 #include "cli/common/progress_posix.h"
 #include "cli/run/run.h"
 #include "node/core/node_options.h"
-#include "node/sim/scenario/run.h"
+#include "sim/scenario/run.h"
 
 enum {
     COMMAND_BYTES = 16 * 1024,

@@ -15,8 +15,8 @@
 #include <limits.h>
 #include <sys/types.h>
 
+#include "api/socket_path_posix.h"
 #include "cli/common/cli.h"
-#include "node/api/socket_path_posix.h"
 
 enum {
     DEV_PATH_BYTES = PATH_MAX + 32, /* Room for a directory and one of our file names. */

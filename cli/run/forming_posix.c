@@ -4,10 +4,10 @@
 #include <poll.h>
 #include <string.h>
 
+#include "api/client_posix.h"
 #include "base/text/read_json.h"
 #include "cli/common/cmd.h"
 #include "kv/node_keys.h"
-#include "node/api/client_posix.h"
 
 enum {
     POLL_MS = 1000,

@@ -10,6 +10,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
+#include "api/socket_path_posix.h"
 #include "base/deadline.h"
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
@@ -18,8 +20,6 @@
 #include "cli/common/cmd.h"
 #include "cli/common/executable_posix.h"
 #include "cli/run/forming_posix.h"
-#include "node/api/client_posix.h"
-#include "node/api/socket_path_posix.h"
 
 enum {
     POLL_MS = 50,

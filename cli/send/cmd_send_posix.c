@@ -10,13 +10,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/text/read_json.h"
 #include "cli/common/cmd.h"
 #include "cli/common/settings_posix.h"
 #include "cli/send/input/suggestion_posix.h"
 #include "cli/send/replay_posix.h"
 #include "clients/c/source_status_posix.h"
-#include "node/api/client_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -8,6 +8,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
@@ -17,7 +18,6 @@
 #include "cli/common/show.h"
 #include "cli/send/follow/send_follow_posix.h"
 #include "clients/c/source_posix.h"
-#include "node/api/client_posix.h"
 
 enum {
     BLOCKER_BYTES = 160,

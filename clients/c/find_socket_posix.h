@@ -2,7 +2,7 @@
  * of the file $WEFT_CONFIG or /etc/weft/weft.ini, then the usual path of this user. */
 #pragma once
 
-#include "node/api/socket_path_posix.h"
+#include "api/socket_path_posix.h"
 
 /* Returns ERR_IO if $WEFT_CONFIG cannot be read, and ERR_INVALID if the path is too long. Other
  * errors in the file are ignored, because they concern only the node. */

@@ -7,10 +7,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "api/fields.h"
 #include "base/text/json_walk.h"
 #include "clients/c/packer.h"
 #include "clients/c/stream_posix.h"
-#include "node/api/fields.h"
 
 enum {
     CONNECT_PAUSE_MS = 20, /* The pause between two attempts to connect. */

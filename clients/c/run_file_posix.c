@@ -5,9 +5,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/fields.h"
 #include "clients/c/stream_posix.h"
 #include "clients/c/weft.h"
-#include "node/api/fields.h"
 
 enum {
     ANSWER_MS = 2000,

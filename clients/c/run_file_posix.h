@@ -20,9 +20,9 @@
  * Functions return 0, or ERR_IO with a message that names the file and the cause. */
 #pragma once
 
+#include "api/client_posix.h"
 #include "clients/c/files/commit_files_posix.h"
 #include "clients/c/lifecycle/outcome.h"
-#include "node/api/client_posix.h"
 
 enum {
     /* How long a new run waits for the node to learn the latest epoch. A joining node needs a few

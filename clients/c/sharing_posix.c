@@ -6,8 +6,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "clients/c/files/thread_posix.h"
-#include "node/api/client_posix.h"
 
 bool sharing_init(struct sharing *sh, pthread_mutex_t *mutex)
 {

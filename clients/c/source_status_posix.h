@@ -8,7 +8,7 @@
  * All functions but source_status_init do nothing if `status` is NULL. */
 #pragma once
 
-#include "node/api/socket_path_posix.h"
+#include "api/socket_path_posix.h"
 #include "shuffle/wire/wire.h"
 
 struct source_status {

@@ -8,11 +8,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/fields.h"
 #include "base/files/descriptor_posix.h"
 #include "base/text/write_json.h"
 #include "clients/c/files/thread_posix.h"
 #include "clients/c/stream_posix.h"
-#include "node/api/fields.h"
 #include "shuffle/wire/legacy_texts.h"
 
 enum {

@@ -18,9 +18,9 @@
 #include <pthread.h>
 #include <time.h>
 
+#include "api/client_posix.h"
 #include "clients/c/files/batch_ages.h"
 #include "clients/c/files/batch_files_posix.h"
-#include "node/api/client_posix.h"
 
 /* --- a single text --- */
 

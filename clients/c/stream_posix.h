@@ -6,9 +6,9 @@
 
 #include <sys/types.h>
 
+#include "api/client_posix.h"
 #include "clients/c/marks.h"
 #include "clients/c/weft.h"
-#include "node/api/client_posix.h"
 
 enum stream_state {
     STREAM_ATTACHING,

@@ -2,8 +2,8 @@
 
 #include <assert.h>
 
-#include "node/commit/diagnosis/waiting.h"
-#include "node/commit/state/stages.h"
+#include "commit/diagnosis/waiting.h"
+#include "commit/state/stages.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "shuffle/flow/source_state.h"

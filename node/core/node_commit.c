@@ -7,10 +7,10 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
+#include "commit/state/participants.h"
+#include "commit/state/stages.h"
+#include "control/compat.h"
 #include "node/admission/diskless.h"
-#include "node/commit/state/participants.h"
-#include "node/commit/state/stages.h"
-#include "node/control/compat.h"
 #include "node/core/cluster/joining.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/requests/forget.h"
@@ -152,7 +152,7 @@ static bool is_reported_by(const void *commit, uint64_t node)
 }
 
 /* Tells the commit core what the local sources and sinks need from other nodes, so that it probes
- * those nodes and can name a broken link (node/commit/state/links.h). */
+ * those nodes and can name a broken link (commit/state/links.h). */
 static void report_stream_use(struct node *n)
 {
     struct stage_reasons stalled = {.items = NULL};

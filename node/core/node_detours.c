@@ -1,7 +1,7 @@
-/* Connects the detours of the commit core (node/commit/state/detours.h) to gossip and streams. */
+/* Connects the detours of the commit core (commit/state/detours.h) to gossip and streams. */
 #include "node/core/node_internal.h"
 
-#include "node/commit/state/detours.h"
+#include "commit/state/detours.h"
 #include "shuffle/cut/severed.h"
 #include "shuffle/flow/sink_state.h"
 #include "shuffle/flow/stage.h"

@@ -4,9 +4,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "commit/state/leadership.h"
 #include "node/admission/destinations.h"
 #include "node/admission/job_turns.h"
-#include "node/commit/state/leadership.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/named_text.h"

@@ -13,8 +13,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "node/api/client_posix.h"
-#include "node/api/socket_path_posix.h"
+#include "api/client_posix.h"
+#include "api/socket_path_posix.h"
 #include "node/core/node.h"
 #include "node/daemon/exit_watch_uv.h"
 

@@ -8,11 +8,11 @@
 
 #include <uv.h>
 
+#include "api/socket_path_posix.h"
 #include "base/error.h"
 #include "base/stop_requests.h"
 #include "conf/conf.h"
 #include "gossip/udp_uv.h"
-#include "node/api/socket_path_posix.h"
 #include "node/core/node.h"
 #include "node/daemon/advertise_posix.h"
 #include "node/daemon/local_uv.h"

@@ -16,7 +16,7 @@
  *   decisions    LEADER GENERATION EPOCH committed|aborted     newest last
  *   promise      EPOCH
  *   keys         the cluster keys, once they have been changed
- *   commits      decided epochs of committing stages (node/commit/commit.h)
+ *   commits      decided epochs of committing stages (commit/commit.h)
  *   values       KV entries that the node restores (node/core/requests/kv.h)
  *
  * Files are synced again at the start, before their content is used: the previous

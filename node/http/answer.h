@@ -8,7 +8,7 @@
  * repeated letter. */
 #pragma once
 
-#include "node/api/request.h"
+#include "api/request.h"
 #include "node/core/node.h"
 #include "node/http/gzip.h"
 

@@ -1,5 +1,5 @@
 /* HTTP routing table: for each resource, the request that is sent to the node and the access
- * level that a client needs. The resources of requests are in node/api/request_table.h.
+ * level that a client needs. The resources of requests are in api/request_table.h.
  *
  *   ADMIN_PROBE   always
  *   ADMIN_READ    with the token; or if the node has none, for a local client
@@ -13,7 +13,7 @@
  * token always requires it. */
 #pragma once
 
-#include "node/api/request_json.h"
+#include "api/request_json.h"
 
 enum {
     ADMIN_METHODS_BYTES = 32,

@@ -7,7 +7,7 @@
 
 #include "base/array.h"
 #include "base/xmalloc.h"
-#include "node/control/leader_choice.h"
+#include "control/leader_choice.h"
 #include "node/placement/query.h"
 
 void placement_init(struct placement *p, const struct placement_options *options,

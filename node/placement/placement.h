@@ -29,7 +29,7 @@
  * member publishes in gossip. Later queries do not wait for that member until it has answered
  * again.
  *
- * While a node of an earlier release is a member (node/control/compat.h), there is no agreement,
+ * While a node of an earlier release is a member (control/compat.h), there is no agreement,
  * and each source chooses its sinks from gossip.
  *
  * This is a core: it takes time and messages, and returns actions. It keeps one request for each
@@ -39,7 +39,7 @@
 
 #include "base/actions.h"
 #include "base/prng.h"
-#include "node/control/control_json.h"
+#include "control/control_json.h"
 
 enum {
     PLACEMENT_STAGES_MAX = 256,

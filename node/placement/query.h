@@ -2,7 +2,7 @@
  * answers. */
 #pragma once
 
-#include "node/control/compat.h"
+#include "control/compat.h"
 #include "node/placement/placement.h"
 
 /* A query waits this many gossip intervals for a member's answer. */

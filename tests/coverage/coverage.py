@@ -15,14 +15,15 @@ from collections.abc import Iterable
 
 from counting import ROOT, File, read_c, read_python, run_tests
 
-FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "node", "clients", "cli"]
+FOLDERS = ["base", "kv", "gossip", "shuffle", "conf", "control", "commit", "api", "node",
+           "clients", "cli"]
 ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.[ch]$")
 CORES_PERCENT_MIN = 95
 GAPS_LISTED = 10
 
 
 def is_product(file: File) -> bool:
-    return file.name.split("/")[0] in FOLDERS and not file.name.startswith("node/sim/")
+    return file.name.split("/")[0] in FOLDERS
 
 
 def kind_of(file: File) -> str:

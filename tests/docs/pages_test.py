@@ -9,8 +9,8 @@ import re
 import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-SOURCES = ("base", "cli", "clients", "conf", "gossip", "kv", "node", "packaging", "shuffle",
-           "tests")
+SOURCES = ("api", "base", "cli", "clients", "commit", "conf", "control", "gossip", "kv", "node",
+           "packaging", "shuffle", "sim", "tests")
 
 NAME = re.compile(  # of a file, of a type, or of a function or table
     r"(?<![\w*/.])(?:[\w-]+/[\w./-]+\w|\w+\.[ch]|(?:struct|enum) \w+|[a-z]+_\w+)\b")

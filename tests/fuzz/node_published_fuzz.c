@@ -2,7 +2,7 @@
  * and is the same when it is published and read again. */
 #include <string.h>
 
-#include "node/control/control_json.h"
+#include "control/control_json.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

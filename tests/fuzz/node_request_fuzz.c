@@ -2,7 +2,7 @@
  * sentence, and asked again in our own words it is the same request. */
 #include <stdlib.h>
 
-#include "node/api/request_json.h"
+#include "api/request_json.h"
 #include "tests/fuzz/fuzz.h"
 
 static void ask_again(const struct request *r)

@@ -2,7 +2,7 @@
  * within its bounds. */
 #include <string.h>
 
-#include "node/sim/scenario/scenario.h"
+#include "sim/scenario/scenario.h"
 #include "tests/fuzz/fuzz.h"
 
 static void check_events(const struct scenario *s)

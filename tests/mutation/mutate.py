@@ -4,7 +4,7 @@
     mutate.py [--count 300] [--minutes 25] [--seed S] [--jobs 2] [--slow SECONDS]
               [--at FILE[:LINE]]... [FOLDER...]
 
-A folder may be a subfolder, such as node/commit. Mutants are drawn at random.
+A folder may be a subfolder, such as commit. Mutants are drawn at random.
 
 A mutant (mutants.py) is detected if a unit test, a simulation or the replay of a
 fuzz corpus fails or does not end. Mutants that do not compile, or compile to the
@@ -38,16 +38,20 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 WORK = ROOT / "build/mutation"
 KNOWN = WORK / "known.json"
-ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|^(node/sim|cli/run|conf/manual)/")
+ADAPTOR = re.compile(r"[/_](uv|ini|sodium|posix)\.c$|^(sim|cli/run|conf/manual)/")
 # The tests that may detect a change in a folder: its own, and those of folders that use it.
 ABOVE = {
-    "base": ["base", "kv", "gossip", "shuffle", "conf", "clients", "node", "cli"],
+    "base": ["base", "kv", "gossip", "shuffle", "conf", "control", "commit", "api", "clients",
+             "node", "cli"],
     "kv": ["kv", "gossip", "node"],
     "gossip": ["gossip", "node"],
-    "shuffle": ["shuffle", "clients", "node", "cli"],
-    "conf": ["conf", "clients", "node", "cli"],
+    "shuffle": ["shuffle", "control", "commit", "api", "clients", "node", "cli"],
+    "conf": ["conf", "api", "clients", "node", "cli"],
+    "control": ["control", "commit", "node"],
+    "commit": ["commit", "control", "node"],
+    "api": ["api", "clients", "node", "cli"],
     "clients": ["clients", "cli"],
-    "node": ["node", "clients", "cli"],
+    "node": ["node", "cli"],
     "cli": ["cli"],
 }
 FOLDERS = list(ABOVE)

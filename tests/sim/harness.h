@@ -1,13 +1,13 @@
 /* What tests need of the simulator and `weft sim` does not: more faults, identities,
  * conditions and counters.
  *
- * All functions take a world of node/sim/world.h and nodes by their numbers. Counters
+ * All functions take a world of sim/world.h and nodes by their numbers. Counters
  * and probes begin at the first call of a function that uses them, or at
  * world_observe. */
 #pragma once
 
 #include "base/hash.h"
-#include "node/sim/internal.h"
+#include "sim/internal.h"
 
 enum {
     PROBES_MAX = 1024, /* of one world */

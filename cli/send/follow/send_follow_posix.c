@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/client_posix.h"
 #include "base/hash.h"
 #include "base/xmalloc.h"
 #include "cli/send/follow/follow_watch.h"
 #include "clients/c/source_posix.h"
-#include "node/api/client_posix.h"
 
 int send_follow_open(struct send_follow *s, struct send_input *input, struct error *err)
 {

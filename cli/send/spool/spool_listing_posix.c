@@ -14,13 +14,13 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/array.h"
 #include "base/files/descriptor_posix.h"
 #include "base/files/directory_posix.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "cli/send/spool/spool_format.h"
-#include "node/api/client_posix.h"
 
 enum {
     /* A new file is visible a moment before the kernel counts its writer. */

@@ -10,11 +10,11 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "base/files/directory_posix.h"
 #include "base/keyring.h"
 #include "base/text/format.h"
-#include "node/api/client_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/fields.h"
 #include "base/files/descriptor_posix.h"
 #include "base/macros.h"
 #include "base/text/format.h"
@@ -14,7 +15,6 @@
 #include "clients/c/sink_posix.h"
 #include "clients/c/status_posix.h"
 #include "clients/c/stream_posix.h"
-#include "node/api/fields.h"
 #include "shuffle/wire/record.h"
 
 enum {

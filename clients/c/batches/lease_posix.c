@@ -2,8 +2,8 @@
 
 #include <time.h>
 
+#include "api/fields.h"
 #include "clients/c/stream_posix.h"
-#include "node/api/fields.h"
 
 enum {
     ANSWER_MS = 200, /* This is short, because an attached sink reads no records meanwhile. */

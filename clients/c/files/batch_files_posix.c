@@ -8,10 +8,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
 #include "base/writer.h"
 #include "clients/c/files/epoch_marker_posix.h"
-#include "node/api/client_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

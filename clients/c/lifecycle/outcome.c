@@ -1,6 +1,6 @@
 #include "clients/c/lifecycle/outcome.h"
 
-#include "node/api/fields.h"
+#include "api/fields.h"
 
 enum outcome outcome_read(struct bytes json, uint64_t epoch)
 {

@@ -2,8 +2,8 @@
  * call or an event loop waits for a single descriptor. */
 #pragma once
 
-#include "node/api/client_posix.h"
-#include "node/api/socket_path_posix.h"
+#include "api/client_posix.h"
+#include "api/socket_path_posix.h"
 #include "shuffle/wire/wire.h"
 
 /* What the connections of a handle have in common. */

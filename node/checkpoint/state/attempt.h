@@ -1,7 +1,7 @@
 /* Checkpoint attempts, each represented by a copy of its Prepare, and sets of stage names. */
 #pragma once
 
-#include "node/control/control_json.h"
+#include "control/control_json.h"
 
 enum {
     CHECKPOINT_STAGES_MAX = CONTROL_STAGES_MAX,

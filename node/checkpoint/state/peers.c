@@ -4,7 +4,7 @@
 
 #include "base/array.h"
 #include "base/sort.h"
-#include "node/control/leader_choice.h"
+#include "control/leader_choice.h"
 
 /* Returns the member's index, or the index at which it would be inserted. */
 static size_t index_of(const struct checkpoint *c, uint64_t id)

@@ -6,7 +6,7 @@
 
 #include "node/core/state/state.h"
 
-/* Executes a request of node/api/request_table.h. It answers the call, or makes the client wait. */
+/* Executes a request of api/request_table.h. It answers the call, or makes the client wait. */
 typedef void node_handler(struct node *n, uint32_t client, uint32_t call, const struct request *r);
 
 /* Sends a RESULT to a client; `json` is copied. */

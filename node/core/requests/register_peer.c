@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "api/request.h"
 #include "base/macros.h"
-#include "node/api/request.h"
 
 enum {
     QUOTED_BYTES = 64, /* The most that an error message quotes. */

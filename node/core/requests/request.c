@@ -1,8 +1,8 @@
 #include "node/core/requests/request.h"
 
-#include "node/api/request.h"
+#include "api/request.h"
+#include "api/request_json.h"
 #include "node/admission/destinations.h"
-#include "node/api/request_json.h"
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/requests/answer.h"

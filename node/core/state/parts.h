@@ -5,12 +5,12 @@
  * node_may_log_again), and is 0 until that message is first logged. */
 #pragma once
 
+#include "api/request.h"
 #include "base/addr.h"
+#include "commit/commit.h"
 #include "gossip/gossip.h"
 #include "gossip/sealing.h"
-#include "node/api/request.h"
 #include "node/checkpoint/checkpoint.h"
-#include "node/commit/commit.h"
 #include "shuffle/stream/streams.h"
 
 enum {

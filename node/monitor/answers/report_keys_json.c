@@ -2,9 +2,9 @@
 
 #include <json-c/json.h>
 
+#include "api/request.h"
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
-#include "node/api/request.h"
 #include "node/core/cluster/cluster_keys.h"
 
 static void add_fingerprint(struct json_object *object, uint64_t key)

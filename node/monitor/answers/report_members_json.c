@@ -9,7 +9,7 @@
 #include "base/text/build_json.h"
 #include "base/text/write_json.h"
 #include "base/xmalloc.h"
-#include "node/commit/policy/voters.h"
+#include "commit/policy/voters.h"
 #include "node/core/cluster/member_view.h"
 
 enum {

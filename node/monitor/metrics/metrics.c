@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/xmalloc.h"
-#include "node/commit/policy/voters.h"
+#include "commit/policy/voters.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/health/fault_log.h"

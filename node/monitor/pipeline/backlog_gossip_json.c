@@ -7,6 +7,7 @@
 
 #include <json-c/json.h>
 
+#include "api/request_json.h"
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/text/build_json.h"
@@ -14,7 +15,6 @@
 #include "base/text/read_json.h"
 #include "base/text/write_json.h"
 #include "node/admission/destinations.h"
-#include "node/api/request_json.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/rows_json.h"

@@ -7,9 +7,9 @@
 
 #include "base/macros.h"
 #include "base/text/format.h"
-#include "node/commit/state/detours.h"
-#include "node/commit/state/participants.h"
-#include "node/commit/state/stages.h"
+#include "commit/state/detours.h"
+#include "commit/state/participants.h"
+#include "commit/state/stages.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/complete.h"

@@ -1,8 +1,8 @@
-/* The rows of sources and stages, and the conversion of any row (node/api/row.h) to and from JSON.
+/* The rows of sources and stages, and the conversion of any row (api/row.h) to and from JSON.
  * The formats are in docs/internals/requests.md and in docs/internals/wire.md, "Queries". */
 #pragma once
 
-#include "node/api/row.h"
+#include "api/row.h"
 
 struct json_object;
 

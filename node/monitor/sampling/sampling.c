@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/macros.h"
-#include "node/control/leader_choice.h"
+#include "control/leader_choice.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/health.h"

@@ -1,5 +1,5 @@
 /* Checkpoints of whole nodes with one fault at a chosen moment of an attempt. The
- * invariants of node/sim/check.c hold throughout. */
+ * invariants of sim/check.c hold throughout. */
 #include "tests/repeat.h"
 #include "tests/sim/words.h"
 

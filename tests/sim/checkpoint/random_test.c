@@ -4,7 +4,7 @@
  * random network. For 20 s checkpoints are requested while nodes are killed, paused
  * between two actions, cut off, stopped and restarted, connections are lost, and
  * programs start, pause and end. Then all faults end, and a checkpoint must commit
- * on all nodes. node/sim/check.c asserts the invariants meanwhile. */
+ * on all nodes. sim/check.c asserts the invariants meanwhile. */
 #include "base/prng.h"
 #include "tests/cmocka.h"
 #include "tests/repeat.h"

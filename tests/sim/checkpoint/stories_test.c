@@ -1,5 +1,5 @@
 /* Checkpoints of whole nodes under one fault, at every step of an attempt: a node
- * is killed, paused, cut off or slowed. The invariants of node/sim/check.c
+ * is killed, paused, cut off or slowed. The invariants of sim/check.c
  * hold throughout. */
 #include "tests/repeat.h"
 #include "tests/sim/words.h"

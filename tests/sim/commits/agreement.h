@@ -1,4 +1,4 @@
-/* Checks that the nodes agree on their epochs and voters (node/commit/tables/roster.h).
+/* Checks that the nodes agree on their epochs and voters (commit/tables/roster.h).
  *
  *   1  Each epoch of a history has one value.
  *   2  A leader proposes only with promises from a majority of the current voters, and decides only
@@ -14,7 +14,7 @@
  * have ended (commits.h), and check.c checks 7 whenever a file gets its final name. */
 #pragma once
 
-#include "node/sim/internal.h"
+#include "sim/internal.h"
 
 enum {
     AGREEMENT_NODES_MAX = 40,

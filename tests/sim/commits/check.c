@@ -1,4 +1,4 @@
-/* Invariant 13 of node/sim/check.c: committing stages, as the logs of the nodes and the
+/* Invariant 13 of sim/check.c: committing stages, as the logs of the nodes and the
  * files of their sinks show them. */
 #include "tests/sim/commits/recv.h"
 

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "clients/c/files/commit_files.h"
-#include "node/sim/internal.h"
+#include "sim/internal.h"
 
 struct world_file {
     struct world_record *records;

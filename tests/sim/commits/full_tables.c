@@ -1,6 +1,6 @@
 #include "tests/sim/commits/full_tables.h"
 
-#include "node/commit/acceptor/messenger.h"
+#include "commit/acceptor/messenger.h"
 #include "shuffle/state/unfinished.h"
 
 enum {

@@ -4,9 +4,9 @@
  *   node 2   the sink
  *   node 3   the source
  *   node 4   idle */
-#include "node/commit/acceptor/messenger.h"
+#include "commit/acceptor/messenger.h"
+#include "commit/state/participants.h"
 #include "tests/sim/commits/cluster.h"
-#include "node/commit/state/participants.h"
 
 enum {
     LEADER = 1,

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "node/core/node_options.h"
-#include "node/sim/scenario/scenario.h"
+#include "sim/scenario/scenario.h"
 #include "tests/cmocka.h"
 
 struct fixture {

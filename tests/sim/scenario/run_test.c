@@ -3,7 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "node/sim/scenario/run.h"
+#include "sim/scenario/run.h"
 #include "tests/sim/scenario/fixture.h"
 
 struct run_fixture {

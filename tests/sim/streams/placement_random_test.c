@@ -1,7 +1,7 @@
 /* Sources and sinks of one stage start at random moments, in clusters whose nodes join,
  * stop and die, half of the time the leader.
  *
- * node/sim/check.c asserts after each step that no key has two owners. At the end
+ * sim/check.c asserts after each step that no key has two owners. At the end
  * all sinks have a share. */
 #include "tests/cmocka.h"
 #include "tests/repeat.h"

@@ -4,7 +4,7 @@
  * and the test decides how many records they send or ack in each step of 10 ms. A sink reads
  * all that its credit allows, whatever it acks.
  *
- * The simulator checks their records and marks (node/sim/check.c). They check the node's side
+ * The simulator checks their records and marks (sim/check.c). They check the node's side
  * of the local protocol: credit, record numbers, sizes of frames, and counts in reports. */
 #pragma once
 

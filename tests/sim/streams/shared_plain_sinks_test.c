@@ -1,5 +1,5 @@
 /* Several plain sinks of one node share its keys, while they join, pause and are killed, and
- * checkpoints run. node/sim/check.c checks that no record arrives twice or out of order, that
+ * checkpoints run. sim/check.c checks that no record arrives twice or out of order, that
  * sources count no record as confirmed that is missing, and that cuts are consistent. */
 #include "tests/cmocka.h"
 #include "tests/repeat.h"

@@ -7,10 +7,10 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
+#include "api/request_json.h"
 #include "cli/admin/admin.h"
 #include "cli/recv/recv_posix.h"
 #include "cli/send/send_posix.h"
-#include "node/api/request_json.h"
 
 enum {
     WORDS_MAX = 16,

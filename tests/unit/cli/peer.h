@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "node/api/client_posix.h"
+#include "api/client_posix.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"
 #include "tests/cmocka.h"

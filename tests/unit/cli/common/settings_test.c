@@ -4,7 +4,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "node/api/socket_path_posix.h"
+#include "api/socket_path_posix.h"
 #include "tests/cmocka.h"
 
 enum {

@@ -1,6 +1,6 @@
 /* What nodes publish of their stages: read strictly, written canonically. */
 #include "base/macros.h"
-#include "node/control/control_json.h"
+#include "control/control_json.h"
 #include "tests/cmocka.h"
 
 static int open_memory(void **context)

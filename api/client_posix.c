@@ -1,0 +1,423 @@
+#include "api/client_posix.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "api/socket_path_posix.h"
+#include "shuffle/wire/wire.h"
+
+enum {
+    DIRECT_SEND_BYTES = 32 << 10,
+};
+
+uint64_t client_now_ms(void)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+int client_remaining_ms(uint64_t deadline_ms)
+{
+    uint64_t now_ms = client_now_ms();
+
+    if (deadline_ms == UINT64_MAX) {
+        return -1;
+    }
+    if (deadline_ms <= now_ms) {
+        return 0;
+    }
+    return deadline_ms - now_ms > INT_MAX ? INT_MAX : (int)(deadline_ms - now_ms);
+}
+
+void client_adopt(struct client *c, int fd)
+{
+    *c = (struct client){.fd = fd, .watched_fd = -1, .frame_max = SHUFFLE_FRAME_MAX};
+    (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
+    (void)fcntl(fd, F_SETFL, O_NONBLOCK);
+    client_enlarge_send_buffer(fd);
+}
+
+int client_release(struct client *c)
+{
+    int fd = c->fd;
+
+    c->fd = -1;
+    return fd;
+}
+
+void client_enlarge_send_buffer(int fd)
+{
+    const int bytes = CLIENT_SOCKET_BYTES;
+
+    (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof(bytes));
+}
+
+static int fail_to_connect(const char *path, int reason, struct error *err)
+{
+    if (reason == EACCES || reason == EPERM) {
+        return error_set(err, ERR_DENIED,
+                "permission denied for the node at %s; run this as the node's user, as a member of "
+                "its node.socket_group, or as root",
+                path);
+    }
+    return error_set(err, ERR_NOT_FOUND, "no node answers at %s: %s", path, strerror(reason));
+}
+
+int client_connect(struct client *c, const char *path, struct error *err)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    int fd;
+
+    if (socket_path_check(path, err) != 0) {
+        return ERR_DENIED;
+    }
+    if (strlen(path) >= sizeof(address.sun_path)) {
+        return fail_to_connect(path, ENAMETOOLONG, err);
+    }
+    (void)snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
+    fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return fail_to_connect(path, errno, err);
+    }
+    client_adopt(c, fd); /* This also makes the connect below non-blocking. */
+    if (connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0) {
+        int reason = errno;
+
+        client_close(c);
+        return reason == EAGAIN ? CLIENT_BUSY : fail_to_connect(path, reason, err);
+    }
+    return 0;
+}
+
+void client_close(struct client *c)
+{
+    if (c->fd >= 0) {
+        (void)close(c->fd);
+    }
+    if (c->last_call_id > 0 && c->out.data != NULL) {
+        /* Wipe the send queue, because a request may have contained a cluster key. */
+        explicit_bzero(c->out.data, c->out.capacity);
+    }
+    free(c->in.data);
+    free(c->out.data);
+    free(c->full_answer.data);
+    *c = (struct client){.fd = -1, .watched_fd = -1};
+}
+
+/* Ensures that `size` bytes are free at the end of the buffer, by moving its contents to the front
+ * and growing it if necessary. Returns false if there is no memory. */
+static bool buffer_reserve(struct client *c, struct client_buffer *b, size_t size)
+{
+    size_t used_bytes = b->end - b->start;
+    size_t new_capacity = b->capacity == 0 ? 1 << 12 : b->capacity;
+
+    if (b->capacity - b->end >= size) {
+        return true;
+    }
+    if (b->start > 0) {
+        memmove(b->data, b->data + b->start, used_bytes);
+        b->start = 0;
+        b->end = used_bytes;
+    }
+    while (new_capacity - used_bytes < size) {
+        new_capacity *= 2;
+    }
+    if (new_capacity > b->capacity) {
+        uint8_t *data = realloc(b->data, new_capacity);
+
+        if (data == NULL) {
+            c->is_out_of_memory = true;
+            return false;
+        }
+        b->data = data;
+        b->capacity = new_capacity;
+    }
+    return true;
+}
+
+static int fail_out_of_memory(struct error *err)
+{
+    return error_set(err, ERR_FULL, CLIENT_NO_MEMORY);
+}
+
+/* Discards the first `size` bytes of the buffer. */
+static void buffer_consume(struct client_buffer *b, size_t size)
+{
+    b->start += size;
+    if (b->start == b->end) {
+        b->start = 0;
+        b->end = 0;
+    }
+}
+
+uint8_t *client_reserve(struct client *c, size_t size)
+{
+    return buffer_reserve(c, &c->out, size) ? c->out.data + c->out.end : NULL;
+}
+
+void client_queue_reserved(struct client *c, size_t size)
+{
+    assert(size <= c->out.capacity - c->out.end);
+    c->out.end += size;
+}
+
+size_t client_queued_bytes(const struct client *c)
+{
+    return c->out.end - c->out.start;
+}
+
+/* Copies the bytes to `to`, and returns the position after them. */
+static uint8_t *append(uint8_t *to, struct bytes b)
+{
+    if (b.size > 0) {
+        memcpy(to, b.data, b.size);
+    }
+    return to + b.size;
+}
+
+void client_queue_frame(struct client *c, uint8_t tag, struct bytes head, struct bytes body)
+{
+    size_t payload = head.size + body.size;
+    uint8_t *to = client_reserve(c, FRAME_HEADER_BYTES + payload);
+
+    if (to == NULL) {
+        return;
+    }
+    frame_put_header(to, tag, payload);
+    (void)append(append(to + FRAME_HEADER_BYTES, head), body);
+    client_queue_reserved(c, FRAME_HEADER_BYTES + payload);
+}
+
+void client_queue_payload(struct client *c, uint8_t tag, const struct writer *payload)
+{
+    assert(!payload->failed);
+    client_queue_frame(c, tag, writer_bytes(payload), bytes_of("", 0));
+}
+
+/* True if a send or recv that failed with this errno should be retried later. */
+static bool is_retryable(int reason)
+{
+    return reason == EAGAIN || reason == EWOULDBLOCK || reason == EINTR;
+}
+
+void client_flush(struct client *c)
+{
+    while (client_queued_bytes(c) > 0 && !c->is_send_closed && !c->is_out_of_memory) {
+        ssize_t sent =
+                send(c->fd, c->out.data + c->out.start, client_queued_bytes(c), MSG_NOSIGNAL);
+
+        if (sent < 0 && is_retryable(errno)) {
+            return;
+        }
+        if (sent < 0) {
+            c->is_send_closed = true;
+        } else {
+            buffer_consume(&c->out, (size_t)sent);
+        }
+    }
+    /* Whatever is still queued can never be sent. */
+    buffer_consume(&c->out, client_queued_bytes(c));
+}
+
+void client_send_frames(struct client *c, struct bytes frames)
+{
+    uint8_t *to;
+
+    if (frames.size >= DIRECT_SEND_BYTES && client_queued_bytes(c) == 0 && !c->is_send_closed) {
+        ssize_t sent = send(c->fd, frames.data, frames.size, MSG_NOSIGNAL);
+
+        if (sent > 0) {
+            frames = bytes_skip(frames, (size_t)sent);
+        }
+    }
+    to = frames.size == 0 ? NULL : client_reserve(c, frames.size);
+    if (to != NULL) {
+        (void)append(to, frames);
+        client_queue_reserved(c, frames.size);
+    }
+}
+
+bool client_has_frame(const struct client *c)
+{
+    struct frame frame;
+    size_t size;
+
+    return c->in.end > c->in.start &&
+           frame_peek(bytes_of(c->in.data + c->in.start, c->in.end - c->in.start), &frame, &size) !=
+                   FRAME_PARTIAL;
+}
+
+int client_receive(struct client *c, struct error *err)
+{
+    ssize_t got;
+
+    if (!buffer_reserve(c, &c->in, CLIENT_READ_BYTES) || c->is_out_of_memory) {
+        return fail_out_of_memory(err);
+    }
+    /* One byte is left free, so that the caller can put a NUL after the last frame. */
+    got = recv(c->fd, c->in.data + c->in.end, c->in.capacity - c->in.end - 1, 0);
+    if (got == 0 || (got < 0 && errno == ECONNRESET)) {
+        c->ended = true;
+        return 0;
+    }
+    if (got < 0) {
+        return is_retryable(errno)
+                       ? 0
+                       : error_set(err, ERR_IO, "cannot read from the node: %s", strerror(errno));
+    }
+    c->in.end += (size_t)got;
+    return 0;
+}
+
+int client_next_frame(struct client *c, struct frame *frame, struct error *err)
+{
+    struct bytes input = bytes_of(c->in.data + c->in.start, c->in.end - c->in.start);
+    size_t size;
+    enum frame_status status;
+
+    if (c->is_out_of_memory) {
+        return fail_out_of_memory(err);
+    }
+    if (input.size == 0) {
+        return 0;
+    }
+    status = frame_peek(input, frame, &size);
+    /* `size` includes the four bytes of the length field, which `frame_max` does not. */
+    if (status == FRAME_EMPTY || size > 4 + c->frame_max) {
+        return error_set(err, ERR_INVALID,
+                "the program at this socket is not a compatible Weft node: it sent a frame of %zu "
+                "bytes",
+                size);
+    }
+    if (status == FRAME_PARTIAL) {
+        return 0;
+    }
+    buffer_consume(&c->in, size);
+    return 1;
+}
+
+void client_call(struct client *c, const struct request *request)
+{
+    char *json = request_format(request);
+
+    if (json == NULL) {
+        c->is_out_of_memory = true;
+        return;
+    }
+    client_call_json(c, bytes_text(json));
+    explicit_bzero(json, strlen(json));
+    free(json);
+}
+
+void client_call_json(struct client *c, struct bytes json)
+{
+    uint8_t id[4];
+    struct writer w = writer_of(id, sizeof(id));
+
+    c->last_call_id++;
+    c->full_answer.end = 0;
+    writer_u32le(&w, c->last_call_id);
+    client_queue_frame(c, SHUFFLE_TAG_CALL, writer_bytes(&w), json);
+}
+
+/* Searches the received frames for an answer to the latest request. Returns 1 if there is one, 0 if
+ * there is none yet, or a negative code. */
+static int find_answer(struct client *c, struct client_answer *answer, struct error *err)
+{
+    struct shuffle_wire_result result;
+    struct frame frame = {0};
+    int rc;
+
+    while ((rc = client_next_frame(c, &frame, err)) == 1) {
+        /* The node sends a STATE frame instead of an answer when it refuses the connection. */
+        if (frame.tag == SHUFFLE_TAG_STATE) {
+            struct shuffle_wire_state state;
+
+            if (shuffle_wire_decode(SHUFFLE_TAG_STATE, frame.payload, &state)) {
+                return error_set(err, ERR_DENIED, "the node refused the request: %.*s",
+                        (int)state.text.size, (const char *)state.text.data);
+            }
+        }
+        if (frame.tag == SHUFFLE_TAG_RESULT &&
+                shuffle_wire_decode(SHUFFLE_TAG_RESULT, frame.payload, &result) &&
+                result.id == c->last_call_id) {
+            answer->exit = result.exit;
+            answer->last = result.last;
+            answer->json = result.json;
+            return 1;
+        }
+    }
+    return rc;
+}
+
+/* Waits until the socket is ready, and then sends and receives as much as possible without
+ * blocking. */
+static int poll_and_transfer(struct client *c, uint64_t deadline_ms, struct error *err)
+{
+    struct pollfd fds[] = {
+            {c->fd, client_queued_bytes(c) > 0 ? POLLIN | POLLOUT : POLLIN, 0},
+            {c->watched_fd, 0, 0},
+    };
+    int ready = poll(fds, 2, client_remaining_ms(deadline_ms));
+
+    if (ready <= 0) {
+        return ready == 0 ? CLIENT_TIMED_OUT : 0;
+    }
+    if ((fds[1].revents & (POLLERR | POLLHUP)) != 0) {
+        return CLIENT_OUTPUT_CLOSED;
+    }
+    if ((fds[0].revents & POLLOUT) != 0) {
+        client_flush(c);
+    }
+    return (fds[0].revents & ~POLLOUT) != 0 ? client_receive(c, err) : 0;
+}
+
+int client_wait_answer(
+        struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err)
+{
+    for (;;) {
+        int rc = find_answer(c, answer, err);
+
+        if (rc != 0) {
+            return rc > 0 ? 0 : rc;
+        }
+        if (c->ended) {
+            return error_set(err, ERR_IO, "the node closed the connection before answering");
+        }
+        rc = poll_and_transfer(c, deadline_ms, err);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+}
+
+int client_wait_full_answer(
+        struct client *c, uint64_t deadline_ms, struct client_answer *answer, struct error *err)
+{
+    int rc;
+
+    do {
+        rc = client_wait_answer(c, deadline_ms, answer, err);
+        if (rc == 0 && !buffer_reserve(c, &c->full_answer, answer->json.size + 1)) {
+            rc = fail_out_of_memory(err);
+        }
+        if (rc == 0) {
+            (void)append(c->full_answer.data + c->full_answer.end, answer->json);
+            c->full_answer.end += answer->json.size;
+        }
+    } while (rc == 0 && !answer->last);
+    answer->json = bytes_of(c->full_answer.data, c->full_answer.end);
+    return rc;
+}

@@ -1,0 +1,622 @@
+/* Programs at the local sockets of simulated nodes: the protocol of `weft send`,
+ * `weft recv` and `weft barrier`, as the node sees it. */
+#include "base/hash.h"
+#include "shuffle/wire/passed_position.h"
+#include "shuffle/wire/record.h"
+#include "sim/internal.h"
+
+enum {
+    RECORD_BYTES = 16, /* A record holds its program and its number, followed by padding. */
+    BATCH_MAX = 64, /* The most records that a source sends in one frame. */
+    /* The input of a named source has a position after each group of this many records. */
+    GROUP_RECORDS = 7,
+};
+
+struct world_program *world_program(const struct world *w, size_t number)
+{
+    assert(number < w->programs_count);
+    return w->programs[number];
+}
+
+static void wake_node(struct world *w, const struct world_program *c)
+{
+    world_wake(w, w->nodes[c->node]);
+}
+
+static void on_step(struct world *w, const struct world_event *event);
+
+void world_schedule(struct world *w, struct world_program *c, uint64_t at_us)
+{
+    if (at_us < c->at_us) {
+        c->at_us = at_us;
+        world_at(w, at_us, on_step)->about = c->number;
+    }
+}
+
+/* --- frames to the node ------------------------------------------------------ */
+
+static struct writer payload_of(const struct world *w)
+{
+    return writer_of(w->scratch, WORLD_SCRATCH_BYTES);
+}
+
+void world_put_frame(struct world *w, struct world_program *c, uint8_t tag, struct bytes payload)
+{
+    uint8_t header[FRAME_HEADER_BYTES];
+
+    frame_put_header(header, tag, payload.size);
+    world_bytes_add(&c->to_node, bytes_of(header, sizeof(header)));
+    world_bytes_add(&c->to_node, payload);
+    wake_node(w, c);
+}
+
+void world_put(struct world *w, struct world_program *c, uint8_t tag, const void *message)
+{
+    struct writer payload = payload_of(w);
+
+    shuffle_wire_encode(&payload, tag, message);
+    assert(!payload.failed);
+    world_put_frame(w, c, tag, writer_bytes(&payload));
+}
+
+static void put_attach(
+        struct world *w, struct world_program *c, uint8_t role, uint32_t want, struct bytes name)
+{
+    const struct shuffle_wire_attach attach = {.role = role,
+            .format = c->keys > 0 ? SHUFFLE_FORMAT_HASHED : SHUFFLE_FORMAT_WHOLE,
+            .want = want,
+            .stage = bytes_text(c->stage),
+            .name = name};
+
+    world_put(w, c, SHUFFLE_TAG_ATTACH, &attach);
+}
+
+static void put_grant(struct world *w, struct world_program *c)
+{
+    const struct shuffle_wire_grant grant = {.taken = c->taken,
+            .limit = c->taken_bytes + c->window_bytes,
+            .record_max = SHUFFLE_RECORD_MAX,
+            .interval_ms = c->interval_ms};
+
+    world_put(w, c, SHUFFLE_TAG_GRANT, &grant);
+}
+
+/* --- connection and end --------------------------------------------------------- */
+
+static const char *role_name(const struct world_program *c)
+{
+    static const char *const names[] = {"source", "sink", "caller"};
+
+    return names[c->role];
+}
+
+void world_exit_program(
+        struct world *w, struct world_program *c, enum world_program_state state, struct bytes text)
+{
+    if (world_has_ended(c)) {
+        return;
+    }
+    c->state = state;
+    if (text.size > 0) {
+        (void)snprintf(c->text, sizeof(c->text), "%.*s", (int)text.size, (const char *)text.data);
+    }
+    world_trace(w, c->node, "%s %zu is over (%d), %" PRIu64 " taken of %" PRIu64 ": %s",
+            role_name(c), c->number, (int)state, c->taken, c->sent, c->text);
+    wake_node(w, c);
+    if (c->on.ended != NULL) {
+        c->on.ended(w, c);
+    } else if (c->role == WORLD_SOURCE) {
+        world_check_source_end(w, c);
+    }
+}
+
+void world_disconnect(struct world *w, struct world_program *c)
+{
+    struct world_program **at = &w->nodes[c->node]->first_client;
+
+    while (*at != NULL && *at != c) {
+        at = &(*at)->next;
+    }
+    if (*at == c) {
+        *at = c->next;
+    }
+}
+
+/* The program can still read the data that has already arrived. */
+void world_cut_off(struct world *w, struct world_program *c)
+{
+    world_disconnect(w, c);
+    c->is_cut_off = true;
+    world_schedule(w, c, w->now_us + world_random(w, WORLD_DELAY_US));
+}
+
+/* --- frames from the node --------------------------------------------------------- */
+
+union message {
+    struct shuffle_wire_state state;
+    struct shuffle_wire_reason reason;
+    struct shuffle_wire_data data;
+    struct shuffle_wire_grant grant;
+    struct shuffle_wire_mark mark;
+    struct shuffle_wire_outcome outcome;
+    struct shuffle_wire_header header;
+    struct shuffle_wire_worker worker;
+    struct shuffle_wire_position position;
+    struct shuffle_wire_sources sources;
+    struct shuffle_wire_sender sender;
+    struct shuffle_wire_done done;
+    struct shuffle_wire_fail fail;
+    struct shuffle_wire_result result;
+};
+
+static void on_reason(struct world *w, struct world_program *c, const union message *m)
+{
+    (void)w;
+    c->reason = m->reason;
+}
+
+static void on_state(struct world *w, struct world_program *c, const union message *m)
+{
+    const struct shuffle_wire_state *state = &m->state;
+
+    world_trace(w, c->node, "%s %zu: state %d, %.*s", role_name(c), c->number, state->code,
+            (int)state->text.size, (const char *)state->text.data);
+    (void)snprintf(c->state_text, sizeof(c->state_text), "%.*s", (int)state->text.size,
+            (const char *)state->text.data);
+    if (state->code == SHUFFLE_STATE_ATTACHED) {
+        c->state = WORLD_RUNNING;
+        c->next_us = w->now_us;
+    } else if (state->code == SHUFFLE_STATE_REFUSED) {
+        world_exit_program(w, c, WORLD_FAILED, state->text);
+    }
+}
+
+static void add_record(struct world *w, struct world_program *c, struct bytes body)
+{
+    struct world_record record;
+    uint64_t words[2];
+    size_t source;
+
+    if (body.size < sizeof(words)) {
+        world_fail(w, 0, "sink %zu was sent a record of %zu bytes", c->number, body.size);
+    }
+    memcpy(words, body.data, sizeof(words));
+    source = (size_t)words[0];
+    if (source >= w->programs_count || w->programs[source]->role != WORLD_SOURCE ||
+            words[1] >= w->programs[source]->last) {
+        world_fail(w, 0, "sink %zu was sent record %" PRIu64 " of program %zu", c->number, words[1],
+                source);
+    }
+    record = (struct world_record){.source = source, .number = words[1]};
+    if (c->on.record != NULL) {
+        c->on.record(w, c, &record);
+        return;
+    }
+    c->records = grow(c->records, c->records_count, sizeof(c->records[0]));
+    c->records[c->records_count++] = record;
+    world_check_record(w, c);
+}
+
+static void on_data(struct world *w, struct world_program *c, const union message *m)
+{
+    struct shuffle_records records =
+            shuffle_records_of(m->data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+    struct shuffle_record record;
+    size_t count = 0;
+
+    while (shuffle_records_next(&records, &record)) {
+        add_record(w, c, record.body);
+        c->taken_bytes += record.whole.size;
+        c->taken++;
+        count++;
+    }
+    c->next_us = w->now_us + count * c->pace_us;
+    put_grant(w, c);
+}
+
+/* A named source resumes as a real program does: it seeks to the group of records that its
+ * position names, and skips the committed records that follow. */
+static void on_position(struct world *w, struct world_program *c, const union message *m)
+{
+    struct reader position = reader_of(m->position.position);
+    uint64_t group = position.rest.size == 0 ? 0 : reader_u64le(&position);
+
+    if (bytes_equal_text(m->position.position, SHUFFLE_INCOMPLETE_POSITION)) {
+        return;
+    }
+    if (position.failed || group * GROUP_RECORDS != m->position.records) {
+        world_fail(w, c->node,
+                "gives source %zu the position of group %" PRIu64 " with %" PRIu64
+                " records before it",
+                c->number, group, m->position.records);
+    }
+    c->resumed_at = m->position.records;
+}
+
+/* A named source receives GRANT before STATE, and learns from it where to resume. */
+static void on_grant(struct world *w, struct world_program *c, const union message *m)
+{
+    if (c->role != WORLD_SOURCE || c->state != WORLD_WAITING || c->name[0] == '\0') {
+        return;
+    }
+    if (m->grant.taken < c->resumed_at) {
+        world_fail(w, c->node, "gives source %zu an uncommitted position", c->number);
+    }
+    c->base = m->grant.taken;
+    c->sent = c->base;
+    if (c->reports_end && (m->grant.flags & SHUFFLE_GRANT_REPORTS_END) != 0) {
+        c->has_promised_end = true;
+        world_put(w, c, SHUFFLE_TAG_GRANT,
+                &(struct shuffle_wire_grant){.flags = SHUFFLE_GRANT_REPORTS_END});
+    }
+}
+
+static void add_mark(
+        struct world_program *c, const struct shuffle_wire_mark *mark, uint64_t records)
+{
+    c->marks = grow(c->marks, c->marks_count, sizeof(c->marks[0]));
+    c->marks[c->marks_count++] = (struct world_mark){
+            .checkpoint = mark->cut_id, .epoch = mark->epoch, .records = records};
+}
+
+static void on_mark(struct world *w, struct world_program *c, const union message *m)
+{
+    const struct shuffle_wire_mark *mark = &m->mark;
+    uint64_t records = c->role == WORLD_SOURCE ? c->base + mark->records_before : c->taken;
+
+    world_trace(w, c->node,
+            "%s %zu: mark of epoch %" PRIu64 " (%" PRIx64 ") at %" PRIu64 ", flags %" PRIu64,
+            role_name(c), c->number, mark->epoch, mark->cut_id, records, mark->flags);
+    if (c->role == WORLD_SOURCE) {
+        add_mark(c, mark, records);
+        if (world_is_committed(w, mark->cut_id)) {
+            world_check_cut(w, c, mark->cut_id);
+        }
+    } else if ((mark->flags & SHUFFLE_FLAG_DRAIN) != 0) {
+        const struct shuffle_wire_done done = {.taken = c->taken};
+
+        world_put(w, c, SHUFFLE_TAG_DONE, &done);
+        world_exit_program(
+                w, c, c->lost_sources > 0 ? WORLD_FAILED : WORLD_DONE, bytes_of(NULL, 0));
+    } else if (c->on.mark != NULL) {
+        c->on.mark(w, c, mark);
+    } else {
+        add_mark(c, mark, records);
+        world_put(w, c, SHUFFLE_TAG_MARK, mark);
+    }
+}
+
+static void on_outcome(struct world *w, struct world_program *c, const union message *m)
+{
+    world_trace(w, c->node, "%s %zu: outcome %d of epoch %" PRIu64, role_name(c), c->number,
+            m->outcome.code, m->outcome.epoch);
+    if (c->on.outcome != NULL) {
+        c->on.outcome(w, c, &m->outcome);
+    }
+    world_check_outcome(w, c, &m->outcome);
+}
+
+static void on_worker(struct world *w, struct world_program *c, const union message *m)
+{
+    if (c->on.worker != NULL) {
+        c->on.worker(w, c, &m->worker);
+    }
+}
+
+static void on_sources(struct world *w, struct world_program *c, const union message *m)
+{
+    world_trace(w, c->node, "sink %zu: sources %.*s", c->number, (int)m->sources.text.size,
+            (const char *)m->sources.text.data);
+    if (c->on.sources != NULL) {
+        c->on.sources(w, c, m->sources.text);
+    }
+}
+
+static void on_done(struct world *w, struct world_program *c, const union message *m)
+{
+    c->taken = c->base + m->done.taken;
+    world_exit_program(w, c, c->taken == c->sent ? WORLD_DONE : WORLD_FAILED, bytes_of(NULL, 0));
+}
+
+static void on_fail(struct world *w, struct world_program *c, const union message *m)
+{
+    const struct shuffle_wire_fail *fail = &m->fail;
+
+    if (c->role == WORLD_SINK && fail->code == SHUFFLE_FAIL_SOURCE_LOST) {
+        c->lost_sources++;
+        world_trace(w, c->node, "sink %zu: %.*s", c->number, (int)fail->text.size,
+                (const char *)fail->text.data);
+        return;
+    }
+    if (c->role == WORLD_SOURCE) {
+        c->taken = c->base + fail->taken;
+    }
+    c->is_excluded = fail->code == SHUFFLE_FAIL_NODE_LOST;
+    world_exit_program(w, c, WORLD_FAILED, fail->text);
+}
+
+static void on_result(struct world *w, struct world_program *c, const union message *m)
+{
+    if (c->role == WORLD_CALLER) {
+        world_exit_program(w, c, m->result.exit == 0 ? WORLD_DONE : WORLD_FAILED, m->result.json);
+    }
+}
+
+static void ignore(struct world *w, struct world_program *c, const union message *m)
+{
+    (void)w;
+    (void)c;
+    (void)m;
+}
+
+/* Handles the next frame from the node. Returns false if no complete frame has arrived. */
+static bool read_frame(struct world *w, struct world_program *c)
+{
+    static void (*const handlers[UINT8_MAX + 1])(
+            struct world *, struct world_program *, const union message *) = {
+            [SHUFFLE_TAG_REASON] = on_reason,
+            [SHUFFLE_TAG_STATE] = on_state,
+            [SHUFFLE_TAG_DATA] = on_data,
+            [SHUFFLE_TAG_GRANT] = on_grant,
+            [SHUFFLE_TAG_MARK] = on_mark,
+            [SHUFFLE_TAG_OUTCOME] = on_outcome,
+            [SHUFFLE_TAG_HEADER] = ignore,
+            [SHUFFLE_TAG_SENDER] = ignore,
+            [SHUFFLE_TAG_WORKER] = on_worker,
+            [SHUFFLE_TAG_POSITION] = on_position,
+            [SHUFFLE_TAG_SOURCES] = on_sources,
+            [SHUFFLE_TAG_DONE] = on_done,
+            [SHUFFLE_TAG_FAIL] = on_fail,
+            [SHUFFLE_TAG_RESULT] = on_result,
+    };
+    union message message;
+    struct frame frame;
+    size_t size;
+
+    if (frame_peek(world_bytes_view(&c->from_node), &frame, &size) != FRAME_WHOLE) {
+        return false;
+    }
+    if (handlers[frame.tag] == NULL || !shuffle_wire_decode(frame.tag, frame.payload, &message)) {
+        world_fail(w, c->node, "sends a %s an invalid frame of tag %02x", role_name(c), frame.tag);
+    }
+    handlers[frame.tag](w, c, &message);
+    world_bytes_drop(&c->from_node, size);
+    wake_node(w, c);
+    return true;
+}
+
+/* --- steps ------------------------------------------------------------------------- */
+
+/* Returns true for a sink that is still processing its latest records. */
+static bool is_busy(const struct world *w, const struct world_program *c)
+{
+    return c->role == WORLD_SINK && c->next_us > w->now_us;
+}
+
+uint64_t world_key_hash(const struct world_program *source, uint64_t record)
+{
+    uint64_t key = record % source->keys;
+
+    return hash_xxh3(bytes_of(&key, sizeof(key)));
+}
+
+static void write_record(struct writer *payload, const struct world_program *c)
+{
+    static const uint8_t zeros[1024];
+    const uint64_t words[2] = {c->origin, c->sent};
+
+    if (c->keys > 0) {
+        writer_u64le(payload, world_key_hash(c, c->sent));
+    }
+    writer_u32le(payload, (uint32_t)c->record_bytes);
+    writer_put(payload, bytes_of(words, sizeof(words)));
+    for (size_t size = sizeof(words); size < c->record_bytes; size += sizeof(zeros)) {
+        size_t rest = c->record_bytes - size;
+
+        writer_put(payload, bytes_of(zeros, rest < sizeof(zeros) ? rest : sizeof(zeros)));
+    }
+}
+
+static bool has_record_due(const struct world *w, const struct world_program *c)
+{
+    return c->sent < c->records_max && c->next_us <= w->now_us;
+}
+
+/* Sends the records that are due, up to a random number of them. */
+static void send_batch(struct world *w, struct world_program *c)
+{
+    uint64_t end = c->sent + 1 + world_random(w, BATCH_MAX - 1);
+    struct writer payload = payload_of(w);
+    struct world_program *origin = w->programs[c->origin];
+
+    shuffle_wire_encode_data_head(&payload, 0, c->sent - c->base);
+    do {
+        write_record(&payload, c);
+        if (c->name[0] == '\0') {
+            c->seen = grow(c->seen, (size_t)c->sent, sizeof(c->seen[0]));
+            c->seen[c->sent] = false;
+        }
+        c->sent++;
+        origin->last = c->sent > origin->last ? c->sent : origin->last;
+        c->next_us += c->pace_us;
+    } while (has_record_due(w, c) && c->sent < end &&
+             payload.size + SHUFFLE_HASHED_HEAD_BYTES + c->record_bytes <= SHUFFLE_DATA_FRAME_MAX);
+    assert(!payload.failed);
+    world_put_frame(w, c, SHUFFLE_TAG_DATA, writer_bytes(&payload));
+}
+
+/* Reports the start of the present group, unless that lies before this source's records. */
+static void put_position(struct world *w, struct world_program *c)
+{
+    uint64_t group = c->sent / GROUP_RECORDS;
+    uint8_t memory[sizeof(group)];
+    struct writer position = writer_of(memory, sizeof(memory));
+
+    if (group * GROUP_RECORDS >= c->base) {
+        writer_u64le(&position, group);
+        world_put(w, c, SHUFFLE_TAG_POSITION,
+                &(struct shuffle_wire_position){.records = group * GROUP_RECORDS - c->base,
+                        .position = writer_bytes(&position)});
+    }
+}
+
+static void step_source(struct world *w, struct world_program *c)
+{
+    while (has_record_due(w, c) && c->to_node.size < WORLD_LOCAL_BYTES / 2) {
+        send_batch(w, c);
+        if (c->name[0] != '\0') {
+            put_position(w, c);
+        }
+    }
+    if (c->sent == c->records_max) {
+        const struct shuffle_wire_mark mark = {
+                .records_before = c->sent - c->base, .flags = SHUFFLE_FLAG_DRAIN};
+
+        c->has_drained = true;
+        world_put(w, c, SHUFFLE_TAG_MARK, &mark);
+    } else if (c->next_us > w->now_us) {
+        world_schedule(w, c, c->next_us);
+    }
+}
+
+/* A rerun that has nothing to add reports its end without waiting for sinks. */
+static bool may_send(const struct world_program *c)
+{
+    return c->state == WORLD_RUNNING || (c->has_promised_end && c->sent == c->records_max);
+}
+
+static void on_step(struct world *w, const struct world_event *event)
+{
+    struct world_program *c = world_program(w, event->about);
+
+    if (c->at_us > w->now_us) {
+        return; /* This event has been superseded. */
+    }
+    c->at_us = UINT64_MAX;
+    while (!world_has_ended(c) && !c->hangs && !is_busy(w, c) &&
+            ((c->on.step != NULL && c->on.step(w, c)) || read_frame(w, c))) {
+    }
+    if (world_has_ended(c) || c->hangs) {
+        return;
+    }
+    if (is_busy(w, c)) {
+        world_schedule(w, c, c->next_us);
+    } else if (c->is_cut_off) {
+        world_exit_program(
+                w, c, WORLD_FAILED, bytes_text("the node ended before the end of the input"));
+    } else if (c->role == WORLD_SOURCE && may_send(c) && !c->has_drained) {
+        step_source(w, c);
+    }
+}
+
+/* --- starting ---------------------------------------------------------------------------- */
+
+struct world_program *world_add_program(
+        struct world *w, enum world_role role, uint64_t node, const char *stage)
+{
+    struct world_program *c = xcalloc(1, sizeof(*c));
+
+    assert(w->nodes[node]->is_up);
+    w->programs = grow(w->programs, w->programs_count, sizeof(w->programs[0]));
+    c->at_us = UINT64_MAX;
+    c->role = role;
+    c->node = node;
+    c->number = w->programs_count;
+    (void)snprintf(c->stage, sizeof(c->stage), "%s", stage);
+    c->next = w->nodes[node]->first_client;
+    w->nodes[node]->first_client = c;
+    w->programs[w->programs_count++] = c;
+    world_wake(w, w->nodes[node]);
+    return c;
+}
+
+/* Returns the first source with the same name and stage, which may be the program itself. */
+static size_t find_origin(const struct world *w, const struct world_program *c)
+{
+    size_t i = 0;
+
+    while (strcmp(w->programs[i]->name, c->name) != 0 ||
+            strcmp(w->programs[i]->stage, c->stage) != 0) {
+        i++;
+    }
+    return i;
+}
+
+size_t world_source(struct world *w, const struct world_source_options *o)
+{
+    struct world_program *c = world_add_program(w, WORLD_SOURCE, o->node, o->stage);
+
+    c->origin = c->number;
+    if (o->name != NULL) {
+        (void)snprintf(c->name, sizeof(c->name), "%s", o->name);
+        c->origin = find_origin(w, c);
+    }
+
+    c->records_max = o->records > 0 ? o->records : UINT64_MAX;
+    c->keys = o->keys;
+    c->reports_end = o->reports_end;
+    c->pace_us = o->pace_us;
+    c->record_bytes = o->record_bytes > RECORD_BYTES ? o->record_bytes : RECORD_BYTES;
+    assert(c->record_bytes < WORLD_SCRATCH_BYTES - SHUFFLE_DATA_FRAME_MAX);
+    put_attach(w, c, SHUFFLE_ROLE_SOURCE, o->sinks, bytes_text(c->name));
+    return c->number;
+}
+
+size_t world_sink(struct world *w, const struct world_sink_options *o)
+{
+    struct world_program *c = world_add_program(w, WORLD_SINK, o->node, o->stage);
+    uint8_t role = o->commits ? SHUFFLE_ROLE_WORKER : SHUFFLE_ROLE_SINK;
+    const struct shuffle_sink_options options = {.has_workers = !o->commits && o->number != 0,
+            .workers = o->number,
+            .has_since = o->commits && o->sources != 0,
+            .number = o->commits && o->partitions == 0 ? o->number : 0,
+            .destination = o->destination,
+            .location = o->location,
+            .has_sources = o->listed != NULL,
+            .sources = bytes_text(o->listed != NULL ? o->listed : ""),
+            .partition = o->partition,
+            .partitions = o->partitions};
+    char text[SHUFFLE_SINK_OPTIONS_BYTES];
+
+    c->pace_us = o->pace_us;
+    c->window_bytes = o->window_bytes > 0 ? o->window_bytes : 64 * 1024;
+    c->interval_ms = o->interval_ms;
+    role = o->partitions != 0 ? SHUFFLE_ROLE_PARTITION : role;
+    put_attach(w, c, role, o->sources, shuffle_sink_options_format(role, &options, text));
+    put_grant(w, c);
+    return c->number;
+}
+
+size_t world_call(struct world *w, uint64_t node, const char *json)
+{
+    struct world_program *c = world_add_program(w, WORLD_CALLER, node, "");
+    const struct shuffle_wire_call call = {.id = 1, .json = bytes_text(json)};
+
+    world_put(w, c, SHUFFLE_TAG_CALL, &call);
+    c->state = WORLD_RUNNING;
+    return c->number;
+}
+
+void world_end_source(struct world *w, size_t program)
+{
+    struct world_program *c = world_program(w, program);
+
+    c->records_max = c->sent;
+    world_schedule(w, c, w->now_us);
+}
+
+void world_free_programs(struct world *w)
+{
+    for (size_t i = 0; i < w->programs_count; i++) {
+        struct world_program *c = w->programs[i];
+
+        free(c->to_node.data);
+        free(c->from_node.data);
+        free(c->records);
+        free(c->marks);
+        free(c->nexts);
+        free(c->seen);
+        free(c);
+    }
+    free(w->programs);
+}
