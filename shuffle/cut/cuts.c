@@ -4,7 +4,7 @@
 
 #include <assert.h>
 
-#include "shuffle/cut/laminar_cut.h"
+#include "shuffle/endpoint/laminar.h"
 #include "shuffle/flow/context.h"
 #include "shuffle/flow/instream.h"
 #include "shuffle/flow/outstream.h"

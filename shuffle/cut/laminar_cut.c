@@ -187,11 +187,6 @@ const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
     return NULL;
 }
 
-void shuffle_laminar_unpark(struct shuffle_laminar *laminar)
-{
-    block_list_move(&laminar->waiting, &laminar->after_cut);
-}
-
 uint64_t shuffle_laminar_count_parked_bytes(const struct shuffle_streams *st)
 {
     return st->laminar->held_bytes + bytes_in(&st->laminar->after_cut);

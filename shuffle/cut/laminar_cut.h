@@ -34,10 +34,6 @@ void shuffle_laminar_release(struct shuffle_streams *st, bool announced, bool ot
 const struct shuffle_laminar_link *shuffle_laminar_next_blocker(
         const struct shuffle_streams *st, const struct shuffle_laminar_link *after);
 
-/* Allows the records after the cut to be delivered, because the sink has its MARK or will get
- * none. */
-void shuffle_laminar_unpark(struct shuffle_laminar *laminar);
-
 /* Releases links that were held for `align_timeout`. */
 void shuffle_laminar_expire(struct shuffle_streams *st);
 

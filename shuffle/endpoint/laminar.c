@@ -108,6 +108,11 @@ struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *laminar)
                                                                        : &laminar->waiting;
 }
 
+void shuffle_laminar_unpark(struct shuffle_laminar *laminar)
+{
+    block_list_move(&laminar->waiting, &laminar->after_cut);
+}
+
 /* Queues a record from the link, before or after the cut. */
 static void queue_record(
         struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record)

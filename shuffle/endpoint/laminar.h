@@ -131,6 +131,10 @@ struct shuffle_laminar_link *shuffle_laminar_link_of(
  * is the queue of records after the cut. */
 struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *laminar);
 
+/* Allows the records after the cut to be delivered, because the sink has its MARK or will get
+ * none. */
+void shuffle_laminar_unpark(struct shuffle_laminar *laminar);
+
 /* --- for the node --- */
 
 /* Queues VnodeData from a LaminarDB peer. If `own` is not NULL, it is the block that contains the
