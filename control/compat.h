@@ -126,7 +126,7 @@ static inline bool compat_reads_abridged_states(const struct shuffle_member *nod
     return node->level >= SHUFFLE_LEVEL_0_9;
 }
 
-/* Returns whether the node keeps tombstones of forgotten names (shuffle/state/unfinished.h). */
+/* Returns whether the node keeps tombstones of forgotten names (shuffle/tables/unfinished.h). */
 static inline bool compat_keeps_tombstones(const struct shuffle_member *node)
 {
     return node->level >= SHUFFLE_LEVEL_0_9;

@@ -47,11 +47,11 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
-#include "shuffle/state/cut.h"
-#include "shuffle/state/member_table.h"
-#include "shuffle/state/name_list.h"
-#include "shuffle/state/partition_list.h"
-#include "shuffle/state/stage_reasons.h"
+#include "shuffle/tables/cut.h"
+#include "shuffle/tables/member_table.h"
+#include "shuffle/tables/name_list.h"
+#include "shuffle/tables/partition_list.h"
+#include "shuffle/tables/stage_reasons.h"
 
 enum {
     /* The most stages, source names, partitions, voters and leaving nodes that one message can

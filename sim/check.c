@@ -37,7 +37,7 @@
  * Above WORLD_SMALL_NODES nodes, invariant 1 is checked once per gossip interval and node. Checks
  * 10 and 11 use tables of fixed size: an evicted entry can hide a violation, but never causes a
  * report. */
-#include "shuffle/state/key_owners.h"
+#include "shuffle/tables/key_owners.h"
 #include "sim/internal.h"
 
 enum {

@@ -12,7 +12,7 @@
 #include "commit/state/participants.h"
 #include "commit/state/stages.h"
 #include "control/compat.h"
-#include "shuffle/state/unfinished.h"
+#include "shuffle/tables/unfinished.h"
 
 enum {
     /* The interval at which a failing disk is reported to the leader. */

@@ -18,7 +18,7 @@
 #include "commit/state/participants.h"
 #include "commit/state/state.h"
 #include "control/compat.h"
-#include "shuffle/state/unfinished.h"
+#include "shuffle/tables/unfinished.h"
 
 enum {
     ROUND_RANDOM_BITS = 24,

@@ -9,9 +9,9 @@
  *   waiting   Users are told that it gets no epochs, and why (diagnosis/waiting.h). Resting does not
  *             count as waiting.
  *
- * Only a stream is called *stalled*, when its records do not move (shuffle/stream/stalled.h).
+ * Only a stream is called *stalled*, when its records do not move (shuffle/stalled.h).
  *
- * Commit intervals are timed by the nodes of the sources (shuffle/cut/demand.h). A request for a
+ * Commit intervals are timed by the nodes of the sources (shuffle/exactly_once/demand.h). A request for a
  * stage with its own interval leads to a cut of the due stages alone. Any other reason for a cut
  * also includes all stages that do not have a long interval.
  *

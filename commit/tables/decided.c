@@ -6,7 +6,7 @@
 
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "shuffle/state/unfinished.h"
+#include "shuffle/tables/unfinished.h"
 
 /* --- placements --- */
 

@@ -10,7 +10,7 @@
  * commit_changes, to which learner/learner.h reacts. The one exception is the keeper, which a node
  * without a roster also learns from gossip, and which the journal therefore stores separately.
  *
- * Source names (shuffle/endpoint/named_source.h). An epoch without a cut grants names to sources,
+ * Source names (shuffle/sources_sinks/named_source.h). An epoch without a cut grants names to sources,
  * records the start and the end of reruns, and removes names (policy/name_plan.h). An epoch with a cut
  * updates the record count and the position of each name whose source took part in the cut. */
 #pragma once
@@ -48,7 +48,7 @@ struct commit_decided {
     /* The table of source names, and the latest epoch that removed a name from it. */
     struct shuffle_names named_sources;
     uint64_t removal_epoch;
-    /* The unfinished sources of jobs (shuffle/state/unfinished.h), and the latest epoch that
+    /* The unfinished sources of jobs (shuffle/tables/unfinished.h), and the latest epoch that
      * emptied their table. */
     struct shuffle_names unfinished;
     uint64_t all_finished_epoch;

@@ -9,7 +9,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/sink_reports.h"
-#include "shuffle/endpoint/sink.h"
+#include "shuffle/sources_sinks/sink.h"
 
 /* The epoch of a claim that a node has made while it was cut off. Any other claim is older. */
 #define EPOCH_UNKNOWN UINT64_MAX

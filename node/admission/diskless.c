@@ -6,8 +6,8 @@
 #include "commit/state/stages.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
-#include "shuffle/flow/source_state.h"
-#include "shuffle/state/stage_set.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/tables/stage_set.h"
 
 /* --- which stages are exactly-once --- */
 

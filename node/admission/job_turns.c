@@ -5,8 +5,8 @@
 
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
-#include "shuffle/endpoint/sink.h"
-#include "shuffle/flow/job.h"
+#include "shuffle/data_path/job.h"
+#include "shuffle/sources_sinks/sink.h"
 
 /* The epoch in the bid of a sink that has not been placed. Any other bid is earlier. */
 #define EPOCH_UNPLACED UINT64_MAX

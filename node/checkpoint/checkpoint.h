@@ -3,7 +3,7 @@
  * The leader is the live, active node with the lowest id. An attempt has these steps:
  *
  *   leader   Prepare ──────────────► every listed member begins its cut
- *            (KV entry and CONTROL)  (shuffle/state/cut.h), and acks when the cut
+ *            (KV entry and CONTROL)  (shuffle/tables/cut.h), and acks when the cut
  *            ◄─────────────── acks   is written, or refuses with a reason
  *            decides, stores the decision on disk, then announces it:
  *            Commit or Abort ──────► streams resume, and programs get the outcome

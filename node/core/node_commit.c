@@ -17,12 +17,12 @@
 #include "node/core/state/output.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/programs/source_reports_json.h"
-#include "shuffle/endpoint/claims.h"
-#include "shuffle/endpoint/named_source.h"
-#include "shuffle/endpoint/source.h"
-#include "shuffle/flow/source_state.h"
-#include "shuffle/flow/stage.h"
-#include "shuffle/stream/stalled.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/sources_sinks/claims.h"
+#include "shuffle/sources_sinks/named_source.h"
+#include "shuffle/sources_sinks/source.h"
+#include "shuffle/stalled.h"
 
 static_assert((int)SHUFFLE_CLAIMS_MAX <= (int)CONTROL_PARTITIONS_MAX, "all claims can be listed");
 

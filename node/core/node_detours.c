@@ -2,9 +2,9 @@
 #include "node/core/node_internal.h"
 
 #include "commit/state/detours.h"
-#include "shuffle/cut/severed.h"
-#include "shuffle/flow/sink_state.h"
-#include "shuffle/flow/stage.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/exactly_once/severed.h"
 
 static bool is_severed(const void *commit, struct bytes stage, uint64_t node)
 {

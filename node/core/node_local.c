@@ -10,7 +10,7 @@
 #include "node/core/requests/answer.h"
 #include "node/core/requests/request.h"
 #include "node/monitor/programs/sink_reports.h"
-#include "shuffle/flow/send.h"
+#include "shuffle/data_path/send.h"
 
 int node_client_accepted(struct node *n, uint64_t now_ms)
 {

@@ -15,8 +15,8 @@
 #include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"
-#include "shuffle/endpoint/named_source.h"
 #include "shuffle/link/info.h"
+#include "shuffle/sources_sinks/named_source.h"
 
 /* --- from the pool --- */
 

@@ -19,7 +19,7 @@
 #include "base/error.h"
 #include "node/local/local.h"
 #include "shuffle/link/accept_uv.h"
-#include "shuffle/stream/streams.h"
+#include "shuffle/streams.h"
 
 struct exit_watch;
 struct node;

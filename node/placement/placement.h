@@ -16,7 +16,7 @@
  * same way.
  *
  * Why each key has one owner. A sink's node accepts the streams of only one placement at a time
- * (shuffle/endpoint/open_accept.h), so two placements can be in force together only if they share
+ * (shuffle/sources_sinks/open_accept.h), so two placements can be in force together only if they share
  * no sink. Each query has a ballot, as in Paxos: a member that has answered a query rejects lower
  * ballots of other nodes, which then retry. All members therefore answer two queries in the same
  * order, and the later query contains every sink of the earlier one that still exists.

@@ -4,20 +4,20 @@
 
 #include <assert.h>
 
-#include "shuffle/endpoint/laminar.h"
-#include "shuffle/flow/context.h"
-#include "shuffle/flow/instream.h"
-#include "shuffle/flow/outstream.h"
-#include "shuffle/flow/route.h"
-#include "shuffle/flow/send.h"
-#include "shuffle/flow/sink_state.h"
-#include "shuffle/flow/source_state.h"
-#include "shuffle/flow/stage.h"
-#include "shuffle/state/cut.h"
-#include "shuffle/state/marks.h"
-#include "shuffle/state/stage_set.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/route.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/sources_sinks/claims.h"
+#include "shuffle/sources_sinks/laminar.h"
+#include "shuffle/tables/cut.h"
+#include "shuffle/tables/marks.h"
+#include "shuffle/tables/stage_set.h"
 #include "shuffle/wire/record.h"
-#include "shuffle/endpoint/claims.h"
 
 enum {
     /* A shared mark could overtake the FAIL of a source, and would then be applied to its stream.

@@ -21,9 +21,9 @@
  * node has given up the earlier cut. */
 #pragma once
 
-#include "shuffle/flow/mode.h"
-#include "shuffle/state/cut.h"
-#include "shuffle/state/stage_set.h"
+#include "shuffle/data_path/mode.h"
+#include "shuffle/tables/cut.h"
+#include "shuffle/tables/stage_set.h"
 
 /* The two delivery modes. mode.h describes their fields. */
 extern const struct shuffle_mode shuffle_at_most_once;

@@ -5,7 +5,7 @@
 #include "base/frames/frame.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "shuffle/flow/send.h"
+#include "shuffle/data_path/send.h"
 
 enum {
     MARK_BYTES = 32, /* Enough for the payload of GROUP_MARK or MEET. */

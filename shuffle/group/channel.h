@@ -14,7 +14,7 @@
  * node stops reading from its member meanwhile. */
 #pragma once
 
-#include "shuffle/flow/context.h"
+#include "shuffle/data_path/context.h"
 
 enum {
     SHUFFLE_CHANNEL_COST_MIN = BLOCK_CLASS_MIN_BYTES,

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "shuffle/flow/send.h"
+#include "shuffle/data_path/send.h"
 
 enum {
     /* The member is sent this much, and then nothing until its queue in the node is empty. */

@@ -6,8 +6,8 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
-#include "shuffle/flow/compat.h"
-#include "shuffle/flow/send.h"
+#include "shuffle/data_path/compat.h"
+#include "shuffle/data_path/send.h"
 
 enum {
     RETRY_MS = 200, /* The pause after a failed attempt. */

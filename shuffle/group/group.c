@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "base/list.h"
 #include "base/macros.h"
-#include "shuffle/flow/send.h"
+#include "shuffle/data_path/send.h"
 
 struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g, uint64_t node)
 {

@@ -9,7 +9,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
-#include "shuffle/flow/send.h"
+#include "shuffle/data_path/send.h"
 #include "shuffle/group/exchange.h"
 #include "shuffle/wire/record.h"
 

@@ -13,7 +13,7 @@
 #include "base/macros.h"
 #include "bench/bench_raw.h"
 #include "shuffle/link/tcp_uv.h"
-#include "shuffle/stream/streams.h"
+#include "shuffle/streams.h"
 #include "shuffle/wire/record.h"
 #include "tests/data_payload.h"
 

@@ -16,7 +16,7 @@
 #ifdef BENCH_COUNTS
 #include "bench/bench_counts.h"
 #endif
-#include "shuffle/stream/streams.h"
+#include "shuffle/streams.h"
 #include "shuffle/wire/record.h"
 #include "tests/data_payload.h"
 

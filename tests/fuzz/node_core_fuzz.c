@@ -16,7 +16,7 @@
 #include "gossip/wire/encode.h"
 #include "node/core/cluster/member_view.h"
 #include "shuffle/link/internal.h"
-#include "shuffle/state/key_owners.h"
+#include "shuffle/tables/key_owners.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -4,7 +4,7 @@
  * memory. The input is a list of steps: an operation, a number of bytes, the
  * bytes. */
 #include "base/reader.h"
-#include "shuffle/stream/streams.h"
+#include "shuffle/streams.h"
 #include "shuffle/wire/record.h"
 #include "tests/fuzz/fuzz.h"
 

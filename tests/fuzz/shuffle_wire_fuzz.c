@@ -2,7 +2,7 @@
  * frame encodes to the same bytes. The first byte selects the tag. */
 #include <string.h>
 
-#include "shuffle/endpoint/envelopes.h"
+#include "shuffle/peers/envelopes.h"
 #include "shuffle/wire/job_names.h"
 #include "shuffle/wire/record.h"
 #include "shuffle/wire/wire.h"

@@ -20,10 +20,10 @@ CLEAN = {
     "gossip/udp_uv.c": '#include "gossip/udp_uv.h"\n#include <errno.h>',
     "shuffle/wire/wire.h": '#include "base/bytes.h"\nint decode(void);',
     "shuffle/wire/wire.c": '#include "shuffle/wire/wire.h"\nint decode(void)\n{\n}',
-    "shuffle/stream/streams.h": '#include "shuffle/wire/wire.h"',
+    "shuffle/streams.h": '#include "shuffle/wire/wire.h"',
     "conf/conf.h": '#include "base/bytes.h"',
     "conf/ini.c": '#include "conf/conf.h"\n#include <ini.h>',
-    "node/core/node.h": '#include "gossip/gossip.h"\n#include "shuffle/stream/streams.h"\n'
+    "node/core/node.h": '#include "gossip/gossip.h"\n#include "shuffle/streams.h"\n'
                    '#include "conf/conf.h"\n#include "kv/kv.h"',
     "node/core/node_json.c": "#include <json-c/json.h>",
     "sim/world.h": '#include "node/core/node.h"',
@@ -43,8 +43,8 @@ PLANTED = [
      "gossip may not include shuffle/wire"),
     ("gossip/x.c", '#include "node/core/node.h"', "gossip may not include node/core"),
     ("gossip/wire/x.c", '#include "gossip/gossip.h"', "gossip/wire may not include gossip"),
-    ("shuffle/wire/x.c", '#include "shuffle/stream/streams.h"',
-     "shuffle/wire may not include shuffle/stream"),
+    ("shuffle/wire/x.c", '#include "shuffle/streams.h"',
+     "shuffle/wire may not include shuffle"),
     ("shuffle/link/x.c", '#include "gossip/gossip.h"',
      "shuffle/link may not include gossip"),
     ("shuffle/link/x.h", '#  include "kv/kv.h"', "shuffle/link may not include kv"),

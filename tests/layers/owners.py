@@ -17,11 +17,12 @@ import sys
 import tempfile
 from collections.abc import Iterator
 
-FOLDERS = ["shuffle/flow", "shuffle/endpoint", "shuffle/cut", "shuffle/stream"]
+FOLDERS = ["shuffle/data_path", "shuffle/peers", "shuffle/sources_sinks", "shuffle/cut",
+           "shuffle/barriers", "shuffle/exactly_once", "shuffle"]
 STRUCTS = {
-    "shuffle/flow/source_state.h": "shuffle_source",
-    "shuffle/flow/sink_state.h": "shuffle_sink",
-    "shuffle/flow/job_state.h": "shuffle_job",
+    "shuffle/data_path/source_state.h": "shuffle_source",
+    "shuffle/data_path/sink_state.h": "shuffle_sink",
+    "shuffle/data_path/job_state.h": "shuffle_job",
 }
 
 OWNER = re.compile(r"/\* Written by (\w+\.c)\. \*/")

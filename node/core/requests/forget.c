@@ -9,7 +9,7 @@
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/dead_members.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
-#include "shuffle/endpoint/named_source.h"
+#include "shuffle/sources_sinks/named_source.h"
 
 enum {
     FORGET_REPEAT_MS = 100, /* The interval at which a request to the leader is repeated. */

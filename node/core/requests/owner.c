@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "node/monitor/answers/report_json.h"
-#include "shuffle/endpoint/open_send.h"
-#include "shuffle/endpoint/placements.h"
-#include "shuffle/flow/stage.h"
-#include "shuffle/state/key_owners.h"
+#include "shuffle/data_path/placements.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/sources_sinks/open_send.h"
+#include "shuffle/tables/key_owners.h"
 
 struct owner {
     const struct shuffle_partition *partition; /* NULL if the stage has no partitions */

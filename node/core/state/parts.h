@@ -11,7 +11,7 @@
 #include "gossip/gossip.h"
 #include "gossip/sealing.h"
 #include "node/checkpoint/checkpoint.h"
-#include "shuffle/stream/streams.h"
+#include "shuffle/streams.h"
 
 enum {
     /* While this many of the node's own actions are queued, log messages are dropped. */

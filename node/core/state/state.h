@@ -20,7 +20,7 @@
 #include "node/placement/placement.h"
 #include "shuffle/group/groups.h"
 #include "shuffle/link/pool.h"
-#include "shuffle/stream/streams.h"
+#include "shuffle/streams.h"
 
 enum node_state {
     NODE_JOINING,

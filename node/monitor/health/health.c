@@ -11,7 +11,7 @@
 #include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"
 #include "shuffle/link/info.h"
-#include "shuffle/stream/report.h"
+#include "shuffle/report.h"
 
 enum {
     /* A refusal stays relevant for REFUSED_MS plus REFUSED_INTERVALS gossip intervals. */

@@ -9,8 +9,8 @@
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/faults_json.h"
 #include "node/monitor/pipeline/groups_json.h"
-#include "shuffle/endpoint/open_send.h"
-#include "shuffle/endpoint/placements.h"
+#include "shuffle/data_path/placements.h"
+#include "shuffle/sources_sinks/open_send.h"
 
 static void add_identity(struct json_object *row, const struct node *n, uint64_t id)
 {

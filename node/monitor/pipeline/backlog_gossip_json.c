@@ -19,8 +19,8 @@
 #include "node/core/state/output.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
-#include "shuffle/flow/stage.h"
-#include "shuffle/stream/stalled.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/stalled.h"
 #include "shuffle/wire/legacy_texts.h"
 
 enum {

@@ -9,10 +9,10 @@
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/groups_json.h"
 #include "node/monitor/programs/sink_reports.h"
-#include "shuffle/flow/job.h"
-#include "shuffle/flow/sink_state.h"
-#include "shuffle/flow/source_state.h"
-#include "shuffle/flow/stage.h"
+#include "shuffle/data_path/job.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
 #include "shuffle/wire/legacy_texts.h"
 
 enum {

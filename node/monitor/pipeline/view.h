@@ -15,7 +15,7 @@
 #include "base/bytes.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/source_reports_json.h"
-#include "shuffle/stream/report.h"
+#include "shuffle/report.h"
 #include "shuffle/wire/wire.h"
 
 enum {

@@ -7,7 +7,7 @@
 
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
-#include "shuffle/stream/report.h"
+#include "shuffle/report.h"
 
 #define SOURCE(member, kind)                                                                       \
     .name = #member, .type = (kind), .offset = offsetof(struct source_row, member)

@@ -12,7 +12,7 @@
 #include "node/core/state/output.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/source_reports_json.h"
-#include "shuffle/stream/report.h"
+#include "shuffle/report.h"
 
 enum {
     LOGGED_DIRECTORY_BYTES = 128, /* A longer path is truncated, to leave room for the error. */

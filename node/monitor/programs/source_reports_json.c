@@ -14,7 +14,7 @@
 #include "node/core/cluster/session.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/sink_reports.h"
-#include "shuffle/flow/source_state.h"
+#include "shuffle/data_path/source_state.h"
 
 enum {
     CHECK_MS = 1000,

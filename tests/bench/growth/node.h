@@ -2,7 +2,7 @@
  * played here: they accept each stream, and ack records as soon as they get them. */
 #pragma once
 
-#include "shuffle/stream/streams.h"
+#include "shuffle/streams.h"
 
 enum {
     GROWTH_SELF = 1, /* the node's id */

@@ -5,7 +5,7 @@
 #include <assert.h>
 
 #include "base/hash.h"
-#include "shuffle/state/key_owners.h"
+#include "shuffle/tables/key_owners.h"
 
 enum {
     KEYS = 1 << 16,

@@ -2,8 +2,8 @@
  * files of their sinks show them. */
 #include "tests/sim/commits/recv.h"
 
-#include "shuffle/flow/sink_state.h"
-#include "shuffle/flow/stage.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/stage.h"
 #include "shuffle/wire/job_names.h"
 
 /* --- the names that sinks have listed --- */

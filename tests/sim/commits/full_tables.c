@@ -1,7 +1,7 @@
 #include "tests/sim/commits/full_tables.h"
 
 #include "commit/acceptor/messenger.h"
-#include "shuffle/state/unfinished.h"
+#include "shuffle/tables/unfinished.h"
 
 enum {
     LIMIT_MS = 120000,

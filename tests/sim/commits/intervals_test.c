@@ -3,10 +3,10 @@
  *   node 1   leads
  *   node 2   the sinks
  *   node 3   the sources, and a second sink in some tests */
-#include "shuffle/cut/commit_cut.h"
-#include "shuffle/endpoint/source.h"
-#include "shuffle/flow/outstream.h"
-#include "shuffle/flow/source_state.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/exactly_once/commit_cut.h"
+#include "shuffle/sources_sinks/source.h"
 #include "tests/sim/commits/cluster.h"
 
 enum {

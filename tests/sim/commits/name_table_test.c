@@ -1,6 +1,6 @@
 /* The table of source names at its limit: eviction, waiting, and `weft forget source`. */
+#include "shuffle/tables/unfinished.h"
 #include "tests/sim/commits/cluster.h"
-#include "shuffle/state/unfinished.h"
 
 enum {
     DONE_MS = 30000,

@@ -1,6 +1,6 @@
 #include "tests/sim/commits/presence.h"
 
-#include "shuffle/flow/mode.h"
+#include "shuffle/data_path/mode.h"
 #include "tests/sim/harness.h"
 
 static bool has_cut_link(struct world *w)

@@ -1,7 +1,7 @@
 /* Commits continue on disks that need seconds for a sync. Node 3 has the source of orders, and node
  * 2 has its sink. */
 #include "node/monitor/health/health.h"
-#include "shuffle/flow/sink_state.h"
+#include "shuffle/data_path/sink_state.h"
 #include "tests/sim/commits/cluster.h"
 
 enum {

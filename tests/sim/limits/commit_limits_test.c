@@ -1,6 +1,6 @@
 /* More exactly-once stages, sinks and sources arrive at once than the tables of the commit
  * protocol hold. */
-#include "shuffle/endpoint/workers.h"
+#include "shuffle/sources_sinks/workers.h"
 #include "tests/sim/commits/commits.h"
 #include "tests/sim/limits/limits.h"
 

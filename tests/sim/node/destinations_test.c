@@ -1,7 +1,7 @@
 /* A stage with PostgreSQL workers admits only workers of the same tables. */
 #include "tests/sim/node/requests.h"
 
-#include "shuffle/stream/report.h"
+#include "shuffle/report.h"
 
 #define REPORT(fields)                                                                             \
     "{\"cmd\":\"status\",\"key\":\"s\",\"kind\":\"postgres\",\"directory\":\"db\"," fields "}"

@@ -1,4 +1,4 @@
-/* Simulated handles of peers (shuffle/endpoint/handle.h), which check these invariants:
+/* Simulated handles of peers (shuffle/peers/handle.h), which check these invariants:
  *
  *   - A message arrives at most once, at the right node, and with its sender.
  *   - The messages of a source arrive in order and without holes, and before those of any later

@@ -1,6 +1,6 @@
 /* Cuts through the streams of several nodes: each rule of docs/internals/wire.md,
  * "Barriers in streams". */
-#include "shuffle/flow/window.h"
+#include "shuffle/data_path/window.h"
 #include "tests/sim/streams/cluster.h"
 
 enum {

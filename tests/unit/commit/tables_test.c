@@ -8,7 +8,7 @@
 #include "commit/policy/placement_plan.h"
 #include "commit/state/lost_sinks.h"
 #include "commit/state/stages.h"
-#include "shuffle/state/unfinished.h"
+#include "shuffle/tables/unfinished.h"
 #include "tests/cmocka.h"
 
 struct leader {

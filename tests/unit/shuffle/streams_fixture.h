@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/xmalloc.h"
-#include "shuffle/stream/streams.h"
+#include "shuffle/streams.h"
 #include "tests/unit/shuffle/encoded.h"
 
 /* Returns the default options with a new budget and block pool, which streams_close frees. */

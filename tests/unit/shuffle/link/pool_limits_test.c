@@ -1,7 +1,7 @@
 /* Deadlines and backoff of connects, limits of connections and memory, and shutdown. */
 #include "tests/unit/shuffle/link/pool_fixture.h"
 
-#include "shuffle/flow/outstream.h"
+#include "shuffle/data_path/outstream.h"
 
 /* --- connecting --- */
 

@@ -1,0 +1,188 @@
+/* The at-most-once delivery mode. A record is confirmed when its sink acknowledges it. A source
+ * fails with its sink, and any failure also fails the running checkpoint (barriers.h). */
+#include "shuffle/barriers/barriers.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/mode.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/peers/handle.h"
+#include "shuffle/sources_sinks/sink.h"
+#include "shuffle/sources_sinks/source.h"
+#include "shuffle/sources_sinks/workers.h"
+
+/* ---- the cut ---- */
+
+static const struct shuffle_cut *cut(const struct shuffle_streams *st)
+{
+    return &st->barriers->cut;
+}
+
+/* A stream that is ending needs no mark if all its records are acknowledged. Any other stream gets
+ * one: the sink's node may have dropped the stream, and the mark then reveals the loss. */
+static bool needs_mark(const struct shuffle_outstream *out)
+{
+    bool has_end = out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
+
+    return !has_end || out->acked_records != out->records_before_cut;
+}
+
+static struct shuffle_wire_mark stream_mark(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    return shuffle_cut_make_mark(cut(st), out->records_before_cut);
+}
+
+/* Checkpoints detect missing marks with barriers, so there is nothing to count. */
+static bool before_sink_mark(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    (void)st;
+    (void)sink;
+    return true;
+}
+
+static bool sink_echoed(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    if (!shuffle_cut_take_echo(sink, mark)) {
+        return false;
+    }
+    (void)shuffle_cut_on_echo(st, sink, mark);
+    return true;
+}
+
+/* ---- sources ---- */
+
+static void source_established(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_cut_mark_new_source(st, source);
+    shuffle_cut_hold_new_source(st, source);
+}
+
+/* DONE is valid only after the end of the stream was sent, and must cover all its records. */
+static bool done_received(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_done *done)
+{
+    if (out->state != SHUFFLE_OUT_OPEN || !out->is_end_sent || done->taken != out->routed_records ||
+            out->sent_records != out->routed_records) {
+        return false;
+    }
+    out->acked_records = done->taken;
+    (void)shuffle_source_finish_stream(st, out);
+    return true;
+}
+
+/* The source has no copies of the records that the sink may have lost. */
+static bool sink_lost(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    (void)st;
+    (void)out;
+    return false;
+}
+
+static void laminar_source_lost(struct shuffle_streams *st, const char *text)
+{
+    shuffle_barriers_fail(st, 0, "%s", text);
+}
+
+/* ---- sinks ---- */
+
+/* An OPEN waits if the undecided checkpoint will install the placement that it names, or if the
+ * peer takes no part in that checkpoint. The OPEN of an uncut stream never waits. */
+static bool defers_open(
+        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open)
+{
+    bool is_installed = open->sinks.epoch != 0 && open->sinks.epoch == cut(st)->epoch;
+
+    if (open->placement_id == SHUFFLE_PLACEMENT_HANDLE ||
+            shuffle_is_handle_number(shuffle_wire_sink_at(&open->sinks, 0).number)) {
+        return false;
+    }
+    return shuffle_cut_is_undecided(cut(st)) &&
+           (is_installed || !shuffle_barriers_includes(st, peer));
+}
+
+/* Once our part is written, the source's node may already know that the stage has moved. */
+static bool defers_new_stream(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    return cut(st)->phase == SHUFFLE_PHASE_WRITTEN && shuffle_cut_moves_stage(cut(st), stage);
+}
+
+static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_open *open)
+{
+    return shuffle_sink_accepts(st, sink, open) ? SHUFFLE_OPENED_OK
+                                                : SHUFFLE_OPENED_OTHER_PLACEMENT;
+}
+
+static void first_records(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (shuffle_instream_is_uncut(in)) {
+        shuffle_handle_drop_predecessors(st, in);
+    } else {
+        shuffle_barriers_on_first_records(st, in);
+    }
+}
+
+static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
+}
+
+static void source_lost(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->state != SHUFFLE_IN_LOST) {
+        shuffle_barriers_on_stream_lost(st, in);
+    }
+}
+
+/* The sink keeps whatever it has received. */
+static bool is_loss_settled(const struct shuffle_instream *in)
+{
+    (void)in;
+    return true;
+}
+
+/* The other workers continue, but a checkpoint that the worker has not confirmed fails. */
+static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker *worker)
+{
+    if (worker->echoes.count > 0) {
+        shuffle_barriers_fail(
+                st, 0, "a sink of %s on this node has exited", worker->sink->stage->name);
+    }
+    return true;
+}
+
+const struct shuffle_mode shuffle_at_most_once = {
+        .name = "at-most-once",
+        .cut_includes_spill = true,
+        .old_releases_lack_hashes = true,
+        .lost_source_code = SHUFFLE_FAIL_NODE_LOST,
+
+        .cut = cut,
+        .marks_node = shuffle_barriers_includes,
+        .needs_mark = needs_mark,
+        .stream_mark = stream_mark,
+        .mark_sink = shuffle_cut_mark_sink,
+        .before_sink_mark = before_sink_mark,
+        .sink_echoed = sink_echoed,
+        .stream_opened = shuffle_cut_on_stream_opened,
+        .source_established = source_established,
+        .done_received = done_received,
+        .sink_lost = sink_lost,
+        .source_failed = shuffle_barriers_on_source_failed,
+        .laminar_source_lost = laminar_source_lost,
+        .defers_open = defers_open,
+        .defers_new_stream = defers_new_stream,
+        .admit = admit,
+        .stream_added = shuffle_barriers_on_new_stream,
+        .first_records = first_records,
+        .stream_drained = stream_drained,
+        .source_lost = source_lost,
+        .is_loss_settled = is_loss_settled,
+        .worker_lost = worker_lost,
+        .sink_left = shuffle_barriers_on_sink_left,
+};

@@ -1,0 +1,604 @@
+/* The cut of a checkpoint: beginning it, exchanging Barriers with the other participants, and
+ * applying its outcome. barriers.h and shuffle/tables/cut.h describe the protocol. */
+#include "shuffle/barriers/barriers.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/sort.h"
+#include "base/xmalloc.h"
+#include "shuffle/barriers/coverage.h"
+#include "shuffle/barriers/laminar_cut.h"
+#include "shuffle/barriers/rotate.h"
+#include "shuffle/cut/cuts.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/programs.h"
+#include "shuffle/data_path/route.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/sources_sinks/laminar.h"
+#include "shuffle/sources_sinks/open_accept.h"
+#include "shuffle/sources_sinks/source.h"
+#include "shuffle/tables/actions.h"
+#include "shuffle/tables/cut.h"
+#include "shuffle/tables/member_table.h"
+#include "shuffle/tables/stage_set.h"
+
+enum {
+    BARRIER_RETRY_MS = 200,
+};
+
+void shuffle_barriers_close(struct shuffle_barriers *b)
+{
+    shuffle_cut_close(&b->cut);
+    free(b->peers);
+    free(b->early);
+    free(b->blockers);
+    *b = (struct shuffle_barriers){0};
+}
+
+struct shuffle_barriers_peer *shuffle_barriers_find_peer(
+        const struct shuffle_streams *st, uint64_t node)
+{
+    const struct shuffle_barriers *b = st->barriers;
+    size_t at = sort_position(&node, b->peers, b->peers_count, sizeof(*b->peers), sort_compare_id);
+
+    return at < b->peers_count && b->peers[at].id == node ? &b->peers[at] : NULL;
+}
+
+bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node)
+{
+    return node == st->options.id || shuffle_barriers_find_peer(st, node) != NULL;
+}
+
+/* ---- events and failures ---- */
+
+/* Reports the progress of the cut to the node. */
+static void emit(
+        struct shuffle_streams *st, enum shuffle_cut_event event, uint64_t peer, const char *text)
+{
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_CUT,
+            .barrier = {.cut_id = st->barriers->cut.cut_id, .epoch = st->barriers->cut.epoch},
+            .event = event,
+            .peer = peer};
+
+    shuffle_actions_push(&st->actions, &action, bytes_of(text, strlen(text) + 1));
+}
+
+void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
+{
+    char text[SHUFFLE_CUT_TEXT_BYTES];
+    va_list args;
+
+    if (!shuffle_cut_is_running(&st->barriers->cut)) {
+        return;
+    }
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    st->barriers->cut.phase = SHUFFLE_PHASE_FAILED;
+    shuffle_streams_request_turn(st);
+    emit(st, SHUFFLE_CUT_FAILED, peer, text);
+}
+
+void shuffle_barriers_on_source_failed(struct shuffle_streams *st,
+        const struct shuffle_source *source, const struct shuffle_outstream *culprit,
+        const char *why)
+{
+    if (!shuffle_source_is_established(source) || shuffle_source_is_uncut(source)) {
+        return;
+    }
+    st->barriers->has_failed_source = st->barriers->cut.phase == SHUFFLE_PHASE_WRITTEN;
+    shuffle_barriers_fail(st, culprit == NULL ? 0 : culprit->sink.node,
+            "source %" PRIu32 " of %s has failed: %s", source->number, source->stage->name, why);
+}
+
+/* ---- the end ---- */
+
+/* Ends the cut, and releases the records that it has parked at the sinks. */
+static void end_cut(struct shuffle_streams *st, bool is_committed)
+{
+    shuffle_cut_end(st, &st->barriers->cut, is_committed);
+    shuffle_laminar_unpark(st->laminar);
+    shuffle_laminar_release(st, true, false);
+    st->barriers->peers_count = 0;
+}
+
+/* Resumes the sources and the OPENs that were waiting for the cut to end. */
+static void release_cut(struct shuffle_streams *st)
+{
+    shuffle_cut_release_sources(st, &st->barriers->cut);
+    shuffle_open_accept_resume(st);
+}
+
+void shuffle_barriers_clear_failed(struct shuffle_streams *st)
+{
+    if (st->barriers->cut.phase == SHUFFLE_PHASE_FAILED) {
+        end_cut(st, false);
+        release_cut(st);
+    }
+}
+
+/* ---- nodes that take no part ---- */
+
+/* True if this node saw that generation alive and then declared it dead. */
+static bool has_died(const struct shuffle_members *m, uint64_t id, uint64_t generation)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
+
+    return entry != NULL && entry->is_member && !entry->facts.live &&
+           entry->facts.generation == generation && entry->last_live_generation == generation;
+}
+
+/* True if the leader should have listed the node in the order, but did not. It is correct to omit a
+ * node that this node has also declared dead. */
+static bool is_unlisted(const struct shuffle_streams *st, const struct shuffle_cut_order *order,
+        uint64_t node, uint64_t generation)
+{
+    for (size_t i = 0; i < order->excluded_count; i++) {
+        if (order->excluded[i] == node) {
+            return false;
+        }
+    }
+    return !shuffle_barriers_includes(st, node) && !has_died(&st->members, node, generation);
+}
+
+/* Returns a node that has a connected stream here although the order neither lists nor excludes it,
+ * and that is not known to be dead. Returns 0 if there is none. */
+static uint64_t find_unlisted(struct shuffle_streams *st, const struct shuffle_cut_order *order)
+{
+    const struct shuffle_instream *in = NULL;
+
+    for (const struct shuffle_source *s =
+                    shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            const struct shuffle_outstream *out = s->streams[i];
+
+            if (out->state == SHUFFLE_OUT_OPEN && !shuffle_source_is_uncut(s) &&
+                    is_unlisted(st, order, out->sink.node, out->sink.generation)) {
+                return out->sink.node;
+            }
+        }
+    }
+    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
+        if (in->state == SHUFFLE_IN_OPEN && in->link != 0 &&
+                is_unlisted(st, order, in->source.node, in->source.generation)) {
+            return in->source.node;
+        }
+    }
+    return 0;
+}
+
+/* Fails the source if a node that takes no part in the cut has not acknowledged all of the source's
+ * records. */
+static void check_acked(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (!shuffle_barriers_includes(st, out->sink.node) &&
+                out->acked_records < out->records_before_cut) {
+            shuffle_source_fail_excluded(st, out);
+            return;
+        }
+    }
+}
+
+/* Ends the streams from Weft nodes that take no part in the cut, and fails the sources that have
+ * unacknowledged records for such a node. This runs before any stream is marked. */
+static void drop_unlisted(struct shuffle_streams *st)
+{
+    struct shuffle_instream *in = NULL;
+    struct shuffle_source *next;
+
+    while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
+        if (in->state == SHUFFLE_IN_OPEN && !shuffle_barriers_includes(st, in->source.node)) {
+            shuffle_instream_abort(st, in, "its node was excluded from a checkpoint");
+        }
+    }
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
+            s != NULL; s = next) {
+        next = shuffle_source_with_mode(s->next, &shuffle_at_most_once);
+        if (!shuffle_source_is_uncut(s)) {
+            (void)shuffle_route_cut(s);
+            check_acked(st, s);
+        }
+    }
+}
+
+/* ---- our Barriers ---- */
+
+/* Finds the peers that cannot be sent our Barrier yet, because a stream to them has not sent its
+ * MARK. */
+static void find_blocked(struct shuffle_streams *st)
+{
+    struct shuffle_barriers *b = st->barriers;
+
+    for (size_t i = 0; i < b->peers_count; i++) {
+        b->peers[i].is_blocked = false;
+    }
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            struct shuffle_barriers_peer *peer =
+                    shuffle_barriers_find_peer(st, s->streams[i]->sink.node);
+
+            if (peer != NULL && !shuffle_source_is_uncut(s) &&
+                    shuffle_outstream_owes_mark(s->streams[i])) {
+                peer->is_blocked = true;
+            }
+        }
+    }
+}
+
+/* Sends our Barrier to the peer. LaminarDB peers know the cut by a different number. */
+static void send_barrier(struct shuffle_streams *st, const struct shuffle_barriers_peer *peer)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BARRIER,
+            .peer = peer->id,
+            .barrier = {.cut_id = peer->speaks_weft ? cut->cut_id : cut->announced,
+                    .epoch = cut->epoch}};
+
+    shuffle_streams_emit(st, &action);
+}
+
+/* Sends our due Barriers. Each must follow all our MARKs to the same node. */
+static void send_barriers(struct shuffle_streams *st)
+{
+    struct shuffle_barriers *b = st->barriers;
+
+    if (!b->has_due || b->has_failed_source) {
+        return;
+    }
+    if (st->now_ms < b->retry_ms) {
+        shuffle_streams_arm(st, b->retry_ms);
+        return;
+    }
+    find_blocked(st);
+    b->has_due = false;
+    for (size_t i = 0; i < b->peers_count; i++) {
+        struct shuffle_barriers_peer *peer = &b->peers[i];
+
+        if (peer->is_due && !peer->is_blocked) {
+            peer->is_due = false;
+            send_barrier(st, peer);
+        }
+        b->has_due = b->has_due || peer->is_due;
+    }
+    if (!b->has_due && !b->is_marked) {
+        b->is_marked = true;
+        emit(st, SHUFFLE_CUT_MARKED, 0, "");
+    }
+}
+
+/* ---- the beginning ---- */
+
+/* Sets up the cut and its list of peers from the leader's order. */
+static void copy_order(struct shuffle_barriers *b, const struct shuffle_cut_order *order)
+{
+    b->cut.cut_id = order->cut_id;
+    b->cut.announced = order->announced;
+    b->cut.epoch = order->epoch;
+    stage_set_assign(&b->cut.moved_stages, order->rotate, order->rotate_count);
+    b->is_marked = false;
+    b->has_due = true;
+    b->has_failed_source = false;
+    b->retry_ms = 0;
+    b->peers_count = order->members_count;
+    b->peers = xrealloc(b->peers, (b->peers_count + 1) * sizeof(*b->peers));
+    for (size_t i = 0; i < order->members_count; i++) {
+        assert(i == 0 || order->members[i - 1].id < order->members[i].id);
+        b->peers[i] = (struct shuffle_barriers_peer){.id = order->members[i].id,
+                .speaks_weft = order->members[i].speaks_weft,
+                .is_due = true};
+    }
+}
+
+/* Applies the Barriers and the failure that arrived before Prepare. */
+static void apply_early(struct shuffle_streams *st)
+{
+    struct shuffle_barriers *b = st->barriers;
+
+    for (size_t i = 0; i < b->early_count; i++) {
+        const struct shuffle_early_cut *early = &b->early[i];
+        struct shuffle_barriers_peer *peer = shuffle_barriers_find_peer(st, early->node);
+
+        if (early->cut_id != b->cut.cut_id) {
+            continue;
+        }
+        if (peer != NULL) {
+            peer->has_barrier = early->has_barrier;
+        }
+        if (early->failure[0] != '\0') {
+            shuffle_barriers_fail(st, early->node, "%s", early->failure);
+        }
+    }
+    shuffle_barriers_remove_early(b, b->cut.cut_id);
+}
+
+void shuffle_streams_begin_checkpoint_cut(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order)
+{
+    struct shuffle_cut *cut = &st->barriers->cut;
+    bool is_late = shuffle_cut_find_finished(cut, order->cut_id) != NULL;
+    uint64_t unlisted;
+
+    assert(order->cut_id != 0); /* 0 is reserved to mean "no mark" */
+    shuffle_streams_enter(st, now_ms);
+    if (shuffle_cut_is_current(cut, order->cut_id)) {
+        return; /* The leader has repeated its Prepare. */
+    }
+    if (cut->phase != SHUFFLE_PHASE_NONE) {
+        end_cut(st, false);
+        shuffle_cut_release_sources(st, cut);
+    }
+    copy_order(st->barriers, order);
+    unlisted = order->is_exact ? find_unlisted(st, order) : 0;
+    if (unlisted == 0) {
+        drop_unlisted(st);
+    }
+    cut->phase = SHUFFLE_PHASE_ALIGNING;
+    if (unlisted != 0) {
+        shuffle_barriers_fail(st, unlisted,
+                "node %" PRIu64
+                " exchanges records with this node, but the leader does not know it yet",
+                unlisted);
+    }
+    shuffle_laminar_release(st, false, true);
+    apply_early(st);
+    if (is_late) {
+        shuffle_barriers_fail(st, 0,
+                "barriers of this checkpoint arrived before the leader's announcement, and were "
+                "discarded");
+    }
+    if (shuffle_cut_is_running(cut)) {
+        (void)shuffle_cut_mark_sources(st, cut);
+        shuffle_coverage_on_cut(st);
+        shuffle_laminar_mark_sources(st);
+        send_barriers(st);
+    }
+    shuffle_open_accept_resume(st);
+    shuffle_streams_request_turn(st);
+}
+
+/* ---- the Barriers of others ---- */
+
+void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    struct shuffle_barriers_peer *listed;
+
+    shuffle_streams_enter(st, now_ms);
+    if (!speaks_weft) {
+        shuffle_laminar_on_barrier(st, link, peer, barrier);
+        return;
+    }
+    if (shuffle_cut_is_current(cut, barrier->cut_id)) {
+        listed = shuffle_barriers_find_peer(st, peer);
+        if (listed != NULL) {
+            listed->has_barrier = true;
+        }
+    } else if (shuffle_cut_find_finished(cut, barrier->cut_id) == NULL) {
+        shuffle_barriers_find_or_add_early(st, barrier->cut_id, peer)->has_barrier = true;
+    }
+}
+
+void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        uint64_t cut_id, int code, const char *text)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_barriers_peer *listed = shuffle_barriers_find_peer(st, peer);
+
+    shuffle_streams_enter(st, now_ms);
+    if (code == 0 || listed == NULL ||
+            cut_id != (listed->speaks_weft ? cut->cut_id : cut->announced)) {
+        return;
+    }
+    shuffle_barriers_fail(st, peer, "the barrier to node %" PRIu64 " was not sent: %s", peer, text);
+    if (shuffle_cut_is_undecided(&st->barriers->cut)) {
+        /* The cut is WRITTEN, so it can no longer fail. */
+        st->barriers->retry_ms = now_ms + BARRIER_RETRY_MS;
+        shuffle_barriers_on_link_down(st, peer);
+    }
+}
+
+/* The streams repeat their MARKs on the next link, and the Barrier follows them. A source that has
+ * failed since the cut was WRITTEN does not repeat its MARKs, so in that case the Barrier must not
+ * be repeated either. */
+void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t peer)
+{
+    struct shuffle_barriers *b = st->barriers;
+    struct shuffle_barriers_peer *listed = shuffle_barriers_find_peer(st, peer);
+
+    if (shuffle_cut_is_undecided(&b->cut) && listed != NULL && !b->has_failed_source) {
+        listed->is_due = true;
+        b->has_due = true;
+        shuffle_streams_request_turn(st);
+    }
+}
+
+/* ---- from phase to phase ---- */
+
+/* True if all Barriers have arrived, and every incoming stream that needs a MARK has one. */
+static bool is_aligned(const struct shuffle_streams *st)
+{
+    const struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_instream *in = NULL;
+
+    for (size_t i = 0; i < b->peers_count; i++) {
+        if (b->peers[i].speaks_weft && !b->peers[i].has_barrier) {
+            return false;
+        }
+    }
+    while ((in = shuffle_cut_next_stream(st, &b->cut, in)) != NULL) {
+        if (!shuffle_cut_is_aligned(&b->cut, in)) {
+            return false;
+        }
+    }
+    return shuffle_laminar_next_blocker(st, NULL) == NULL;
+}
+
+void shuffle_barriers_align(struct shuffle_streams *st)
+{
+    struct shuffle_barriers *b = st->barriers;
+
+    if (!shuffle_cut_is_undecided(&b->cut)) {
+        return;
+    }
+    send_barriers(st);
+    if (b->cut.phase == SHUFFLE_PHASE_ALIGNING && b->is_marked && is_aligned(st)) {
+        shuffle_programs_make_all_due(st);
+        emit(st, SHUFFLE_CUT_ALIGNED, 0, "");
+        shuffle_cut_begin_writing(st, &b->cut);
+        shuffle_laminar_release(st, true, true);
+    }
+}
+
+void shuffle_barriers_finish(struct shuffle_streams *st)
+{
+    struct shuffle_cut *cut = &st->barriers->cut;
+
+    if (cut->phase == SHUFFLE_PHASE_WRITING && !st->barriers->has_due &&
+            shuffle_cut_is_written(st, cut)) {
+        cut->phase = SHUFFLE_PHASE_WRITTEN;
+        emit(st, SHUFFLE_CUT_WRITTEN, 0, "");
+    }
+}
+
+/* ---- the outcome ---- */
+
+/* Sends the outcome to the clients that have the cut's MARK, or to all of them if `is_for_all` is
+ * set. */
+static void notify_clients(
+        struct shuffle_streams *st, const struct shuffle_wire_outcome *outcome, bool is_for_all)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+
+    for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
+        if (shuffle_source_is_established(s) && !s->is_handle) {
+            shuffle_coverage_notify_source(st, s, outcome, is_for_all);
+        }
+    }
+    for (struct shuffle_sink *s = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
+            s != NULL; s = shuffle_sink_with_mode(s->next, &shuffle_at_most_once)) {
+        if (!shuffle_sink_is_handle(s)) {
+            (void)shuffle_cut_notify_sink(st, s, outcome, is_for_all);
+        }
+    }
+    for (size_t i = 0; i < laminar->sources_count; i++) {
+        (void)shuffle_notify_outcome(
+                st, laminar->sources[i].client, &laminar->sources[i].outcomes, outcome, is_for_all);
+    }
+}
+
+/* Records an outcome that arrives before its Prepare, or for a second time. */
+static void note_outcome(struct shuffle_streams *st, const struct shuffle_cut_outcome *outcome)
+{
+    struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_cut_finished *before = shuffle_cut_find_finished(&b->cut, outcome->cut_id);
+    const struct shuffle_cut_finished finished = {.cut_id = outcome->cut_id,
+            .announced = before == NULL ? 0 : before->announced,
+            .epoch = outcome->epoch,
+            .is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED};
+
+    shuffle_barriers_remove_early(b, outcome->cut_id);
+    shuffle_cut_unmark(st, &b->cut, outcome->cut_id);
+    shuffle_cut_add_finished(&b->cut, &finished);
+}
+
+void shuffle_streams_apply_checkpoint_outcome(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome)
+{
+    const struct shuffle_cut *cut = &st->barriers->cut;
+    const struct shuffle_wire_outcome wire = {
+            outcome->cut_id, outcome->epoch, (uint8_t)outcome->code, bytes_text(outcome->text)};
+    bool is_committed = outcome->code == SHUFFLE_OUTCOME_COMMITTED;
+    bool is_current = shuffle_cut_is_current(cut, outcome->cut_id);
+    bool is_new = !is_current && shuffle_cut_find_finished(cut, outcome->cut_id) == NULL;
+
+    shuffle_streams_enter(st, now_ms);
+    notify_clients(st, &wire, is_new);
+    if (is_current) {
+        end_cut(st, is_committed);
+    } else {
+        note_outcome(st, outcome);
+    }
+    for (size_t i = 0; is_committed && i < outcome->placements_count; i++) {
+        shuffle_rotate_stage(st, &outcome->placements[i], is_current);
+    }
+    shuffle_rotate_on_outcome(st, outcome, is_current);
+    if (cut->phase == SHUFFLE_PHASE_NONE) {
+        release_cut(st);
+    }
+    shuffle_streams_request_turn(st);
+}
+
+/* ---- invariants ---- */
+
+/* Asserts that the stream's mark belongs to a known cut, and that only a mark parks records. */
+static void check_stream(const struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    const struct shuffle_barriers *b = st->barriers;
+    uint64_t cut_id = in->mark.cut_id;
+    bool is_known = cut_id == 0 || cut_id == b->cut.cut_id;
+
+    for (size_t i = 0; i < b->early_count; i++) {
+        is_known |= cut_id == b->early[i].cut_id;
+    }
+    assert(is_known);
+    assert(cut_id != 0 || in->park_at == UINT64_MAX);
+}
+
+/* Asserts that the source is held, or has marked streams, only while there is a cut. */
+static void check_source(const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    bool is_cut = st->barriers->cut.phase != SHUFFLE_PHASE_NONE;
+
+    assert(!source->spill.is_held || is_cut);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        assert(!source->streams[i]->has_cut_mark || is_cut);
+    }
+}
+
+void shuffle_barriers_check(const struct shuffle_streams *st)
+{
+    const struct shuffle_barriers *b = st->barriers;
+    const struct shuffle_instream *in = NULL;
+
+    for (size_t i = 0; i < b->early_count; i++) {
+        uint64_t cut_id = b->early[i].cut_id;
+
+        assert(i == 0 || b->early[i - 1].since_ms <= b->early[i].since_ms);
+        assert(!shuffle_cut_is_current(&b->cut, cut_id));
+        assert(shuffle_cut_find_finished(&b->cut, cut_id) == NULL);
+    }
+    for (size_t i = 1; i < b->peers_count; i++) {
+        assert(b->peers[i - 1].id < b->peers[i].id);
+    }
+    assert(st->deferred.count <= SHUFFLE_DEFERRED_MAX);
+    assert(st->deferred.count == 0 || b->cut.phase != SHUFFLE_PHASE_NONE);
+    while ((in = shuffle_cut_next_stream(st, &b->cut, in)) != NULL) {
+        check_stream(st, in);
+    }
+    for (const struct shuffle_source *s =
+                    shuffle_source_with_mode(st->sources, &shuffle_at_most_once);
+            s != NULL; s = shuffle_source_with_mode(s->next, &shuffle_at_most_once)) {
+        check_source(st, s);
+    }
+    for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_at_most_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_at_most_once)) {
+        assert(sink->cut.state == SHUFFLE_SINK_CUT_NONE || b->cut.phase == SHUFFLE_PHASE_WRITING ||
+                b->cut.phase == SHUFFLE_PHASE_FAILED);
+    }
+}

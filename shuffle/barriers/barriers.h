@@ -1,0 +1,147 @@
+/* The cut of a checkpoint, which goes through all at-most-once stages. shuffle/tables/cut.h
+ * describes the protocol.
+ *
+ * ALIGNING lasts until every open stream at a local sink has its MARK, and every participant has
+ * sent a Barrier. A node sends its Barrier to a peer only after the MARKs of all its streams to
+ * that peer. The Barrier therefore proves that no mark is missing, even of a stream that the
+ * peer does not know yet.
+ *
+ * The cut fails if records that a MARK has counted are lost. FAILED lasts until the next turn,
+ * so that the function that finds the failure can keep iterating over the streams.
+ *
+ * MARKs and Barriers may arrive before the leader's Prepare. Such an *early* cut is kept for
+ * `align_timeout`, or until the same node begins another cut. It is then discarded, and fails if
+ * it is announced later. */
+#pragma once
+
+#include "shuffle/cut/cuts.h"
+
+struct shuffle_barriers_peer {
+    uint64_t id;
+    bool speaks_weft;
+    bool has_barrier; /* its Barrier has arrived; Weft participants only */
+    bool is_due; /* our Barrier must be sent to it, for the first time or again */
+    bool is_blocked; /* a stream to it has no MARK yet */
+};
+
+/* What a node has sent for a cut that is not announced yet. */
+struct shuffle_early_cut {
+    uint64_t cut_id;
+    uint64_t node;
+    uint64_t since_ms;
+    bool has_barrier;
+    char failure[SHUFFLE_CUT_TEXT_BYTES]; /* why the cut has failed; empty if it has not */
+};
+
+struct shuffle_barriers {
+    struct shuffle_cut cut;
+    bool is_marked; /* the event MARKED was emitted */
+    bool has_due; /* our Barrier is due for at least one peer */
+    bool has_failed_source; /* a local source has failed since the cut was WRITTEN */
+    uint64_t retry_ms; /* when a Barrier that could not be sent is retried */
+    struct shuffle_barriers_peer *peers; /* the other participants, sorted by id */
+    size_t peers_count;
+    struct shuffle_early_cut *early; /* at most one for each node, the oldest first */
+    size_t early_count;
+    uint64_t discarded; /* counts the early cuts that no Prepare announced in time */
+    uint64_t *blockers; /* memory for the result of shuffle_streams_list_cut_blockers */
+};
+
+void shuffle_barriers_close(struct shuffle_barriers *b);
+void shuffle_barriers_check(const struct shuffle_streams *st);
+
+/* True if the node is this one or a participant of the cut. */
+bool shuffle_barriers_includes(const struct shuffle_streams *st, uint64_t node);
+
+/* Returns the participant with that id, or NULL. */
+struct shuffle_barriers_peer *shuffle_barriers_find_peer(
+        const struct shuffle_streams *st, uint64_t node);
+
+/* Fails the announced cut if it is running. `peer` is the node that caused the failure, or 0. */
+void shuffle_barriers_fail(struct shuffle_streams *st, uint64_t peer, const char *format, ...)
+        __attribute__((format(printf, 3, 4)));
+
+/* Schedules our Barrier to be repeated, because it may have been lost with our link to the peer. */
+void shuffle_barriers_on_link_down(struct shuffle_streams *st, uint64_t peer);
+
+/* Fails the cut because a source ends with unacknowledged records. `culprit` is the stream that
+ * caused that, or NULL. */
+void shuffle_barriers_on_source_failed(struct shuffle_streams *st,
+        const struct shuffle_source *source, const struct shuffle_outstream *culprit,
+        const char *why);
+
+/* Removes a cut that has failed. This is the first step of a turn. */
+void shuffle_barriers_clear_failed(struct shuffle_streams *st);
+
+/* Sends the Barriers that are due, and enters WRITING if the node is aligned. */
+void shuffle_barriers_align(struct shuffle_streams *st);
+
+/* Enters WRITTEN if all sinks have written their part and all our Barriers are sent. */
+void shuffle_barriers_finish(struct shuffle_streams *st);
+
+/* --- marks at the sinks: shuffle/barriers/barriers_marks.c --- */
+
+/* Returns the record of what the node has sent for an unannounced cut, and creates it if necessary.
+ * Any other early cut of that node is discarded. */
+struct shuffle_early_cut *shuffle_barriers_find_or_add_early(
+        struct shuffle_streams *st, uint64_t cut_id, uint64_t node);
+void shuffle_barriers_remove_early(struct shuffle_barriers *b, uint64_t cut_id);
+
+/* Discards early cuts after `align_timeout`, and arms the next tick. */
+void shuffle_barriers_expire(struct shuffle_streams *st);
+
+/* Handles the MARK of a checkpoint. */
+void shuffle_barriers_on_mark(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_mark *mark);
+
+/* Handles a MARK for a stream that has ended here. The cut fails if records that the MARK counts
+ * are lost. */
+void shuffle_barriers_on_stray_mark(
+        struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_mark *mark);
+
+/* Checks the end of a stream after `next` records against its mark. Returns false, and fails the
+ * stream, if the mark counted more records. */
+bool shuffle_barriers_on_stream_end(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t next);
+
+/* Called before the first records of a stream are stored. Parks them if their node's Barrier has
+ * already arrived. */
+void shuffle_barriers_on_first_records(struct shuffle_streams *st, struct shuffle_instream *in);
+
+/* Called for a new stream. Parks its records if the node has aligned without it. */
+void shuffle_barriers_on_new_stream(struct shuffle_streams *st, struct shuffle_instream *in);
+
+/* Fails the running cut, and any early cut that has marked the stream. */
+void shuffle_barriers_on_stream_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
+
+/* Fails the running cut, because the sink leaves before the end of its run. */
+void shuffle_barriers_on_sink_left(struct shuffle_streams *st, const struct shuffle_sink *sink);
+
+/* --- for the node --- */
+
+/* Handles Prepare: cancels any earlier cut, and begins the new one. CUT actions report its
+ * progress. */
+void shuffle_streams_begin_checkpoint_cut(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_order *order);
+
+/* Handles a Barrier frame that arrived on a link that the peer opened. */
+void shuffle_streams_on_barrier(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, bool speaks_weft, const struct shuffle_wire_barrier *barrier);
+
+/* Reports whether the connection pool accepted our Barrier: `code` is 0, or an error with a
+ * `text`. */
+void shuffle_streams_on_barrier_sent(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        uint64_t cut_id, int code, const char *text);
+
+/* Applies the outcome of a checkpoint: releases parked records, and sends OUTCOME to the clients.
+ * It may be called twice for one cut, first with `unknown` and later with the real outcome. The
+ * outcome of a cut that this node never saw is sent to all at-most-once clients. */
+void shuffle_streams_apply_checkpoint_outcome(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_cut_outcome *outcome);
+
+/* Describes what the announced cut is waiting for. */
+void shuffle_streams_list_cut_blockers(
+        struct shuffle_streams *st, struct shuffle_cut_blockers *blockers);
+
+/* Returns the bytes that are parked after the marks of checkpoints. */
+uint64_t shuffle_streams_count_parked_bytes(const struct shuffle_streams *st);

@@ -1,0 +1,60 @@
+#include "shuffle/data_path/context.h"
+
+#include "base/macros.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/programs.h"
+#include "shuffle/tables/actions.h"
+#include "shuffle/tables/member_table.h"
+
+void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms)
+{
+    st->now_ms = now_ms;
+    shuffle_programs_make_all_due(st);
+}
+
+void shuffle_streams_request_turn(struct shuffle_streams *st)
+{
+    st->is_unsettled = true;
+    shuffle_programs_make_all_due(st);
+}
+
+void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms)
+{
+    st->deadline_ms = MIN(st->deadline_ms, at_ms);
+}
+
+void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms)
+{
+    st->turn_ms = MIN(st->turn_ms, at_ms);
+}
+
+void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_LINK_USED, .link = link, .is_used = is_used};
+
+    if (link != 0 && link < SHUFFLE_LINK_SELF_BACK) {
+        shuffle_streams_emit(st, &action);
+    }
+}
+
+uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st)
+{
+    return SHUFFLE_RECONNECT_TIMEOUTS * st->options.connect_timeout_ms;
+}
+
+bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
+    uint64_t at_ms;
+
+    if (entry != NULL && entry->is_member && entry->facts.live) {
+        return false;
+    }
+    at_ms = entry == NULL ? 0 : entry->received_ms + shuffle_streams_reconnect_ms(st);
+    if (st->now_ms >= at_ms) {
+        return true;
+    }
+    shuffle_streams_arm(st, at_ms);
+    return false;
+}

@@ -1,0 +1,171 @@
+/* The state that all layers of the streams share: the clock, the queue of actions, the members, the
+ * memory budgets, and the tables of stages, sources, sinks and streams.
+ *
+ * The state of the higher layers is reached through pointers to types that are incomplete here, so
+ * the lower layers cannot read it. shuffle/streams.h describes the layers. */
+#pragma once
+
+#include "base/frames/block.h"
+#include "base/prng.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/tables/actions.h"
+#include "shuffle/tables/member_table.h"
+#include "shuffle/tables/name_list.h"
+#include "shuffle/tables/partition_list.h"
+#include "shuffle/tables/stage_reasons.h"
+
+enum {
+    SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
+    SHUFFLE_QUIET_WINDOW_BYTES = 8 << 10, /* the window that a quiet stream keeps */
+    SHUFFLE_WINDOW_PERIOD_MS = 1000, /* the period over which the use of a window is measured */
+    SHUFFLE_DRAIN_MS = 6000, /* the time from SIGTERM until the remaining clients are failed */
+    SHUFFLE_STATUS_MS = 10000, /* the interval between reports of why a client is waiting */
+    SHUFFLE_CONNECTING_MS = 1000, /* the delay before a client is told of a pending connection */
+    SHUFFLE_BUCKETS = 1024,
+    SHUFFLE_ENDED_MAX = 256, /* how many ended streams are remembered */
+};
+
+struct shuffle_streams_options {
+    uint64_t id; /* this node's id, which is not 0 */
+    uint64_t generation;
+    uint32_t vnodes;
+    size_t window_bytes; /* at least SHUFFLE_FIRST_WINDOW_BYTES */
+    size_t max_frame_bytes;
+    uint64_t connect_timeout_ms;
+    uint64_t peer_timeout_ms; /* how long a connection may be silent before it is closed */
+    uint64_t align_timeout_ms; /* how long the marks of an unannounced cut are kept */
+    uint32_t streams_max; /* the limit on incoming streams */
+    bool can_commit; /* the node takes part in commits */
+    bool asks_for_placement; /* sources ask the node for a placement instead of choosing one */
+    bool allows_partial_jobs; /* a job may succeed although one of its sources has not finished */
+    bool allows_mixed_jobs; /* A job that lists its sources also accepts other names. */
+    /* Returns the title of the job that runs at a stage, or no bytes. The function may be NULL. */
+    struct bytes (*find_job_title)(const void *owner, const char *stage);
+    /* Returns true if the client has left earlier frames unread. The function may be NULL. */
+    bool (*has_backlog)(const void *owner, uint32_t client);
+    const void *owner;
+    /* The decided tables of source names and of unfinished sources, which the node keeps current.
+     * Both must outlive the streams. */
+    const struct shuffle_names *names;
+    const struct shuffle_names *unfinished;
+    struct block_pool *blocks; /* supplies the frames of sources; must outlive the streams */
+    struct budget *budget; /* the node's shared budget; must outlive the streams */
+    uint64_t seed;
+};
+
+/* Passes frames for a shared sink on to its workers. */
+struct shuffle_fanout {
+    void (*notify)(
+            struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
+    void (*close)(struct shuffle_streams *st, uint32_t client);
+};
+
+/* OPEN frames that wait for the outcome of a checkpoint, in the order of their arrival. */
+struct shuffle_deferred_opens {
+    struct shuffle_deferred_open *items;
+    size_t count;
+};
+
+struct shuffle_streams {
+    struct shuffle_streams_options options;
+    struct prng prng;
+    struct actions actions;
+    struct shuffle_members members;
+
+    /* The only ways in which a lower layer calls a higher one. */
+    const struct shuffle_mode *at_most_once;
+    const struct shuffle_mode *exactly_once;
+    struct shuffle_fanout fanout;
+
+    /* Time, and work that is due. */
+    uint64_t now_ms; /* as passed to the latest call */
+    uint64_t deadline_ms; /* when the next tick is due; may be earlier than necessary */
+    uint64_t turn_ms; /* when the programs that are due need another turn */
+    uint64_t review_ms; /* when the sources next return the credit that they have not used */
+    uint64_t drain_at_ms; /* when the remaining clients are failed; 0 unless the node is leaving */
+    bool must_recheck; /* the next turn must check all sources and sinks against the members */
+    bool is_unsettled; /* another turn must run before the node waits for input */
+    bool is_fenced; /* sinks are sent nothing, because this node may have been declared dead */
+    bool is_aside; /* cuts omit this idle node, so its sources open no exactly-once stream */
+    bool has_slow_disk; /* set by the node while the writes of its own state are slow */
+
+    /* Stages and their clients. */
+    struct shuffle_stage *stages; /* in the order of their creation; `laminar` is always last */
+    struct shuffle_stage *stage_buckets[SHUFFLE_STAGE_BUCKETS]; /* hashed by name */
+    struct shuffle_source *sources;
+    struct shuffle_sink *sinks;
+    struct shuffle_programs programs;
+    uint32_t last_source_number;
+    uint64_t last_sink_number;
+    struct stage_reasons waits; /* stages that are stalled, with the reason */
+    struct stage_reasons without_epochs; /* exactly-once stages that get no epochs at present */
+    struct stage_reasons sink_faults; /* stages with a sink that cannot write, on any node */
+    struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */
+    struct shuffle_owner_tables *owner_tables; /* a cache, which queries may also fill */
+
+    /* Streams. */
+    uint32_t last_stream_number; /* the number of the newest outgoing stream */
+    uint32_t instreams_count;
+    struct shuffle_outstream *out_buckets[SHUFFLE_BUCKETS]; /* hashed by stream number */
+    struct shuffle_instream *in_buckets[SHUFFLE_BUCKETS]; /* hashed by link and stream number */
+    /* Hashed by source; includes `ended`. */
+    struct shuffle_instream *source_buckets[SHUFFLE_BUCKETS];
+    struct shuffle_instream *ended; /* remembered incoming streams, the latest first */
+    struct shuffle_deferred_opens deferred;
+
+    /* Blocks that are not charged to the shared budget. They are used for windows, whose memory is
+     * already reserved in that budget, and when a source could not otherwise make progress. */
+    struct block_pool windows;
+    struct budget window_budget;
+    /* Blocks for large incoming records, whose memory was reserved along with their credit. */
+    struct block_pool granted;
+    struct budget granted_budget;
+    /* Reserves for when the shared budget is exhausted. See window.h. */
+    struct budget commit_budget; /* for the first windows of urgent streams */
+    struct budget record_budget; /* for one large record */
+    uint32_t record_max; /* the largest record that local sinks accept, including its header */
+    size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
+
+    uint8_t *scratch; /* holds a placement or a frame while it is built */
+    uint8_t *inner; /* holds a frame from this node to itself while it is read */
+    size_t scratch_capacity; /* the size of each of these buffers */
+
+    /* The state of the higher layers. */
+    struct shuffle_stored_placement *placements;
+    struct shuffle_laminar *laminar;
+    struct shuffle_barriers *barriers;
+    struct shuffle_commit *commit;
+};
+
+/* Starts a call from the node that may affect any source or sink: sets the clock, and makes all
+ * programs due. */
+void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms);
+
+/* Queues an action that has no variable-length data. */
+static inline void shuffle_streams_emit(
+        struct shuffle_streams *st, const struct shuffle_streams_action *action)
+{
+    shuffle_actions_push(&st->actions, action, bytes_of(NULL, 0));
+}
+
+/* Requests another turn, in which all programs are due, before the node waits for input. */
+void shuffle_streams_request_turn(struct shuffle_streams *st);
+
+/* Requests a tick no later than `at_ms`. */
+void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
+
+/* Requests a turn no later than `at_ms`. Unlike a tick, it visits only the programs that are due.
+ * Each turn must renew the request. */
+void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms);
+
+/* Returns the time that a stream is allowed for replacing its connection. */
+uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st);
+
+/* True if the node is dead and has been silent for that time. If the time is still running,
+ * requests a tick at its end. */
+bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
+
+/* Tells the node that a stream has started or stopped using the link. Link 0 and the pseudo-links
+ * are ignored. */
+void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used);

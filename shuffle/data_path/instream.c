@@ -1,0 +1,524 @@
+/* The receiving end of a stream: accepts records, grants credit, and remembers how the stream
+ * ended. See instream.h. */
+#include "shuffle/data_path/instream.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/list.h"
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/job.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/sink_streams.h"
+#include "shuffle/data_path/window.h"
+#include "shuffle/tables/member_table.h"
+
+enum {
+    SMALL_GRANT_BYTES = 4 << 10,
+    SMALL_GRANT_INTERVAL_MS = 5,
+};
+
+/* ---- links and buckets ---- */
+
+static struct shuffle_instream **instream_bucket(
+        struct shuffle_streams *st, uint32_t link, uint32_t number)
+{
+    return &st->in_buckets[(link * 31 + number) % SHUFFLE_BUCKETS];
+}
+
+static void unbind(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+
+    uint32_t link = in->link;
+
+    if (link == 0) {
+        return;
+    }
+    LIST_UNLINK(shuffle_instream, instream_bucket(st, link, in->number), in, next_in_bucket);
+    in->link = 0;
+    shuffle_streams_use_link(st, link, false);
+}
+
+void shuffle_instream_bind(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint32_t link, uint32_t number)
+{
+    struct shuffle_instream **first = instream_bucket(st, link, number);
+
+    unbind(st, in);
+    in->link = link;
+    in->number = number;
+    in->next_in_bucket = *first;
+    *first = in;
+    shuffle_streams_use_link(st, link, true);
+}
+
+struct shuffle_instream *shuffle_instream_find(
+        const struct shuffle_streams *st, uint32_t link, uint32_t number)
+{
+    struct shuffle_instream *in = st->in_buckets[(link * 31 + number) % SHUFFLE_BUCKETS];
+
+    while (in != NULL && !(in->link == link && in->number == number)) {
+        in = in->next_in_bucket;
+    }
+    return in;
+}
+
+static size_t source_bucket(const struct shuffle_source_id *source)
+{
+    return (source->node * 31 + source->number) % SHUFFLE_BUCKETS;
+}
+
+struct shuffle_instream *shuffle_instream_of_source(
+        const struct shuffle_streams *st, const struct shuffle_source_id *source)
+{
+    return st->source_buckets[source_bucket(source)];
+}
+
+/* Frees a stream that has already been removed from its sink or from the remembered streams. */
+static void free_instream(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    LIST_UNLINK(
+            shuffle_instream, &st->source_buckets[source_bucket(&in->source)], in, next_of_source);
+    free(in);
+}
+
+struct shuffle_instream *shuffle_instream_next(
+        const struct shuffle_streams *st, const struct shuffle_instream *after)
+{
+    const struct shuffle_sink *sink = after == NULL ? st->sinks : after->sink->next;
+
+    if (after != NULL && after->next != NULL) {
+        return after->next;
+    }
+    while (sink != NULL && sink->streams == NULL) {
+        sink = sink->next;
+    }
+    return sink == NULL ? NULL : sink->streams;
+}
+
+struct shuffle_instream *shuffle_instream_new(
+        struct shuffle_streams *st, const struct shuffle_wire_open *open, struct shuffle_sink *sink)
+{
+    struct shuffle_instream *in;
+
+    if (st->instreams_count >= st->options.streams_max) {
+        return NULL;
+    }
+    in = calloc(1, sizeof(*in));
+    if (in == NULL ||
+            !shuffle_window_open(st, in, sink->mode->retains_records || sink->streams == NULL)) {
+        free(in);
+        return NULL;
+    }
+    in->source = open->source;
+    in->placement_id = open->placement_id;
+    in->is_from_handle = open->placement_id == SHUFFLE_PLACEMENT_HANDLE;
+    in->format = open->format;
+    in->credit_limit = in->window_bytes;
+    in->expires_ms = UINT64_MAX;
+    in->park_at = UINT64_MAX;
+    memcpy(in->stage, open->stage.data, open->stage.size);
+    in->next_of_source = shuffle_instream_of_source(st, &in->source);
+    st->source_buckets[source_bucket(&in->source)] = in;
+    st->instreams_count++;
+    shuffle_sink_add(st, sink, in);
+
+    return in;
+}
+
+/* ---- records ---- */
+
+/* Enters DRAINED if all records before the end have arrived. */
+static void settle(struct shuffle_instream *in)
+{
+    shuffle_sink_wake_stream(in);
+    if (in->state == SHUFFLE_IN_OPEN && in->has_end && in->received_records == in->total_records) {
+        in->state = SHUFFLE_IN_DRAINED;
+        in->expires_ms = UINT64_MAX;
+        shuffle_job_on_source_finished(in);
+    }
+}
+
+/* True if the stream is open and its remaining credit covers `bytes`. */
+static bool fits_credit(const struct shuffle_instream *in, size_t bytes)
+{
+    return in->state == SHUFFLE_IN_OPEN && bytes <= in->credit_limit - in->received_bytes;
+}
+
+bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_data *data)
+{
+    struct shuffle_window_intake intake;
+    size_t length = data->records.size + SHUFFLE_DATA_HEAD_BYTES + 1;
+
+    if (data->first != in->received_records || data->records.size == 0 ||
+            !fits_credit(in, data->records.size)) {
+        return false;
+    }
+    if (in->received_records == 0) {
+        in->sink->mode->first_records(st, in);
+    }
+    shuffle_window_copy(st, in, data->records, &intake);
+    /* The records before a malformed one are accepted. */
+    in->received_records += intake.count;
+    in->received_bytes += intake.bytes;
+    in->got_data = true;
+    if (in->has_end && in->received_records > in->total_records) {
+        in->has_end = false; /* MARK DRAIN had counted fewer records */
+        shuffle_instream_lose(st, in);
+        return false;
+    }
+    settle(in);
+    return !intake.records.failed && !intake.is_out_of_memory &&
+           (intake.count == 1 || length <= SHUFFLE_DATA_FRAME_MAX);
+}
+
+void shuffle_instream_block(
+        struct shuffle_streams *st, struct shuffle_instream *in, struct block *block)
+{
+    const struct shuffle_wire_data data = {
+            .stream = in->number, .first = in->received_records, .records = block_bytes(block)};
+    bool is_ok;
+
+    if (in->format != shuffle_window_format(in) || block->owners > 1) {
+        is_ok = shuffle_instream_data(st, in, &data);
+        assert(is_ok);
+        block_free(block);
+        return;
+    }
+    assert(fits_credit(in, block->size));
+    in->received_records += block->records;
+    in->received_bytes += block->size;
+    in->waiting_bytes += block->size;
+    in->got_data = true;
+    block_charge(block, &st->window_budget);
+    shuffle_window_push(in, block);
+    settle(in);
+}
+
+/* ---- acks and credit ---- */
+
+void shuffle_instream_report(
+        struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link)
+{
+    struct shuffle_wire_grant grant = {.stream = in->number,
+            .taken = in->acked_records,
+            .limit = in->credit_limit + in->returned_bytes,
+            .flags = SHUFFLE_GRANT_RETURNABLE,
+            .is_paused = in->sink != NULL && shuffle_sink_pauses_sources(in->sink),
+            .record_max = shuffle_window_record_max(st, in->sink),
+            .interval_ms = in->sink != NULL ? in->sink->pace.interval_ms : 0};
+
+    if (in->sink != NULL && shuffle_sink_is_handle(in->sink)) {
+        grant.flags |= SHUFFLE_GRANT_HANDLE;
+    }
+    shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
+}
+
+/* Extends the source's credit to one window beyond the acknowledged bytes, and sends GRANT. */
+static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    uint64_t limit = in->acked_bytes + in->window_bytes;
+
+    in->credit_limit = MAX(in->credit_limit, limit);
+    in->is_grant_due = false;
+    in->granted_ms = st->now_ms;
+    shuffle_instream_report(st, in, in->link);
+}
+
+/* A stream that waits for its predecessors must not take the memory that they may need. */
+static void extend_window(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->needed_limit != 0 && in->predecessors == 0) {
+        shuffle_window_extend(st, in);
+    }
+}
+
+bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_need *need)
+{
+    uint64_t returned = need->returned - in->returned_bytes;
+    uint64_t bytes = need->limit - in->received_bytes;
+
+    if (need->limit < in->received_bytes || need->returned < in->returned_bytes ||
+            returned > in->credit_limit - in->received_bytes ||
+            bytes > MAX(in->window_bytes, SHUFFLE_FIRST_WINDOW_BYTES) +
+                            shuffle_window_record_max(st, in->sink)) {
+        return false;
+    }
+    if (in->state != SHUFFLE_IN_OPEN) {
+        return bytes == 0; /* The source may not know yet that its last cut is committed. */
+    }
+    if (returned > 0) {
+        in->returned_bytes += returned;
+        in->credit_limit -= returned;
+        shuffle_window_fit_credit(in);
+    }
+    if (bytes > 0 && in->window_bytes < SHUFFLE_FIRST_WINDOW_BYTES &&
+            shuffle_window_open(st, in, true)) {
+        grant(st, in);
+    }
+    if (bytes > in->window_bytes || bytes > SHUFFLE_RECORD_COMMON_MAX) {
+        in->needed_limit = need->limit;
+        shuffle_sink_wake_stream(in);
+        extend_window(st, in);
+    }
+    return true;
+}
+
+void shuffle_instream_acked(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t records, uint64_t bytes)
+{
+    in->acked_records += records;
+    in->acked_bytes += bytes;
+    assert(in->acked_records <= in->received_records);
+    assert(in->acked_bytes <= in->received_bytes);
+    in->is_grant_due = true;
+    shuffle_window_note_use(st, in, bytes);
+    if (in->extra_bytes > 0) {
+        shuffle_window_shrink(st, in);
+    }
+    shuffle_sink_wake_stream(in);
+    if (in->link != 0 &&
+            in->acked_bytes + in->window_bytes - in->credit_limit >= in->window_bytes / 4) {
+        grant(st, in);
+    }
+}
+
+/* While data keeps arriving, one GRANT can serve several turns. It must not be delayed if the
+ * source's next record might exceed its remaining credit. */
+static bool may_delay_grant(const struct shuffle_instream *in)
+{
+    return in->got_data && !in->is_grant_delayed &&
+           in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
+}
+
+/* Returns the earliest time for a GRANT that is due. As with TCP's delayed ACK, requests and
+ * replies do not each cost a second packet. This applies only if no cut can be waiting for the
+ * GRANT, and if it would add little credit. DONE and FAIL always carry the current count. */
+static uint64_t earliest_grant_ms(const struct shuffle_instream *in)
+{
+    uint64_t limit = in->acked_bytes + in->window_bytes;
+
+    if (!shuffle_instream_is_uncut(in) || limit >= in->credit_limit + SMALL_GRANT_BYTES) {
+        return 0;
+    }
+    return in->granted_ms + SMALL_GRANT_INTERVAL_MS;
+}
+
+void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    extend_window(st, in);
+    if (in->is_grant_due && in->link != 0 && !may_delay_grant(in)) {
+        uint64_t due_ms = earliest_grant_ms(in);
+
+        if (st->now_ms >= due_ms) {
+            grant(st, in);
+        } else {
+            shuffle_streams_arm_turn(st, due_ms);
+        }
+    }
+    in->is_grant_delayed = in->is_grant_due;
+    in->got_data = false;
+}
+
+/* ---- the end ---- */
+
+/* An unnamed source also sends its header as a record. Exactly-once workers must not receive that
+ * record, so the hashes by which shares.c recognises it are kept. */
+void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header)
+{
+    if (in->header != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
+        return;
+    }
+    in->header = xmalloc(header.size);
+    in->header_bytes = header.size;
+    in->header_hash = hash_xxh3(header);
+    memcpy(in->header, header.data, header.size);
+    if (in->sink->mode->sends_header_separately && in->sink->workers != NULL &&
+            !shuffle_source_has_name(&in->source)) {
+        shuffle_window_keep_keys(in);
+    }
+}
+
+void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records)
+{
+    in->has_end = true;
+    in->total_records = records;
+    settle(in);
+}
+
+void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_wire_fail *fail)
+{
+    if (fail->code == SHUFFLE_FAIL_NOT_STARTED && in->received_records == 0 &&
+            in->state == SHUFFLE_IN_OPEN) {
+        shuffle_instream_free(st, in);
+        return;
+    }
+    shuffle_instream_lose(st, in);
+}
+
+void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    shuffle_job_on_source_lost(st, in);
+    in->sink->mode->source_lost(st, in);
+    unbind(st, in);
+    in->state = SHUFFLE_IN_LOST;
+    shuffle_sink_wake_stream(in);
+    in->fail_code = in->sink->mode->lost_source_code;
+    in->expires_ms = UINT64_MAX;
+    in->is_grant_due = false;
+}
+
+void shuffle_instream_abort(
+        struct shuffle_streams *st, struct shuffle_instream *in, const char *text)
+{
+    uint32_t link = in->link;
+
+    shuffle_instream_lose(st, in);
+    if (link != 0) {
+        shuffle_send_fail(st, link, in->number, in->acked_records, in->fail_code, text);
+    }
+}
+
+/* True if the source's node is lost. Without a link, the source has until `expires_ms` to
+ * reconnect. With a link, the node must be both dead and silent. If gossip has already removed the
+ * node, only the end of the link counts. */
+static bool is_node_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, in->source.node);
+
+    if (in->link != 0) {
+        return entry != NULL && entry->is_member &&
+               shuffle_streams_has_lost_node(st, in->source.node);
+    }
+    return st->now_ms >= in->expires_ms;
+}
+
+void shuffle_instream_check_node(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->state != SHUFFLE_IN_OPEN || in->source.node == st->options.id) {
+        return;
+    }
+    if (shuffle_members_has_restarted(&st->members, in->source.node, in->source.generation) ||
+            is_node_lost(st, in)) {
+        shuffle_instream_abort(st, in, shuffle_fail_text(SHUFFLE_FAIL_NODE_LOST));
+        return;
+    }
+    shuffle_streams_arm(st, in->expires_ms);
+}
+
+void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    unbind(st, in);
+    if (in->state != SHUFFLE_IN_OPEN) {
+        return;
+    }
+    in->expires_ms = st->now_ms + shuffle_streams_reconnect_ms(st) + 1000;
+    st->must_recheck = true;
+    shuffle_streams_arm(st, in->expires_ms);
+}
+
+/* Returns the time until which an ended stream must be remembered. The source may take
+ * `peer_timeout` to notice that the connection has ended, and only then tries to reconnect. */
+static uint64_t remember_until(const struct shuffle_streams *st)
+{
+    return st->now_ms + st->options.peer_timeout_ms + shuffle_streams_reconnect_ms(st) + 1000;
+}
+
+/* Removes the stream from its link and its sink. */
+static void detach_instream(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    unbind(st, in);
+    shuffle_window_release(st, in);
+    free(in->header);
+    in->header = NULL;
+    shuffle_sink_remove(in->sink, in);
+    st->instreams_count--;
+}
+
+void shuffle_instream_report_end(
+        struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link)
+{
+    const struct shuffle_wire_done done = {in->number, in->acked_records};
+
+    if (in->state == SHUFFLE_IN_DONE) {
+        shuffle_send(st, link, SHUFFLE_TAG_DONE, &done);
+    } else {
+        shuffle_send_fail(st, link, in->number, in->acked_records, in->fail_code,
+                shuffle_fail_text(in->fail_code));
+    }
+}
+
+void shuffle_instream_end(struct shuffle_streams *st, struct shuffle_instream *in,
+        enum shuffle_instream_state state, enum shuffle_fail_code code)
+{
+    assert(state == SHUFFLE_IN_DONE || state == SHUFFLE_IN_FAILED);
+    in->state = state;
+    in->fail_code = code;
+    if (in->link != 0) {
+        shuffle_instream_report_end(st, in, in->link);
+    }
+    detach_instream(st, in);
+    in->sink = NULL;
+    in->expires_ms = remember_until(st);
+    shuffle_streams_arm(st, in->expires_ms);
+    in->next = st->ended;
+    st->ended = in;
+    (void)shuffle_instream_expire(st, SHUFFLE_ENDED_MAX);
+}
+
+void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    detach_instream(st, in);
+    free_instream(st, in);
+}
+
+/* The list is ordered from the newest stream to the oldest, so the streams to free form its
+ * tail. */
+uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max)
+{
+    struct shuffle_instream **at = &st->ended;
+    uint64_t next_ms = UINT64_MAX;
+
+    while (*at != NULL && max > 0 && (*at)->expires_ms > st->now_ms) {
+        next_ms = (*at)->expires_ms;
+        at = &(*at)->next;
+        max--;
+    }
+    while (*at != NULL) {
+        struct shuffle_instream *in = *at;
+
+        *at = in->next;
+        free_instream(st, in);
+    }
+    return next_ms;
+}
+
+void shuffle_instream_check(const struct shuffle_instream *in)
+{
+    uint64_t bytes = 0;
+    uint64_t records = 0;
+
+    for (const struct block *b = in->waiting.head; b != NULL; b = b->next) {
+        assert(b->records > 0);
+        bytes += b->size;
+        records += b->records;
+    }
+    assert(bytes == in->waiting_bytes);
+    assert(in->acked_records <= in->delivered_records);
+    assert(in->delivered_records + records == in->received_records);
+    assert(in->delivered_records <= in->park_at);
+    assert(in->received_bytes <= in->credit_limit);
+    assert(in->credit_limit <= in->acked_bytes + in->window_bytes + in->extra_bytes);
+    assert(in->reserved_bytes >= 2 * in->window_bytes);
+    assert(!in->has_end || in->received_records <= in->total_records);
+    assert(in->state != SHUFFLE_IN_DRAINED || in->received_records == in->total_records);
+    assert(in->state != SHUFFLE_IN_LOST || in->link == 0);
+}

@@ -1,0 +1,857 @@
+#include "shuffle/data_path/job.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/tables/unfinished.h"
+#include "shuffle/wire/passed_position.h"
+
+enum {
+    /* The most sources that a sink reports as new in one cut. The others follow in later cuts. */
+    NEW_SOURCES_MAX = 128,
+    KEEP_TURN_MS = 3000,
+};
+
+/* True for a counted job that must not succeed while a source that began in it is unfinished. */
+static bool tracks_sources(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    return shuffle_sink_has_job(sink) && sink->stage->job.listed == NULL &&
+           !st->options.allows_partial_jobs;
+}
+
+/* A client that does not state when its job began has a job from its first placement on. */
+static bool is_in_job(const struct shuffle_sink *sink, struct bytes stage, uint64_t epoch)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+    uint64_t first = job->counts_names ? job->names_since + 1 : job->first_epoch;
+
+    return first != 0 && epoch >= first && bytes_equal_text(stage, sink->stage->name);
+}
+
+static bool has_enough_sources(const struct shuffle_job *job)
+{
+    return job->listed == NULL && job->want > 0 && job->ended_count + job->named_count >= job->want;
+}
+
+static const struct shuffle_name *find(
+        const struct shuffle_names *table, const struct shuffle_name *name)
+{
+    return shuffle_names_find(table, name->stage, name->name);
+}
+
+static bool is_incomplete(const struct shuffle_name *name)
+{
+    return name->position_at == name->records &&
+           bytes_equal_text(name->position, SHUFFLE_INCOMPLETE_POSITION);
+}
+
+/* ---- listed sources ---- */
+
+/* Returns the item of the job's list for an entry of the table of names, or NULL. */
+static struct shuffle_job_name *find_listed(
+        const struct shuffle_stage *stage, const struct shuffle_name *entry)
+{
+    struct shuffle_job_names *listed = stage->job.listed;
+    size_t at;
+
+    if (!bytes_equal_text(entry->stage, stage->name)) {
+        return NULL;
+    }
+    at = shuffle_job_names_find(listed, entry->name);
+    return at < listed->count ? &listed->items[at] : NULL;
+}
+
+/* A sink that is ending keeps the states that have ended its job, because they decide its result. */
+static void update_listed(struct shuffle_stage *stage, const struct shuffle_name *entry)
+{
+    struct shuffle_job_name *item = find_listed(stage, entry);
+    uint8_t state = SHUFFLE_NAME_MISSING;
+
+    if (item == NULL || (stage->sink != NULL && shuffle_sink_is_ending(stage->sink))) {
+        return;
+    }
+    if (entry->ended != 0) {
+        state = is_incomplete(entry) ? SHUFFLE_NAME_INCOMPLETE : SHUFFLE_NAME_FINISHED;
+    }
+    if (item->state != state) {
+        item->state = state;
+        stage->job.is_list_reported = false;
+    }
+}
+
+/* The table may be outdated until the sink has its keys, and must not replace what the sink remembers
+ * before then. */
+static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
+{
+    for (size_t i = 0; !stage->job.may_lack_sources && i < st->options.names->count; i++) {
+        update_listed(stage, &st->options.names->items[i]);
+    }
+    for (size_t i = 0; !stage->job.may_lack_sources && i < stage->job.listed->count; i++) {
+        const struct shuffle_name missing = {.stage = bytes_text(stage->name),
+                .name = bytes_text(stage->job.listed->items[i].text)};
+
+        if (shuffle_unfinished_has_tombstone(st->options.unfinished, &missing)) {
+            update_listed(stage, &missing);
+        }
+    }
+    stage->job.missing_count = shuffle_job_names_count(stage->job.listed, SHUFFLE_NAME_MISSING);
+}
+
+static void parse_listed(struct shuffle_job_names *names, const struct shuffle_wire_attach *attach)
+{
+    int rc = shuffle_job_names_parse(names, attach->options.sources, true, NULL);
+
+    assert(rc == 0);
+}
+
+static void send_listed(struct shuffle_streams *st, const struct shuffle_job *job, uint32_t client)
+{
+    uint8_t text[SHUFFLE_JOB_NAMES_BYTES];
+    struct writer w = writer_of(text, sizeof(text));
+
+    shuffle_job_names_format(job->listed, &w);
+    shuffle_notify(
+            st, client, SHUFFLE_TAG_SOURCES, &(struct shuffle_wire_sources){writer_bytes(&w)});
+}
+
+/* ---- other names and other lists ---- */
+
+uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names)
+{
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < names->count; i++) {
+        sum += hash_xxh3(bytes_text(names->items[i].text));
+    }
+    return sum;
+}
+
+static bool is_held_by(const struct shuffle_name *entry, const struct shuffle_source_id *source)
+{
+    return entry->node == source->node && entry->generation == source->generation &&
+           entry->number == source->number;
+}
+
+enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
+        const struct shuffle_sink *sink, const struct shuffle_source_id *source)
+{
+    if (sink->stage->job.listed == NULL || st->options.allows_mixed_jobs ||
+            !shuffle_source_has_name(source)) {
+        return SHUFFLE_OPENED_OK;
+    }
+    for (size_t i = 0; i < st->options.names->count; i++) {
+        const struct shuffle_name *entry = &st->options.names->items[i];
+
+        if (!is_held_by(entry, source)) {
+            continue;
+        }
+        if (shuffle_name_is_generated(entry) || find_listed(sink->stage, entry) != NULL) {
+            return SHUFFLE_OPENED_OK;
+        }
+        return SHUFFLE_OPENED_OTHER_PLACEMENT;
+    }
+    return SHUFFLE_OPENED_FULL;
+}
+
+bool shuffle_job_seems_finished(
+        const struct shuffle_streams *st, struct bytes stage, const struct shuffle_job_names *names)
+{
+    for (size_t i = 0; i < names->count; i++) {
+        const struct shuffle_name name = {.stage = stage, .name = bytes_text(names->items[i].text)};
+        const struct shuffle_name *entry = find(st->options.names, &name);
+
+        if (shuffle_unfinished_has_tombstone(st->options.unfinished, &name)) {
+            return false;
+        }
+        if (entry != NULL ? entry->ended == 0 : names->items[i].state == SHUFFLE_NAME_MISSING) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    const struct shuffle_job *job = &stage->job;
+
+    if (job->listed == NULL || st->options.allows_mixed_jobs) {
+        return false;
+    }
+    if (stage->sink == NULL) {
+        return st->now_ms < job->turn_until_ms;
+    }
+    if (job->may_lack_sources) {
+        return !job->seemed_finished;
+    }
+    return job->missing_count > 0;
+}
+
+void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (shuffle_job_wants_turn(st, sink->stage)) {
+        sink->stage->job.turn_until_ms = st->now_ms + KEEP_TURN_MS;
+    }
+}
+
+/* Sets the fields by which a new sink's job competes with other lists. */
+static void identify_listed(const struct shuffle_streams *st, struct shuffle_stage *stage,
+        const struct shuffle_job *before)
+{
+    struct shuffle_job *job = &stage->job;
+    struct shuffle_job_names all = *job->listed;
+
+    for (size_t i = 0; i < all.count; i++) {
+        all.items[i].state = SHUFFLE_NAME_MISSING;
+    }
+    (void)shuffle_job_names_describe(&all, SHUFFLE_NAME_MISSING, job->title, sizeof(job->title));
+    job->list_hash = shuffle_job_list_hash(job->listed);
+    job->seemed_finished = shuffle_job_seems_finished(st, bytes_text(stage->name), job->listed);
+    if (job->list_hash == before->list_hash && st->now_ms < before->turn_until_ms) {
+        job->first_epoch = before->first_epoch;
+    }
+}
+
+/* ---- events of the sources ---- */
+
+void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        uint64_t cut_id, struct shuffle_names *list)
+{
+    size_t room = tracks_sources(st, sink) ? NEW_SOURCES_MAX : 0;
+
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        char text[SHUFFLE_NOTE_NAME_BYTES];
+        const struct shuffle_name *entry;
+        struct shuffle_name note;
+
+        if (in->mark.cut_id != cut_id || (room == 0 && !in->mark.is_final)) {
+            continue;
+        }
+        note = shuffle_unfinished_note(bytes_text(sink->stage->name), &in->source, text);
+        entry = shuffle_unfinished_find(st->options.unfinished, st->options.names, &note);
+        if (in->mark.is_final && entry != NULL && entry->node != 0) {
+            note.ended = in->mark.epoch;
+            shuffle_names_set(list, &note);
+        } else if (!in->mark.is_final &&
+                   (entry == NULL || !is_in_job(sink, entry->stage, entry->began))) {
+            shuffle_names_set(list, &note);
+            room--;
+        }
+    }
+}
+
+void shuffle_job_on_source_finished(const struct shuffle_instream *in)
+{
+    struct shuffle_job *job = &in->sink->stage->job;
+
+    if (!job->counts_names || !shuffle_source_has_name(&in->source)) {
+        job->ended_count++;
+        job->finished_count++;
+    }
+}
+
+static void wake(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    shuffle_programs_wake_sink(st, sink);
+    st->is_unsettled = true;
+}
+
+/* True for a source of the sink's earlier run that has not outlasted its first commit in this run. If
+ * a source's program exits while the sink is away, its node still delivers its last records. */
+static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_instream *in,
+        const struct shuffle_name *note)
+{
+    const struct shuffle_name *entry = find(st->options.unfinished, note);
+
+    return tracks_sources(st, in->sink) && in->commits_count <= 1 && entry != NULL &&
+           is_in_job(in->sink, entry->stage, entry->began) &&
+           entry->began < in->sink->stage->job.first_epoch;
+}
+
+/* A named source can be resumed, so its loss does not count as its end. */
+void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    struct shuffle_stage *stage = in->sink->stage;
+    char text[SHUFFLE_NOTE_NAME_BYTES];
+    const struct shuffle_name note =
+            shuffle_unfinished_note(bytes_text(stage->name), &in->source, text);
+
+    if (in->state != SHUFFLE_IN_OPEN) {
+        return;
+    }
+    if (!shuffle_source_has_name(&in->source) && !is_left_over(st, in, &note)) {
+        stage->job.ended_count++;
+    }
+    if (tracks_sources(st, in->sink)) {
+        shuffle_unfinished_apply(
+                &stage->job.lost_sources, st->options.names, &note, in->sink->placement.epoch);
+        wake(st, in->sink);
+    }
+}
+
+/* Reads the table of names. The count of a counted job never falls, although a name may begin again. */
+static void read_names(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    struct shuffle_job *job = &sink->stage->job;
+    uint64_t count = 0;
+
+    if (job->listed != NULL) {
+        read_listed(st, sink->stage);
+        return;
+    }
+    for (size_t i = 0; job->counts_names && i < st->options.names->count; i++) {
+        const struct shuffle_name *name = &st->options.names->items[i];
+
+        if (is_in_job(sink, name->stage, name->ended)) {
+            count++;
+        }
+    }
+    job->named_count = MAX(job->named_count, count);
+}
+
+void shuffle_job_on_epoch(struct shuffle_streams *st)
+{
+    for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        if (shuffle_sink_has_job(sink)) {
+            read_names(st, sink);
+            wake(st, sink);
+        }
+    }
+}
+
+void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffle_name *name)
+{
+    struct shuffle_stage *stage = shuffle_stage_find(st, name->stage);
+
+    if (stage == NULL || name->ended == 0) {
+        return;
+    }
+    if (stage->job.listed != NULL) {
+        update_listed(stage, name);
+    }
+    shuffle_unfinished_remove(&stage->job.lost_sources, name);
+    if (stage->sink != NULL && stage->job.named_count > 0 && name->ended > stage->job.names_since) {
+        stage->job.named_count--;
+        if (shuffle_sink_is_ending(stage->sink) || st->options.allows_partial_jobs ||
+                !shuffle_unfinished_has_tombstone(st->options.unfinished, name)) {
+            stage->job.ended_count++;
+        }
+    }
+    shuffle_job_on_epoch(st);
+}
+
+/* ---- events of the sink ---- */
+
+/* True if the stage has an unnamed source that has neither finished nor been lost at this node. */
+static bool may_have_running_source(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    for (size_t i = 0; i < st->options.unfinished->count; i++) {
+        const struct shuffle_name *entry = &st->options.unfinished->items[i];
+
+        if (entry->node != 0 && bytes_equal_text(entry->stage, stage->name) &&
+                find(&stage->job.lost_sources, entry) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void shuffle_job_count_names_since(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t epoch)
+{
+    struct shuffle_job *job = &sink->stage->job;
+
+    if (job->listed == NULL && (!job->counts_names || epoch < job->names_since)) {
+        job->counts_names = true;
+        job->names_since = epoch;
+        read_names(st, sink);
+    }
+}
+
+/* The options of a partition's worker apply only once its claim is granted. */
+void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_job *job = &sink->stage->job;
+    const struct shuffle_job before = *job;
+
+    *job = (struct shuffle_job){.want = attach->want,
+            .may_lack_sources = sink->mode->is_exactly_once,
+            .had_running_source = before.had_running_source,
+            .lost_sources = before.lost_sources,
+            .suspended_runs = before.suspended_runs};
+    free(before.listed);
+    if (attach->options.has_sources) {
+        job->listed = xmalloc(sizeof(*job->listed));
+        parse_listed(job->listed, attach);
+        job->want = (uint32_t)job->listed->count;
+        identify_listed(st, sink->stage, &before);
+        read_listed(st, sink->stage);
+        return;
+    }
+    if (attach->role == SHUFFLE_ROLE_PARTITION) {
+        return;
+    }
+    job->ended_count = attach->options.ended;
+    if (sink->mode->is_exactly_once && before.evicted_ms != 0 && job->want == before.want &&
+            st->now_ms < before.evicted_ms + SHUFFLE_REATTACH_MS) {
+        job->first_epoch = before.first_epoch;
+        job->ended_count = MAX(job->ended_count, before.ended_count);
+        job->may_lack_sources = job->had_running_source || !has_enough_sources(job) ||
+                                may_have_running_source(st, sink->stage);
+    }
+    if (attach->options.has_since) {
+        shuffle_job_count_names_since(st, sink, attach->options.since);
+    }
+}
+
+bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job_names names;
+
+    if (job->listed == NULL || !attach->options.has_sources) {
+        return job->listed == NULL && !attach->options.has_sources && attach->want == job->want;
+    }
+    parse_listed(&names, attach);
+    return shuffle_job_names_match(job->listed, &names);
+}
+
+void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_job *job = &sink->stage->job;
+    struct shuffle_job_names remembered;
+
+    job->has_reported_loss = false;
+    if (job->listed != NULL) {
+        parse_listed(&remembered, attach);
+        shuffle_job_names_merge(job->listed, &remembered);
+        read_listed(st, sink->stage);
+        job->is_list_reported = false;
+    }
+}
+
+void shuffle_job_on_placed(struct shuffle_sink *sink)
+{
+    if (sink->stage->job.first_epoch == 0) {
+        sink->stage->job.first_epoch = sink->placement.epoch;
+    }
+}
+
+void shuffle_job_confirm(struct shuffle_sink *sink)
+{
+    sink->stage->job.may_lack_sources = false;
+}
+
+void shuffle_job_on_commit(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes)
+{
+    bool may_be_resumed = sink->stage->job.had_running_source || !sink->status.had_source;
+
+    if (has_all_nodes || !may_be_resumed ||
+            st->now_ms >= sink->attached_ms + shuffle_streams_reconnect_ms(st)) {
+        shuffle_job_confirm(sink);
+    }
+}
+
+void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all)
+{
+    /* The run has failed, and must be able to end even if the cluster can no longer commit. */
+    shuffle_job_confirm(sink);
+    sink->stage->job.has_reported_loss = is_told_to_all;
+}
+
+void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->stage->job.listed == NULL) {
+        sink->stage->job.evicted_ms = st->now_ms + 1;
+    }
+}
+
+void shuffle_job_on_sink_left(struct shuffle_sink *sink)
+{
+    struct shuffle_job *job = &sink->stage->job;
+
+    job->had_running_source = job->may_lack_sources || shuffle_sink_has_open_stream(sink);
+}
+
+void shuffle_job_close(struct shuffle_job *job)
+{
+    shuffle_names_clear(&job->lost_sources);
+    free(job->suspended_runs);
+    free(job->listed);
+}
+
+/* ---- fixed partitions ---- */
+
+void shuffle_job_suspend_run(const struct shuffle_streams *st, struct shuffle_job *job,
+        uint32_t index, uint32_t partitions, uint64_t ended)
+{
+    if (job->suspended_runs == NULL) {
+        job->suspended_runs = xcalloc(SHUFFLE_PARTITIONS_MAX, sizeof(*job->suspended_runs));
+    }
+    job->suspended_runs[index] = (struct shuffle_suspended_run){.ended = ended,
+            .want = job->want,
+            .partitions = partitions,
+            .until_ms = st->now_ms + SHUFFLE_REATTACH_MS};
+}
+
+uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_t partitions,
+        uint64_t attached_ms, uint64_t ended)
+{
+    if (job->suspended_runs != NULL) {
+        struct shuffle_suspended_run *run = &job->suspended_runs[index];
+
+        if (attached_ms < run->until_ms && run->want == job->want &&
+                run->partitions == partitions) {
+            ended = MAX(ended, run->ended);
+        }
+        run->until_ms = 0;
+    }
+    job->ended_count = MAX(job->ended_count, ended);
+    return ended;
+}
+
+/* ---- the decision ---- */
+
+/* One unfinished source of each kind, or NULL if the job has none of that kind. */
+struct survey {
+    const struct shuffle_name *awaited;
+    const struct shuffle_name *forgotten;
+    const struct shuffle_name *unnamed;
+    uint64_t recent_count; /* The unnamed sources that began after the sink's first placement. */
+};
+
+static void add_to_survey(const struct shuffle_streams *st, const struct shuffle_job *job,
+        const struct shuffle_name *entry, struct survey *survey)
+{
+    const struct shuffle_name *name = find(st->options.names, entry);
+
+    if (entry->node != 0) {
+        survey->unnamed = entry;
+        if (job->first_epoch != 0 && entry->began >= job->first_epoch) {
+            survey->recent_count++;
+        }
+    } else if (name == NULL) {
+        survey->forgotten = entry;
+    } else if (name->ended == 0) {
+        survey->awaited = entry;
+    }
+}
+
+/* The result is empty while the sink has an open stream, and after it has left the job unfinished. */
+static struct survey survey_of(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    const struct shuffle_names *lost = &sink->stage->job.lost_sources;
+    struct survey survey = {.awaited = NULL};
+
+    if (!tracks_sources(st, sink) || sink->stage->job.is_left_unfinished ||
+            shuffle_sink_has_open_stream(sink)) {
+        return survey;
+    }
+    for (size_t i = 0; i < st->options.unfinished->count; i++) {
+        const struct shuffle_name *entry = &st->options.unfinished->items[i];
+
+        if (is_in_job(sink, entry->stage, entry->began)) {
+            add_to_survey(st, &sink->stage->job, entry, &survey);
+        }
+    }
+    for (size_t i = 0; i < lost->count; i++) {
+        const struct shuffle_name *entry = &lost->items[i];
+
+        if (is_in_job(sink, entry->stage, entry->began)) {
+            const struct shuffle_name *decided = find(st->options.unfinished, entry);
+
+            if (decided == NULL || !is_in_job(sink, decided->stage, decided->began)) {
+                add_to_survey(st, &sink->stage->job, entry, &survey);
+            }
+        }
+    }
+    return survey;
+}
+
+void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    const struct survey survey = survey_of(st, sink);
+    struct shuffle_job *job = &sink->stage->job;
+
+    if (job->listed != NULL && !job->is_list_reported && !job->may_lack_sources) {
+        read_listed(st, sink->stage);
+        job->is_list_reported = true;
+        send_listed(st, job, sink->program.client);
+    }
+    if (job->awaits_name != (survey.awaited != NULL) ||
+            job->has_forgotten_name != (survey.forgotten != NULL)) {
+        st->must_recheck = true; /* The reason for waiting has changed. */
+        st->is_unsettled = true;
+    }
+    job->awaits_name = survey.awaited != NULL;
+    job->has_forgotten_name = survey.forgotten != NULL;
+    job->has_recent_loss = survey.recent_count > 0;
+    /* The sink has already counted the losses that it saw, or that it inherited in an eviction. */
+    if (job->has_recent_loss && !job->may_lack_sources) {
+        job->ended_count = MAX(job->ended_count, survey.recent_count + job->finished_count);
+    }
+}
+
+static enum shuffle_job_obstacle find_listed_obstacle(const struct shuffle_sink *sink)
+{
+    if (sink->stage->job.may_lack_sources) {
+        return SHUFFLE_JOB_UNCONFIRMED;
+    }
+    if (sink->stage->job.missing_count > 0) {
+        return SHUFFLE_JOB_MISSING_NAMES;
+    }
+    if (shuffle_sink_has_open_stream(sink)) {
+        return SHUFFLE_JOB_OTHER_SOURCES;
+    }
+    return SHUFFLE_JOB_NO_OBSTACLE;
+}
+
+enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *sink)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+
+    if (job->is_left_unfinished) {
+        return SHUFFLE_JOB_LEFT_UNFINISHED;
+    }
+    if (job->listed != NULL) {
+        return find_listed_obstacle(sink);
+    }
+    if (shuffle_sink_has_open_stream(sink)) {
+        return SHUFFLE_JOB_OPEN_STREAM;
+    }
+    if (sink->placement.is_removed) {
+        return SHUFFLE_JOB_NO_OBSTACLE;
+    }
+    if (job->want == 0) {
+        return SHUFFLE_JOB_ENDLESS;
+    }
+    if (job->awaits_name) {
+        return SHUFFLE_JOB_UNFINISHED_NAME;
+    }
+    if (!has_enough_sources(job)) {
+        return SHUFFLE_JOB_TOO_FEW_SOURCES;
+    }
+    if (job->may_lack_sources) {
+        return SHUFFLE_JOB_UNCONFIRMED;
+    }
+    return SHUFFLE_JOB_NO_OBSTACLE;
+}
+
+/* The decision is made now, because the streams to a retired sink end although their sources
+ * continue. */
+void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    bool must_finish = tracks_sources(st, sink) || sink->stage->job.listed != NULL;
+
+    if (must_finish && !sink->placement.is_removed && !shuffle_sink_is_ending(sink)) {
+        read_names(st, sink);
+        shuffle_job_review(st, sink);
+        sink->stage->job.is_left_unfinished = !shuffle_job_is_over(sink);
+    }
+}
+
+bool shuffle_job_awaits_commit(const struct shuffle_sink *sink)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+
+    return !shuffle_sink_is_fully_committed(sink) ||
+           (job->may_lack_sources && (has_enough_sources(job) || job->has_recent_loss));
+}
+
+/* ---- explanations ---- */
+
+enum {
+    NAMES_TEXT_BYTES = 400,
+};
+
+bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+    uint64_t ended = job->ended_count + job->named_count;
+    char names[NAMES_TEXT_BYTES];
+
+    if (!shuffle_sink_has_job(sink) || shuffle_sink_is_ending(sink)) {
+        return false;
+    }
+    if (job->listed != NULL) {
+        return job->missing_count > 0 &&
+               shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SOURCES, 0,
+                       "waiting for %zu of the %" PRIu32 " listed sources: %s", job->missing_count,
+                       job->want,
+                       shuffle_job_names_describe(
+                               job->listed, SHUFFLE_NAME_MISSING, names, sizeof(names)));
+    }
+    return ended > 0 && ended < job->want &&
+           shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SOURCES, 0,
+                   "waiting for another source: %" PRIu64 " of %" PRIu32 " sources %s ended", ended,
+                   job->want, ended == 1 ? "has" : "have");
+}
+
+/* True if the source that holds the name has an open stream to the sink. */
+static bool is_sending(const struct shuffle_sink *sink, const struct shuffle_name *entry)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN && is_held_by(entry, &in->source)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Sources that have not begun are no reason to wait while another listed source is sending. */
+static bool explain_missing_names(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why)
+{
+    bool has_running_source = false;
+
+    for (size_t i = 0; i < st->options.names->count; i++) {
+        const struct shuffle_name *entry = &st->options.names->items[i];
+        const struct shuffle_job_name *item = find_listed(sink->stage, entry);
+
+        if (item == NULL || entry->ended != 0) {
+            continue;
+        }
+        if (!is_sending(sink, entry)) {
+            return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+                    "waiting for the source \"%s\", which has begun but is not sending; if it has "
+                    "exited, run it again",
+                    item->text);
+        }
+        has_running_source = true;
+    }
+    return !has_running_source && shuffle_job_describe_progress(sink, why);
+}
+
+static bool explain_unfinished_name(const struct shuffle_name *entry, struct shuffle_reason *why)
+{
+    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+            "waiting for the source \"%.*s\"%s, which began in this job and has not finished; run "
+            "it again, or give it up with: weft forget source %.*s %.*s",
+            (int)entry->name.size, (const char *)entry->name.data,
+            shuffle_name_is_generated(entry) ? " (a pipe or weft send --from)" : "",
+            (int)entry->stage.size, (const char *)entry->stage.data, (int)entry->name.size,
+            (const char *)entry->name.data);
+}
+
+static bool explain_forgotten_name(const struct shuffle_name *entry, struct shuffle_reason *why)
+{
+    return shuffle_reason_set(why, SHUFFLE_WAIT_UNFINISHED_SOURCE, 0,
+            "waiting for a source in place of \"%.*s\", which was forgotten; send its input under "
+            "that name, or let the job fail with: weft send %.*s /dev/null",
+            (int)entry->name.size, (const char *)entry->name.data, (int)entry->stage.size,
+            (const char *)entry->stage.data);
+}
+
+bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why)
+{
+    const struct survey survey = survey_of(st, sink);
+
+    if (shuffle_sink_is_ending(sink)) {
+        return false;
+    }
+    switch (shuffle_job_find_obstacle(sink)) {
+    case SHUFFLE_JOB_MISSING_NAMES:
+        return explain_missing_names(st, sink, why);
+    case SHUFFLE_JOB_UNFINISHED_NAME:
+        return survey.awaited != NULL && explain_unfinished_name(survey.awaited, why);
+    case SHUFFLE_JOB_TOO_FEW_SOURCES:
+        if (survey.forgotten != NULL) {
+            return explain_forgotten_name(survey.forgotten, why);
+        }
+        return shuffle_job_describe_progress(sink, why);
+    case SHUFFLE_JOB_NO_OBSTACLE:
+    case SHUFFLE_JOB_LEFT_UNFINISHED:
+    case SHUFFLE_JOB_OTHER_SOURCES:
+    case SHUFFLE_JOB_OPEN_STREAM:
+    case SHUFFLE_JOB_ENDLESS:
+    case SHUFFLE_JOB_UNCONFIRMED:
+        break;
+    }
+    return false;
+}
+
+static bool has_incomplete_source(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    for (size_t i = 0; tracks_sources(st, sink) && i < st->options.names->count; i++) {
+        const struct shuffle_name *name = &st->options.names->items[i];
+
+        if (is_in_job(sink, name->stage, name->ended) && is_incomplete(name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* If the job has failed, describes the reason in `why` and returns a value other than 0. */
+static int find_failure(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink, struct error *why)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+    const struct survey survey = survey_of(st, sink);
+    char names[NAMES_TEXT_BYTES / 2];
+
+    if (job->listed != NULL && shuffle_job_names_count(job->listed, SHUFFLE_NAME_INCOMPLETE) > 0) {
+        return error_set(why, ERR_INVALID,
+                "the output is incomplete, because these sources ended without all their input: %s",
+                shuffle_job_names_describe(
+                        job->listed, SHUFFLE_NAME_INCOMPLETE, names, sizeof(names)));
+    }
+    if (survey.forgotten != NULL) {
+        return error_set(why, ERR_INVALID,
+                "the source \"%.*s\" was lost, because it was forgotten before it had finished",
+                (int)survey.forgotten->name.size, (const char *)survey.forgotten->name.data);
+    }
+    if (survey.unnamed != NULL && !job->has_reported_loss) {
+        return error_set(why, ERR_INVALID,
+                "source %" PRIu64 " of node %" PRIu64
+                " was lost earlier in this job, so the output is incomplete",
+                survey.unnamed->number, survey.unnamed->node);
+    }
+    if (has_incomplete_source(st, sink)) {
+        return error_set(why, ERR_INVALID,
+                "a source was lost upstream of a pipe into stage %s, or the pipe has set records "
+                "aside, so the output is incomplete",
+                sink->stage->name);
+    }
+    return 0;
+}
+
+static void send_failure(
+        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client)
+{
+    struct error why;
+
+    if (find_failure(st, sink, &why) != 0) {
+        shuffle_notify_fail(st, client, 0, SHUFFLE_FAIL_SOURCE_LOST, why.text);
+    }
+}
+
+void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    send_failure(st, sink, sink->program.client);
+}
+
+void shuffle_job_repeat_status(
+        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client)
+{
+    const struct shuffle_job *job = &sink->stage->job;
+
+    if (job->listed == NULL || job->may_lack_sources) {
+        return;
+    }
+    send_listed(st, job, client);
+    if (sink->state == SHUFFLE_SINK_END_SENT) {
+        send_failure(st, sink, client);
+    }
+}

@@ -1,0 +1,177 @@
+/* Termination detection for jobs. A job is the run of an exactly-once sink that ends. The sink either
+ * lists the names of its sources, or states only their number.
+ *
+ * A listed job ends when the decided table of names shows that every listed source has ended. That
+ * table outlasts any sink or node, and is current once an epoch has given the sink its keys. A name
+ * that was evicted keeps its last state, which a sink also brings along when it attaches. A name
+ * that was forgotten has a tombstone (shuffle/tables/unfinished.h), and has not ended.
+ * The sink refuses the names that it does not list. It accepts unnamed sources and generated names,
+ * which have no effect on its end, and resend their uncommitted records to the next sink.
+ *
+ * A counted job ends when enough sources have ended, and succeeds only if every source that began in
+ * it has finished. A source has begun
+ * in it once it has a stream to one of its sinks. The next cut records that in the decided state
+ * (shuffle/tables/unfinished.h), so it outlasts any sink or node. A source may be lost before that
+ * cut, so each node also keeps a table of the losses that its own sinks have seen.
+ *
+ * When a sink has no open stream, each source of its job that is still in one of these tables has
+ * this effect:
+ *
+ *   with a name            The job waits until that name has ended.
+ *   with a forgotten name  The job fails, unless the name is used again before the job ends.
+ *   without a name         The job fails. The source counts as ended only if it began during the
+ *                          present run of the sink, because a resumed sink expects another source.
+ *
+ * A source that has finished with the position SHUFFLE_INCOMPLETE_POSITION fails both kinds of job. */
+#pragma once
+
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/tables/name_list.h"
+
+enum {
+    /* An evicted sink continues its run if it attaches within this time. */
+    SHUFFLE_REATTACH_MS = 60000,
+};
+
+/* What keeps the input of a sink from ending. */
+enum shuffle_job_obstacle {
+    SHUFFLE_JOB_NO_OBSTACLE,
+    SHUFFLE_JOB_LEFT_UNFINISHED, /* The sink fails instead, and resumes the job later. */
+    SHUFFLE_JOB_MISSING_NAMES, /* A listed source has not ended. */
+    SHUFFLE_JOB_OTHER_SOURCES, /* A listed job is complete, but has the streams of other sources. */
+    SHUFFLE_JOB_OPEN_STREAM,
+    SHUFFLE_JOB_ENDLESS, /* The sink waits for no particular sources. */
+    SHUFFLE_JOB_UNFINISHED_NAME, /* A named source has begun, but is not running. */
+    SHUFFLE_JOB_TOO_FEW_SOURCES,
+    SHUFFLE_JOB_UNCONFIRMED, /* The sink may not know all sources yet. */
+};
+
+/* --- the decision --- */
+
+/* Both the end of the input and the explanation of a wait follow from this result. */
+enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *sink);
+
+/* True if the sink will receive no more records. */
+static inline bool shuffle_job_is_over(const struct shuffle_sink *sink)
+{
+    return shuffle_job_find_obstacle(sink) == SHUFFLE_JOB_NO_OBSTACLE;
+}
+
+/* True if the sink needs a commit, for its records or in order to end its job. */
+bool shuffle_job_awaits_commit(const struct shuffle_sink *sink);
+
+/* Looks for unfinished sources in the tables, and counts the lost ones as ended. Call this in each
+ * turn of the sink, before asking for the obstacle. */
+void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Describes the sources that the job still needs, if it can. Returns false otherwise. */
+bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why);
+
+/* If the job waits for a source that is not running, fills in `why` and returns true. The code is
+ * SHUFFLE_WAIT_UNFINISHED_SOURCE if that source has begun, and otherwise SHUFFLE_WAIT_MORE_SOURCES. */
+bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why);
+
+/* Tells the client if its job has failed. Call this just before the end of its input. */
+void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle_sink *sink);
+
+/* Tells a new worker what the other workers of a listed job have been told. */
+void shuffle_job_repeat_status(
+        struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client);
+
+/* --- other names and other lists (node/admission/job_turns.h) --- */
+
+/* Returns a hash that is equal for lists that match. Nodes compare it, so it must not change. */
+uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names);
+
+/* Returns SHUFFLE_OPENED_OK if the sink's job accepts the source, SHUFFLE_OPENED_OTHER_PLACEMENT if
+ * it never will, and SHUFFLE_OPENED_FULL if this node has yet to learn the source's name. */
+enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
+        const struct shuffle_sink *sink, const struct shuffle_source_id *source);
+
+/* True if all these names have ended, judging by a table that may be outdated. The sink of such a
+ * job only has to publish its files, and need not wait for the jobs that have followed. */
+bool shuffle_job_seems_finished(const struct shuffle_streams *st, struct bytes stage,
+        const struct shuffle_job_names *names);
+
+/* True if the stage has a listed job on this node that needs the stage for itself. */
+bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuffle_stage *stage);
+
+/* Lets the job of a sink that is being evicted keep its turn while its programs attach again. */
+void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* --- events of the sink --- */
+
+/* Begins the run of a new sink, whose list of sources must be valid. A sink that attaches again after an eviction continues its run,
+ * with the sources that had already ended. */
+void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach);
+
+/* Counts the named sources that have ended after the epoch, even those that had no stream to this
+ * sink. The earliest epoch of all calls applies. */
+void shuffle_job_count_names_since(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t epoch);
+
+/* True if the attaching worker waits for the same sources as the sink. */
+bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach);
+
+void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach);
+
+void shuffle_job_on_placed(struct shuffle_sink *sink);
+
+/* Called before a sink whose node is shutting down is removed from its placement. */
+void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Called when a cut is committed in which a sink with keys has taken part.
+ *
+ * Rule: the run of an exactly-once sink ends only after such a commit, because a sink that attaches
+ * again inherits the sources that have ended, but not those that are running. A running source
+ * blocks its stage until all its streams are open, so the commit proves that the sink knows every
+ * source on the cut's nodes. If a node was absent, its sources get the time to reconnect. */
+void shuffle_job_on_commit(
+        const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes);
+
+/* Notes that the sink needs no such commit, because no source can be running without it, or because
+ * it lists its sources and has been given its keys. */
+void shuffle_job_confirm(struct shuffle_sink *sink);
+
+/* Notes that the sink's programs, or only some of them, have been told of a lost source. */
+void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all);
+
+/* Lets the next sink continue the run. */
+void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Called before the streams of a departing sink are ended. */
+void shuffle_job_on_sink_left(struct shuffle_sink *sink);
+
+void shuffle_job_close(struct shuffle_job *job);
+
+/* --- fixed partitions --- */
+
+/* Remembers how many sources had ended for the worker of a partition, which is being detached. */
+void shuffle_job_suspend_run(const struct shuffle_streams *st, struct shuffle_job *job,
+        uint32_t index, uint32_t partitions, uint64_t ended);
+
+/* Returns how many sources have ended for a worker that has reported `ended`, and raises the job's
+ * count to that number. */
+uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_t partitions,
+        uint64_t attached_ms, uint64_t ended);
+
+/* --- events of the sources --- */
+
+void shuffle_job_on_source_finished(const struct shuffle_instream *in);
+
+/* Call this before the stream changes its state. */
+void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
+
+/* Adds the notes about the sink's sources to the names of a cut. */
+void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        uint64_t cut_id, struct shuffle_names *list);
+
+/* Called after each epoch, which may have changed the tables. */
+void shuffle_job_on_epoch(struct shuffle_streams *st);
+
+/* Called with the last entry of a name that has left the table. If its source had ended, it still
+ * counts, unless the name was forgotten. */
+void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffle_name *name);

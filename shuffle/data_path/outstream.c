@@ -1,0 +1,775 @@
+/* The sending end of a stream: packs records into frames, sends them within the credit, and keeps
+ * them for resending. See outstream.h. */
+#include "shuffle/data_path/outstream.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/frames/frame.h"
+#include "base/list.h"
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "shuffle/data_path/compat.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/tables/actions.h"
+#include "shuffle/tables/key_owners.h"
+#include "shuffle/tables/member_table.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    COPY_MAX_BYTES = 16 << 10, /* a frame up to this size is copied into a smaller block */
+    SPARE_MAX_BYTES = 4 << 20, /* the memory that kept blocks must leave free */
+    /* The bytes of a DATA frame that precede its records. */
+    FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES,
+};
+
+static struct shuffle_outstream **outstream_bucket(struct shuffle_streams *st, uint32_t number)
+{
+    return &st->out_buckets[number % SHUFFLE_BUCKETS];
+}
+
+struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
+        struct shuffle_source *source, const struct shuffle_sink_id *sink)
+{
+    struct shuffle_outstream *out = xmalloc(sizeof(*out));
+    struct shuffle_outstream **first;
+
+    *out = (struct shuffle_outstream){.source = source,
+            .format = source->format,
+            .state = SHUFFLE_OUT_WANTED,
+            .number = ++st->last_stream_number,
+            .opened_ms = st->now_ms,
+            .sink = *sink};
+    first = outstream_bucket(st, out->number);
+    out->next_in_bucket = *first;
+    *first = out;
+    return out;
+}
+
+static void set_link(struct shuffle_streams *st, struct shuffle_outstream *out, uint32_t link,
+        enum shuffle_outstream_state state)
+{
+    uint32_t before = out->link;
+
+    out->link = link;
+    out->state = state;
+    if (before != link) {
+        shuffle_streams_use_link(st, before, false);
+        shuffle_streams_use_link(st, link, true);
+    }
+}
+
+static size_t filling_bytes(const struct shuffle_outstream *out)
+{
+    return out->filling == NULL ? 0 : (size_t)(out->at - block_end(out->filling));
+}
+
+/* Completes the block that is being filled, so that it can be sent or can wait for credit. */
+static struct block *seal_block(struct shuffle_outstream *out)
+{
+    struct block *block = out->filling;
+    size_t bytes = filling_bytes(out);
+
+    block_grow(block, bytes);
+    block->records = out->filling_records;
+    out->filling = NULL;
+    out->filling_records = 0;
+    out->at = NULL;
+    out->end = NULL;
+    return block;
+}
+
+/* ---- streams with something to send ---- */
+
+static void add_unsent(struct shuffle_outstream *out)
+{
+    struct shuffle_outstream **first = &out->source->unsent;
+
+    if (out->unsent_at != NULL) {
+        return;
+    }
+    out->next_unsent = *first;
+    out->unsent_at = first;
+    *first = out;
+    if (out->next_unsent != NULL) {
+        out->next_unsent->unsent_at = &out->next_unsent;
+    }
+}
+
+static void remove_unsent(struct shuffle_outstream *out)
+{
+    if (out->unsent_at == NULL) {
+        return;
+    }
+    *out->unsent_at = out->next_unsent;
+    if (out->next_unsent != NULL) {
+        out->next_unsent->unsent_at = out->unsent_at;
+    }
+    out->unsent_at = NULL;
+}
+
+/* ---- blocks that are kept until they are acked, or committed ---- */
+
+/* Keeps a reference to a sent block, so that it can be resent. `first` is the number of its first
+ * record. */
+static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
+        struct block *block, uint64_t first)
+{
+    block->owners++;
+    block->next_kept = NULL;
+    block->first_record = first;
+    block->frame_start = block->start;
+    block->frame_size = block->size;
+    if (out->kept == NULL) {
+        out->kept = block;
+    } else {
+        out->last_kept->next_kept = block;
+    }
+    out->last_kept = block;
+    st->kept_bytes += block->capacity;
+    out->source->stage->kept_bytes += block->capacity;
+}
+
+/* Frees the kept blocks whose records all have numbers below `end`. */
+static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t end)
+{
+    struct block *block = out->kept;
+
+    while (block != NULL && block->first_record + block->records <= end) {
+        out->kept = block->next_kept;
+        if (out->merged == block) {
+            out->merged = NULL;
+        }
+        st->kept_bytes -= block->capacity;
+        out->source->stage->kept_bytes -= block->capacity;
+        block_free(block);
+        block = out->kept;
+    }
+}
+
+/* Moves the records of the next kept block to the end of `to`, and frees that block. Returns false
+ * if they do not fit, or if either block is still in use elsewhere. A large record is never merged,
+ * because it is resent by moving its whole block to another stream. */
+static bool merge_next(struct shuffle_streams *st, struct shuffle_outstream *out, struct block *to)
+{
+    struct block *from = to->next_kept;
+    size_t head_bytes = out->sink.node == st->options.id ? 0 : FRAME_BYTES;
+    size_t bytes = from->frame_size - head_bytes;
+    size_t end = to->frame_start + to->frame_size;
+
+    if (to->owners > 1 || from->owners > 1 || end + bytes > BLOCK_HEAD_BYTES + to->capacity ||
+            to->frame_size + bytes > SHUFFLE_RECORD_COMMON_MAX) {
+        return false;
+    }
+    memcpy(to->memory + end, from->memory + from->frame_start + head_bytes, bytes);
+    to->frame_size += bytes;
+    to->records += from->records;
+    to->next_kept = from->next_kept;
+    if (out->last_kept == from) {
+        out->last_kept = to;
+    }
+    st->kept_bytes -= from->capacity;
+    out->source->stage->kept_bytes -= from->capacity;
+    block_free(from);
+    return true;
+}
+
+/* Packs acknowledged records into fewer blocks. Even the smallest frame occupies 4 KiB, so a slow
+ * source would otherwise run short of memory long before a long commit interval has passed. These
+ * blocks are never resent as frames, so their outdated frame headers do not matter. */
+static void merge_acked(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct block *to = out->merged != NULL ? out->merged : out->kept;
+
+    while (to != NULL && to->next_kept != NULL &&
+            to->next_kept->first_record + to->next_kept->records <= out->acked_records) {
+        if (!merge_next(st, out, to)) {
+            to = to->next_kept;
+        }
+    }
+    out->merged = to;
+}
+
+/* Returns `size` bytes of a kept block, starting at `start`, for another owner. Usually that is the
+ * block itself. If its former connection is still writing it, the result is a copy, or NULL if
+ * there is no memory. */
+static struct block *share_kept_block(
+        struct shuffle_streams *st, struct block *block, size_t start, size_t size)
+{
+    struct block *copy;
+
+    if (block->owners == 1) {
+        block->start = start;
+        block->size = size;
+        block->owners++;
+        return block;
+    }
+    copy = block_new(st->options.blocks, size);
+    if (copy == NULL) { /* Exceed the budget, because otherwise the source would fail. */
+        copy = block_new(&st->windows, size);
+    }
+    if (copy != NULL) {
+        block_append(copy, bytes_of(block->memory + start, size));
+        copy->frames = 1;
+        copy->records = block->records;
+    }
+    return copy;
+}
+
+bool shuffle_outstream_resume(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t next)
+{
+    struct block *block = out->kept;
+
+    while (block != NULL && block->first_record < next) {
+        block = block->next_kept;
+    }
+    if (next != (block == NULL ? out->sent_records : block->first_record)) {
+        return false;
+    }
+    for (; block != NULL; block = block->next_kept) {
+        struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK,
+                .link = out->link,
+                .number = out->number,
+                .block = share_kept_block(st, block, block->frame_start, block->frame_size)};
+
+        if (action.block == NULL) {
+            return false;
+        }
+        shuffle_streams_emit(st, &action);
+    }
+    return true;
+}
+
+void shuffle_outstream_committed(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records)
+{
+    assert(out->source->mode->retains_records);
+    out->committed_records = records;
+    drop_kept(st, out, records);
+}
+
+bool shuffle_outstream_take_back(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block_list *to)
+{
+    assert(out->source->mode->retains_records);
+    while (out->kept != NULL) {
+        uint64_t first = out->kept->first_record;
+        size_t end = out->kept->frame_start + out->kept->frame_size;
+        size_t start =
+                out->kept->frame_start + (out->sink.node == st->options.id ? 0 : FRAME_BYTES);
+        struct block *block = share_kept_block(st, out->kept, start, end - start);
+
+        if (block == NULL) {
+            return false;
+        }
+        drop_kept(st, out, first + block->records);
+        if (first < out->committed_records) {
+            uint32_t count;
+            size_t bytes = shuffle_records_prefix(block_bytes(block), out->source->format,
+                    out->committed_records - first, SIZE_MAX, &count);
+
+            block_skip(block, bytes);
+            block->records -= count;
+        }
+        out->routed_bytes -= block->size;
+        block_list_push(to, block);
+    }
+    while (out->full != NULL || out->filling != NULL) {
+        struct block *block = out->full != NULL ? out->full : seal_block(out);
+
+        out->full = NULL;
+        out->routed_bytes -= block->size;
+        block_list_push(to, block);
+    }
+    out->routed_records = out->committed_records;
+    out->sent_records = out->committed_records;
+    out->acked_records = out->committed_records;
+    out->sent_bytes = out->routed_bytes;
+    out->has_cut_mark = false;
+    out->is_cut_mark_sent = false;
+    set_link(st, out, 0, SHUFFLE_OUT_DONE);
+    return true;
+}
+
+void shuffle_outstream_free(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    drop_kept(st, out, UINT64_MAX);
+    set_link(st, out, 0, SHUFFLE_OUT_DONE);
+    LIST_UNLINK(shuffle_outstream, outstream_bucket(st, out->number), out, next_in_bucket);
+    remove_unsent(out);
+    block_free(out->filling);
+    block_free(out->full);
+    free(out);
+}
+
+struct shuffle_outstream *shuffle_outstream_find(
+        const struct shuffle_streams *st, uint32_t link, uint32_t number)
+{
+    struct shuffle_outstream *out = st->out_buckets[number % SHUFFLE_BUCKETS];
+
+    while (out != NULL && !(out->number == number && out->link == link)) {
+        out = out->next_in_bucket;
+    }
+    return out;
+}
+
+/* Fixes the format of the stream when its first OPEN is sent. */
+static void choose_format(const struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (!out->is_format_sent && out->format == SHUFFLE_FORMAT_HASHED &&
+            shuffle_compat_lacks_hashes(st, out->source->mode, out->sink.node)) {
+        out->format = SHUFFLE_FORMAT_WHOLE;
+    }
+    out->is_format_sent = true;
+}
+
+static void send_open(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    const struct shuffle_source *source = out->source;
+    struct shuffle_wire_open open = {
+            .stream = out->number,
+            .source = {st->options.id, st->options.generation, source->number},
+            .placement_id = source->placement.id,
+            .format = out->format,
+            .stage = bytes_text(source->stage->name),
+            .sinks = shuffle_placement_sinks(&source->placement),
+    };
+
+    /* An uncut stream has no epoch, and uses that field to say that it resumes. */
+    if (shuffle_source_is_uncut(source) && out->was_open) {
+        open.sinks.epoch = 1;
+    }
+    shuffle_send(st, out->link, SHUFFLE_TAG_OPEN, &open);
+}
+
+static uint32_t link_to(const struct shuffle_streams *st, uint64_t node)
+{
+    const struct shuffle_member_entry *entry;
+
+    if (node == st->options.id) {
+        return SHUFFLE_LINK_SELF;
+    }
+    entry = shuffle_members_find(&st->members, node);
+    return entry == NULL ? 0 : entry->link;
+}
+
+void shuffle_outstream_open(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    uint32_t link = link_to(st, out->sink.node);
+    struct shuffle_streams_action want = {.type = SHUFFLE_STREAMS_WANT, .peer = out->sink.node};
+
+    assert(out->state == SHUFFLE_OUT_WANTED);
+    if (link == 0) {
+        shuffle_streams_emit(st, &want);
+        return;
+    }
+    if (out->source->mode->withholds_open != NULL && out->source->mode->withholds_open(st, out)) {
+        return;
+    }
+    set_link(st, out, link, SHUFFLE_OUT_OPENING);
+    choose_format(st, out);
+    send_open(st, out);
+}
+
+void shuffle_outstream_unlink(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    assert(out->state != SHUFFLE_OUT_DONE);
+    set_link(st, out, 0, SHUFFLE_OUT_WANTED);
+    out->is_end_sent = false;
+    out->is_cut_mark_sent = false;
+    out->needed_limit = 0;
+}
+
+void shuffle_outstream_finish(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    drop_kept(st, out, UINT64_MAX);
+    set_link(st, out, 0, SHUFFLE_OUT_DONE);
+}
+
+bool shuffle_outstream_acked(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records)
+{
+    if (records > out->sent_records) {
+        return false;
+    }
+    if (records > out->acked_records) {
+        out->acked_records = records;
+        out->progress_ms = st->now_ms;
+    }
+    if (out->acked_records >= out->next_known_records) {
+        out->known_bytes = out->next_known_bytes;
+        out->next_known_records = out->sent_records;
+        out->next_known_bytes = out->sent_bytes;
+    }
+    if (out->acked_records == out->sent_records) {
+        out->known_bytes = out->sent_bytes;
+    }
+    if (!out->source->mode->retains_records) {
+        drop_kept(st, out, out->acked_records);
+    } else if (out->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS) {
+        merge_acked(st, out);
+    }
+    return true;
+}
+
+/* Returns how much memory the kept blocks of all stages may use together. */
+static size_t kept_max(const struct shuffle_streams *st)
+{
+    const struct budget *budget = st->options.budget;
+    size_t rest = budget->max_bytes - budget->used_bytes + st->kept_bytes;
+    size_t spare = rest / 3 * 2;
+    size_t most = rest - (spare < SPARE_MAX_BYTES ? spare : SPARE_MAX_BYTES);
+
+    return most < budget->max_bytes / 2 ? most : budget->max_bytes / 2;
+}
+
+size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    size_t most = kept_max(st);
+    size_t others = st->kept_bytes - stage->kept_bytes;
+
+    return most > others ? most - others : 0;
+}
+
+/* True if the stage may keep another block. Records before a mark and records of lost sinks are
+ * always sent, because the outcome that frees memory depends on them. */
+static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    const struct shuffle_stage *stage = out->source->stage;
+
+    return out->kept == NULL || out->source->spill.replay.head != NULL ||
+           (out->has_cut_mark && out->sent_records < out->records_before_cut) ||
+           stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
+}
+
+/* True if the credit covers `bytes` more. The data in flight is also limited to two windows: a
+ * correct node grants one window beyond what it has acknowledged, and `known_bytes` lags by less
+ * than another. */
+static bool has_credit(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
+{
+    size_t counted = bytes > SHUFFLE_RECORD_COMMON_MAX ? 0 : bytes;
+
+    return out->state == SHUFFLE_OUT_OPEN && bytes <= out->credit_limit - out->sent_bytes &&
+           out->sent_bytes + counted - out->known_bytes <= 2 * st->options.window_bytes;
+}
+
+void shuffle_outstream_add_credit(struct shuffle_outstream *out, uint64_t limit)
+{
+    if (limit > out->credit_limit + out->returned_bytes) {
+        out->credit_limit = limit - out->returned_bytes;
+    }
+}
+
+static void send_need(struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t limit)
+{
+    out->needed_limit = limit;
+    shuffle_send(st, out->link, SHUFFLE_TAG_NEED,
+            &(struct shuffle_wire_need){out->number, limit, out->returned_bytes});
+}
+
+/* The stream keeps four times its use, which is the size to which its window would grow. */
+void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    uint64_t kept = MAX(4 * (out->sent_bytes - out->period_bytes), SHUFFLE_QUIET_WINDOW_BYTES);
+    uint64_t unused = out->credit_limit - out->sent_bytes;
+
+    out->period_bytes = out->sent_bytes;
+    if (out->may_return_credit && out->state == SHUFFLE_OUT_OPEN && unused > 2 * kept &&
+            shuffle_outstream_waiting_bytes(out) < kept &&
+            st->now_ms >= out->opened_ms + SHUFFLE_WINDOW_PERIOD_MS) {
+        out->returned_bytes += unused - kept;
+        out->credit_limit -= unused - kept;
+        send_need(st, out, out->sent_bytes);
+    }
+}
+
+/* Sends NEED if the window may be too small for `bytes`, because they are a large record or because
+ * the stream has returned credit. */
+static void ask_for_credit(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
+{
+    uint64_t limit = out->sent_bytes + bytes;
+
+    if ((bytes > SHUFFLE_RECORD_COMMON_MAX || out->returned_bytes > 0) &&
+            out->state == SHUFFLE_OUT_OPEN && limit > out->credit_limit &&
+            limit != out->needed_limit) {
+        send_need(st, out, limit);
+    }
+}
+
+static bool may_send(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
+{
+    return has_credit(st, out, bytes) && may_keep(st, out);
+}
+
+bool shuffle_outstream_has_credit(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    return has_credit(st, out, out->full != NULL ? out->full->size : filling_bytes(out));
+}
+
+/* Sends a block of records as DATA, and keeps it if it may have to be resent. */
+static void send_records(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
+{
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_BLOCK,
+            .link = out->link,
+            .number = out->number,
+            .block = block};
+    uint8_t head[SHUFFLE_DATA_HEAD_BYTES];
+    struct writer w = writer_of(head, sizeof(head));
+    uint64_t first = out->sent_records;
+
+    out->sent_records += block->records;
+    out->sent_bytes += block->size;
+    if (out->link != SHUFFLE_LINK_SELF) {
+        shuffle_wire_encode_data_head(&w, out->number, first);
+        block_prepend(block, writer_bytes(&w));
+        block_frame(block, SHUFFLE_TAG_DATA);
+    }
+    if (out->link != SHUFFLE_LINK_SELF || out->source->mode->retains_records) {
+        keep_sent(st, out, block, first);
+    }
+    shuffle_streams_emit(st, &action);
+}
+
+void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct block *block = out->full;
+    struct shuffle_stage *stage = out->source->stage;
+
+    if (block == NULL) {
+        return;
+    }
+    if (!may_send(st, out, block->size)) {
+        ask_for_credit(st, out, block->size);
+        if (out->no_credit_ms == 0) {
+            /* The wait for credit starts now. */
+            out->no_credit_ms = st->now_ms + 1;
+        }
+        return;
+    }
+    if (out->no_credit_ms != 0) {
+        uint64_t for_ms = st->now_ms + 1 - out->no_credit_ms;
+
+        stage->without_credit_ms += for_ms;
+        stage->longest_without_credit_ms = MAX(stage->longest_without_credit_ms, for_ms);
+        out->no_credit_ms = 0;
+    }
+    out->full = NULL;
+    send_records(st, out, block);
+}
+
+/* True if the source holds no block, so that it cannot expect an acknowledgement to free memory. */
+static bool has_no_block(const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+
+        if (out->filling != NULL || out->full != NULL || out->kept != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Allocates a block. Even if the budget is exhausted, a source gets one block at a time, and as
+ * many as it needs to resend the records of lost sinks. */
+static struct block *new_block(
+        struct shuffle_streams *st, const struct shuffle_source *source, size_t capacity)
+{
+    struct block *block = block_new(st->options.blocks, capacity);
+
+    if (block == NULL && (source->spill.replay.head != NULL || has_no_block(source))) {
+        block = block_new(&st->windows, capacity);
+    }
+    return block;
+}
+
+bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->filling != NULL && out->full == NULL) {
+        out->full = seal_block(out);
+        shuffle_outstream_pump(st, out);
+    }
+    return out->filling == NULL && out->full == NULL;
+}
+
+bool shuffle_outstream_make_room(
+        struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
+{
+    size_t capacity = MAX(bytes, SHUFFLE_PACK_BYTES);
+
+    if (bytes > SHUFFLE_RECORD_COMMON_MAX) {
+        return false;
+    }
+    if (out->filling != NULL) {
+        if (out->full != NULL) {
+            return false;
+        }
+        (void)shuffle_outstream_finish_filling(st, out);
+    }
+    out->filling = new_block(st, out->source, capacity);
+    if (out->filling == NULL) {
+        return false;
+    }
+    out->at = block_end(out->filling);
+    out->end = out->at + capacity;
+    out->filling_ms = st->now_ms;
+    add_unsent(out);
+    return true;
+}
+
+void shuffle_outstream_add_large(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
+{
+    assert(out->filling == NULL && out->full == NULL);
+    block->records = 1;
+    out->full = block;
+    out->routed_records++;
+    out->routed_bytes += block->size;
+    add_unsent(out);
+    shuffle_outstream_pump(st, out);
+}
+
+/* Sends the full block and the partly filled one, as far as credit allows. */
+static void flush(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    size_t bytes = filling_bytes(out);
+
+    shuffle_outstream_pump(st, out);
+    if (bytes == 0 || out->full != NULL) {
+        return;
+    }
+    if (!may_send(st, out, bytes)) {
+        ask_for_credit(st, out, bytes);
+        return;
+    }
+    /* Shrink the block, because a slow source would otherwise hold 64 KiB for each of its
+     * frames. */
+    send_records(st, out, block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
+}
+
+/* Returns how long a partly filled block may wait for more records.
+ *
+ * If the sink wants frequent commits, the next cut sends the block soon, and its program could not
+ * read the records any earlier. Sending them together with the mark saves several wake-ups for each
+ * record. With many sinks, each receives only a few KiB in a turn, and full frames save a copy and
+ * most of the per-frame work at both ends. */
+static uint64_t filling_limit_ms(const struct shuffle_outstream *out)
+{
+    const struct shuffle_source *source = out->source;
+
+    if (!source->input.is_reading || out->filling == NULL ||
+            filling_bytes(out) > out->credit_limit - out->sent_bytes || out->is_leaving ||
+            (out->has_cut_mark && out->sent_records < out->records_before_cut)) {
+        return 0;
+    }
+    if (out->interval_ms != 0 && out->interval_ms < SHUFFLE_AWAIT_CUT_MS) {
+        return SHUFFLE_AWAIT_CUT_MS;
+    }
+    return source->input.has_more && source->placement.sinks_count > 1 ? SHUFFLE_FILLING_MS : 0;
+}
+
+void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct shuffle_outstream *next;
+
+    for (struct shuffle_outstream *out = source->unsent; out != NULL; out = next) {
+        uint64_t due_ms = out->filling_ms + filling_limit_ms(out);
+
+        next = out->next_unsent;
+        if (st->now_ms < due_ms) {
+            shuffle_streams_arm_turn(st, due_ms);
+            continue;
+        }
+        flush(st, out);
+        if (out->filling == NULL && out->full == NULL) {
+            remove_unsent(out);
+        }
+    }
+}
+
+void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->state == SHUFFLE_OUT_OPEN && !out->is_end_sent) {
+        out->is_end_sent = true;
+        shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
+                &(struct shuffle_wire_mark){.stream = out->number,
+                        .records_before = out->routed_records,
+                        .flags = SHUFFLE_FLAG_DRAIN});
+    }
+}
+
+void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    const struct shuffle_source *source = out->source;
+
+    if ((source->input.header != NULL || source->cut.first_epoch != 0) &&
+            shuffle_compat_accepts_header(st, out->sink.node)) {
+        shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
+                &(struct shuffle_wire_mark){.stream = out->number,
+                        .cut_id = source->cut.first_epoch,
+                        .flags = SHUFFLE_FLAG_COMMIT,
+                        .header = bytes_of(source->input.header, source->input.header_bytes)});
+    }
+}
+
+void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->state == SHUFFLE_OUT_OPEN && out->has_cut_mark && !out->is_cut_mark_sent) {
+        struct shuffle_wire_mark mark = out->source->mode->stream_mark(st, out);
+
+        mark.stream = out->number;
+        out->is_cut_mark_sent = true;
+        shuffle_send(st, out->link, SHUFFLE_TAG_MARK, &mark);
+    }
+}
+
+bool shuffle_outstream_owes_mark(const struct shuffle_outstream *out)
+{
+    bool is_ending = out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
+
+    return out->state != SHUFFLE_OUT_DONE &&
+           ((out->has_cut_mark && !out->is_cut_mark_sent) || (is_ending && !out->is_end_sent));
+}
+
+void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream *out,
+        enum shuffle_fail_code code, const char *text)
+{
+    if (out->state == SHUFFLE_OUT_OPEN) {
+        flush(st, out);
+    }
+    if (out->state == SHUFFLE_OUT_OPENING || out->state == SHUFFLE_OUT_OPEN) {
+        shuffle_send_fail(st, out->link, out->number, out->acked_records, code, text);
+    }
+}
+
+size_t shuffle_outstream_waiting_bytes(const struct shuffle_outstream *out)
+{
+    return filling_bytes(out) + (out->full == NULL ? 0 : out->full->size);
+}
+
+void shuffle_outstream_check(const struct shuffle_outstream *out)
+{
+    uint64_t unsent = out->filling_records;
+
+    if (out->full != NULL) {
+        unsent += out->full->records;
+        assert(out->full->records > 0);
+    }
+    assert(out->acked_records <= out->sent_records);
+    assert(out->sent_records + unsent == out->routed_records);
+    assert(out->sent_bytes + shuffle_outstream_waiting_bytes(out) == out->routed_bytes);
+    assert(out->sent_bytes <= out->credit_limit || out->sent_bytes == 0);
+    assert((out->link != 0) ==
+            (out->state == SHUFFLE_OUT_OPENING || out->state == SHUFFLE_OUT_OPEN));
+    assert(out->at <= out->end);
+    assert(!out->is_cut_mark_sent || out->has_cut_mark);
+    assert(out->unsent_at != NULL || (out->filling == NULL && out->full == NULL));
+}

@@ -1,0 +1,99 @@
+#include "shuffle/data_path/placements.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xmalloc.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/tables/member_table.h"
+
+void shuffle_placements_close(struct shuffle_streams *st)
+{
+    while (st->placements != NULL) {
+        struct shuffle_stored_placement *placement = st->placements;
+
+        st->placements = placement->next;
+        free(placement);
+    }
+}
+
+void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut_placement *p)
+{
+    struct shuffle_stored_placement **at = &st->placements;
+    size_t size = p->sinks.packed.size;
+    struct bytes owners = p->sinks.owners;
+    struct shuffle_stored_placement *placement =
+            xcalloc(1, sizeof(*placement) + size + owners.size);
+    struct writer w = writer_of((uint8_t *)(placement + 1), size + owners.size);
+
+    while (*at != NULL && !bytes_equal_text(p->stage, (*at)->stage)) {
+        at = &(*at)->next;
+    }
+    memcpy(placement->stage, p->stage.data, p->stage.size);
+    placement->sinks.epoch = p->sinks.epoch;
+    placement->sinks.packed = writer_copy(&w, p->sinks.packed);
+    placement->sinks.owners = writer_copy(&w, owners);
+    if (*at != NULL) {
+        placement->next = (*at)->next;
+        free(*at);
+    }
+    *at = placement;
+}
+
+bool shuffle_placements_has_sink(
+        const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id->node);
+    const struct shuffle_stage *stage = shuffle_stage_find(st, name);
+
+    if (id->node == st->options.id) {
+        return stage != NULL && stage->sink != NULL && stage->sink->mode->is_exactly_once &&
+               id->generation == st->options.generation && id->number == stage->sink->number;
+    }
+    for (size_t i = 0; entry != NULL && entry->facts.live &&
+                       id->generation == entry->facts.generation && i < entry->facts.sinks_count;
+            i++) {
+        const struct shuffle_member_sink *sink = &entry->facts.sinks[i];
+
+        if (sink->commits && sink->number == id->number && bytes_equal(sink->stage, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+const struct shuffle_stored_placement *shuffle_placements_find(
+        const struct shuffle_streams *st, struct bytes stage)
+{
+    const struct shuffle_stored_placement *placement = st->placements;
+
+    while (placement != NULL && !bytes_equal_text(stage, placement->stage)) {
+        placement = placement->next;
+    }
+    return placement;
+}
+
+const struct shuffle_wire_sinks *shuffle_placements_in_force(
+        const struct shuffle_streams *st, struct bytes stage)
+{
+    const struct shuffle_stored_placement *placement = shuffle_placements_find(st, stage);
+    const struct shuffle_partition *all = shuffle_partitions_of(&st->partitions, stage);
+
+    if (placement == NULL) {
+        return NULL;
+    }
+    if (all != NULL || placement->sinks.owners.size > 0) {
+        return all != NULL && shuffle_partitions_are_placed(all, &placement->sinks)
+                       ? &placement->sinks
+                       : NULL;
+    }
+    for (size_t i = 0; i < shuffle_wire_sinks_count(&placement->sinks); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(&placement->sinks, i);
+
+        if (shuffle_placements_has_sink(st, stage, &id)) {
+            return &placement->sinks;
+        }
+    }
+    return NULL;
+}

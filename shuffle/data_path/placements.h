@@ -1,0 +1,31 @@
+/* The placements of exactly-once stages, as decided by the latest epochs. */
+#pragma once
+
+#include "shuffle/data_path/context.h"
+
+struct shuffle_stored_placement {
+    struct shuffle_stored_placement *next;
+    char stage[SHUFFLE_STAGE_MAX + 1];
+    struct shuffle_wire_sinks sinks; /* its bytes follow this struct in the same allocation */
+};
+
+void shuffle_placements_close(struct shuffle_streams *st);
+
+/* Stores a copy of the placement, which replaces the stage's previous one. */
+void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut_placement *p);
+
+/* Returns the stage's placement, or NULL if it has none. */
+const struct shuffle_stored_placement *shuffle_placements_find(
+        const struct shuffle_streams *st, struct bytes stage);
+
+/* True if this exactly-once sink of the stage is attached here or published by a live node. */
+bool shuffle_placements_has_sink(
+        const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id);
+
+/* Returns the sinks of the stage's placement if at least one of them still exists. Otherwise
+ * returns NULL, and the stage may be used with at-most-once sinks.
+ *
+ * A stage with fixed partitions is different: its placement is in force only while each partition
+ * is held by the sink that the placement sends it to. */
+const struct shuffle_wire_sinks *shuffle_placements_in_force(
+        const struct shuffle_streams *st, struct bytes stage);

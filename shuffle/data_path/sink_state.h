@@ -1,0 +1,220 @@
+/* The state of a sink, which is the local client that reads a stage on this node. Several
+ * programs may share one sink; they are then called its workers.
+ *
+ *   attach ─► GATHERING ◄─► RUNNING ────nothing blocks its end───► ENDING
+ *                                                                     │ all delivered: MARK DRAIN
+ *                                                                     ▼
+ *         (gone) ◄── DONE to every stream ◄── the client's DONE ── END_SENT
+ *
+ * Any file may read a sink, but each field is written by the one file that is named above it.
+ * tests/layers/owners.py enforces that. */
+#pragma once
+
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/mode.h"
+#include "shuffle/data_path/programs.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/tables/marks.h"
+
+enum {
+    /* The most unacknowledged deliveries. Further records wait in the windows. */
+    SHUFFLE_DELIVERIES_MAX = 1024,
+    SHUFFLE_DELIVERY_BYTES = 32 << 10, /* a smaller delivery absorbs the next one of its stream */
+};
+
+enum shuffle_sink_state {
+    SHUFFLE_SINK_GATHERING, /* waiting until the expected number of workers have attached */
+    SHUFFLE_SINK_RUNNING, /* published to the other nodes, and accepting streams */
+    SHUFFLE_SINK_ENDING, /* delivering the last records */
+    SHUFFLE_SINK_END_SENT, /* waiting for the client to answer MARK DRAIN with DONE */
+};
+
+enum shuffle_sink_cut_state {
+    SHUFFLE_SINK_CUT_NONE, /* there is no cut, or the sink has written its part */
+    SHUFFLE_SINK_CUT_PENDING, /* the records before the cut are still being delivered */
+    SHUFFLE_SINK_CUT_MARKED, /* the client has the MARK, and must echo it or send DONE */
+};
+
+/* pace.h explains these states. */
+enum shuffle_sink_pace_state {
+    SHUFFLE_SINK_PROMPT,
+    SHUFFLE_SINK_FILLING,
+    SHUFFLE_SINK_EMPTYING,
+    SHUFFLE_SINK_SYNCING,
+    SHUFFLE_SINK_READY,
+};
+
+/* What the client has been told in STATE frames. */
+struct shuffle_sink_status {
+    bool is_waiting; /* the latest STATE frame gave a reason for waiting */
+    bool had_source; /* the arrival of the first source has been reported */
+    uint64_t next_ms; /* when the reason for waiting is repeated */
+    uint64_t late_ms; /* since when it has had a reason for waiting that may pass, or 0 */
+};
+
+/* The placement that the sink's streams must use. */
+struct shuffle_sink_placement {
+    uint64_t epoch;
+    uint64_t id;
+    uint8_t *packed; /* the sinks in their wire format; NULL before the first placement */
+    size_t packed_bytes;
+    uint64_t adopted_epoch; /* the epoch of a placement that a checkpoint installed, or 0 */
+    bool is_removed; /* a new placement has dropped this sink, so its run is ending */
+};
+
+/* Consecutive records of one stream that were sent to the client. */
+struct shuffle_delivery {
+    struct shuffle_instream *in; /* NULL if the stream has ended since */
+    uint64_t records; /* not yet acknowledged */
+    uint64_t dropped_records; /* Envelopes that the client was not sent. */
+    uint64_t bytes; /* the size that is charged to the stream's credit */
+};
+
+/* A ring of the deliveries that are not fully acknowledged. The client acknowledges records in
+ * order, so the ring tells which stream an acknowledgement belongs to. */
+struct shuffle_sink_deliveries {
+    size_t head;
+    size_t count;
+    struct shuffle_delivery items[SHUFFLE_DELIVERIES_MAX];
+};
+
+/* Flow control between the node and the client. */
+struct shuffle_sink_output {
+    uint64_t delivered_records;
+    uint64_t delivered_bytes; /* the size that is charged to the client's credit */
+    uint64_t acked_records;
+    /* When the client last acknowledged records, or was sent some while none were outstanding. */
+    uint64_t progress_ms;
+    uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
+    uint32_t record_max; /* the largest record that the client accepts; 0 if no large ones */
+    uint64_t header_hash; /* identifies the CSV header that the client has; 0 if it has none */
+    struct shuffle_wire_sender sender; /* The latest SENDER that the client was sent. */
+};
+
+/* The latest PEERS that a handle was sent. */
+struct shuffle_sink_peers {
+    uint64_t hash; /* The hash of its list, or 0 before the first frame. */
+    uint64_t acked_records; /* What the client had acknowledged at that time. */
+};
+
+/* The sink's part in checkpoints and epochs. */
+struct shuffle_sink_cut {
+    enum shuffle_sink_cut_state state;
+    struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
+    struct shuffle_pending_echoes echoes; /* marks that the client has not echoed yet */
+    uint64_t awaited_ms; /* When `echoes` last became non-empty. */
+};
+
+/* How many of the delivered records of an exactly-once sink are committed. */
+struct shuffle_sink_commit {
+    uint64_t cut_records; /* delivered before the latest cut */
+    uint64_t committed_records;
+};
+
+/* The commit interval of an exactly-once sink, and its throttling if it is slow. */
+struct shuffle_sink_pace {
+    uint32_t interval_ms; /* the interval that its sources are told, or 0 for the default */
+    enum shuffle_sink_pace_state state;
+    uint64_t since_ms; /* when the state was entered */
+    uint64_t paused_ms; /* when the sources were last paused or resumed */
+    uint64_t emptying_ms; /* when the sink began to write its backlog */
+    uint64_t pause_cut; /* the cut that ended the latest pause */
+};
+
+struct shuffle_sink {
+    /* Written by sink.c. */
+    struct shuffle_sink *next;
+    struct shuffle_stage *stage;
+    const struct shuffle_mode *mode;
+    enum shuffle_sink_state state;
+    uint64_t number;
+    uint8_t format;
+    struct shuffle_sink_status status;
+    uint64_t attached_ms;
+
+    /* Written by programs.c. */
+    struct shuffle_program program;
+
+    /* Written by workers.c. */
+    struct shuffle_workers *workers; /* NULL if the sink is not shared */
+
+    /* Written by sink_placement.c. */
+    struct shuffle_sink_placement placement;
+
+    /* Written by sink_delivery.c. */
+    struct shuffle_sink_output output;
+
+    /* Written by handle.c. */
+    struct shuffle_sink_peers peers;
+
+    /* Written by cuts.c. */
+    struct shuffle_sink_cut cut;
+
+    /* Written by commit_cut.c. */
+    struct shuffle_sink_commit commit;
+
+    /* Written by pace.c. */
+    struct shuffle_sink_pace pace;
+
+    /* Written by own_mark.c. */
+    uint64_t own_mark; /* the number of the node's own mark that awaits its echo, or 0 */
+
+    /* Written by sink_streams.c. */
+    struct shuffle_instream *streams;
+    struct shuffle_instream *due; /* the streams that have work to do in this turn */
+    struct shuffle_instream *turn; /* the due stream that is served next */
+    size_t keyless_count; /* streams whose records may have lost their keys */
+    struct shuffle_sink_deliveries deliveries;
+};
+
+static inline bool shuffle_sink_is_handle(const struct shuffle_sink *sink)
+{
+    return shuffle_is_handle_number(sink->number);
+}
+
+/* True if the stream's source or sink belongs to a handle, so that checkpoints ignore it. */
+static inline bool shuffle_instream_is_uncut(const struct shuffle_instream *in)
+{
+    return in->is_from_handle || shuffle_sink_is_handle(in->sink);
+}
+
+/* True if the sink accepts no more streams, because its run is over. */
+static inline bool shuffle_sink_is_ending(const struct shuffle_sink *sink)
+{
+    return sink->state == SHUFFLE_SINK_ENDING || sink->state == SHUFFLE_SINK_END_SENT;
+}
+
+/* True if no delivered record is waiting for a commit. This is always true for an at-most-once
+ * sink. */
+static inline bool shuffle_sink_is_fully_committed(const struct shuffle_sink *sink)
+{
+    return !sink->mode->retains_records ||
+           sink->commit.committed_records == sink->output.delivered_records;
+}
+
+/* An exactly-once sink either has a job, which ends, or belongs to a service, which does not. */
+static inline bool shuffle_sink_has_job(const struct shuffle_sink *sink)
+{
+    return sink->mode->is_exactly_once && sink->stage->job.want > 0;
+}
+
+static inline bool shuffle_sink_is_service(const struct shuffle_sink *sink)
+{
+    return sink->mode->is_exactly_once && !shuffle_sink_has_job(sink);
+}
+
+/* True if the sink is slow, and its sources should send nothing new for now. */
+static inline bool shuffle_sink_pauses_sources(const struct shuffle_sink *sink)
+{
+    return sink->pace.state == SHUFFLE_SINK_EMPTYING || sink->pace.state == SHUFFLE_SINK_SYNCING ||
+           sink->pace.state == SHUFFLE_SINK_READY;
+}
+
+/* Returns the sink with that client number, or NULL. */
+struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client);
+
+/* Returns the first sink with that delivery mode in the list that starts at `first`, or NULL. */
+struct shuffle_sink *shuffle_sink_with_mode(
+        struct shuffle_sink *first, const struct shuffle_mode *mode);
+
+bool shuffle_sink_has_open_stream(const struct shuffle_sink *sink);

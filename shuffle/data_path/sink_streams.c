@@ -1,0 +1,178 @@
+#include "shuffle/data_path/sink_streams.h"
+
+#include <assert.h>
+
+#include "shuffle/data_path/compat.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/sink_state.h"
+
+/* Returns an unacknowledged delivery. The oldest has index 0. */
+static struct shuffle_delivery *delivery_at(struct shuffle_sink *sink, size_t index)
+{
+    return &sink->deliveries.items[(sink->deliveries.head + index) % SHUFFLE_DELIVERIES_MAX];
+}
+
+static struct shuffle_delivery *latest_delivery(struct shuffle_sink *sink)
+{
+    return delivery_at(sink, sink->deliveries.count - 1);
+}
+
+/* True if the stream's next delivery can be merged into the sink's latest delivery. */
+static bool can_merge_delivery(struct shuffle_sink *sink, const struct shuffle_instream *in)
+{
+    return sink->deliveries.count > 0 && latest_delivery(sink)->in == in &&
+           latest_delivery(sink)->bytes < SHUFFLE_DELIVERY_BYTES;
+}
+
+bool shuffle_sink_stream_precedes(
+        const struct shuffle_instream *a, const struct shuffle_instream *b)
+{
+    if (!a->is_from_handle || !b->is_from_handle || a->source.node != b->source.node) {
+        return false;
+    }
+    if (a->source.generation != b->source.generation) {
+        return a->source.generation < b->source.generation;
+    }
+    return a->source.number < b->source.number;
+}
+
+static void count_predecessors(const struct shuffle_sink *sink, struct shuffle_instream *added)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (shuffle_sink_stream_precedes(in, added)) {
+            added->predecessors++;
+        } else if (shuffle_sink_stream_precedes(added, in)) {
+            in->predecessors++;
+        }
+    }
+}
+
+static void release_successors(
+        const struct shuffle_sink *sink, const struct shuffle_instream *removed)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (shuffle_sink_stream_precedes(removed, in)) {
+            in->predecessors--;
+        }
+    }
+}
+
+void shuffle_sink_add(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
+{
+    in->sink = sink;
+    in->keyed_at = UINT64_MAX;
+    in->may_lack_keys = in->format == SHUFFLE_FORMAT_WHOLE &&
+                        shuffle_compat_lacks_hashes(st, sink->mode, in->source.node);
+    if (in->may_lack_keys) {
+        sink->keyless_count++;
+        st->must_recheck = true;
+    }
+    if (in->is_from_handle) {
+        count_predecessors(sink, in);
+    }
+
+    in->next = sink->streams;
+    in->at = &sink->streams;
+    sink->streams = in;
+    if (in->next != NULL) {
+        in->next->at = &in->next;
+    }
+}
+
+void shuffle_sink_wake_stream(struct shuffle_instream *in)
+{
+    struct shuffle_instream **first = &in->sink->due;
+
+    if (in->due_at != NULL) {
+        return;
+    }
+    in->next_due = *first;
+    in->due_at = first;
+    *first = in;
+    if (in->next_due != NULL) {
+        in->next_due->due_at = &in->next_due;
+    }
+}
+
+void shuffle_sink_remove_due(struct shuffle_sink *sink, struct shuffle_instream *in)
+{
+    if (in->due_at == NULL) {
+        return;
+    }
+    *in->due_at = in->next_due;
+    if (in->next_due != NULL) {
+        in->next_due->due_at = in->due_at;
+    }
+    in->due_at = NULL;
+    if (sink->turn == in) {
+        sink->turn = in->next_due;
+    }
+}
+
+/* Later acknowledgements of the stream's deliveries will be ignored. */
+void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
+{
+    shuffle_sink_remove_due(sink, in);
+    if (in->is_from_handle) {
+        release_successors(sink, in);
+    }
+    sink->keyless_count -= in->may_lack_keys ? 1 : 0;
+    *in->at = in->next;
+    if (in->next != NULL) {
+        in->next->at = in->at;
+    }
+    for (size_t i = 0; i < sink->deliveries.count; i++) {
+        if (delivery_at(sink, i)->in == in) {
+            delivery_at(sink, i)->in = NULL;
+        }
+    }
+}
+
+void shuffle_sink_set_turn(struct shuffle_sink *sink, struct shuffle_instream *in)
+{
+    sink->turn = in;
+}
+
+bool shuffle_sink_can_deliver(struct shuffle_sink *sink, const struct shuffle_instream *in)
+{
+    return sink->deliveries.count < SHUFFLE_DELIVERIES_MAX || can_merge_delivery(sink, in);
+}
+
+void shuffle_sink_add_delivery(struct shuffle_sink *sink, const struct shuffle_delivery *delivery)
+{
+    struct shuffle_instream *in = delivery->in;
+
+    if (!can_merge_delivery(sink, in)) {
+        assert(sink->deliveries.count < SHUFFLE_DELIVERIES_MAX);
+        sink->deliveries.count++;
+        *latest_delivery(sink) = (struct shuffle_delivery){.in = in};
+    }
+    in->delivered_records += delivery->records + delivery->dropped_records;
+    latest_delivery(sink)->records += delivery->records;
+    latest_delivery(sink)->dropped_records += delivery->dropped_records;
+    latest_delivery(sink)->bytes += delivery->bytes;
+}
+
+void shuffle_sink_ack_deliveries(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t more)
+{
+    while (sink->deliveries.count > 0 && (more > 0 || delivery_at(sink, 0)->records == 0)) {
+        struct shuffle_delivery *d = &sink->deliveries.items[sink->deliveries.head];
+        uint64_t acked = d->records < more ? d->records : more;
+        bool is_whole = acked == d->records;
+
+        d->records -= acked;
+        more -= acked;
+        if (d->in != NULL && is_whole) {
+            shuffle_instream_acked(st, d->in, acked + d->dropped_records, d->bytes);
+        } else if (d->in != NULL) {
+            shuffle_instream_acked(st, d->in, acked, 0);
+        }
+        if (is_whole) {
+            sink->deliveries.head = (sink->deliveries.head + 1) % SHUFFLE_DELIVERIES_MAX;
+            sink->deliveries.count--;
+        }
+    }
+}

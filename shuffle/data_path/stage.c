@@ -1,0 +1,225 @@
+#include "shuffle/data_path/stage.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/list.h"
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/job.h"
+#include "shuffle/tables/stage_reasons.h"
+
+static size_t stage_bucket(struct bytes name)
+{
+    return (size_t)hash_xxh3(name) % SHUFFLE_STAGE_BUCKETS;
+}
+
+struct shuffle_stage *shuffle_stage_find(const struct shuffle_streams *st, struct bytes name)
+{
+    struct shuffle_stage *stage = st->stage_buckets[stage_bucket(name)];
+
+    while (stage != NULL && !bytes_equal_text(name, stage->name)) {
+        stage = stage->next_in_bucket;
+    }
+    return stage;
+}
+
+void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage)
+{
+    size_t at = stage_bucket(bytes_text(stage->name));
+
+    stage->next_in_bucket = st->stage_buckets[at];
+    st->stage_buckets[at] = stage;
+}
+
+static void remove_idle_stage(struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    LIST_UNLINK(shuffle_stage, &st->stage_buckets[stage_bucket(bytes_text(stage->name))], stage,
+            next_in_bucket);
+}
+
+static bool is_unused(const struct shuffle_stage *stage)
+{
+    return stage->sink == NULL && stage->sources_count == 0;
+}
+
+/* If the table holds SHUFFLE_STAGES_MAX stages, frees the oldest stage that has no client. */
+static void evict_stage(struct shuffle_streams *st)
+{
+    struct shuffle_stage **unused = NULL;
+    size_t count = 0;
+
+    /* The last stage is `laminar`, which is never evicted. */
+    assert(st->stages != NULL);
+    for (struct shuffle_stage **s = &st->stages; (*s)->next != NULL; s = &(*s)->next) {
+        count++;
+        if (unused == NULL && is_unused(*s)) {
+            unused = s;
+        }
+    }
+    if (count >= SHUFFLE_STAGES_MAX && unused != NULL) {
+        struct shuffle_stage *gone = *unused;
+
+        *unused = gone->next;
+        remove_idle_stage(st, gone);
+        shuffle_job_close(&gone->job);
+        free(gone);
+    }
+}
+
+struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes name)
+{
+    struct shuffle_stage *stage = shuffle_stage_find(st, name);
+    struct shuffle_stage **at = &st->stages;
+
+    if (stage != NULL) {
+        stage->is_forgotten = false;
+        return stage;
+    }
+    evict_stage(st);
+    stage = xcalloc(1, sizeof(*stage));
+    memcpy(stage->name, name.data, name.size);
+    shuffle_stage_add(st, stage);
+    while ((*at)->next != NULL) {
+        at = &(*at)->next;
+    }
+    stage->next = *at;
+    *at = stage;
+    return stage;
+}
+
+void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name)
+{
+    struct shuffle_stage *stage = shuffle_stage_find(st, name);
+
+    if (stage != NULL) {
+        stage->is_forgotten = stage->sink == NULL;
+        st->must_recheck = true;
+    }
+}
+
+void shuffle_stage_close_all(struct shuffle_streams *st)
+{
+    /* The last stage is `laminar`, which is part of another struct. */
+    while (st->stages->next != NULL) {
+        struct shuffle_stage *stage = st->stages;
+
+        st->stages = stage->next;
+        shuffle_job_close(&stage->job);
+        free(stage);
+    }
+}
+
+/* ---- waiting ---- */
+
+bool shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, struct shuffle_reason *why)
+{
+    const struct stage_reason *reason =
+            stage_reasons_find(&st->without_epochs, bytes_text(stage->name));
+    int room;
+
+    if (reason == NULL) {
+        return false;
+    }
+    room = (int)(STAGE_REASON_BYTES - sizeof(" (stage )") - strlen(stage->name));
+    return shuffle_reason_set(why, reason->code, reason->node, "%.*s (stage %s)",
+            (int)reason->text.size < room ? (int)reason->text.size : room,
+            (const char *)reason->text.data, stage->name);
+}
+
+bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct shuffle_stage *stage,
+        struct shuffle_reason *why)
+{
+    const struct shuffle_partition *all =
+            shuffle_partitions_of(&st->partitions, bytes_text(stage->name));
+    char holder[sizeof(", last held by node 18446744073709551615")] = "";
+
+    for (uint32_t i = 0; all != NULL && i < all->count; i++) {
+        if (all[i].holder.number != 0) {
+            continue;
+        }
+        if (all[i].holder.node != 0) {
+            (void)snprintf(holder, sizeof(holder), ", last held by node %llu",
+                    (unsigned long long)all[i].holder.node);
+        }
+        return shuffle_reason_set(why, SHUFFLE_WAIT_PARTITION_MISSING, all[i].holder.node,
+                "waiting for partition %u/%u of stage %s%s", i, all->count, stage->name, holder);
+    }
+    return shuffle_stage_why_no_epochs(st, stage, why);
+}
+
+const struct stage_reason *shuffle_stage_storage_fault(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    const struct stage_reason *fault =
+            stage_reasons_find(&st->sink_faults, bytes_text(stage->name));
+
+    return fault != NULL && fault->node != 0 ? fault : NULL;
+}
+
+bool shuffle_stage_is_long_stalled(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    const struct stage_reason *wait = stage_reasons_find(&st->waits, bytes_text(stage->name));
+
+    return wait != NULL && st->now_ms >= wait->since_ms + SHUFFLE_STALLED_REPORT_MS;
+}
+
+/* The sentences for the reasons why a running stage is stalled or cannot be cut.
+ * In a text, $S stands for the stage, $N for the node of the reason, and $L for the local node. */
+static const char *const texts[] = {
+        [SHUFFLE_WAIT_SINK_LOST] = "waiting for a new sink: the sink on node $N has exited or "
+                                   "detached; its own messages, or weft info there, show why",
+        [SHUFFLE_WAIT_NOT_COMMITTING] =
+                "waiting for node $N, which is not taking part in commits at the moment",
+        [SHUFFLE_WAIT_DISCONNECTED] = "waiting for a connection between nodes $L and $N",
+        [SHUFFLE_WAIT_RESENDING] =
+                "waiting for node $N to resend the records of a lost sink to the other sinks",
+        [SHUFFLE_WAIT_SINK_SYNCING] =
+                "waiting for the sink on node $N to write its records to disk",
+        [SHUFFLE_WAIT_SOURCE_UNMARKED] =
+                "waiting for a source on node $N to reach the commit point",
+        [SHUFFLE_WAIT_SINK_NOT_READING] =
+                "waiting for the sink of stage $S on node $N, which is not reading its records",
+        [SHUFFLE_WAIT_SINK_UNREACHABLE] =
+                "waiting for a connection to node $N, which has a sink of stage $S",
+        [SHUFFLE_WAIT_ROTATION] = "waiting for a checkpoint that moves stage $S to other sinks",
+        [SHUFFLE_WAIT_NEW_SINKS] = "waiting for the new sinks of stage $S to respond",
+        [SHUFFLE_WAIT_BUFFER_FULL] = "waiting for a sink on node $N, whose buffer is full",
+        [SHUFFLE_WAIT_PEER_NOT_ACCEPTING] = "waiting for node $N, which is not accepting records",
+};
+
+bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, enum shuffle_reason_code code, uint64_t node,
+        struct shuffle_reason *why)
+{
+    char *text = why->text;
+    size_t size = 0;
+
+    assert(code < COUNT_OF(texts) && texts[code] != NULL);
+    why->code = (uint8_t)code;
+    /* Either end may be the cause of a missing connection. */
+    why->node = code == SHUFFLE_WAIT_DISCONNECTED ? 0 : node;
+    for (const char *at = texts[code]; *at != '\0' && size < STAGE_REASON_BYTES; at++) {
+        size_t room = STAGE_REASON_BYTES - size;
+
+        if (*at != '$') {
+            size += (size_t)snprintf(text + size, room, "%c", *at);
+            continue;
+        }
+        at++;
+        if (*at == 'S') {
+            size += (size_t)snprintf(text + size, room, "%s", stage->name);
+        } else {
+            size += (size_t)snprintf(
+                    text + size, room, "%" PRIu64, *at == 'N' ? node : st->options.id);
+        }
+    }
+    return true;
+}

@@ -1,0 +1,102 @@
+/* A stage as this node sees it: its local sink, its counters, and what `weft
+ * info` and the gossip KV report of it.
+ *
+ * A stage is created when the first client attaches to it here. Its counters
+ * outlive its clients. At SHUFFLE_STAGES_MAX stages, a new one replaces the
+ * oldest that has no client. */
+#pragma once
+
+#include "shuffle/data_path/job_state.h"
+#include "shuffle/tables/member_table.h"
+#include "shuffle/tables/stage_reasons.h"
+
+enum {
+    SHUFFLE_STAGES_MAX = 1024,
+    SHUFFLE_STAGE_BUCKETS = 256,
+    /* The delay between detecting a stall, which itself takes a second, and telling the programs
+     * about it. */
+    SHUFFLE_STALLED_REPORT_MS = 9000,
+};
+
+struct shuffle_sink;
+struct shuffle_source;
+struct shuffle_streams;
+
+/* The timing of this node's requests for commits of the stage. Written by demand.c. */
+struct shuffle_stage_demand {
+    uint64_t cut_ms; /* when the stage's latest committed cut began */
+    uint64_t committed_bytes; /* the stage's `bytes_in` at its commit */
+    uint64_t committed_ms; /* when that cut was committed */
+    uint64_t load_pause_ms; /* the pause that its size has earned */
+    uint64_t pending_ms; /* when uncommitted records were first seen after that commit, plus 1 */
+    uint64_t requested_ms; /* when a commit of this stage was last requested */
+    uint64_t repeat_ms; /* the delay until that request is repeated; 0 once it has been served */
+    uint64_t announce_ms; /* when the leader is next told that records are waiting */
+    uint64_t overlapped_cut; /* the cut during which the next one was requested */
+};
+
+struct shuffle_stage {
+    struct shuffle_stage *next;
+    struct shuffle_stage *next_in_bucket;
+    char name[SHUFFLE_STAGE_MAX + 1];
+    struct shuffle_sink *sink; /* the local sink, or NULL */
+    struct shuffle_source *sources; /* the local sources, the latest first */
+    bool is_forgotten; /* No client has attached since an operator forgot the stage. */
+    uint32_t sources_count;
+    uint32_t established_count; /* how many of the sources are established */
+    size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
+    uint64_t records_in;
+    uint64_t bytes_in;
+    uint64_t records_out;
+    uint64_t bytes_out;
+    uint64_t longest_without_credit_ms;
+    uint64_t without_credit_ms; /* the total of all completed waits for credit */
+    uint64_t lost_records; /* unconfirmed records of failed sources */
+    /* The latest epoch that committed records of a local source or sink, or 0, and its time. */
+    uint64_t last_commit_epoch;
+    uint64_t last_commit_ms;
+    struct shuffle_stage_demand demand;
+    uint64_t shared_cut_id; /* the latest cut in which the quiet sources have shared their marks */
+    uint64_t source_failed_ms; /* when a local source last failed */
+    /* The number of marks for which the local sink and its predecessors have been slow since one
+     * of them was last fast. Written by pace.c. */
+    uint64_t slow_marks;
+    struct shuffle_job job;
+};
+
+/* Returns the stage with that name, or NULL if no local client has used it. */
+struct shuffle_stage *shuffle_stage_find(const struct shuffle_streams *st, struct bytes name);
+
+/* Adds a new stage to the hash table. */
+void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage);
+
+/* Finds or creates the stage for a client that attaches to it. */
+struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes name);
+
+/* Marks the stage as forgotten, unless it has a sink. Its counters remain for the metrics. */
+void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name);
+
+void shuffle_stage_close_all(struct shuffle_streams *st);
+
+/* If the exactly-once stage gets no epochs at present, fills in `why` and returns true. */
+bool shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, struct shuffle_reason *why);
+
+/* Like shuffle_stage_why_no_epochs, but also reports a fixed partition that has no worker. */
+bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct shuffle_stage *stage,
+        struct shuffle_reason *why);
+
+/* Returns the error of a disk or database in which a sink of the stage cannot store, or NULL. */
+const struct stage_reason *shuffle_stage_storage_fault(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage);
+
+/* True if the stage has been stalled for so long that its running programs are told why. */
+bool shuffle_stage_is_long_stalled(
+        const struct shuffle_streams *st, const struct shuffle_stage *stage);
+
+/* Fills in the reason with the sentence for `code`, which must be one of the codes in
+ * stage.c. `node` is the node that is waited for, or 0. Returns true, like
+ * shuffle_reason_set. */
+bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, enum shuffle_reason_code code, uint64_t node,
+        struct shuffle_reason *why);

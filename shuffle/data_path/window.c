@@ -1,0 +1,330 @@
+/* Reserves the memory of receive windows, and stores arriving records in them. See window.h. */
+#include "shuffle/data_path/window.h"
+
+#include <assert.h>
+
+#include "base/macros.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/sink_state.h"
+
+enum {
+    EXTEND_RETRY_MS = 50,
+};
+
+/* Returns the memory to reserve for a window of that size. A record may lie in a block of twice its
+ * size, and the last block may be nearly empty. */
+static size_t reservation_bytes(size_t window)
+{
+    return 2 * window + MIN(window, SHUFFLE_DATA_FRAME_MAX);
+}
+
+/* Reserves the memory for a larger window in that budget, which need not be the window's present
+ * one. Returns false if the budget has no room. */
+static bool reserve_window(struct shuffle_instream *in, struct budget *budget, size_t window)
+{
+    size_t more = reservation_bytes(window) - (budget == in->budget ? in->reserved_bytes : 0);
+
+    if (!budget_can_spare(budget, more) || !budget_take(budget, more)) {
+        return false;
+    }
+    if (in->budget != NULL && in->budget != budget) {
+        budget_release(in->budget, in->reserved_bytes);
+    }
+    in->budget = budget;
+    in->reserved_bytes = reservation_bytes(window);
+    in->window_bytes = window;
+    return true;
+}
+
+bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent)
+{
+    return reserve_window(in, st->options.budget, SHUFFLE_FIRST_WINDOW_BYTES) ||
+           (is_urgent && reserve_window(in, &st->commit_budget, SHUFFLE_FIRST_WINDOW_BYTES));
+}
+
+/* Returns by how much a credit up to `limit` exceeds the window. */
+static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
+{
+    uint64_t usual = in->acked_bytes + in->window_bytes;
+
+    return limit > usual ? (size_t)(limit - usual) : 0;
+}
+
+/* Releases the memory that was reserved for large records, except for `left` bytes. */
+static void release_extra(struct shuffle_streams *st, struct shuffle_instream *in, size_t left)
+{
+    if (in->extra_bytes > left) {
+        budget_release(in->extra_budget, in->extra_bytes - left);
+        in->extra_bytes = left;
+        st->granted_budget.max_bytes -= left == 0 ? st->record_max : 0;
+    }
+}
+
+uint32_t shuffle_window_record_max(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (sink == NULL) {
+        return 0;
+    }
+    return MIN(sink->output.record_max, st->record_max);
+}
+
+void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    size_t extra = extra_for(in, in->needed_limit);
+
+    if (in->needed_limit <= in->credit_limit) {
+        in->needed_limit = 0;
+        return;
+    }
+    if (in->extra_bytes > 0) {
+        return; /* Wait until the previous large record has been acknowledged. */
+    }
+    in->extra_budget =
+            budget_can_spare(st->options.budget, extra) ? st->options.budget : &st->record_budget;
+    if (!budget_take(in->extra_budget, extra)) {
+        shuffle_streams_arm(st, st->now_ms + EXTEND_RETRY_MS);
+        return;
+    }
+    in->extra_bytes = extra;
+    st->granted_budget.max_bytes += extra > 0 ? st->record_max : 0;
+    in->credit_limit = in->needed_limit;
+    in->needed_limit = 0;
+    if (in->link != 0) {
+        shuffle_instream_report(st, in, in->link);
+    }
+}
+
+void shuffle_window_shrink(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    release_extra(st, in, extra_for(in, in->credit_limit));
+}
+
+void shuffle_window_drop(struct shuffle_instream *in)
+{
+    block_list_free(&in->waiting);
+    in->waiting_bytes = 0;
+    in->received_records = in->delivered_records;
+}
+
+void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    release_extra(st, in, 0);
+    budget_release(in->budget, in->reserved_bytes);
+    in->reserved_bytes = 0;
+    block_list_free(&in->waiting);
+    in->waiting_bytes = 0;
+}
+
+void shuffle_window_note_use(
+        struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
+{
+    struct budget *budget = st->options.budget;
+    size_t left = budget->max_bytes - budget->used_bytes;
+    size_t window = MIN(2 * in->window_bytes, st->options.window_bytes);
+    size_t more = reservation_bytes(window) - in->reserved_bytes;
+
+    if (st->now_ms >= in->period_ms + SHUFFLE_WINDOW_PERIOD_MS) {
+        in->period_ms = st->now_ms;
+        in->period_bytes = 0;
+    }
+    in->period_bytes += bytes;
+    if (in->period_bytes >= in->window_bytes / 2 && window > in->window_bytes && 4 * more <= left &&
+            more + st->options.max_frame_bytes <= left) {
+        (void)reserve_window(in, budget, window);
+    }
+}
+
+void shuffle_window_fit_credit(struct shuffle_instream *in)
+{
+    uint64_t window = MAX(in->credit_limit - in->acked_bytes, SHUFFLE_QUIET_WINDOW_BYTES);
+
+    if (window < in->window_bytes) {
+        in->window_bytes = (size_t)window;
+        budget_release(in->budget, in->reserved_bytes - reservation_bytes(in->window_bytes));
+        in->reserved_bytes = reservation_bytes(in->window_bytes);
+    }
+}
+
+void shuffle_window_keep_keys(struct shuffle_instream *in)
+{
+    if (in->keyed_at == UINT64_MAX) {
+        in->keyed_at = in->received_records;
+        in->is_tail_full = true;
+    }
+}
+
+uint8_t shuffle_window_format(const struct shuffle_instream *in)
+{
+    return in->keyed_at != UINT64_MAX ? in->format : in->sink->format;
+}
+
+/* Returns the format of the stored block that begins with this record number. */
+static uint8_t format_at(const struct shuffle_instream *in, uint64_t record)
+{
+    return record >= in->keyed_at ? in->format : in->sink->format;
+}
+
+uint8_t shuffle_window_first_format(const struct shuffle_instream *in)
+{
+    return format_at(in, in->delivered_records);
+}
+
+size_t shuffle_window_extra_bytes(const struct shuffle_instream *in, uint64_t records)
+{
+    size_t extra = shuffle_record_head_bytes(in->format) -
+                   shuffle_record_head_bytes(shuffle_window_first_format(in));
+
+    return (size_t)records * extra;
+}
+
+/* Returns the room that is left in the last block. A block of several records is delivered as one
+ * frame, so it must not exceed the maximum frame size. */
+static size_t room_in(const struct block *tail)
+{
+    size_t room = block_room(tail);
+    size_t left = tail->size < SHUFFLE_PACK_BYTES ? SHUFFLE_PACK_BYTES - tail->size : 0;
+
+    return MIN(room, left);
+}
+
+static void add_block(struct shuffle_instream *in, struct block *block)
+{
+    block_list_push(&in->waiting, block);
+    in->is_tail_full = false;
+}
+
+/* Returns a block with room for `bytes` more: the last one, or a new one. The first block of a
+ * window is only as large as the rest of the frame. Further blocks have the full size, because
+ * records are evidently piling up. */
+static struct block *tail_with_room(
+        struct shuffle_streams *st, struct shuffle_instream *in, size_t bytes, size_t rest)
+{
+    struct block *tail = in->waiting.tail;
+    size_t capacity = rest;
+
+    if (tail != NULL && !in->is_tail_full && room_in(tail) >= bytes) {
+        return tail;
+    }
+    if (tail != NULL || capacity > SHUFFLE_PACK_BYTES) {
+        capacity = MIN(in->window_bytes, SHUFFLE_PACK_BYTES);
+    }
+    tail = block_new(&st->windows, bytes > capacity ? bytes : capacity);
+    if (tail != NULL) {
+        add_block(in, tail);
+    }
+    return tail;
+}
+
+/* Copies the records unchanged, as many at a time as fit the block. */
+static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct shuffle_window_intake *intake)
+{
+    struct shuffle_records next = intake->records;
+    struct shuffle_record record;
+
+    while (shuffle_records_next(&next, &record)) {
+        const uint8_t *start = intake->records.at;
+        size_t size = (size_t)(next.at - start);
+        size_t rest = (size_t)(next.end - start);
+        struct block *tail = tail_with_room(st, in, size, rest);
+        uint32_t count;
+        struct bytes run;
+
+        if (tail == NULL) {
+            intake->is_out_of_memory = true;
+            return;
+        }
+        count = shuffle_records_skip(
+                &intake->records, UINT64_MAX, size > room_in(tail) ? size : room_in(tail));
+        run = bytes_of(start, (size_t)(intake->records.at - start));
+        block_append(tail, run);
+        tail->records += count;
+        in->waiting_bytes += run.size;
+        intake->count += count;
+        intake->bytes += run.size;
+        next = intake->records;
+    }
+    intake->records.failed = next.failed;
+}
+
+/* Copies records of format 2 or 4 as records of format 1. */
+static void copy_without_keys(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct shuffle_window_intake *intake)
+{
+    size_t head_bytes = shuffle_record_head_bytes(in->format);
+    struct shuffle_record record;
+
+    while (shuffle_records_next(&intake->records, &record)) {
+        size_t size = SHUFFLE_WHOLE_HEAD_BYTES + record.body.size;
+        size_t rest = size + (size_t)(intake->records.end - intake->records.at);
+        struct block *tail = tail_with_room(st, in, size, rest);
+        struct writer w;
+
+        if (tail == NULL) {
+            intake->is_out_of_memory = true;
+            return;
+        }
+        w = writer_of(block_end(tail), block_room(tail));
+        shuffle_record_put_whole(&w, record.body);
+        assert(!w.failed);
+        block_grow(tail, w.size);
+        tail->records++;
+        in->waiting_bytes += size;
+        intake->count++;
+        intake->bytes += head_bytes + record.body.size;
+    }
+}
+
+static size_t largest_record(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    uint32_t large = shuffle_window_record_max(st, sink);
+
+    return large == 0 ? SHUFFLE_RECORD_COMMON_MAX : large;
+}
+
+void shuffle_window_copy(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct bytes records, struct shuffle_window_intake *intake)
+{
+    *intake = (struct shuffle_window_intake){
+            .records = shuffle_records_of(records, in->format, largest_record(st, in->sink))};
+    if (in->format == shuffle_window_format(in)) {
+        copy_as_is(st, in, intake);
+    } else {
+        copy_without_keys(st, in, intake);
+    }
+}
+
+/* A block that fits into the last waiting block is copied into it and freed. */
+void shuffle_window_push(struct shuffle_instream *in, struct block *block)
+{
+    struct block *tail = in->waiting.tail;
+
+    if (tail == NULL || in->is_tail_full || block->size > room_in(tail)) {
+        add_block(in, block);
+        return;
+    }
+    block_append(tail, block_bytes(block));
+    tail->records += block->records;
+    block_free(block);
+}
+
+uint64_t shuffle_window_bytes_before(const struct shuffle_instream *in, uint64_t records)
+{
+    uint64_t first = in->delivered_records;
+    uint64_t bytes = 0;
+    uint32_t count;
+
+    for (const struct block *b = in->waiting.head; b != NULL && records > 0; b = b->next) {
+        if (b->records > records) {
+            return bytes + shuffle_records_prefix(
+                                   block_bytes(b), format_at(in, first), records, SIZE_MAX, &count);
+        }
+        first += b->records;
+        bytes += b->size;
+        records -= b->records;
+    }
+    return bytes;
+}

@@ -1,0 +1,205 @@
+/* The exactly-once delivery mode. A record is confirmed when its epoch is committed (commit_cut.h).
+ * A source survives the loss of a sink, and a sink rolls back after the loss of a source. */
+#include "shuffle/cut/cuts.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/job.h"
+#include "shuffle/data_path/mode.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/exactly_once/commit_cut.h"
+#include "shuffle/exactly_once/own_mark.h"
+#include "shuffle/exactly_once/pace.h"
+#include "shuffle/exactly_once/severed.h"
+#include "shuffle/sources_sinks/shares.h"
+#include "shuffle/sources_sinks/sink.h"
+#include "shuffle/sources_sinks/source.h"
+#include "shuffle/sources_sinks/workers.h"
+
+/* ---- the cut ---- */
+
+static const struct shuffle_cut *cut(const struct shuffle_streams *st)
+{
+    return &st->commit->cut;
+}
+
+/* A stage with a stream to a node that takes no part is blocked, and is not cut at all. */
+static bool marks_node(const struct shuffle_streams *st, uint64_t node)
+{
+    (void)st;
+    (void)node;
+    return true;
+}
+
+/* The mark of the final cut also tells the sink that the input is complete. */
+static struct shuffle_wire_mark stream_mark(
+        const struct shuffle_streams *st, const struct shuffle_outstream *out)
+{
+    const struct shuffle_source *source = out->source;
+    bool is_end = source->cut.is_final && source->input.state != SHUFFLE_INPUT_ABANDONED;
+    struct shuffle_wire_mark mark = shuffle_cut_make_mark(cut(st), out->records_before_cut);
+
+    mark.flags = SHUFFLE_FLAG_COMMIT | (is_end ? SHUFFLE_FLAG_DRAIN : 0) |
+                 (source->cut.marks == SHUFFLE_MARKS_SHARED ? SHUFFLE_FLAG_SHARED : 0);
+    return mark;
+}
+
+static bool sink_echoed(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_mark *mark)
+{
+    if (!shuffle_cut_take_echo(sink, mark)) {
+        return false;
+    }
+    if (shuffle_cut_on_echo(st, sink, mark)) {
+        shuffle_pace_on_cut_echo(st, sink);
+    }
+    if (shuffle_own_mark_on_echo(st, sink, mark)) {
+        shuffle_pace_on_own_mark_echo(st, sink);
+    }
+    shuffle_pace_on_any_echo(st, sink);
+    return true;
+}
+
+/* ---- sources ---- */
+
+/* The sink's node may learn of the final commit first. The stream then ends with our outcome. */
+static bool done_received(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_done *done)
+{
+    (void)done;
+    out->is_done = true;
+    if (out->state == SHUFFLE_OUT_OPEN &&
+            (shuffle_source_is_lingering(out->source) || !shuffle_commit_needs_mark(out))) {
+        (void)shuffle_source_finish_stream(st, out);
+    }
+    return true;
+}
+
+/* The cut need not fail here: its checksum reveals any records that are missing. */
+static void source_failed(struct shuffle_streams *st, const struct shuffle_source *source,
+        const struct shuffle_outstream *culprit, const char *why)
+{
+    (void)st;
+    (void)source;
+    (void)culprit;
+    (void)why;
+}
+
+/* The stage may no longer be blocked, so the list of blocked stages is rebuilt at once. */
+static void review_blocked_stages(struct shuffle_streams *st)
+{
+    st->commit->checked_ms = 0;
+}
+
+static void stream_opened(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    shuffle_cut_on_stream_opened(st, out);
+    review_blocked_stages(st);
+}
+
+/* ---- sinks ---- */
+
+/* An OPEN that comes at the wrong time is refused by admit(), and its source retries. */
+static bool defers_open(
+        const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open)
+{
+    (void)st;
+    (void)peer;
+    (void)open;
+    return false;
+}
+
+static bool defers_new_stream(const struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    (void)st;
+    (void)stage;
+    return false;
+}
+
+/* Refuses the stream for now if one end has an outdated placement. The same holds while a cut
+ * moves the stage: the new stream would have no mark, and its records would stay at a sink that
+ * is losing their keys. Otherwise the sink's job decides. */
+static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_open *open)
+{
+    bool is_moving =
+            shuffle_cut_is_undecided(cut(st)) && shuffle_cut_moves_stage(cut(st), sink->stage);
+
+    if (sink->placement.packed == NULL || sink->placement.id != open->placement_id || is_moving) {
+        return SHUFFLE_OPENED_FULL;
+    }
+    return shuffle_job_admit(st, sink, &open->source);
+}
+
+static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    in->first_epoch = cut(st)->epoch + 1;
+}
+
+/* A new stream needs no implicit mark, because its source marks it. */
+static void ignore_stream(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    (void)st;
+    (void)in;
+}
+
+/* The stream ends only when the client has published its records. The client proves that by
+ * ending its run, or by echoing a mark that the node sends for this purpose. */
+static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    if (in->is_published) {
+        shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
+    } else if (!shuffle_job_is_over(in->sink)) {
+        (void)shuffle_own_mark_send(st, in->sink);
+    }
+}
+
+/* The other workers cannot continue if uncommitted records may have been lost with this worker. */
+static bool worker_lost(struct shuffle_streams *st, const struct shuffle_worker *worker)
+{
+    (void)st;
+    return !worker->is_active || worker->sink->workers->count == 1 ||
+           shuffle_shares_are_at_rest(worker->sink);
+}
+
+const struct shuffle_mode shuffle_exactly_once = {
+        .name = "exactly-once",
+        .is_exactly_once = true,
+        .retains_records = true,
+        .is_placed_by_epochs = true,
+        .ends_with_commit = true,
+        .always_grants = true,
+        .sends_header_separately = true,
+        .numbers_workers = true,
+        .admits_late_workers = true,
+        .moves_keys_between_epochs = true,
+        /* The sink keeps what is committed, so the source must not send it to another sink. */
+        .lost_source_code = SHUFFLE_FAIL_SOURCE_LOST,
+
+        .cut = cut,
+        .marks_node = marks_node,
+        .needs_mark = shuffle_commit_needs_mark,
+        .stream_mark = stream_mark,
+        .mark_sink = shuffle_cut_mark_sink,
+        .before_sink_mark = shuffle_commit_subtract_sink_marks,
+        .sink_echoed = sink_echoed,
+        .withholds_open = shuffle_severed_withholds_open,
+        .stream_opened = stream_opened,
+        .source_established = shuffle_cut_hold_new_source,
+        .done_received = done_received,
+        .sink_lost = shuffle_commit_on_sink_lost,
+        .source_failed = source_failed,
+        .replay_finished = review_blocked_stages,
+        .defers_open = defers_open,
+        .defers_new_stream = defers_new_stream,
+        .admit = admit,
+        .stream_added = stream_added,
+        .first_records = ignore_stream,
+        .stream_drained = stream_drained,
+        .source_lost = shuffle_commit_on_source_lost,
+        .is_loss_settled = shuffle_commit_is_source_settled,
+        .worker_lost = worker_lost,
+        .sink_left = shuffle_commit_on_sink_left,
+};

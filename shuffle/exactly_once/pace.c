@@ -1,0 +1,252 @@
+/* The state machine that throttles slow exactly-once sinks. pace.h lists its states. */
+#include "shuffle/exactly_once/pace.h"
+
+#include "base/macros.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/programs.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/sink_streams.h"
+#include "shuffle/exactly_once/commit_cut.h"
+#include "shuffle/exactly_once/own_mark.h"
+#include "shuffle/sources_sinks/sink.h"
+#include "shuffle/sources_sinks/workers.h"
+
+enum {
+    /* How long it takes for the sources to pause and their last records to arrive. */
+    PAUSE_MS = 100,
+    QUICK_MS = 250, /* other stages can afford to wait this long for a sink */
+    /* A sink becomes slow when it needs SLOW_MS for a mark. It becomes fast again when it commits
+     * records in less than FAST_MS. */
+    SLOW_MS = 2000,
+    FAST_MS = 1000,
+    /* The time that a slow sink gets. A directory needs up to five syncs between two echoes. */
+    PATIENCE_MS = 60000,
+};
+
+/* GRANT tells each source the sink's commit interval, and whether to pause. */
+static void schedule_grants(struct shuffle_sink *sink)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN) {
+            in->is_grant_due = true;
+            shuffle_sink_wake_stream(in);
+        }
+    }
+}
+
+/* Changes the sink's state. If that pauses or resumes its sources, schedules a GRANT to tell
+ * them. */
+static void enter(
+        struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_sink_pace_state pace)
+{
+    bool was_pausing = shuffle_sink_pauses_sources(sink);
+
+    sink->pace.state = pace;
+    sink->pace.since_ms = st->now_ms;
+    st->is_unsettled = true;
+    if (shuffle_sink_pauses_sources(sink) == was_pausing) {
+        return;
+    }
+    sink->pace.paused_ms = st->now_ms;
+    schedule_grants(sink);
+}
+
+/* Returns the longest interval that a worker wants, or 0 for the default. A slow sink and a worker
+ * without keys both wait for the next commit, so they must not be kept waiting for longer than the
+ * default. The standby of a fixed partition does not wait for a commit, and is ignored. */
+static uint32_t find_interval_ms(const struct shuffle_sink *sink)
+{
+    uint32_t longest_ms = 0;
+    uint32_t max_ms = SHUFFLE_COMMIT_MAX_MS;
+
+    if (sink->workers == NULL || sink->pace.state != SHUFFLE_SINK_PROMPT) {
+        return 0;
+    }
+    for (const struct shuffle_worker *w = sink->workers->first; w != NULL; w = w->next) {
+        uint32_t wanted_ms = w->interval_ms != 0 ? w->interval_ms : SHUFFLE_DEFAULT_INTERVAL_MS;
+
+        if (!w->is_active && sink->workers->claims != NULL) {
+            continue;
+        }
+        longest_ms = MAX(wanted_ms, longest_ms);
+        max_ms = w->is_active ? max_ms : SHUFFLE_DEFAULT_INTERVAL_MS;
+    }
+    longest_ms = MIN(longest_ms, max_ms);
+    return longest_ms == SHUFFLE_DEFAULT_INTERVAL_MS ? 0 : longest_ms;
+}
+
+static void update_interval(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint32_t interval_ms = find_interval_ms(sink);
+
+    if (interval_ms != sink->pace.interval_ms) {
+        sink->pace.interval_ms = interval_ms;
+        st->is_unsettled = true;
+        schedule_grants(sink);
+    }
+}
+
+/* True if the client has received and written all records that have arrived. */
+static bool is_empty(const struct shuffle_sink *sink)
+{
+    return shuffle_sink_has_delivered_all(sink) &&
+           sink->output.acked_records == sink->output.delivered_records &&
+           sink->cut.echoes.count == 0;
+}
+
+uint64_t shuffle_pace_patience_ms(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    uint64_t normal_ms = shuffle_commit_wait_max_ms(st);
+    bool is_slow = sink->stage->slow_marks > 0 || st->has_slow_disk;
+
+    return is_slow && normal_ms < PATIENCE_MS ? PATIENCE_MS : normal_ms;
+}
+
+void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->pace.state != SHUFFLE_SINK_EMPTYING) {
+        enter(st, sink, SHUFFLE_SINK_EMPTYING);
+        sink->pace.since_ms = st->commit->begun_ms;
+        sink->pace.emptying_ms = st->commit->begun_ms;
+    }
+}
+
+bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    switch (sink->pace.state) {
+    case SHUFFLE_SINK_PROMPT:
+    case SHUFFLE_SINK_READY:
+        return false;
+    case SHUFFLE_SINK_FILLING:
+        return sink->pace.pause_cut != st->commit->cut.cut_id &&
+               (!shuffle_sink_is_fully_committed(sink) || !is_empty(sink));
+    case SHUFFLE_SINK_EMPTYING:
+    case SHUFFLE_SINK_SYNCING:
+        break;
+    }
+    return true;
+}
+
+void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->pace.state == SHUFFLE_SINK_READY) {
+        sink->pace.pause_cut = st->commit->cut.cut_id;
+        enter(st, sink, SHUFFLE_SINK_FILLING);
+    }
+}
+
+void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint64_t took_ms = st->now_ms - st->commit->begun_ms;
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_SINK_WRITTEN,
+            .barrier = {.cut_id = st->commit->cut.cut_id},
+            .stage = bytes_text(sink->stage->name),
+            .interval_ms = (uint32_t)(st->now_ms - sink->cut.awaited_ms)};
+
+    shuffle_actions_push(&st->actions, &action, action.stage);
+    if (sink->pace.state == SHUFFLE_SINK_FILLING &&
+            sink->pace.pause_cut == st->commit->cut.cut_id) {
+        sink->pace.since_ms = st->now_ms; /* The time spent on the mark is not filling time. */
+    }
+    if (took_ms >= SLOW_MS) {
+        sink->stage->slow_marks++;
+    } else if (took_ms < FAST_MS && sink->commit.cut_records > sink->commit.committed_records &&
+               sink->pace.state == SHUFFLE_SINK_PROMPT) {
+        sink->stage->slow_marks = 0;
+    }
+}
+
+void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint64_t wrote_ms = st->now_ms - sink->pace.emptying_ms;
+
+    if (sink->pace.state != SHUFFLE_SINK_SYNCING) {
+        return;
+    }
+    sink->stage->slow_marks += wrote_ms >= SLOW_MS ? 1 : 0;
+    if (wrote_ms < QUICK_MS || shuffle_sink_is_fully_committed(sink)) {
+        enter(st, sink, SHUFFLE_SINK_PROMPT);
+    } else {
+        enter(st, sink, SHUFFLE_SINK_READY);
+    }
+}
+
+void shuffle_pace_on_any_echo(const struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    /* One delay can hold up the echoes of several aborted cuts, and must count only once. */
+    if (sink->stage->slow_marks == 0 && st->now_ms >= sink->cut.awaited_ms + SLOW_MS) {
+        sink->stage->slow_marks = 1;
+    }
+}
+
+/* --- time --- */
+
+/* Leaves FILLING after the default commit interval. The stage cannot commit in the meantime, so
+ * this time must not grow with the previous delay, whose cause may be gone. */
+static void end_filling(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint64_t end_ms = sink->pace.since_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
+
+    if (sink->cut.state != SHUFFLE_SINK_CUT_NONE) {
+        return;
+    }
+    if (st->now_ms < end_ms) {
+        shuffle_streams_arm(st, end_ms);
+    } else if (!shuffle_pace_is_blocking(st, sink)) {
+        enter(st, sink, SHUFFLE_SINK_PROMPT);
+    } else {
+        enter(st, sink, SHUFFLE_SINK_EMPTYING);
+        sink->pace.emptying_ms = st->now_ms;
+    }
+}
+
+/* Enters SYNCING once the sources have had time to pause and the sink has written its backlog. */
+static void end_emptying(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (st->now_ms < sink->pace.paused_ms + PAUSE_MS) {
+        shuffle_streams_arm(st, sink->pace.paused_ms + PAUSE_MS);
+    } else if (is_empty(sink) && shuffle_own_mark_send(st, sink)) {
+        enter(st, sink, SHUFFLE_SINK_SYNCING);
+    }
+}
+
+/* Evicts a sink that makes no progress, so that it cannot stall its stage. */
+static void evict_if_stuck(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint64_t last_ms = sink->pace.since_ms + shuffle_pace_patience_ms(st, sink);
+
+    if (st->now_ms >= last_ms) {
+        sink->stage->slow_marks++;
+        shuffle_sink_evict(st, sink,
+                "was detached, because it did not write its records to disk in time for a commit");
+    } else {
+        shuffle_streams_arm(st, last_ms);
+    }
+}
+
+void shuffle_pace_end_turn(struct shuffle_streams *st)
+{
+    struct shuffle_program *next;
+
+    st->commit->has_slow_sink = false;
+    for (struct shuffle_program *p = shuffle_programs_due(st); p != NULL; p = next) {
+        struct shuffle_sink *sink = p->sink;
+
+        next = p->next_due;
+        if (sink == NULL || !sink->mode->is_exactly_once) {
+            continue;
+        }
+        update_interval(st, sink);
+        st->commit->has_slow_sink |= sink->pace.state != SHUFFLE_SINK_PROMPT;
+        if (sink->pace.state == SHUFFLE_SINK_FILLING) {
+            end_filling(st, sink);
+        }
+        if (sink->pace.state == SHUFFLE_SINK_EMPTYING) {
+            end_emptying(st, sink);
+        }
+        if (sink->pace.state == SHUFFLE_SINK_EMPTYING || sink->pace.state == SHUFFLE_SINK_SYNCING) {
+            evict_if_stuck(st, sink);
+        }
+    }
+}

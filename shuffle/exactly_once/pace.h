@@ -1,0 +1,49 @@
+/* Throttling of slow exactly-once sinks, so that other stages do not have to wait for them.
+ *
+ * A sink that was late for a cut must write its backlog before it takes part in another. In the
+ * meantime its sources pause, and its stage is blocked (blocked.h), so that epochs skip it.
+ *
+ *   state     the sink                             next state
+ *   PROMPT    takes part in every cut              EMPTYING when it is late for a cut
+ *   EMPTYING  writes the records that have come    SYNCING when all are written
+ *   SYNCING   syncs them to disk (own_mark.h)      READY, or PROMPT if that was quick
+ *   READY     has nothing left to write            FILLING when it is sent the next cut's MARK
+ *   FILLING   receives records for one second      EMPTYING, or PROMPT if it received none
+ *
+ * Some programs take a long time for every mark, even without new records. The leader cuts
+ * their stages less often (commit/policy/proposal.h).
+ *
+ * A sink that stays in EMPTYING or SYNCING for almost `align_timeout` is evicted. A frozen sink
+ * cannot be told from one that waits for a slow disk, so the node remembers that a sink of the
+ * stage was evicted or has needed seconds for a mark. Until the stage's sink commits records
+ * quickly again, it is given a minute. So is every sink while the node's own disk is slow. */
+#pragma once
+
+#include "shuffle/data_path/context.h"
+
+/* Called when the sink has not written its part of the running cut in time. */
+void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Returns how long the sink may take for a mark before it is evicted. */
+uint64_t shuffle_pace_patience_ms(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink);
+
+/* True if a cut would have to wait for the sink. */
+bool shuffle_pace_is_blocking(const struct shuffle_streams *st, const struct shuffle_sink *sink);
+
+/* Called when the client is sent the MARK of a cut. */
+void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Called when the client has echoed the MARK of the running cut. */
+void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Called when the client has echoed the node's own mark. */
+void shuffle_pace_on_own_mark_echo(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Called last for every echo, even if its cut was aborted. The first node whose sink is late aborts
+ * the cut, so the other nodes have only this echo to learn that their sinks are slow too. */
+void shuffle_pace_on_any_echo(const struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Advances the states that end after a time, evicts sinks that are stuck, and passes a changed
+ * commit interval on to the sources. Called at the end of each turn. */
+void shuffle_pace_end_turn(struct shuffle_streams *st);

@@ -1,0 +1,140 @@
+/* Decides whether a source for one node can start. See direct.h. */
+#include "shuffle/peers/direct.h"
+
+#include <inttypes.h>
+
+#include "shuffle/data_path/compat.h"
+#include "shuffle/data_path/placements.h"
+#include "shuffle/wire/record.h"
+
+#define USE_PARTITIONS "to choose the receiver of a record, use fixed partitions (--partition)"
+
+bool shuffle_direct_why_invalid(
+        const struct shuffle_wire_attach *attach, struct shuffle_reason *why)
+{
+    if (attach->options.to_node == 0) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0,
+                "the id of the node that receives the records must be a number above 0");
+    }
+    if (attach->name.data[0] != '\0') {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_EXACTLY_ONCE, 0,
+                "a named source is exactly-once, so it cannot send to one node; " USE_PARTITIONS);
+    }
+    if (attach->want > 1) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0,
+                "a source for one node cannot wait for %" PRIu32 " sinks", attach->want);
+    }
+    if (attach->format == SHUFFLE_FORMAT_LAMINAR) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_INVALID, 0,
+                "a source of the stage laminar cannot be given a node, because each of its records "
+                "names one");
+    }
+    return false;
+}
+
+/* Returns the facts about another member, or NULL. */
+static const struct shuffle_member *find_member(const struct shuffle_streams *st, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id);
+
+    return entry != NULL && entry->is_member ? &entry->facts : NULL;
+}
+
+static bool is_unknown(const struct shuffle_streams *st, uint64_t id)
+{
+    return id != st->options.id && find_member(st, id) == NULL;
+}
+
+/* True if the source's node has an exactly-once sink of the stage, which may not be placed yet. */
+static bool has_exactly_once_sink(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    const struct shuffle_member *node = find_member(st, source->to_node);
+    const struct shuffle_stage *stage = source->stage;
+
+    if (source->to_node == st->options.id) {
+        return stage->sink != NULL && stage->sink->mode->is_exactly_once;
+    }
+    for (size_t i = 0; node != NULL && node->live && i < node->sinks_count; i++) {
+        if (node->sinks[i].commits && bytes_equal_text(node->sinks[i].stage, stage->name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A member that has just joined may be unknown, or known only in part, until this time. */
+static uint64_t discovery_deadline_ms(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    return source->attached_ms + st->options.connect_timeout_ms;
+}
+
+bool shuffle_direct_why_refused(const struct shuffle_streams *st,
+        const struct shuffle_source *source, struct shuffle_reason *why)
+{
+    struct bytes stage = bytes_text(source->stage->name);
+    uint64_t id = source->to_node;
+    const struct shuffle_member *node = find_member(st, id);
+
+    if (shuffle_placements_in_force(st, stage) != NULL ||
+            shuffle_partitions_of(&st->partitions, stage) != NULL ||
+            has_exactly_once_sink(st, source)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_EXACTLY_ONCE, 0,
+                "stage %s is exactly-once, so a source cannot send to one node; " USE_PARTITIONS,
+                source->stage->name);
+    }
+    if (node != NULL && source->is_handle && shuffle_compat_lacks_handles(node)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OLDER_NODE, id,
+                "node %" PRIu64 " runs a release before 0.9, which cannot receive from a peer; "
+                "upgrade that node",
+                id);
+    }
+    if (node != NULL && shuffle_compat_lacks_sending_to_peers(node)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_OLDER_NODE, id,
+                "node %" PRIu64 " runs a release before 0.8, which cannot receive from a source "
+                "for one node; upgrade that node",
+                id);
+    }
+    if (st->now_ms < discovery_deadline_ms(st, source)) {
+        return false;
+    }
+    if (is_unknown(st, id)) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_NO_SUCH_NODE, id,
+                "no member of the cluster has the id %" PRIu64 "; see weft members", id);
+    }
+    if (node != NULL && node->live && node->active && !node->speaks_weft) {
+        return shuffle_reason_set(why, SHUFFLE_REFUSED_NO_SUCH_NODE, id,
+                "member %" PRIu64 " is not a Weft node with a shuffle port, so it cannot have a "
+                "sink",
+                id);
+    }
+    return false;
+}
+
+void shuffle_direct_describe_wait(
+        struct shuffle_streams *st, const struct shuffle_source *source, struct shuffle_reason *why)
+{
+    uint64_t id = source->to_node;
+    const struct shuffle_member *node = find_member(st, id);
+    enum shuffle_reason_code code = SHUFFLE_WAIT_TARGET_NODE;
+    const char *cause = "that node has none";
+
+    if (is_unknown(st, id)) {
+        cause = "no known member has that id";
+    } else if (node != NULL && node->has_left) {
+        cause = "that node has left the cluster";
+    } else if (node != NULL && !node->live) {
+        cause = "that node is dead";
+    } else if (node != NULL && node->draining) {
+        cause = "that node is shutting down";
+    } else {
+        code = SHUFFLE_WAIT_NO_SINK;
+    }
+    if (st->now_ms < discovery_deadline_ms(st, source)) {
+        shuffle_streams_arm(st, discovery_deadline_ms(st, source));
+    }
+    (void)shuffle_reason_set(why, code, id,
+            "waiting for a sink of stage %s on node %" PRIu64 ": %s", source->stage->name, id,
+            cause);
+}

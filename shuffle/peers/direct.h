@@ -1,0 +1,25 @@
+/* Point-to-point delivery: a *direct* source sends all its records to the at-most-once sink on one
+ * node, whatever their keys are.
+ *
+ * Such a source has one stream, which is outside the stage's placement. Its OPEN lists only that
+ * sink, under the id SHUFFLE_PLACEMENT_DIRECT, and the sink accepts it beside any placement. The
+ * source publishes no placement, and a checkpoint that moves the stage neither holds nor moves it.
+ * Checkpoints mark its stream unless either end is a handle (handle.h). It fails with its sink.
+ *
+ * This file decides whether a waiting direct source can start. open_send.h opens its stream. */
+#pragma once
+
+#include "shuffle/data_path/context.h"
+
+/* If the node cannot accept the ATTACH of a direct source, fills in `why` and returns true. */
+bool shuffle_direct_why_invalid(
+        const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
+
+/* If waiting cannot help the source, fills in `why` and returns true. */
+bool shuffle_direct_why_refused(const struct shuffle_streams *st,
+        const struct shuffle_source *source, struct shuffle_reason *why);
+
+/* Explains why the source waits while its node has no usable sink. If no member has that id,
+ * requests a tick for the time at which the source is refused. */
+void shuffle_direct_describe_wait(struct shuffle_streams *st, const struct shuffle_source *source,
+        struct shuffle_reason *why);

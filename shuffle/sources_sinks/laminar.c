@@ -1,0 +1,598 @@
+/* Exchanges records with LaminarDB peers through the stage `laminar`. See laminar.h. */
+#include "shuffle/sources_sinks/laminar.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "base/error.h"
+#include "base/text/format.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/programs.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/tables/actions.h"
+#include "shuffle/tables/cut.h"
+#include "shuffle/tables/member_table.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    MEMORY_RETRY_MS = 100,
+    /* The part of a source's failure that fits into the reason of a failed cut. */
+    FAILURE_TEXT_MAX = SHUFFLE_CUT_TEXT_BYTES - sizeof("a source of laminar has failed: "),
+};
+
+static void free_source(struct shuffle_laminar_source *source)
+{
+    block_list_free(&source->records);
+    block_free(source->offered);
+}
+
+void shuffle_laminar_close(struct shuffle_streams *st)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+
+    for (size_t i = 0; i < laminar->links_count; i++) {
+        block_list_free(&laminar->links[i].after_cut);
+    }
+    free(laminar->links);
+    for (size_t i = 0; i < laminar->sources_count; i++) {
+        free_source(&laminar->sources[i]);
+    }
+    block_list_free(&laminar->waiting);
+    block_list_free(&laminar->after_cut);
+    memset(laminar, 0, sizeof(*laminar));
+}
+
+struct shuffle_laminar_source *shuffle_laminar_find(
+        struct shuffle_laminar *laminar, uint32_t client)
+{
+    for (size_t i = 0; i < laminar->sources_count; i++) {
+        if (laminar->sources[i].client == client) {
+            return &laminar->sources[i];
+        }
+    }
+    return NULL;
+}
+
+void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+
+    if (laminar->sources_count == SHUFFLE_LAMINAR_CLIENTS_MAX) {
+        shuffle_notify_refused(st, client,
+                &(struct shuffle_reason){.code = SHUFFLE_REFUSED_LIMIT,
+                        .text = "this node is at its limit of 64 sources for the stage laminar"});
+        return;
+    }
+    laminar->sources[laminar->sources_count++] =
+            (struct shuffle_laminar_source){.client = client, .is_reading = true};
+    shuffle_notify_ready(st, client, "");
+    shuffle_notify_read(st, client, true);
+}
+
+/* ---- receiving: from LaminarDB peers to the sink ---- */
+
+struct shuffle_laminar_link *shuffle_laminar_find_link(
+        const struct shuffle_laminar *laminar, uint32_t link)
+{
+    for (size_t i = 0; i < laminar->links_count; i++) {
+        if (laminar->links[i].link == link) {
+            return &laminar->links[i];
+        }
+    }
+    return NULL;
+}
+
+struct shuffle_laminar_link *shuffle_laminar_link_of(
+        struct shuffle_laminar *laminar, uint32_t link, uint64_t peer)
+{
+    struct shuffle_laminar_link *known = shuffle_laminar_find_link(laminar, link);
+
+    if (known != NULL) {
+        return known;
+    }
+    laminar->links = array_grow(laminar->links, laminar->links_count, sizeof(*laminar->links));
+    laminar->links[laminar->links_count] =
+            (struct shuffle_laminar_link){.link = link, .peer = peer};
+    return &laminar->links[laminar->links_count++];
+}
+
+struct block_list *shuffle_laminar_open_queue(struct shuffle_laminar *laminar)
+{
+    const struct shuffle_sink *sink = laminar->stage.sink;
+
+    return sink != NULL && sink->cut.state == SHUFFLE_SINK_CUT_PENDING ? &laminar->after_cut
+                                                                       : &laminar->waiting;
+}
+
+void shuffle_laminar_unpark(struct shuffle_laminar *laminar)
+{
+    block_list_move(&laminar->waiting, &laminar->after_cut);
+}
+
+/* Queues a record from the link, before or after the cut. */
+static void queue_record(
+        struct shuffle_streams *st, uint32_t link, uint64_t peer, struct block *record)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+    struct shuffle_laminar_link *from = shuffle_laminar_link_of(laminar, link, peer);
+
+    from->has_data = true;
+    laminar->waiting_bytes += record->size;
+    if (from->has_barrier) {
+        laminar->held_bytes += record->size;
+        block_list_push(&from->after_cut, record);
+    } else {
+        block_list_push(shuffle_laminar_open_queue(laminar), record);
+    }
+}
+
+static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *laminar, bool paused)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_LAMINAR_PAUSE, .is_paused = paused};
+
+    if (laminar->is_paused != paused) {
+        laminar->is_paused = paused;
+        shuffle_streams_emit(st, &action);
+    }
+}
+
+/* Returns a block that contains only the body: either `own` without its head, or a copy. Returns
+ * NULL if there is no memory. */
+static struct block *body_block(struct shuffle_streams *st, struct bytes body, struct block *own)
+{
+    struct block *copy;
+
+    if (own != NULL) {
+        block_skip(own, (size_t)(body.data - block_bytes(own).data));
+        assert(own->size == body.size);
+        return own;
+    }
+    copy = block_new(st->options.blocks, body.size);
+    if (copy != NULL) {
+        block_append(copy, body);
+    }
+    return copy;
+}
+
+bool shuffle_streams_on_laminar_data(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
+        uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+    struct block *block = body_block(st, data->body, own);
+    uint8_t head[SHUFFLE_LAMINAR_HEAD_BYTES];
+    struct writer w = writer_of(head, sizeof(head));
+
+    st->now_ms = now_ms;
+    if (laminar->stage.sink != NULL) {
+        shuffle_programs_wake_sink(st, laminar->stage.sink);
+    }
+    if (block == NULL) {
+        laminar->is_out_of_memory = true;
+        set_paused(st, laminar, true);
+        return false;
+    }
+    shuffle_record_put_laminar_head(&w, peer, data->vnode, data->body.size);
+    block_prepend(block, writer_bytes(&w));
+    block->records = 1;
+    queue_record(st, link, peer, block);
+    if (laminar->waiting_bytes - laminar->held_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
+        set_paused(st, laminar, true);
+    }
+    return true;
+}
+
+/* Resumes reading once there is memory for everything that may arrive before the next pause. */
+static void check_memory(struct shuffle_streams *st, struct shuffle_laminar *laminar)
+{
+    const struct budget *budget = st->options.budget;
+
+    if (budget->max_bytes - budget->used_bytes >= SHUFFLE_LAMINAR_WAITING_BYTES) {
+        laminar->is_out_of_memory = false;
+    } else {
+        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
+    }
+}
+
+/* ---- sending: from sources to LaminarDB peers ---- */
+
+static void remove_source(struct shuffle_laminar *laminar, struct shuffle_laminar_source *source)
+{
+    free_source(source);
+    *source = laminar->sources[--laminar->sources_count];
+}
+
+static void fail_source(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        enum shuffle_fail_code code, const char *text)
+{
+    char reason[SHUFFLE_CUT_TEXT_BYTES];
+
+    (void)snprintf(
+            reason, sizeof(reason), "a source of laminar has failed: %.*s", FAILURE_TEXT_MAX, text);
+    st->at_most_once->laminar_source_lost(st, reason);
+    shuffle_notify_fail(st, source->client, source->sent_records, code, text);
+    shuffle_notify_close(st, source->client);
+    remove_source(st->laminar, source);
+}
+
+/* Takes the first record from the list, and separates its head from its
+ * body. */
+static void next_record(struct shuffle_laminar_source *source)
+{
+    struct block *block = block_list_pop(&source->records);
+    struct shuffle_records records =
+            shuffle_records_of(block_bytes(block), SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
+    struct shuffle_record record;
+    bool is_there = shuffle_records_next(&records, &record);
+
+    assert(is_there && record.whole.size == block->size);
+    source->offered = block;
+    source->offered_bytes = block->size;
+    source->offered_peer = record.peer;
+    source->offered_vnode = record.vnode;
+    block_skip(block, SHUFFLE_LAMINAR_HEAD_BYTES);
+}
+
+/* Asks the node whether everything for the latest peer is written. */
+static void request_flush(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_LAMINAR_FLUSH, .client = source->client, .peer = source->peer};
+
+    source->awaits_result = true;
+    source->is_flushing = true;
+    shuffle_streams_emit(st, &action);
+}
+
+/* Offers the first record to the node, possibly for a second time. A record for another peer waits
+ * until everything for the previous peer is written, because losses are counted for one peer
+ * only. */
+static void offer_record(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_LAMINAR, .client = source->client};
+
+    if (source->offered_bytes == 0) {
+        next_record(source);
+    }
+    if (source->offered_peer != source->peer && source->peer_records > 0 && !source->is_written) {
+        request_flush(st, source);
+        return;
+    }
+    source->awaits_result = true;
+    source->is_flushing = false;
+    shuffle_streams_emit(st, &action);
+}
+
+bool shuffle_laminar_fill_offer(
+        struct shuffle_laminar *laminar, struct shuffle_streams_action *action)
+{
+    const struct shuffle_laminar_source *source = shuffle_laminar_find(laminar, action->client);
+
+    if (source == NULL) {
+        return false;
+    }
+    assert(source->awaits_result);
+    action->peer = source->offered_peer;
+    action->vnode = source->offered_vnode;
+    action->block = source->offered;
+    return true;
+}
+
+/* Offers the next record, finishes the source, or resumes reading its client. Returns true if the
+ * source has finished and was freed. */
+static bool advance_source(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+{
+    uint32_t client = source->client;
+
+    if (source->awaits_result) {
+        return false;
+    }
+    if (source->offered_bytes > 0 || source->records.head != NULL) {
+        offer_record(st, source);
+        return false;
+    }
+    if (source->is_drained && source->sent_records > 0 && !source->is_written) {
+        request_flush(st, source);
+        return false;
+    }
+    if (source->is_drained) {
+        shuffle_notify_done(st, client, source->sent_records);
+        remove_source(st->laminar, source);
+        return true;
+    }
+    if (!source->is_reading) {
+        source->is_reading = true;
+        shuffle_notify_read(st, client, true);
+    }
+    return false;
+}
+
+/* Counts the offered record as sent. The pool now owns its block. */
+static void count_sent(struct shuffle_streams *st, struct shuffle_laminar_source *source)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+
+    if (source->peer != source->offered_peer) {
+        source->peer = source->offered_peer;
+        source->peer_records = 0;
+        source->peer_since = laminar->stage.records_in;
+    }
+    source->is_written = false;
+    source->peer_records++;
+    source->sent_records++;
+    source->progress_ms = st->now_ms;
+    laminar->stage.records_in++;
+    laminar->stage.bytes_in += source->offered_bytes;
+    source->offered_bytes = 0;
+    source->offered = NULL;
+}
+
+/* Returns how many of the last `frames` frames on the link certainly came from this source. Any
+ * frame that other sources have sent since its first one may be among them. */
+static uint64_t min_own_frames(const struct shuffle_laminar *laminar,
+        const struct shuffle_laminar_source *source, uint64_t frames)
+{
+    uint64_t since = laminar->stage.records_in - source->peer_since;
+    uint64_t others = since - source->peer_records;
+
+    frames = frames < since ? frames : since;
+    return frames > others ? frames - others : 0;
+}
+
+/* Fails a source whose connection has ended, with bounds on the number of frames that it has
+ * lost. */
+static void fail_lost(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_laminar_loss *loss, const char *text)
+{
+    uint64_t most = source->peer_records;
+    uint64_t least = min_own_frames(st->laminar, source, loss->unsent_frames);
+    uint64_t acked = loss->unacked_frames < most ? most - loss->unacked_frames : 0;
+    char counts[3][FORMAT_TEXT_BYTES];
+    char known[SHUFFLE_MESSAGE_BYTES] = "";
+    char sentence[2 * SHUFFLE_MESSAGE_BYTES];
+
+    if (loss->unacked_frames != UINT64_MAX) {
+        (void)snprintf(known, sizeof(known), "; its TCP stack had acknowledged %s of them",
+                format_count(acked, counts[2]));
+    }
+    (void)snprintf(sentence, sizeof(sentence),
+            "node %llu: %s: between %s and %s frames may be lost%s",
+            (unsigned long long)source->peer, text, format_count(least, counts[0]),
+            format_count(most, counts[1]), known);
+    fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, sentence);
+}
+
+void shuffle_laminar_peer_lost(struct shuffle_streams *st, uint64_t peer,
+        const struct shuffle_laminar_loss *loss, const char *text)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+    size_t i = 0;
+
+    while (i < laminar->sources_count) {
+        if (laminar->sources[i].peer == peer && laminar->sources[i].peer_records > 0) {
+            fail_lost(st, &laminar->sources[i], loss, text);
+        } else {
+            i++;
+        }
+    }
+}
+
+void shuffle_streams_on_laminar_sent(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t client, int code, const char *text)
+{
+    struct shuffle_laminar_source *source = shuffle_laminar_find(st->laminar, client);
+
+    st->now_ms = now_ms;
+    if (source == NULL) {
+        return;
+    }
+    assert(source->awaits_result);
+    source->awaits_result = false;
+    if (code == ERR_FULL) {
+        return; /* The next turn repeats the action. */
+    }
+    if (code != 0) {
+        fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, text);
+        return;
+    }
+    if (source->is_flushing) {
+        source->is_written = true;
+    } else {
+        count_sent(st, source);
+    }
+    (void)advance_source(st, source);
+}
+
+/* Returns a block that contains only the record: the frame's own block if the record is its last,
+ * and otherwise a copy. Returns NULL if there is no memory. */
+static struct block *record_block(
+        struct shuffle_streams *st, struct bytes record, struct block **own)
+{
+    struct block *block = *own;
+
+    if (block != NULL && record.data + record.size == block_end(block)) {
+        block_skip(block, (size_t)(record.data - block_bytes(block).data));
+        *own = NULL;
+        return block;
+    }
+    block = block_new(st->options.blocks, record.size);
+    if (block != NULL) {
+        block_append(block, record);
+    }
+    return block;
+}
+
+/* Returns the size of the largest body that fits into a VnodeData frame. */
+static size_t body_max(const struct shuffle_streams *st)
+{
+    return st->options.max_frame_bytes - SHUFFLE_VNODE_HEAD_BYTES;
+}
+
+static int refuse_long(const struct shuffle_streams *st,
+        const struct shuffle_laminar_source *source, struct error *err)
+{
+    char number[FORMAT_TEXT_BYTES];
+    char most[FORMAT_TEXT_BYTES];
+
+    return error_set(err, ERR_FULL,
+            "record %s is longer than the %s bytes that shuffle.max_frame allows on this node",
+            format_count(source->read_records + 1, number), format_count(body_max(st), most));
+}
+
+static int refuse_weft(uint64_t peer, struct error *err)
+{
+    return error_set(err, ERR_FULL,
+            "node %llu is a Weft node, and the stage laminar is only for LaminarDB servers; send "
+            "to another stage",
+            (unsigned long long)peer);
+}
+
+static bool is_weft(const struct shuffle_streams *st, uint64_t peer)
+{
+    const struct shuffle_member_entry *known = shuffle_members_find(&st->members, peer);
+
+    return peer == st->options.id || (known != NULL && known->facts.speaks_weft);
+}
+
+/* Queues the records, each in a block of its own, and sets `own` to NULL if it is used for one.
+ * Returns ERR_INVALID if they are malformed, or ERR_FULL with a reason if one is refused. */
+static int keep_records(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_wire_data *data, struct block **own, struct error *err)
+{
+    struct shuffle_records records =
+            shuffle_records_of(data->records, SHUFFLE_FORMAT_LAMINAR, SIZE_MAX);
+    struct shuffle_record record;
+
+    while (shuffle_records_next(&records, &record)) {
+        struct block *block;
+
+        if (record.body.size > body_max(st)) {
+            return refuse_long(st, source, err);
+        }
+        if (is_weft(st, record.peer)) {
+            return refuse_weft(record.peer, err);
+        }
+        block = record_block(st, record.whole, own);
+        if (block == NULL) {
+            return error_set(err, ERR_FULL, "the node's memory budget has no room for a record");
+        }
+        block_list_push(&source->records, block);
+        source->read_records++;
+    }
+    return records.failed ? ERR_INVALID : 0;
+}
+
+static bool accept_data(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_wire_data *data, struct block **own)
+{
+    struct error err;
+    int code;
+
+    if (data->first != source->read_records || source->is_drained) {
+        return false;
+    }
+    code = keep_records(st, source, data, own, &err);
+    if (code == ERR_INVALID) {
+        return false;
+    }
+    if (code != 0) {
+        fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, err.text);
+        return true;
+    }
+    if (source->is_reading) {
+        source->is_reading = false;
+        shuffle_notify_read(st, source->client, false);
+    }
+    (void)advance_source(st, source);
+    return true;
+}
+
+static bool accept_mark(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        const struct shuffle_wire_mark *mark)
+{
+    if (mark->records_before != source->read_records || (mark->flags & SHUFFLE_FLAG_DRAIN) == 0) {
+        return false;
+    }
+    source->is_drained = true;
+    (void)advance_source(st, source);
+    return true;
+}
+
+/* ---- clients and turns ---- */
+
+bool shuffle_laminar_client(struct shuffle_streams *st, struct shuffle_laminar_source *source,
+        uint8_t tag, const union shuffle_wire_frame *frame, struct block **own)
+{
+    uint32_t client = source->client;
+
+    switch (tag) {
+    case SHUFFLE_TAG_DATA:
+        return accept_data(st, source, &frame->data, own);
+    case SHUFFLE_TAG_MARK:
+        return accept_mark(st, source, &frame->mark);
+    case SHUFFLE_TAG_FAIL:
+        shuffle_laminar_client_gone(st, client);
+        shuffle_notify_close(st, client);
+        return true;
+    default:
+        return false;
+    }
+}
+
+bool shuffle_streams_client_too_long(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
+{
+    struct shuffle_laminar_source *source = shuffle_laminar_find(st->laminar, client);
+    struct error err;
+
+    st->now_ms = now_ms;
+    if (source == NULL) {
+        return false;
+    }
+    (void)refuse_long(st, source, &err);
+    fail_source(st, source, SHUFFLE_FAIL_NODE_LOST, err.text);
+    return true;
+}
+
+void shuffle_laminar_client_gone(struct shuffle_streams *st, uint32_t client)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+    struct shuffle_laminar_source *source = shuffle_laminar_find(laminar, client);
+
+    if (source != NULL) {
+        st->at_most_once->laminar_source_lost(st, "a source of laminar on this node has left");
+        remove_source(laminar, source);
+    }
+}
+
+void shuffle_laminar_flush(struct shuffle_streams *st)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+    size_t i = 0;
+
+    if (laminar->is_out_of_memory) {
+        check_memory(st, laminar);
+    }
+    if (laminar->waiting_bytes - laminar->held_bytes <= SHUFFLE_LAMINAR_WAITING_BYTES / 2 &&
+            !laminar->is_out_of_memory) {
+        set_paused(st, laminar, false);
+    }
+    while (i < laminar->sources_count) {
+        if (!advance_source(st, &laminar->sources[i])) {
+            i++;
+        }
+    }
+}
+
+void shuffle_laminar_end(struct shuffle_streams *st, enum shuffle_fail_code code, const char *text)
+{
+    struct shuffle_laminar *laminar = st->laminar;
+
+    while (laminar->sources_count > 0) {
+        fail_source(st, &laminar->sources[0], code, text);
+    }
+}

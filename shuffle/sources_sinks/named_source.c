@@ -1,0 +1,305 @@
+/* Requests names for sources, and tracks what is committed under each name. */
+#include "shuffle/sources_sinks/named_source.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "shuffle/data_path/compat.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/job.h"
+#include "shuffle/data_path/route.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/sources_sinks/open_send.h"
+#include "shuffle/sources_sinks/source.h"
+#include "shuffle/tables/actions.h"
+#include "shuffle/tables/name_list.h"
+#include "shuffle/tables/positions.h"
+
+enum {
+    REPEAT_MS = 500, /* the interval between two requests for a name */
+    NOTIFY_MS = 1000, /* the delay before the program is told why it is waiting */
+};
+
+void shuffle_named_init(struct shuffle_source *source, struct bytes name)
+{
+    assert(name.size <= SHUFFLE_STAGE_MAX);
+    memcpy(source->name.text, name.data, name.size);
+}
+
+/* True if the source has had no sink yet, or has lost one before its final cut was committed. */
+static bool lacks_sink(const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
+            return !shuffle_source_is_lingering(source);
+        }
+    }
+    return source->state == SHUFFLE_SOURCE_WAITING;
+}
+
+/* True for a rerun that has succeeded without a record, but cannot be cut. The sinks of its job may
+ * exit at any time until the name is reopened. */
+static bool is_finishing(const struct shuffle_source *source)
+{
+    return source->name.rerun == SHUFFLE_RERUN_REPORTED && lacks_sink(source) &&
+           source->input.state == SHUFFLE_INPUT_COMPLETE && source->input.records == 0;
+}
+
+bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_NAME_WANTED,
+            .stage = bytes_text(source->stage->name),
+            .number = source->number};
+    char text[2 * (SHUFFLE_STAGE_MAX + 1)];
+
+    if (source->name.text[0] == '\0' || source->name.is_granted) {
+        return !is_finishing(source);
+    }
+    if (source->name.waiting_ms == 0) {
+        source->name.waiting_ms = st->now_ms + 1;
+    }
+    if (st->now_ms >= source->name.request_ms) {
+        source->name.request_ms = st->now_ms + REPEAT_MS;
+        (void)snprintf(text, sizeof(text), "%s%s", source->stage->name, source->name.text);
+        shuffle_actions_push(&st->actions, &action, bytes_text(text));
+    }
+    shuffle_streams_arm(st, source->name.request_ms);
+    return false;
+}
+
+/* Returns the entry for the source's name, as this node knows it. */
+static struct shuffle_name name_of(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    return (struct shuffle_name){.stage = bytes_text(source->stage->name),
+            .name = bytes_text(source->name.text),
+            .node = st->options.id,
+            .generation = st->options.generation,
+            .number = source->number};
+}
+
+void shuffle_named_on_grant(
+        struct shuffle_streams *st, struct shuffle_source *source, uint32_t flags)
+{
+    if (source->name.rerun == SHUFFLE_RERUN_OFFERED && (flags & SHUFFLE_GRANT_REPORTS_END) != 0) {
+        source->name.rerun = SHUFFLE_RERUN_REPORTED;
+        (void)shuffle_named_review(st, source);
+    }
+}
+
+bool shuffle_named_review(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_name own = name_of(st, source);
+    const struct shuffle_name *entry;
+
+    if (source->name.rerun != SHUFFLE_RERUN_REPORTED) {
+        return false;
+    }
+    entry = shuffle_names_find(st->options.names, own.stage, own.name);
+    if (entry == NULL) {
+        return false;
+    }
+    if (!is_finishing(source) && (entry->ended == 0 || entry->ended != source->name.base_ended)) {
+        return false;
+    }
+    if (is_finishing(source) && entry->ended > source->name.base_ended) {
+        shuffle_source_end_empty(st, source);
+        return true;
+    }
+    if (st->now_ms >= source->name.request_ms ||
+            is_finishing(source) != source->name.has_requested_end) {
+        source->name.request_ms = st->now_ms + REPEAT_MS;
+        source->name.has_requested_end = is_finishing(source);
+        shuffle_streams_emit(st, &(struct shuffle_streams_action){
+                                         .type = SHUFFLE_STREAMS_RERUN, .number = source->number});
+    }
+    shuffle_streams_arm(st, source->name.request_ms);
+    return false;
+}
+
+bool shuffle_named_position(struct shuffle_source *source, struct bytes payload)
+{
+    struct shuffle_wire_position position;
+    uint64_t routed = 0;
+
+    for (size_t i = 0; i < source->streams_count; i++) {
+        routed += source->streams[i]->routed_records;
+    }
+    source->name.reported_positions++;
+    return source->name.is_granted &&
+           shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position) &&
+           position.records <= source->input.records &&
+           shuffle_positions_add(&source->name.positions, &position, routed);
+}
+
+static void add_cut_position(const struct shuffle_source *source, struct shuffle_name *name)
+{
+    const struct shuffle_position *position =
+            shuffle_positions_find(&source->name.positions, source->cut.records);
+
+    if (position != NULL) {
+        name->position = bytes_of(position->data, position->size);
+        name->position_at = source->name.base_records + position->records;
+    }
+}
+
+struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
+        const struct shuffle_source *source, bool is_cut, uint64_t epoch)
+{
+    struct shuffle_name name = name_of(st, source);
+
+    assert(source->name.is_granted);
+    name.records = source->name.base_records +
+                   (is_cut ? source->cut.records : shuffle_source_confirmed_records(source));
+    if (is_cut) {
+        add_cut_position(source, &name);
+    }
+    if (is_cut && source->cut.is_final) {
+        name.node = 0;
+        name.ended = source->input.state != SHUFFLE_INPUT_ABANDONED ? epoch : 0;
+    }
+    return name;
+}
+
+void shuffle_named_fail(struct shuffle_streams *st)
+{
+    struct shuffle_source *next;
+
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        next = s->next;
+        if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
+            shuffle_source_fail(st, s,
+                    "a node has joined whose version of Weft does not support named sources");
+        }
+    }
+}
+
+/* --- for the node --- */
+
+bool shuffle_named_rerun_request(
+        const struct shuffle_streams *st, uint32_t number, struct shuffle_name *wanted)
+{
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->number == number) {
+            *wanted = name_of(st, s);
+            wanted->records = s->name.base_records;
+            /* An epoch marks the request as a rerun's, but a reopened name no longer has one. */
+            wanted->ended = MAX(s->name.base_ended, 1);
+            wanted->is_reopened = !is_finishing(s);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Grants the source its name, tells its program where to resume, and starts opening its streams. */
+static void grant_name(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
+{
+    if (!source->name.is_granted) {
+        source->name.is_granted = true;
+        source->name.is_standby = false;
+        source->name.base_records = name->records;
+        source->name.base_ended = name->ended;
+        source->name.request_ms = 0;
+        if ((name->ended != 0 || name->is_reopened) &&
+                shuffle_compat_find_node_without_reruns(st) == 0) {
+            source->name.rerun = SHUFFLE_RERUN_OFFERED;
+            shuffle_route_resume(st, source);
+        }
+        shuffle_open_send_reset_status(st, source);
+        shuffle_notify(st, source->program.client, SHUFFLE_TAG_POSITION,
+                &(struct shuffle_wire_position){
+                        .records = name->position_at, .position = name->position});
+        shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT,
+                &(struct shuffle_wire_grant){.taken = name->records,
+                        .has_ended = name->ended != 0,
+                        .flags = source->name.rerun == SHUFFLE_RERUN_OFFERED
+                                         ? SHUFFLE_GRANT_REPORTS_END
+                                         : 0});
+        shuffle_open_send_try(st, source);
+    }
+}
+
+/* Fails a source whose name has been released or has passed to another source. */
+static void fail_former_holder(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_name *name)
+{
+    char reason[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(reason, sizeof(reason), "a source on node %llu has taken over the name \"%s\"",
+            (unsigned long long)name->node, source->name.text);
+    shuffle_source_fail(st, source,
+            name->node != 0 ? reason : "its name was released while its node was considered dead");
+}
+
+/* Aborts the streams of the name's former source, so that the sinks drop its uncommitted
+ * records. */
+static void end_streams(struct shuffle_streams *st, const struct shuffle_name *former)
+{
+    struct shuffle_instream *in = NULL;
+
+    while ((in = shuffle_instream_next(st, in)) != NULL) {
+        if (in->state == SHUFFLE_IN_OPEN && in->source.node == former->node &&
+                in->source.generation == former->generation &&
+                in->source.number == former->number) {
+            shuffle_instream_abort(st, in, "another source has taken over its name");
+        }
+    }
+}
+
+void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_name *name, const struct shuffle_name *former)
+{
+    struct shuffle_source *next;
+
+    shuffle_streams_enter(st, now_ms);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next) {
+        const struct shuffle_name own = name_of(st, s);
+
+        next = s->next;
+        if (!bytes_equal(own.name, name->name) || !bytes_equal(own.stage, name->stage)) {
+            continue;
+        }
+        if (shuffle_name_has_same_source(&own, name)) {
+            grant_name(st, s, name);
+        } else if (s->name.is_granted && !shuffle_source_is_lingering(s)) {
+            fail_former_holder(st, s, name);
+        }
+    }
+    if (former->node != 0) {
+        end_streams(st, former);
+    }
+    shuffle_streams_request_turn(st);
+}
+
+void shuffle_streams_name_removed(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name)
+{
+    const struct shuffle_name released = {.stage = name->stage, .name = name->name};
+
+    shuffle_job_on_name_removed(st, name);
+    if (name->node != 0) {
+        shuffle_streams_on_name_granted(st, now_ms, &released, name);
+    }
+}
+
+void shuffle_streams_set_name_wait_reason(struct shuffle_streams *st, uint64_t now_ms,
+        uint32_t number, bool is_standby, const struct shuffle_reason *why)
+{
+    st->now_ms = now_ms;
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (s->number != number) {
+            continue;
+        }
+        s->name.is_standby = is_standby && !s->name.is_granted;
+        if (now_ms >= s->name.waiting_ms + NOTIFY_MS) {
+            shuffle_open_send_notify(st, s, why);
+        }
+    }
+}

@@ -1,0 +1,67 @@
+/* Named sources resume after the records that have been committed under their name.
+ *
+ *   WAITING ──NAME_WANTED──► all nodes agree ──shuffle_streams_on_name_granted──► OPENING
+ *
+ * A name belongs to one source at a time. The nodes agree on its holder, and on its record count
+ * and position at each cut (commit/tables/decided.h). A program that starts again, on any
+ * node, therefore learns where to resume.
+ *
+ * A name passes to another source, or is removed, only if its previous source has ended or its
+ * node is considered dead. If that node returns, the previous source fails, and the sinks drop
+ * its uncommitted records.
+ *
+ * Reruns. A source may be granted a name that has finished. Clients up to release 0.7 just disconnect
+ * if they have nothing to add, so such a name stays finished until it gets new records. A later
+ * client promises to report its end instead. The name is then reopened, and stays unfinished if that
+ * program fails. If it succeeds without a record and without a sink, an epoch without a cut finishes
+ * the name again. Until the name gets new records, any later rerun may finish it in this way. */
+#pragma once
+
+#include "shuffle/sources_sinks/source.h"
+#include "shuffle/tables/name_list.h"
+
+/* Stores the name that a new source asks for. */
+void shuffle_named_init(struct shuffle_source *source, struct bytes name);
+
+/* Returns true if the source has no name, or has been granted its name. Otherwise requests the
+ * name. */
+bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Handles the flags of a GRANT from the source's program. */
+void shuffle_named_on_grant(
+        struct shuffle_streams *st, struct shuffle_source *source, uint32_t flags);
+
+/* Requests what a rerun needs next, and ends the source if its name has been finished without a
+ * sink. Returns true if the source was freed. */
+bool shuffle_named_review(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Handles a POSITION frame from the source's program. Returns false if the frame is invalid. */
+bool shuffle_named_position(struct shuffle_source *source, struct bytes payload);
+
+/* Returns the entry that the source's name will have if the epoch commits. `is_cut` says whether
+ * the epoch includes the source. The position is empty unless the cut includes a reported
+ * position. */
+struct shuffle_name shuffle_named_at_cut(const struct shuffle_streams *st,
+        const struct shuffle_source *source, bool is_cut, uint64_t epoch);
+
+/* Fails all sources that hold a name, because a node has joined that does not support names. */
+void shuffle_named_fail(struct shuffle_streams *st);
+
+/* --- for the node --- */
+
+/* Returns the request for SHUFFLE_STREAMS_RERUN, or false if the source has ended since. */
+bool shuffle_named_rerun_request(
+        const struct shuffle_streams *st, uint32_t number, struct shuffle_name *wanted);
+
+/* Reports that the name now belongs to the source in `name`. `former` is its previous entry. */
+void shuffle_streams_on_name_granted(struct shuffle_streams *st, uint64_t now_ms,
+        const struct shuffle_name *name, const struct shuffle_name *former);
+
+/* Reports that a name has been removed from the table. `name` is its last entry. */
+void shuffle_streams_name_removed(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_name *name);
+
+/* Reports why the source with that number has not been granted its name yet. `is_standby`
+ * means that another source holds the name. */
+void shuffle_streams_set_name_wait_reason(struct shuffle_streams *st, uint64_t now_ms,
+        uint32_t number, bool is_standby, const struct shuffle_reason *why);

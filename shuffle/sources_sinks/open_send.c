@@ -1,0 +1,974 @@
+/* Chooses a placement for a source, and opens a stream to each of its sinks. See open_send.h. */
+#include "shuffle/sources_sinks/open_send.h"
+
+#include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/macros.h"
+#include "base/xmalloc.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/placements.h"
+#include "shuffle/data_path/route.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/peers/direct.h"
+#include "shuffle/peers/handle.h"
+#include "shuffle/sources_sinks/named_source.h"
+#include "shuffle/sources_sinks/sink.h"
+#include "shuffle/sources_sinks/source.h"
+#include "shuffle/sources_sinks/workers.h"
+#include "shuffle/tables/actions.h"
+#include "shuffle/tables/key_owners.h"
+#include "shuffle/tables/member_table.h"
+#include "shuffle/wire/legacy_texts.h"
+
+enum {
+    RETRY_MIN_MS = 50,
+    RETRY_MAX_MS = 200,
+    /* The number of times that the pause of an exactly-once source doubles before it reaches its
+     * usual length. */
+    QUICK_RETRIES = 7,
+    UNLISTED_RETRY_MS = 500, /* The pause after a job has refused the source's name. */
+    /* Longest delay before a client learns that its reason for waiting has changed. */
+    CHANGE_NOTIFY_MS = 500,
+    /* Delay before a client is told that its node is waiting for the placement. */
+    ASK_NOTIFY_MS = 1000,
+};
+
+/* ---- STATE 1 ---- */
+
+/* Appends the reason why the stage may lack sinks, if one is known. */
+static void add_sink_fault(const struct shuffle_streams *st, const struct shuffle_stage *stage,
+        const struct shuffle_reason *why, struct shuffle_reason *result)
+{
+    const struct stage_reason *fault =
+            stage_reasons_find(&st->sink_faults, bytes_text(stage->name));
+
+    if (fault == NULL) {
+        *result = *why;
+        return;
+    }
+    (void)shuffle_reason_set(result,
+            why->code == SHUFFLE_WAIT_NO_SINK ? SHUFFLE_WAIT_SINK_CANNOT_STORE : why->code,
+            why->node != 0 ? why->node : fault->node, "%s; %.*s", why->text, (int)fault->text.size,
+            (const char *)fault->text.data);
+}
+
+void shuffle_open_send_notify(
+        struct shuffle_streams *st, struct shuffle_source *source, const struct shuffle_reason *why)
+{
+    struct shuffle_source_opening *opening = &source->opening;
+    const struct stage_reason *cause = shuffle_stage_storage_fault(st, source->stage);
+    struct shuffle_reason latest;
+
+    add_sink_fault(st, source->stage, why, &latest);
+    if (strcmp(latest.text, opening->waits_for.text) != 0 &&
+            opening->next_status_ms > st->now_ms + CHANGE_NOTIFY_MS) {
+        opening->next_status_ms = st->now_ms + CHANGE_NOTIFY_MS;
+    }
+    if (source->is_handle && latest.code != opening->waits_for.code) {
+        opening->next_status_ms = st->now_ms; /* A handle decides by the code how long it waits. */
+    }
+    opening->waits_for = latest;
+    if (cause != NULL) {
+        /* The program may use this text as an error, which must begin with the cause. */
+        (void)shuffle_reason_set(&latest, latest.code, latest.node, "%.*s; %s",
+                (int)cause->text.size, (const char *)cause->text.data, why->text);
+    }
+    if (st->now_ms >= opening->next_status_ms) {
+        shuffle_notify_waiting(st, source->program.client, &latest);
+        opening->next_status_ms = st->now_ms + SHUFFLE_STATUS_MS;
+    }
+    shuffle_streams_arm(st, opening->next_status_ms);
+}
+
+/* Returns the node of the only sink, or 0 if there are none or several. */
+static uint64_t only_node(const struct shuffle_wire_sinks *sinks)
+{
+    return shuffle_wire_sinks_count(sinks) == 1 ? shuffle_wire_sink_at(sinks, 0).node : 0;
+}
+
+/* Tells the client that its stage has too few sinks. `live` lists the present ones. */
+static void notify_missing_sinks(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *live)
+{
+    size_t count = shuffle_wire_sinks_count(live);
+    const char *stage = source->stage->name;
+    const struct shuffle_sink *own = source->stage->sink;
+    uint64_t peer = shuffle_handle_find_node(st, source->stage);
+    char nodes[SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason why;
+
+    if ((own != NULL && own->state == SHUFFLE_SINK_GATHERING &&
+                shuffle_workers_why_waiting(st, own, &why)) ||
+            (count == 0 && shuffle_stage_why_no_epochs(st, source->stage, &why))) {
+        shuffle_open_send_notify(st, source, &why);
+        return;
+    }
+    if (count == 0 && peer != 0) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_MORE_SINKS, 0,
+                "waiting for a sink of stage %s: only peers read it, and they accept no records "
+                "by key; send to one node, as in --to %llu",
+                stage, (unsigned long long)peer);
+    } else if (source->want == 1) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NO_SINK, 0,
+                "waiting for a sink of stage %s: " SHUFFLE_LEGACY_NO_SINK, stage);
+    } else if (count == 0) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_NO_SINK, 0,
+                "waiting for %u sinks of stage %s: " SHUFFLE_LEGACY_NO_SINK, source->want, stage);
+    } else {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_MORE_SINKS, only_node(live),
+                "waiting for %u sinks of stage %s: only %zu %s running, on %s", source->want, stage,
+                count, count == 1 ? "is" : "are", shuffle_nodes_text(live, nodes));
+    }
+    if (source->name.base_ended != 0) {
+        const struct shuffle_reason plain = why;
+
+        (void)shuffle_reason_set(&why, plain.code, plain.node,
+                "%s; the name \"%s\" had already finished, so the sinks of its job may have exited",
+                plain.text, source->name.text);
+    }
+    shuffle_open_send_notify(st, source, &why);
+}
+
+bool shuffle_open_send_why_unlisted(const struct shuffle_streams *st,
+        const struct shuffle_source *source, struct shuffle_reason *why)
+{
+    struct bytes title = bytes_of(NULL, 0);
+
+    if (!shuffle_source_is_unlisted(source)) {
+        return false;
+    }
+    if (st->options.find_job_title != NULL) {
+        title = st->options.find_job_title(st->options.owner, source->stage->name);
+    }
+    if (title.size == 0) {
+        title = bytes_text("other sources");
+    }
+    return shuffle_reason_set(why, SHUFFLE_WAIT_MORE_SINKS, source->opening.unlisted_at,
+            "waiting for the job of %.*s on node %llu to end, because it does not list \"%s\"",
+            (int)title.size, (const char *)title.data,
+            (unsigned long long)source->opening.unlisted_at, source->name.text);
+}
+
+/* Tells the client that the source is waiting for its sinks to answer OPEN. */
+static void notify_opening(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct shuffle_wire_sinks sinks = shuffle_placement_sinks(&source->placement);
+    bool has_obstacle = source->opening.obstacle[0] != '\0';
+    uint64_t node = only_node(&sinks);
+    char nodes[SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason why;
+
+    if (shuffle_open_send_why_unlisted(st, source, &why)) {
+        shuffle_open_send_notify(st, source, &why);
+        return;
+    }
+    (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING,
+            node == 0 && has_obstacle ? source->opening.obstacle_node : node,
+            "waiting for the sink%s of stage %s on %s to respond%s%s",
+            source->placement.sinks_count == 1 ? "" : "s", source->stage->name,
+            shuffle_nodes_text(&sinks, nodes), has_obstacle ? "; " : "", source->opening.obstacle);
+    shuffle_open_send_notify(st, source, &why);
+}
+
+/* ---- which placement ---- */
+
+static bool is_excluded(const struct shuffle_excluded *excluded, uint64_t node)
+{
+    for (size_t i = 0; i < excluded->count; i++) {
+        if (excluded->nodes[i] == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the member's at-most-once sink of the stage. Its number is 0 if there is none. */
+static struct shuffle_sink_id sink_of(const struct shuffle_member_entry *entry, struct bytes stage)
+{
+    return (struct shuffle_sink_id){
+            entry->facts.id, entry->facts.generation, shuffle_members_find_sink(entry, stage)};
+}
+
+/* Returns the stage's local sink. Its number is 0 unless it is a running at-most-once sink. */
+static struct shuffle_sink_id own_sink(const struct shuffle_streams *st, struct bytes name)
+{
+    const struct shuffle_stage *stage = shuffle_stage_find(st, name);
+
+    if (stage != NULL && stage->sink != NULL && !stage->sink->mode->is_placed_by_epochs &&
+            stage->sink->state == SHUFFLE_SINK_RUNNING) {
+        return shuffle_sink_id(st, stage->sink);
+    }
+    return (struct shuffle_sink_id){.number = 0};
+}
+
+static void put_if_placeable(struct writer *w, struct shuffle_sink_id id)
+{
+    if (id.number != 0 && !shuffle_is_handle_number(id.number)) {
+        shuffle_wire_put_sink(w, &id);
+    }
+}
+
+struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_streams *st,
+        struct bytes stage, const struct shuffle_excluded *excluded)
+{
+    struct writer w = writer_of(st->scratch, (size_t)SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES);
+    bool is_own_put = excluded->has_self;
+
+    for (size_t i = 0; i < st->members.count; i++) {
+        const struct shuffle_member_entry *entry = &st->members.items[i];
+        struct shuffle_sink_id id = sink_of(entry, stage);
+
+        if (!is_own_put && id.node > st->options.id) {
+            put_if_placeable(&w, own_sink(st, stage));
+            is_own_put = true;
+        }
+        if (id.number != 0 && !is_excluded(excluded, id.node)) {
+            put_if_placeable(&w, id);
+        }
+    }
+    if (!is_own_put) {
+        put_if_placeable(&w, own_sink(st, stage));
+    }
+    w.size -= w.size % SHUFFLE_SINK_BYTES;
+    return (struct shuffle_wire_sinks){.packed = writer_bytes(&w)};
+}
+
+/* Returns the member's published placement of that stage, or NULL. */
+static const struct shuffle_member_placement *placement_of(
+        const struct shuffle_member_entry *entry, struct bytes stage)
+{
+    for (size_t i = 0; i < entry->facts.placements_count; i++) {
+        if (bytes_equal(entry->facts.placements[i].stage, stage)) {
+            return &entry->facts.placements[i];
+        }
+    }
+    return NULL;
+}
+
+/* True if every sink in `sinks` is also in `present`. */
+static bool are_present(
+        const struct shuffle_wire_sinks *sinks, const struct shuffle_wire_sinks *present)
+{
+    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
+
+        if (!shuffle_wire_has_sink(present, &id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Replaces `sinks` if all sinks of `found` are present and its epoch is
+ * later. */
+static void take_if_newer(const struct shuffle_wire_sinks *present,
+        const struct shuffle_wire_sinks *found, struct shuffle_wire_sinks *sinks)
+{
+    bool is_newer = sinks->packed.size == 0 || found->epoch > sinks->epoch;
+
+    if (is_newer && found->packed.size > 0 && (present == NULL || are_present(found, present))) {
+        *sinks = *found;
+    }
+}
+
+/* Replaces `sinks` with the newest placement of the stage's local at-most-once sources, if that is
+ * newer. */
+static void find_own_latest(const struct shuffle_stage *stage,
+        const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
+{
+    for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
+        if (!s->mode->is_placed_by_epochs && shuffle_source_is_established(s) &&
+                !shuffle_source_is_direct(s)) {
+            struct shuffle_wire_sinks own = shuffle_placement_sinks(&s->placement);
+
+            take_if_newer(present, &own, sinks);
+        }
+    }
+}
+
+void shuffle_open_send_find_latest_placement(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, const struct shuffle_wire_sinks *present,
+        struct shuffle_wire_sinks *sinks)
+{
+    struct bytes name = bytes_text(stage->name);
+
+    find_own_latest(stage, present, sinks);
+    for (size_t i = 0; i < st->members.count; i++) {
+        const struct shuffle_member_entry *entry = &st->members.items[i];
+        const struct shuffle_member_placement *place = placement_of(entry, name);
+
+        if (place != NULL && shuffle_members_is_usable(entry)) {
+            take_if_newer(present, &place->sinks, sinks);
+        }
+    }
+}
+
+/* Stores a copy of the placement that a refusal has suggested, for the next attempt. */
+static void keep_hint(struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
+{
+    uint8_t *copy = xmalloc(sinks->packed.size);
+
+    memcpy(copy, sinks->packed.data, sinks->packed.size);
+    free(source->opening.hint);
+    source->opening.hint = copy;
+    source->opening.hint_sinks = (struct shuffle_wire_sinks){
+            .epoch = sinks->epoch, .packed = bytes_of(copy, sinks->packed.size)};
+}
+
+/* ---- opening ---- */
+
+void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_outstream_free(st, source->streams[i]);
+    }
+    free(source->streams);
+    source->streams = NULL;
+    source->streams_count = 0;
+    shuffle_placement_close(&source->placement);
+    source->opening.unanswered = 0;
+}
+
+void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_stage *stage)
+{
+    struct shuffle_streams_action action = {
+            .type = SHUFFLE_STREAMS_PUBLISH_PLACEMENT, .stage = bytes_text(stage->name)};
+    struct writer w = writer_of(st->scratch, st->scratch_capacity);
+
+    find_own_latest(stage, NULL, &action.sinks);
+    action.has_placement = action.sinks.packed.size > 0;
+    writer_put(&w, action.stage);
+    writer_put(&w, action.sinks.packed);
+    assert(!w.failed);
+    shuffle_actions_push(&st->actions, &action, writer_bytes(&w));
+}
+
+/* Returns a random time 50 to 200 ms from now, and requests a tick at that time. */
+static uint64_t next_retry_ms(struct shuffle_streams *st)
+{
+    uint64_t at_ms =
+            st->now_ms + RETRY_MIN_MS + prng_below(&st->prng, RETRY_MAX_MS - RETRY_MIN_MS + 1);
+
+    shuffle_streams_arm(st, at_ms);
+    return at_ms;
+}
+
+void shuffle_open_send_withdraw(struct shuffle_streams *st, struct shuffle_source *source,
+        uint64_t node, const char *format, ...)
+{
+    char before[sizeof(source->opening.obstacle)];
+    va_list args;
+
+    memcpy(before, source->opening.obstacle, sizeof(before));
+    va_start(args, format);
+    (void)vsnprintf(source->opening.obstacle, sizeof(source->opening.obstacle), format, args);
+    va_end(args);
+    source->opening.obstacle_node = node;
+    source->opening.unlisted_at = 0;
+    source->opening.connecting = 0;
+    if (strcmp(before, source->opening.obstacle) != 0) {
+        source->opening.next_status_ms = st->now_ms; /* Report the reason with the next attempt. */
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        shuffle_outstream_fail(
+                st, source->streams[i], SHUFFLE_FAIL_NOT_STARTED, "another sink is not ready");
+    }
+    shuffle_open_send_close(st, source);
+    shuffle_source_enter(source, SHUFFLE_SOURCE_WAITING);
+    source->opening.retry_ms = next_retry_ms(st);
+}
+
+void shuffle_open_send_arm_deadline(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    out->connect_deadline_ms = st->now_ms + shuffle_streams_reconnect_ms(st);
+    shuffle_streams_arm(st, out->connect_deadline_ms);
+}
+
+/* ---- another placement ---- */
+
+/* The streams of the source's next placement, while that placement is being assembled. */
+struct plan {
+    struct shuffle_placement placement;
+    struct shuffle_outstream **streams; /* has room for the streams of both placements */
+    size_t count;
+};
+
+/* Removes and returns the source's stream to this sink, if it can continue under the new placement.
+ * A stream that was never open cannot, because its OPEN named the old placement. */
+static struct shuffle_outstream *take_stream(
+        struct shuffle_source *source, const struct shuffle_sink_id *id)
+{
+    size_t at = shuffle_placement_find(&source->placement, id->node);
+    struct shuffle_outstream *out = at < source->placement.sinks_count ? source->streams[at] : NULL;
+
+    if (out == NULL || !out->was_open || !shuffle_wire_is_same_sink(&out->sink, id)) {
+        return NULL;
+    }
+    source->streams[at] = NULL;
+    return out;
+}
+
+/* Finished streams are kept only for the summary, so all finished streams to one node are merged.
+ * Returns true if the stream's counts were added to another stream. */
+static bool merge_ended(struct plan *plan, const struct shuffle_outstream *out)
+{
+    if (out->state != SHUFFLE_OUT_DONE) {
+        return false;
+    }
+    for (size_t i = plan->placement.sinks_count; i < plan->count; i++) {
+        struct shuffle_outstream *other = plan->streams[i];
+
+        if (other->state == SHUFFLE_OUT_DONE && other->sink.node == out->sink.node) {
+            other->routed_records += out->routed_records;
+            other->routed_bytes += out->routed_bytes;
+            other->sent_records += out->sent_records;
+            other->sent_bytes += out->sent_bytes;
+            other->acked_records += out->acked_records;
+            other->committed_records += out->committed_records;
+            other->credit_limit += out->credit_limit;
+            /* If a checkpoint has left out records of the older stream, the merged stream keeps
+             * that fact and the sink that had those records. */
+            if (out->is_uncovered) {
+                other->is_uncovered = true;
+                other->sink = out->sink;
+            }
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Ends a stream that is not in the new placement. */
+static void drain_stream(
+        struct shuffle_streams *st, struct shuffle_outstream *out, struct plan *plan)
+{
+    if (!out->was_open) {
+        shuffle_outstream_fail(
+                st, out, SHUFFLE_FAIL_NOT_STARTED, "its sink is no longer in the placement");
+        shuffle_outstream_free(st, out);
+        return;
+    }
+    if (merge_ended(plan, out)) {
+        shuffle_outstream_free(st, out);
+        return;
+    }
+    out->is_leaving = true;
+    shuffle_outstream_mark_end(st, out);
+    plan->streams[plan->count++] = out;
+}
+
+/* Sends OPEN to the new sinks. */
+static void open_streams(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->opening.unanswered = 0;
+    for (size_t i = 0; i < source->placement.sinks_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (out->was_open) {
+            continue;
+        }
+        source->opening.unanswered++;
+        shuffle_open_send_arm_deadline(st, out);
+        shuffle_outstream_open(st, out);
+    }
+}
+
+void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
+{
+    size_t most = shuffle_wire_sinks_count(sinks) + source->streams_count;
+    struct plan plan = {.streams = xcalloc(most, sizeof(*plan.streams))};
+
+    if (shuffle_source_is_established(source)) {
+        source->opening.unlisted_at = 0;
+    }
+    shuffle_placement_init(&plan.placement, st->owner_tables, sinks);
+    if (shuffle_source_is_direct(source)) {
+        plan.placement.id = source->is_handle ? SHUFFLE_PLACEMENT_HANDLE : SHUFFLE_PLACEMENT_DIRECT;
+    }
+    for (size_t i = 0; i < plan.placement.sinks_count; i++) {
+        struct shuffle_sink_id id = shuffle_placement_sink(&plan.placement, i);
+        struct shuffle_outstream *out = take_stream(source, &id);
+
+        plan.streams[plan.count++] = out != NULL ? out : shuffle_outstream_new(st, source, &id);
+    }
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i] != NULL) {
+            drain_stream(st, source->streams[i], &plan);
+        }
+    }
+    free(source->streams);
+    shuffle_placement_close(&source->placement);
+    source->placement = plan.placement;
+    source->streams = plan.streams;
+    source->streams_count = plan.count;
+    open_streams(st, source);
+}
+
+/* ---- the first placement ---- */
+
+/* Sends OPEN to the sinks of the first placement. */
+static void open_first_streams(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
+{
+    source->opening.asked_ms = 0;
+    shuffle_open_send_replace(st, source, sinks);
+    shuffle_source_enter(source, SHUFFLE_SOURCE_OPENING);
+    notify_opening(st, source);
+}
+
+/* Chooses the latest placement that other sources use or, if there is none, all present sinks. */
+static void choose_placement(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *live)
+{
+    struct shuffle_wire_sinks sinks = {0};
+
+    shuffle_open_send_find_latest_placement(st, source->stage, live, &sinks);
+    open_first_streams(st, source, sinks.packed.size > 0 ? &sinks : live);
+}
+
+/* Starts connecting to the known sinks while the source waits for its placement. */
+static void want_links(struct shuffle_streams *st, const struct shuffle_wire_sinks *live)
+{
+    for (size_t i = 0; i < shuffle_wire_sinks_count(live); i++) {
+        struct shuffle_streams_action action = {
+                .type = SHUFFLE_STREAMS_WANT, .peer = shuffle_wire_sink_at(live, i).node};
+        const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, action.peer);
+
+        if (entry != NULL && entry->link == 0) {
+            shuffle_streams_emit(st, &action);
+        }
+    }
+}
+
+/* Asks the node for the placement, once. */
+static void ask_node_to_place(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *live)
+{
+    const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PLACE,
+            .stage = bytes_text(source->stage->name),
+            .count = source->want};
+    struct shuffle_reason why;
+
+    if (source->opening.asked_ms == 0) {
+        source->opening.asked_ms = st->now_ms + 1;
+        shuffle_actions_push(&st->actions, &action, action.stage);
+        want_links(st, live);
+    }
+    if (st->now_ms >= source->opening.asked_ms + ASK_NOTIFY_MS) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING, 0,
+                "waiting for the other nodes to report their sinks of stage %s",
+                source->stage->name);
+        shuffle_open_send_notify(st, source, &why);
+    } else {
+        shuffle_streams_arm(st, source->opening.asked_ms + ASK_NOTIFY_MS);
+    }
+}
+
+/* A stage with exactly-once sinks ignores its at-most-once sinks. Tells the client about any such
+ * sinks, because the user probably expects them to be used. */
+static bool notify_mixed_sinks(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_excluded none = {0};
+    struct shuffle_wire_sinks ignored =
+            shuffle_open_send_list_sinks(st, bytes_text(source->stage->name), &none);
+    char nodes[SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason why;
+
+    if (shuffle_wire_sinks_count(&ignored) == 0) {
+        return false;
+    }
+    (void)shuffle_reason_set(&why, SHUFFLE_WAIT_MORE_SINKS, only_node(&ignored),
+            "waiting for %u exactly-once sinks of stage %s: at-most-once sinks on %s do not count; "
+            "restart them with --commit-to",
+            source->want, source->stage->name, shuffle_nodes_text(&ignored, nodes));
+    shuffle_open_send_notify(st, source, &why);
+    return true;
+}
+
+/* A source of a stage with fixed partitions waits for all of them, however many sinks it wants, and
+ * never falls back to at-most-once sinks. */
+static void open_partitions(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *placed)
+{
+    struct shuffle_reason why;
+
+    if (placed != NULL) {
+        open_first_streams(st, source, placed);
+        return;
+    }
+    source->opening.asked_ms = 0;
+    if (!shuffle_stage_why_waiting(st, source->stage, &why)) {
+        (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING, 0,
+                "waiting for the cluster to place the partitions of stage %s", source->stage->name);
+    }
+    shuffle_open_send_notify(st, source, &why);
+}
+
+/* Opens the only stream of a direct source, once its node has a sink. */
+static void open_direct(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, source->to_node);
+    struct bytes stage = bytes_text(source->stage->name);
+    struct shuffle_sink_id sink = {.number = 0};
+    uint8_t packed[SHUFFLE_SINK_BYTES];
+    struct writer w = writer_of(packed, sizeof(packed));
+    struct shuffle_reason why;
+
+    if (shuffle_direct_why_refused(st, source, &why)) {
+        return; /* Our callers still use the source, so shuffle_source_check_nodes refuses it. */
+    }
+    if (source->to_node == st->options.id) {
+        sink = own_sink(st, stage);
+    } else if (entry != NULL) {
+        sink = sink_of(entry, stage);
+    }
+    if (sink.number != 0) {
+        shuffle_wire_put_sink(&w, &sink);
+        open_first_streams(st, source, &(struct shuffle_wire_sinks){.packed = writer_bytes(&w)});
+        return;
+    }
+    shuffle_direct_describe_wait(st, source, &why);
+    shuffle_open_send_notify(st, source, &why);
+}
+
+/* The leader usually takes an idle node back within a round trip, so the client is told of the wait
+ * only if something holds up the cluster. */
+static void wait_for_return(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    struct shuffle_reason why;
+
+    source->opening.asked_ms = 0;
+    shuffle_streams_emit(
+            st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_RETURN_WANTED});
+    if (shuffle_stage_why_no_epochs(st, source->stage, &why)) {
+        shuffle_open_send_notify(st, source, &why);
+    }
+}
+
+void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    const struct shuffle_excluded none = {0};
+    struct bytes stage = bytes_text(source->stage->name);
+    const struct shuffle_wire_sinks *placed;
+    struct shuffle_wire_sinks live;
+    struct shuffle_wire_sinks sinks = {0};
+    struct shuffle_reason why;
+
+    if (source->state != SHUFFLE_SOURCE_WAITING) {
+        return;
+    }
+    if (st->now_ms < source->opening.retry_ms) {
+        shuffle_streams_arm(st, source->opening.retry_ms);
+        return;
+    }
+    if (shuffle_source_is_direct(source)) {
+        open_direct(st, source);
+        return;
+    }
+    if (!shuffle_named_may_open(st, source)) {
+        return;
+    }
+    /* A node without a disk never learns the placement of an exactly-once stage, and must not fall
+     * back to that stage's at-most-once sinks. */
+    if (!st->options.can_commit && shuffle_stage_why_no_epochs(st, source->stage, &why)) {
+        shuffle_open_send_notify(st, source, &why);
+        return;
+    }
+    placed = shuffle_placements_in_force(st, stage);
+    if (placed == NULL || shuffle_wire_sinks_count(placed) < source->want) {
+        source->opening.unlisted_at = 0;
+    }
+    source->mode = placed != NULL ? st->exactly_once : st->at_most_once;
+    if (placed != NULL && st->is_aside) {
+        wait_for_return(st, source);
+        return;
+    }
+    if (shuffle_partitions_of(&st->partitions, stage) != NULL) {
+        open_partitions(st, source, placed);
+        return;
+    }
+    live = placed != NULL ? *placed : shuffle_open_send_list_sinks(st, stage, &none);
+    if (shuffle_wire_sinks_count(&live) < source->want) {
+        if (placed == NULL || !notify_mixed_sinks(st, source)) {
+            notify_missing_sinks(st, source, &live);
+        }
+        return;
+    }
+    if (placed != NULL) {
+        open_first_streams(st, source, &live);
+        return;
+    }
+    if (source->name.text[0] != '\0') {
+        shuffle_open_send_notify(st, source,
+                &(struct shuffle_reason){.code = SHUFFLE_WAIT_MORE_SINKS,
+                        .text = "waiting for an exactly-once sink, which a named source needs; the "
+                                "stage's sinks are at-most-once (no --commit-to)"});
+        return;
+    }
+    take_if_newer(&live, &source->opening.hint_sinks, &sinks);
+    find_own_latest(source->stage, &live, &sinks);
+    if (sinks.packed.size > 0) {
+        open_first_streams(st, source, &sinks);
+    } else if (st->options.asks_for_placement) {
+        ask_node_to_place(st, source, &live);
+    } else {
+        choose_placement(st, source, &live);
+    }
+}
+
+void shuffle_open_send_start(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->mode = st->at_most_once;
+    shuffle_open_send_try(st, source);
+}
+
+void shuffle_open_send_on_placed(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks)
+{
+    const struct shuffle_excluded none = {0};
+    struct shuffle_wire_sinks live;
+
+    if (source->state != SHUFFLE_SOURCE_WAITING || source->opening.asked_ms == 0 ||
+            shuffle_partitions_of(&st->partitions, bytes_text(source->stage->name)) != NULL) {
+        return;
+    }
+    source->opening.asked_ms = 0;
+    if (sinks == NULL) {
+        live = shuffle_open_send_list_sinks(st, bytes_text(source->stage->name), &none);
+        if (shuffle_wire_sinks_count(&live) >= source->want) {
+            choose_placement(st, source, &live);
+        }
+    } else if (shuffle_wire_sinks_count(sinks) >= source->want) {
+        open_first_streams(st, source, sinks);
+    } else {
+        source->opening.retry_ms = next_retry_ms(st);
+    }
+}
+
+/* Starts the source's run, once all its sinks have accepted their streams. */
+static void establish(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_source_enter(source, SHUFFLE_SOURCE_RUNNING);
+    source->opening.next_status_ms = st->now_ms; /* a later stall is reported at once */
+    source->opening.unlisted_at = 0;
+    source->opening.obstacle[0] = '\0';
+    free(source->opening.hint);
+    source->opening.hint = NULL;
+    source->opening.hint_sinks = (struct shuffle_wire_sinks){0};
+    source->stage->established_count++;
+    shuffle_open_send_publish(st, source->stage);
+    st->must_recheck = true;
+    shuffle_notify_attached(st, source);
+    source->mode->source_established(st, source);
+    shuffle_route_resume(st, source);
+}
+
+/* Backs off four times as long as usual, because hundreds of sources may be waiting for memory.
+ * An exactly-once sink gives the same answer if its node has yet to learn of the latest placement.
+ * That usually takes a moment, so the first pauses of such a source are much shorter. */
+static void wait_for_memory(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    uint64_t pause_ms = 4 * (source->opening.retry_ms - st->now_ms);
+
+    if (source->mode->is_placed_by_epochs && source->opening.quick_retries < QUICK_RETRIES) {
+        pause_ms >>= QUICK_RETRIES - source->opening.quick_retries++;
+    }
+    source->opening.retry_ms = st->now_ms + pause_ms;
+    shuffle_streams_arm(st, source->opening.retry_ms);
+}
+
+/* Rule: a cut contains a prefix of each source's input. If the source has records to resend, its
+ * other uncommitted records are no such prefix, so it gives up the sinks that have them. */
+static void park(struct shuffle_streams *st, struct shuffle_outstream *refused)
+{
+    const struct shuffle_source *source = refused->source;
+
+    refused->is_unlisted = true;
+    refused->retry_ms = st->now_ms + UNLISTED_RETRY_MS;
+    shuffle_open_send_arm_deadline(st, refused);
+    for (size_t i = 0; i < source->streams_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (source->spill.replay.head != NULL && out->routed_records > out->committed_records) {
+            (void)source->mode->sink_lost(st, out);
+        }
+    }
+}
+
+/* Handles the refusal of a sink whose job does not list the source's name. */
+static void wait_for_job(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct shuffle_source *source = out->source;
+    uint64_t node = out->sink.node;
+
+    if (shuffle_source_is_unlisted(source) &&
+            shuffle_placement_find(&source->placement, source->opening.unlisted_at) <
+                    source->placement.sinks_count) {
+        node = source->opening.unlisted_at; /* The message must not change with each answer. */
+    }
+    if (shuffle_source_is_established(source)) {
+        park(st, out);
+    } else {
+        shuffle_open_send_withdraw(st, source, node, "another job was using the stage");
+        source->opening.retry_ms = st->now_ms + UNLISTED_RETRY_MS;
+    }
+    source->opening.unlisted_at = node;
+    shuffle_streams_arm(st, st->now_ms + UNLISTED_RETRY_MS);
+}
+
+/* Handles a refusal of the stream. An established source retries if the node lacked memory, and
+ * fails otherwise. Any other source withdraws its OPENs and retries, unless no attempt can
+ * succeed. */
+static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened)
+{
+    static const char *const why[] = {
+            [SHUFFLE_OPENED_NO_SINK] = "has no sink for the stage at the moment",
+            [SHUFFLE_OPENED_OTHER_PLACEMENT] = "is using a different set of sinks",
+            [SHUFFLE_OPENED_FULL] =
+                    "is not ready for another source; if this lasts, it lacks memory",
+            [SHUFFLE_OPENED_FORMAT] = SHUFFLE_LEGACY_OTHER_FORMAT,
+    };
+    struct shuffle_source *source = out->source;
+    unsigned long long node = out->sink.node;
+    char text[SHUFFLE_MESSAGE_BYTES];
+    struct shuffle_reason refusal;
+
+    if (opened->code == SHUFFLE_OPENED_NO_SINK && out->source->mode->sink_lost(st, out)) {
+        return;
+    }
+    shuffle_outstream_unlink(st, out); /* No FAIL is needed, because that node has no stream. */
+    if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT && source->mode->is_exactly_once) {
+        wait_for_job(st, out);
+        return;
+    }
+    if (!shuffle_source_is_established(source)) {
+        if (opened->code == SHUFFLE_OPENED_OTHER_PLACEMENT) {
+            keep_hint(source, &opened->sinks);
+        }
+        if (opened->code != SHUFFLE_OPENED_FORMAT) {
+            shuffle_open_send_withdraw(st, source, node, "node %llu %s%s", node, why[opened->code],
+                    source->mode->is_placed_by_epochs && opened->code == SHUFFLE_OPENED_FULL
+                            ? ", or is waiting for a commit to finish"
+                            : "");
+            if (opened->code == SHUFFLE_OPENED_FULL) {
+                wait_for_memory(st, source);
+            }
+            return;
+        }
+        (void)shuffle_reason_set(&refusal, SHUFFLE_REFUSED_FORMAT, node,
+                "the sink of %s on node %llu %s", source->stage->name, node, why[opened->code]);
+        shuffle_notify_refused(st, source->program.client, &refusal);
+        shuffle_source_abandon(st, source);
+    } else if (opened->code == SHUFFLE_OPENED_FULL) {
+        /* The first pauses are short, because the sink may only lack the latest placement. */
+        uint64_t latest_ms = next_retry_ms(st);
+
+        out->retry_ms = MIN(latest_ms, st->now_ms + 1 + (st->now_ms - out->opened_ms));
+        shuffle_streams_arm(st, out->retry_ms);
+        shuffle_streams_arm(st, out->connect_deadline_ms);
+    } else {
+        (void)snprintf(text, sizeof(text), "node %llu, which was just added to stage %s, %s", node,
+                source->stage->name,
+                opened->code == SHUFFLE_OPENED_NO_SINK ? "no longer has a sink for it"
+                                                       : why[opened->code]);
+        shuffle_source_fail(st, source, text);
+    }
+}
+
+bool shuffle_open_send_on_answer(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened)
+{
+    if (opened->code != SHUFFLE_OPENED_OK) {
+        handle_refusal(st, out, opened);
+        return true;
+    }
+    if (opened->next != 0) {
+        return false;
+    }
+    out->state = SHUFFLE_OUT_OPEN;
+    out->source->opening.unanswered -= out->was_open ? 0 : 1;
+    out->was_open = true;
+    out->retry_ms = 0;
+    out->credit_limit = opened->limit;
+    shuffle_outstream_send_header(st, out);
+    out->source->mode->stream_opened(st, out);
+    if (out->source->opening.unanswered > 0) {
+        return true;
+    }
+    if (shuffle_source_is_established(out->source)) {
+        shuffle_route_resume(st, out->source);
+    } else {
+        establish(st, out->source);
+    }
+    return true;
+}
+
+void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    shuffle_open_send_try(st, source);
+    if (source->state == SHUFFLE_SOURCE_OPENING) {
+        notify_opening(st, source);
+    }
+    for (size_t i = 0; source->opening.unanswered > 0 && i < source->streams_count; i++) {
+        struct shuffle_outstream *out = source->streams[i];
+
+        if (out->state != SHUFFLE_OUT_WANTED || out->retry_ms == 0) {
+            continue;
+        }
+        if (st->now_ms >= out->retry_ms) {
+            shuffle_outstream_open(st, out);
+        } else {
+            shuffle_streams_arm(st, out->retry_ms);
+        }
+    }
+}
+
+/* ---- connections ---- */
+
+void shuffle_open_send_on_link_up(struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->source->opening.connecting == out->sink.node) {
+        out->source->opening.connecting = 0;
+        out->source->opening.obstacle[0] = '\0';
+    }
+    if (out->state == SHUFFLE_OUT_WANTED) {
+        shuffle_outstream_open(st, out);
+    }
+}
+
+/* The client is told about the pending connection only if it takes longer than
+ * SHUFFLE_CONNECTING_MS. */
+void shuffle_open_send_on_connecting(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *to)
+{
+    struct shuffle_source *source = out->source;
+    uint64_t at_ms = st->now_ms + SHUFFLE_CONNECTING_MS;
+
+    if (out->state != SHUFFLE_OUT_WANTED || shuffle_source_is_established(source) ||
+            source->opening.obstacle[0] != '\0') {
+        return;
+    }
+    source->opening.connecting = out->sink.node;
+    source->opening.obstacle_node = out->sink.node;
+    (void)snprintf(source->opening.obstacle, sizeof(source->opening.obstacle),
+            "still connecting to %s", to);
+    if (at_ms < source->opening.next_status_ms) {
+        source->opening.next_status_ms = at_ms;
+        shuffle_streams_arm(st, at_ms);
+    }
+}
+
+void shuffle_open_send_reset_status(const struct shuffle_streams *st, struct shuffle_source *source)
+{
+    source->opening.next_status_ms = st->now_ms;
+}

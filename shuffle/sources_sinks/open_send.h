@@ -1,0 +1,105 @@
+/* The source's side of the OPEN handshake. Either all sinks of a placement accept the source, or
+ * it withdraws from all of them.
+ *
+ * A source waits until enough nodes have a sink of its stage. It then asks its node for the
+ * placement, unless another local source or a refusal has supplied one. In a cluster with nodes
+ * of earlier releases, it uses the placement in force if all of its sinks are present, and
+ * otherwise all present sinks.
+ *
+ * The node of each sink is sent OPEN. When all have answered OPENED 0, the source is established
+ * and its placement is published. If one refuses or cannot be reached, the others are sent FAIL
+ * 1, and the source retries after a random 50 to 200 ms, with the placement that the refusal
+ * suggested, if any. The random delay keeps two sources that start together from blocking each
+ * other forever.
+ *
+ * The sink of a job refuses a name that it does not list. A source that is already established is
+ * then *parked* until its next placement: it routes no record, and its stage is cut without the
+ * refused streams. It keeps repeating their OPENs, which tells it when such a sink has exited.
+ *
+ * While the source waits, its client is sent the reason in STATE 1, at once and then every 10 s. */
+#pragma once
+
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/wire/reason.h"
+
+struct shuffle_source;
+struct shuffle_stage;
+struct shuffle_streams;
+
+/* Nodes whose sinks are left out of new placements, whatever those nodes publish. */
+struct shuffle_excluded {
+    const uint64_t *nodes;
+    size_t count;
+    bool has_self; /* this node is left out too */
+};
+
+/* Begins the handshake of a new source. It is at-most-once until it finds exactly-once sinks. */
+void shuffle_open_send_start(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Sends OPEN if the source is WAITING and its stage has enough sinks. */
+void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Gives the source the node's answer to PLACE. If `sinks` is NULL, the source chooses a placement
+ * itself. */
+void shuffle_open_send_on_placed(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks);
+
+/* Sends the client the reason why the source waits. An unchanged reason is repeated only every
+ * SHUFFLE_STATUS_MS. */
+void shuffle_open_send_notify(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_reason *why);
+
+/* If the source waits for a job that does not list its name, fills in `why` and returns true. */
+bool shuffle_open_send_why_unlisted(const struct shuffle_streams *st,
+        const struct shuffle_source *source, struct shuffle_reason *why);
+
+/* Returns the stage's at-most-once sinks on all live, active nodes, sorted by node id and limited
+ * to SHUFFLE_SINKS_MAX. Handles are omitted. The result points into the scratch buffer. */
+struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_streams *st,
+        struct bytes stage, const struct shuffle_excluded *excluded);
+
+/* Replaces `sinks` with the newest placement that an established source of the stage uses, if that
+ * is newer. Unless `present` is NULL, placements with a sink that is not in `present` are
+ * ignored. */
+void shuffle_open_send_find_latest_placement(const struct shuffle_streams *st,
+        const struct shuffle_stage *stage, const struct shuffle_wire_sinks *present,
+        struct shuffle_wire_sinks *sinks);
+
+/* Gives the source a placement. Streams to sinks that remain continue, streams to sinks that were
+ * dropped end with MARK DRAIN, and streams to new sinks are opened. */
+void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source *source,
+        const struct shuffle_wire_sinks *sinks);
+
+/* Handles OPENED for a stream that has never been open. Returns false if the answer violates the
+ * protocol. */
+bool shuffle_open_send_on_answer(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_opened *opened);
+
+/* Sends FAIL 1 to all sinks, and schedules the next attempt. The formatted text is the reason,
+ * which the client is told in the next STATE 1. It concerns `node`, which may be 0. */
+void shuffle_open_send_withdraw(struct shuffle_streams *st, struct shuffle_source *source,
+        uint64_t node, const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* Retries the handshake when that is due, and repeats OPEN to nodes that lacked memory. */
+void shuffle_open_send_tick(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Sets the time by which the stream's node must be connected. */
+void shuffle_open_send_arm_deadline(struct shuffle_streams *st, struct shuffle_outstream *out);
+
+/* Frees the streams and the placement. Sends nothing. */
+void shuffle_open_send_close(struct shuffle_streams *st, struct shuffle_source *source);
+
+/* Publishes the newest placement of the stage's established at-most-once sources, or deletes the
+ * published placement if there is none. */
+void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_stage *stage);
+
+/* Called when a link to the stream's node has come up. */
+void shuffle_open_send_on_link_up(struct shuffle_streams *st, struct shuffle_outstream *out);
+
+/* Called when the node starts to connect to the stream's node. `to` is its name and address. */
+void shuffle_open_send_on_connecting(
+        struct shuffle_streams *st, struct shuffle_outstream *out, const char *to);
+
+/* Lets the next reason for waiting be sent to the client without delay. */
+void shuffle_open_send_reset_status(
+        const struct shuffle_streams *st, struct shuffle_source *source);

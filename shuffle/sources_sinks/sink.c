@@ -1,0 +1,590 @@
+/* Attaches sinks, tells them why they are waiting, and ends their runs. See sink.h. */
+#include "shuffle/sources_sinks/sink.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/list.h"
+#include "base/macros.h"
+#include "base/text/format.h"
+#include "base/xmalloc.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/job.h"
+#include "shuffle/data_path/placements.h"
+#include "shuffle/data_path/programs.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/sink_streams.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/data_path/window.h"
+#include "shuffle/peers/handle.h"
+#include "shuffle/sources_sinks/claims.h"
+#include "shuffle/sources_sinks/shares.h"
+#include "shuffle/sources_sinks/workers.h"
+#include "shuffle/tables/actions.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    /* Delay before the client is told that sources are running without the sink, or that its job
+     * lacks a source. Usually a checkpoint or a reconnection ends the wait sooner. */
+    LATE_NOTIFY_MS = 2000,
+};
+
+/* Asks the node to publish its list of sinks again. The sink of `laminar` is never published. */
+static void publish_sinks(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_PUBLISH_SINKS};
+
+    if (sink->format != SHUFFLE_FORMAT_LAMINAR) {
+        shuffle_streams_emit(st, &action);
+    }
+}
+
+/* The node reviews the turns of listed jobs in its ticks. */
+static void note_job_changed(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (sink->stage->job.listed != NULL) {
+        shuffle_streams_arm(st, st->now_ms);
+    }
+}
+
+/* ---- attaching and waiting ---- */
+
+struct shuffle_sink_id shuffle_sink_id(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    return (struct shuffle_sink_id){st->options.id, st->options.generation, sink->number};
+}
+
+bool shuffle_sink_is_in(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks)
+{
+    struct shuffle_sink_id id = shuffle_sink_id(st, sink);
+
+    return shuffle_wire_has_sink(sinks, &id);
+}
+
+/* Starts the sink's run once all its workers have attached. */
+static void start_if_gathered(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->state == SHUFFLE_SINK_GATHERING && shuffle_workers_missing(sink) == 0) {
+        sink->state = SHUFFLE_SINK_RUNNING;
+        publish_sinks(st, sink);
+        st->must_recheck = true;
+    }
+}
+
+/* While the sink gathers, checkpoints may place the stage without it, and that must not end its
+ * run. */
+void shuffle_sink_gather(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (!shuffle_job_is_over(sink)) {
+        publish_sinks(st, sink);
+        sink->state = SHUFFLE_SINK_GATHERING;
+        shuffle_sink_clear_placement(sink);
+    }
+}
+
+/* Adds the client as a worker to the stage's existing sink, or refuses it. */
+static void join_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
+        const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_reason why;
+
+    if (shuffle_workers_why_refused(st, sink, attach, &why)) {
+        shuffle_notify_refused(st, client, &why);
+        return;
+    }
+    if (sink->workers == NULL) {
+        shuffle_workers_share(st, sink);
+    }
+    shuffle_job_on_worker_joined(st, sink, attach);
+    shuffle_workers_add(st, sink, client, attach);
+    start_if_gathered(st, sink);
+    shuffle_sink_repeat_reason(st, sink);
+}
+
+void shuffle_sink_attach(
+        struct shuffle_streams *st, uint32_t client, const struct shuffle_wire_attach *attach)
+{
+    struct shuffle_stage *stage = shuffle_stage_of(st, attach->stage);
+    bool commits = shuffle_role_commits(attach->role);
+    bool is_shared = shuffle_role_is_worker(attach->role) || shuffle_attach_workers(attach) > 1;
+    struct shuffle_sink *sink = stage->sink;
+
+    if (sink != NULL) {
+        join_sink(st, sink, client, attach);
+        return;
+    }
+    if (commits && !st->options.can_commit) {
+        shuffle_notify_refused(st, client,
+                &(struct shuffle_reason){.code = SHUFFLE_REFUSED_NO_DATA_DIR,
+                        .text = "exactly-once delivery needs a data directory, and this node has "
+                                "none; set node.data_dir"});
+        return;
+    }
+    sink = xcalloc(1, sizeof(*sink));
+    sink->stage = stage;
+
+    sink->number = ++st->last_sink_number;
+    if (attach->options.is_handle) {
+        sink->number |= SHUFFLE_SINK_HANDLE;
+    }
+    sink->format = attach->format;
+    sink->mode = commits ? st->exactly_once : st->at_most_once;
+    sink->attached_ms = st->now_ms;
+    shuffle_job_begin(st, sink, attach);
+    note_job_changed(st, sink);
+    shuffle_programs_add_sink(st, sink, is_shared ? shuffle_workers_open(sink) : client);
+    sink->next = st->sinks;
+    st->sinks = sink;
+    stage->sink = sink;
+    if (sink->workers != NULL) {
+        shuffle_workers_add(st, sink, client, attach);
+    }
+    start_if_gathered(st, sink);
+    sink->status.is_waiting = true; /* This is cleared when STATE 0 is sent. */
+    shuffle_sink_update(st, sink);
+}
+
+/* True once the sink has been waiting for LATE_NOTIFY_MS. */
+static bool has_waited_long(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->status.late_ms == 0) {
+        sink->status.late_ms = st->now_ms;
+    }
+    if (st->now_ms >= sink->status.late_ms + LATE_NOTIFY_MS) {
+        return true;
+    }
+    shuffle_streams_arm(st, sink->status.late_ms + LATE_NOTIFY_MS);
+    return false;
+}
+
+/* An interrupted source comes first, because only the user can end that wait. Sources that have not
+ * begun come last, because they may be waiting for the stage themselves. */
+static bool why_committing_sink_waits(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
+{
+    bool is_job_waiting = shuffle_job_why_waiting(st, sink, why);
+
+    if (!is_job_waiting) {
+        sink->status.late_ms = 0;
+    }
+    is_job_waiting = is_job_waiting && has_waited_long(st, sink);
+    if (is_job_waiting && why->code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
+        return true;
+    }
+    if ((!sink->status.had_source || shuffle_stage_is_long_stalled(st, sink->stage)) &&
+            shuffle_stage_why_waiting(st, sink->stage, why)) {
+        return true;
+    }
+    return is_job_waiting;
+}
+
+/* If the sink is waiting, fills in `why` and returns true. */
+static bool why_sink_waits(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_reason *why)
+{
+    if (sink->mode->is_placed_by_epochs) {
+        return why_committing_sink_waits(st, sink, why);
+    }
+    if (shuffle_workers_why_waiting(st, sink, why)) {
+        return true;
+    }
+    if (sink->state != SHUFFLE_SINK_RUNNING || !shuffle_sink_is_late(st, sink)) {
+        sink->status.late_ms = 0;
+        return false;
+    }
+    if (st->options.asks_for_placement && !has_waited_long(st, sink)) {
+        return false;
+    }
+    return shuffle_reason_set(why, SHUFFLE_WAIT_EARLIER_SOURCES, 0,
+            "waiting for the next checkpoint (weft barrier), or for the running sources of stage "
+            "%s to finish: they started before this sink",
+            sink->stage->name);
+}
+
+void shuffle_sink_update(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_reason why;
+    bool is_waiting = why_sink_waits(st, sink, &why);
+
+    if (shuffle_sink_is_handle(sink)) {
+        shuffle_handle_update_peers(st, sink);
+    }
+    if (!is_waiting && sink->status.is_waiting) {
+        shuffle_notify_ready(st, sink->program.client, "");
+    }
+    if (is_waiting && (!sink->status.is_waiting || st->now_ms >= sink->status.next_ms)) {
+        shuffle_notify_waiting(st, sink->program.client, &why);
+        sink->status.next_ms = st->now_ms + SHUFFLE_STATUS_MS;
+    }
+    sink->status.is_waiting = is_waiting;
+    if (sink->status.is_waiting) {
+        shuffle_streams_arm(st, sink->status.next_ms);
+    }
+}
+
+void shuffle_sink_repeat_reason(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    sink->status.next_ms = 0;
+    shuffle_sink_update(st, sink);
+}
+
+void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
+{
+    struct shuffle_sink *sink = in->sink;
+
+    if (sink->workers != NULL && sink->workers->needs_keys) {
+        shuffle_window_keep_keys(in);
+    }
+    if (!sink->status.had_source || sink->status.is_waiting) {
+        shuffle_notify_ready(st, sink->program.client,
+                sink->status.had_source ? "" : "the first source has come");
+        sink->status.had_source = true;
+        sink->status.is_waiting = false;
+    }
+}
+
+/* ---- the end ---- */
+
+static void detach_sink(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    assert(sink->streams == NULL);
+    if (sink->state == SHUFFLE_SINK_RUNNING || shuffle_claims_of(sink) != NULL) {
+        publish_sinks(st, sink);
+    }
+    st->must_recheck = true;
+    note_job_changed(st, sink);
+    shuffle_sink_close(st, sink);
+}
+
+/* Ends all streams, and sends the result to the sources that are not lost. */
+static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
+        enum shuffle_instream_state state, enum shuffle_fail_code code)
+{
+    shuffle_job_on_sink_left(sink);
+    while (sink->streams != NULL) {
+        if (sink->streams->state == SHUFFLE_IN_LOST) {
+            shuffle_instream_free(st, sink->streams);
+        } else {
+            shuffle_instream_end(st, sink->streams, state, code);
+        }
+    }
+}
+
+bool shuffle_sink_done(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_done *done)
+{
+    if (sink->state != SHUFFLE_SINK_END_SENT || done->taken != sink->output.delivered_records) {
+        return false;
+    }
+    (void)shuffle_sink_on_ack(st, sink, done->taken);
+    end_streams(st, sink, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
+    shuffle_notify_close(st, sink->program.client);
+    detach_sink(st, sink);
+    return true;
+}
+
+void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    sink->mode->sink_left(st, sink);
+    end_streams(st, sink, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
+    detach_sink(st, sink);
+}
+
+/* Sends FAIL to the client and to all sources, and frees the sink. */
+static void fail_sink(struct shuffle_streams *st, struct shuffle_sink *sink,
+        enum shuffle_fail_code code, const char *text)
+{
+    shuffle_notify_fail(st, sink->program.client, sink->output.acked_records, code, text);
+    shuffle_notify_close(st, sink->program.client);
+    sink->mode->sink_left(st, sink);
+    end_streams(st, sink, SHUFFLE_IN_FAILED, code);
+    detach_sink(st, sink);
+}
+
+static void fail_for_leaving(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(text, sizeof(text), "node %llu is shutting down, which stops its sink of %s",
+            (unsigned long long)st->options.id, sink->stage->name);
+    fail_sink(st, sink, SHUFFLE_FAIL_DRAINING, text);
+}
+
+void shuffle_sink_evict(struct shuffle_streams *st, struct shuffle_sink *sink, const char *why)
+{
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(text, sizeof(text), "the sink of %s on node %llu %s", sink->stage->name,
+            (unsigned long long)st->options.id, why);
+    /* A client that was sent the end of its run does not attach again. The next sink begins a new
+     * run, which would end at once if it inherited the count of ended sources. */
+    if (sink->mode->retains_records && shuffle_claims_of(sink) == NULL &&
+            sink->state != SHUFFLE_SINK_END_SENT) {
+        shuffle_job_on_evicted(st, sink);
+    }
+    shuffle_job_keep_turn(st, sink);
+    fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
+}
+
+static void abort_open_streams(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_OPEN) {
+            shuffle_instream_abort(st, in, "the sink's node has rejoined the cluster");
+        }
+    }
+}
+
+void shuffle_sink_declared_dead(
+        struct shuffle_streams *st, struct shuffle_sink *sink, const char *fate)
+{
+    char acked[FORMAT_TEXT_BYTES];
+    char got[FORMAT_TEXT_BYTES];
+    char text[2 * SHUFFLE_MESSAGE_BYTES];
+
+    if (shuffle_sink_is_handle(sink)) {
+        abort_open_streams(st, sink);
+        return;
+    }
+    (void)snprintf(text, sizeof(text),
+            "node %llu %s: its sink received %s records of %s and confirmed %s",
+            (unsigned long long)st->options.id, fate,
+            format_count(sink->output.delivered_records, got), sink->stage->name,
+            format_count(sink->output.acked_records, acked));
+    fail_sink(st, sink, SHUFFLE_FAIL_NODE_LOST, text);
+}
+
+/* No epoch moves the keys of a fixed partition, so the sink of a node that is leaving cannot wait
+ * for its streams to end. It stays only for local sources, and for the outcome of a cut. */
+static bool may_release_partitions(const struct shuffle_sink *sink)
+{
+    return shuffle_claims_of(sink) != NULL && !shuffle_job_is_over(sink) &&
+           sink->stage->sources_count == 0 && sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
+           sink->cut.outcomes.count == 0;
+}
+
+void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_grace_over)
+{
+    bool is_idle = !shuffle_sink_is_ending(sink) && sink->streams == NULL &&
+                   sink->output.acked_records == sink->output.delivered_records &&
+                   sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
+                   shuffle_sink_is_fully_committed(sink);
+
+    if (is_grace_over || is_idle || may_release_partitions(sink)) {
+        fail_for_leaving(st, sink);
+    }
+}
+
+static const char *loss_reason(const struct shuffle_instream *in)
+{
+    return in->has_other_columns ? ", because it has different columns from an older source" : "";
+}
+
+void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_instream *in, const char *why)
+{
+    char count[FORMAT_TEXT_BYTES];
+    char text[SHUFFLE_MESSAGE_BYTES];
+
+    (void)snprintf(text, sizeof(text), "source %u of node %llu was lost after %s %s%s",
+            in->source.number, (unsigned long long)in->source.node,
+            format_count(in->received_records, count), shuffle_records_word(in->received_records),
+            why);
+    /* A named source can be resumed, and a listed job has no unnamed source. */
+    if (!shuffle_source_has_name(&in->source) && sink->stage->job.listed == NULL) {
+        shuffle_job_on_loss_reported(
+                sink, sink->workers == NULL || sink->workers->active_count == sink->workers->count);
+        shuffle_sink_notify_gap(st, sink, in, text);
+    }
+}
+
+void shuffle_sink_rollback(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state == SHUFFLE_IN_LOST) {
+            shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
+        }
+    }
+    shuffle_sink_evict(st, sink, "rolled back to the last commit, because a source was lost");
+}
+
+void shuffle_sink_fail_streams(
+        struct shuffle_streams *st, struct shuffle_sink *sink, bool fails_open_streams)
+{
+    struct shuffle_instream *next;
+
+    assert(!sink->mode->retains_records);
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
+        bool has_more = in->state == SHUFFLE_IN_OPEN || in->waiting.head != NULL;
+
+        next = in->next;
+        if (in->acked_records == in->delivered_records && !(fails_open_streams && has_more)) {
+            continue;
+        }
+        if (in->link != 0) {
+            shuffle_send_fail(st, in->link, in->number, in->acked_records, SHUFFLE_FAIL_SINK_LEFT,
+                    shuffle_fail_text(SHUFFLE_FAIL_SINK_LEFT));
+        }
+        shuffle_window_drop(in);
+        shuffle_instream_lose(st, in);
+        shuffle_sink_notify_lost(st, sink, in, ", because another sink on this node has exited");
+        shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
+    }
+}
+
+/* Sends the GRANTs that are due, and ends the streams that are lost or fully acknowledged. Returns
+ * true if that may have released a stream that was waiting for its predecessors. */
+static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    uint32_t streams_before = st->instreams_count;
+    bool has_handle = false;
+    struct shuffle_instream *next;
+
+    for (struct shuffle_instream *in = sink->due; in != NULL; in = next) {
+        next = in->next_due;
+        has_handle |= in->is_from_handle;
+        shuffle_instream_flush(st, in);
+        if (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) {
+            if (in->predecessors == 0 && sink->mode->is_loss_settled(in)) {
+                shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
+                shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
+            }
+        } else if (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records) {
+            sink->mode->stream_drained(st, in);
+        } else if (in->waiting.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
+            shuffle_sink_remove_due(sink, in);
+        }
+    }
+    return has_handle && st->instreams_count < streams_before;
+}
+
+bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->waiting.head != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Advances a sink whose run is over to ENDING, and sends it MARK DRAIN after its last record. The
+ * workers of fixed partitions leave one by one after that mark, so they must first have echoed all
+ * others. */
+static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_job_is_over(sink) &&
+            shuffle_sink_is_fully_committed(sink)) {
+        publish_sinks(st, sink);
+        sink->state = SHUFFLE_SINK_ENDING;
+    }
+    if (sink->state == SHUFFLE_SINK_ENDING && sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
+            (shuffle_claims_of(sink) == NULL || sink->cut.echoes.count == 0) &&
+            shuffle_sink_has_delivered_all(sink)) {
+        sink->state = SHUFFLE_SINK_END_SENT;
+        shuffle_claims_defer_unfinished(st, sink);
+        shuffle_job_report_failure(st, sink);
+        shuffle_notify(st, sink->program.client, SHUFFLE_TAG_MARK,
+                &(struct shuffle_wire_mark){.records_before = sink->output.delivered_records,
+                        .flags = SHUFFLE_FLAG_DRAIN});
+    }
+}
+
+/* True if the sink's job may end without a commit (shuffle_job_on_commit). A listed job needs only
+ * the epoch that gave the sink its keys. A stage without a placement has no running source, and if
+ * it lacks a partition, it is not cut either. */
+static bool needs_no_commit(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    bool is_listed = sink->stage->job.listed != NULL;
+
+    if (shuffle_claims_of(sink) == NULL) {
+        return is_listed && sink->placement.packed != NULL;
+    }
+    return !shuffle_claims_are_pending(sink) &&
+           (is_listed || shuffle_placements_find(st, bytes_text(sink->stage->name)) == NULL);
+}
+
+/* Ends the open streams of a sink whose listed job is complete. Their sources resend the uncommitted
+ * records to the next sink. A sink that has received such records must first roll back, and then
+ * ends as soon as it has attached again. Returns false if the sink was freed. */
+static bool leave_other_sources(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_instream *next;
+
+    if (!shuffle_sink_is_fully_committed(sink)) {
+        shuffle_sink_evict(st, sink,
+                "rolled back the records of other sources, because its listed sources have ended");
+        return false;
+    }
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
+        next = in->next;
+        if (in->state == SHUFFLE_IN_OPEN) {
+            shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_SINK_LEFT);
+        }
+    }
+    return true;
+}
+
+void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (sink->stage->job.may_lack_sources && needs_no_commit(st, sink)) {
+        shuffle_job_confirm(sink);
+    }
+    shuffle_job_review(st, sink);
+    if (shuffle_job_find_obstacle(sink) == SHUFFLE_JOB_OTHER_SOURCES &&
+            !leave_other_sources(st, sink)) {
+        return;
+    }
+    shuffle_shares_settle(st, sink);
+    do {
+        shuffle_sink_deliver(st, sink);
+    } while (settle_streams(st, sink));
+    end_run(st, sink);
+    if (st->drain_at_ms != 0) {
+        shuffle_sink_drain(st, sink, false);
+    }
+}
+
+void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    while (sink->streams != NULL) {
+        shuffle_instream_free(st, sink->streams);
+    }
+    LIST_UNLINK(shuffle_sink, &st->sinks, sink, next);
+    shuffle_workers_close(st, sink);
+    shuffle_programs_remove_sink(st, sink);
+    sink->stage->sink = NULL;
+    free(sink->placement.packed);
+    free(sink);
+}
+
+void shuffle_sink_check(const struct shuffle_sink *sink)
+{
+    uint64_t unconfirmed = 0;
+
+    if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
+        assert(sink->streams == NULL && sink->deliveries.count == 0);
+        return;
+    }
+    for (size_t i = 0; i < sink->deliveries.count; i++) {
+        size_t slot = (sink->deliveries.head + i) % SHUFFLE_DELIVERIES_MAX;
+
+        unconfirmed += sink->deliveries.items[slot].records;
+    }
+    assert(sink->output.acked_records + unconfirmed == sink->output.delivered_records);
+    assert(sink->output.delivered_bytes <= sink->output.credit_limit ||
+            sink->output.acked_records < sink->output.delivered_records);
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        assert(in->sink == sink);
+        assert(in->due_at != NULL ||
+                (in->waiting.head == NULL && !in->is_grant_due && in->state != SHUFFLE_IN_LOST));
+        shuffle_instream_check(in);
+    }
+
+    shuffle_workers_check(sink);
+}

@@ -1,0 +1,171 @@
+/* Tracks the placement that is in force at a sink. All streams of the sink must use the same
+ * placement. The streams of direct sources are an exception, because they have no placement. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/xmalloc.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/sources_sinks/open_send.h"
+#include "shuffle/sources_sinks/sink.h"
+#include "shuffle/tables/key_owners.h"
+#include "shuffle/tables/member_table.h"
+
+static bool is_direct(const struct shuffle_instream *in)
+{
+    return shuffle_placement_is_direct(in->placement_id);
+}
+
+bool shuffle_sink_has_placed_stream(const struct shuffle_sink *sink)
+{
+    const struct shuffle_instream *in = sink->streams;
+
+    while (in != NULL && is_direct(in)) {
+        in = in->next;
+    }
+    return in != NULL;
+}
+
+/* Returns a stream of the sink that uses its placement and is not lost, or NULL. */
+static const struct shuffle_instream *find_live_stream(const struct shuffle_sink *sink)
+{
+    const struct shuffle_instream *in = sink->streams;
+
+    while (in != NULL && (in->state == SHUFFLE_IN_LOST || is_direct(in))) {
+        in = in->next;
+    }
+    return in;
+}
+
+void shuffle_sink_set_placement(
+        struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id)
+{
+    uint8_t *packed = xmalloc(sinks->packed.size);
+
+    memcpy(packed, sinks->packed.data, sinks->packed.size);
+    free(sink->placement.packed);
+    sink->placement.packed = packed;
+    sink->placement.packed_bytes = sinks->packed.size;
+    sink->placement.epoch = sinks->epoch;
+    sink->placement.id = placement_id;
+}
+
+/* True if `other` is the sink's placement, minus sinks on nodes that are dead. */
+static bool is_without_dead_sinks(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *other)
+{
+    const struct shuffle_wire_sinks all = shuffle_sink_placement(sink);
+    size_t kept = 0;
+
+    for (size_t i = 0; i < shuffle_wire_sinks_count(&all); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(&all, i);
+
+        if (shuffle_wire_has_sink(other, &id)) {
+            kept++;
+        } else if (id.node == st->options.id ||
+                   !shuffle_members_is_dead(&st->members, id.node, id.generation)) {
+            return false;
+        }
+    }
+    return kept == shuffle_wire_sinks_count(other) && other->epoch == sink->placement.epoch;
+}
+
+struct shuffle_wire_sinks shuffle_sink_in_force(const struct shuffle_sink *sink)
+{
+    return find_live_stream(sink) != NULL || sink->placement.adopted_epoch != 0
+                   ? shuffle_sink_placement(sink)
+                   : (struct shuffle_wire_sinks){0};
+}
+
+bool shuffle_sink_accepts(const struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_open *open)
+{
+    assert(!sink->mode->is_placed_by_epochs);
+    if (shuffle_placement_is_direct(open->placement_id)) {
+        return true;
+    }
+    if (find_live_stream(sink) != NULL) {
+        if (sink->placement.id == open->placement_id) {
+            return true;
+        }
+        if (!is_without_dead_sinks(st, sink, &open->sinks)) {
+            return false;
+        }
+    }
+    if (open->sinks.epoch < sink->placement.adopted_epoch) {
+        return false; /* OPENs with the adopted placement will follow */
+    }
+    shuffle_sink_set_placement(sink, &open->sinks, open->placement_id);
+    return true;
+}
+
+/* True if the placement contains a former sink of this node, which means that it was decided before
+ * the present sink attached. */
+static bool contains_former_sink(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks)
+{
+    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
+
+        if (id.node == st->options.id) {
+            return id.generation < st->options.generation || id.number < sink->number;
+        }
+    }
+    return false;
+}
+
+void shuffle_sink_adopt(struct shuffle_streams *st, struct shuffle_sink *sink,
+        const struct shuffle_wire_sinks *sinks, bool is_in_time)
+{
+    const struct shuffle_wire_sinks before = shuffle_sink_placement(sink);
+    bool was_in = sink->placement.packed != NULL && shuffle_sink_is_in(st, sink, &before);
+    bool is_in = shuffle_sink_is_in(st, sink, sinks);
+
+    assert(!sink->mode->is_placed_by_epochs);
+    if (!is_in_time && sinks->epoch <= sink->placement.epoch && sink->placement.packed != NULL) {
+        return; /* This placement has already been applied. */
+    }
+    if (shuffle_sink_is_handle(sink) || contains_former_sink(st, sink, sinks)) {
+        return;
+    }
+    shuffle_sink_set_placement(sink, sinks, shuffle_placement_id(st->options.vnodes, sinks));
+    sink->placement.is_removed = was_in && !is_in;
+    sink->placement.adopted_epoch = is_in ? sinks->epoch : 0;
+    st->must_recheck = true;
+}
+
+struct shuffle_wire_sinks shuffle_sink_placement(const struct shuffle_sink *sink)
+{
+    return (struct shuffle_wire_sinks){.epoch = sink->placement.epoch,
+            .packed = bytes_of(sink->placement.packed, sink->placement.packed_bytes)};
+}
+
+bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    struct shuffle_wire_sinks latest = {0};
+
+    if (shuffle_sink_is_handle(sink) || shuffle_sink_has_placed_stream(sink) ||
+            sink->placement.is_removed) {
+        return false;
+    }
+    shuffle_open_send_find_latest_placement(st, sink->stage, NULL, &latest);
+    if (latest.packed.size == 0) {
+        sink->placement.adopted_epoch = 0; /* no source uses that placement any more */
+        return false;
+    }
+    return sink->streams == NULL && latest.epoch >= sink->placement.adopted_epoch &&
+           !shuffle_sink_is_in(st, sink, &latest);
+}
+
+void shuffle_sink_clear_placement(struct shuffle_sink *sink)
+{
+    sink->placement.adopted_epoch = 0;
+    sink->placement.packed_bytes = 0;
+}
+
+void shuffle_sink_retire(struct shuffle_sink *sink)
+{
+    sink->placement.is_removed = true;
+}

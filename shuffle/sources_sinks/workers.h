@@ -1,0 +1,154 @@
+/* Workers: the programs on one node that share a sink.
+ *
+ * Other nodes see a single sink, with one number, one stream from each source, and one part in
+ * each cut. Within the node, each key belongs to one worker:
+ *
+ *                       ┌─► worker 1
+ *   streams ─► sink ────┼─► worker 2
+ *                       └─► worker 3
+ *
+ * The sink addresses all its workers through one client number that belongs to no program. A
+ * frame to that number is repeated for each worker. In the other direction, the sink sees an
+ * echo or DONE when the last worker has sent it. shares.h divides the records and combines the
+ * acknowledgements.
+ *
+ * When a worker leaves, the others take over its keys. If it had unconfirmed records, an
+ * exactly-once sink is evicted and all its workers attach again, whereas an at-most-once sink
+ * fails the streams with unacknowledged records and keeps running.
+ *
+ * At-most-once workers may declare a fixed number, so that no key moves while a source is
+ * running. The sink then accepts records only while all of them are attached. It refuses
+ * additional workers, and fails its open streams when one leaves.
+ *
+ * Workers with fixed partitions never take over each other's keys. claims.h has their rules. */
+#pragma once
+
+#include "shuffle/data_path/send.h"
+#include "shuffle/sources_sinks/sink.h"
+
+enum {
+    SHUFFLE_WORKERS_MAX = 256, /* the most workers that can share one sink */
+    SHUFFLE_WORKER_SLOT_BITS = 10,
+    SHUFFLE_WORKER_SLOTS = 1 << SHUFFLE_WORKER_SLOT_BITS,
+    /* The most unacknowledged spans. At this limit, the last span grows instead. */
+    SHUFFLE_WORKER_SPANS = 64,
+};
+
+/* The state of a worker with a fixed partition. */
+struct shuffle_worker_claim {
+    uint32_t index; /* of the partition */
+    uint64_t attached_ms;
+    /* What the worker reported about its run in ATTACH; see struct shuffle_sink_options. */
+    bool has_since;
+    uint64_t since;
+    uint64_t ended; /* once the worker is active, this includes its suspended run */
+    uint64_t reason_hash; /* identifies the reason for waiting that the worker was last sent */
+    uint64_t next_status_ms; /* when that reason is repeated */
+    uint64_t cut_records; /* delivered before the latest cut */
+    uint64_t committed_records;
+};
+
+struct shuffle_worker {
+    struct shuffle_worker *next; /* the next worker of the same sink */
+    struct shuffle_program program;
+    struct shuffle_sink *sink;
+    uint32_t number; /* unique among the sink's active workers, starting at 1 */
+    bool is_active; /* it has a share of the keys */
+    bool has_had_mark; /* it has been sent a MARK, and so expects outcomes */
+    struct shuffle_worker_claim claim; /* valid only if the sink has fixed partitions */
+    size_t slots_count;
+    uint64_t delivered_records;
+    uint64_t delivered_bytes;
+    uint64_t acked_records;
+    /* When the client last acknowledged records, or was sent some while none were outstanding. */
+    uint64_t progress_ms;
+    uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
+    uint32_t record_max;
+    uint32_t interval_ms; /* the commit interval in its latest GRANT */
+    struct shuffle_pending_echoes echoes;
+    struct shuffle_wire_sender sender; /* The latest SENDER that the worker was sent. */
+    struct block *part; /* this worker's records from the block that is being divided */
+    /* The value of `delivered_records` at the end of each span. */
+    uint64_t ends[SHUFFLE_WORKER_SPANS];
+};
+
+/* Consecutive records of the sink. */
+struct shuffle_worker_span {
+    uint64_t end; /* the sink's `delivered_records` at the end of the span */
+    uint64_t bytes;
+};
+
+struct shuffle_workers {
+    struct shuffle_worker *first;
+    size_t count;
+    size_t expected; /* the fixed number of workers, or 1 if any number may attach */
+    struct shuffle_claims *claims; /* NULL unless the workers have fixed partitions */
+    /* The workers that have a share of the keys. Without fixed partitions, they are the first ones
+     * in the list. */
+    struct shuffle_worker *active[SHUFFLE_WORKERS_MAX];
+    size_t active_count;
+    struct shuffle_worker *slots[SHUFFLE_WORKER_SLOTS];
+    size_t done_count; /* workers that have finished at the end of the input */
+    bool needs_keys; /* the sink has had more than one worker, or partition, at some time */
+    uint8_t *header; /* the CSV header for workers that join later, or NULL */
+    size_t header_bytes;
+    uint64_t acked_records; /* the sink's records in fully acknowledged spans */
+    struct shuffle_worker_span spans[SHUFFLE_WORKER_SPANS]; /* a ring */
+    size_t spans_head;
+    size_t spans_count;
+};
+
+/* Prepares a new sink to be shared by workers. Returns the client number that addresses all of
+ * them. */
+uint32_t shuffle_workers_open(struct shuffle_sink *sink);
+
+/* Converts an attached sink into a shared one. Its client becomes the first worker. */
+void shuffle_workers_share(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+void shuffle_workers_close(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* If the client cannot join the sink, fills in `why` and returns true. */
+bool shuffle_workers_why_refused(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
+
+/* Adds a worker, under its previous number if that is free. The first worker is active at once,
+ * unless it must claim a partition. */
+void shuffle_workers_add(struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client,
+        const struct shuffle_wire_attach *attach);
+
+/* Makes all streams of the sink store the keys of their records from now on, so that the records
+ * can be divided between workers. */
+void shuffle_workers_keep_keys(struct shuffle_sink *sink);
+
+/* Repeats the STATE frames that the sink has already sent to its other workers. */
+void shuffle_workers_repeat_status(struct shuffle_streams *st, const struct shuffle_worker *worker);
+
+/* Frees the worker. If it had a share of the keys, the caller must divide them again. */
+void shuffle_worker_free(struct shuffle_streams *st, struct shuffle_worker *worker);
+
+/* Ends and frees the sink after its last worker has left. */
+void shuffle_workers_end_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Returns how many more workers must attach before the sink accepts records. */
+size_t shuffle_workers_missing(const struct shuffle_sink *sink);
+
+/* If some workers of an at-most-once sink receive no records, fills in `why` and returns true. */
+bool shuffle_workers_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_reason *why);
+
+/* Handles GRANT, MARK, DONE or FAIL from a worker. Returns false if the frame violates the
+ * protocol. */
+bool shuffle_worker_receive(struct shuffle_streams *st, struct shuffle_worker *worker, uint8_t tag,
+        const union shuffle_wire_frame *frame);
+
+/* Handles a worker that has exited before the end of the input. This may free the sink. */
+void shuffle_worker_gone(struct shuffle_streams *st, struct shuffle_worker *worker);
+
+/* Repeats a frame for the workers of the shared sink with that client number. */
+void shuffle_workers_notify(
+        struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
+
+/* Closes the connections of all workers of the shared sink with that client number. */
+void shuffle_workers_notify_close(struct shuffle_streams *st, uint32_t client);
+
+void shuffle_workers_check(const struct shuffle_sink *sink);

@@ -1,0 +1,354 @@
+/* Finds the stages whose records are not moving, and tells their programs why. See stalled.h. */
+#include "shuffle/stalled.h"
+
+#include "base/macros.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/job.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/send.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/exactly_once/demand.h"
+#include "shuffle/sources_sinks/laminar.h"
+#include "shuffle/sources_sinks/open_send.h"
+#include "shuffle/sources_sinks/sink.h"
+#include "shuffle/sources_sinks/source.h"
+#include "shuffle/sources_sinks/workers.h"
+#include "shuffle/tables/stage_reasons.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    WAIT_MIN_MS = 1000, /* how long records must stand still before their stage is stalled */
+    SUSPECT_LINK_MS = 2000, /* how long they must stand still before their link is suspected */
+    OVERDUE_MS = 2000, /* how long a commit may take beyond its interval */
+    END_MS = 3000, /* how long records must move before a reported stall is over */
+};
+
+static bool is_stalled_since(const struct shuffle_streams *st, uint64_t progress_ms)
+{
+    return st->now_ms >= progress_ms + WAIT_MIN_MS;
+}
+
+static void add_wait(const struct shuffle_streams *st, struct stage_reasons *found,
+        const struct shuffle_stage *stage, enum shuffle_reason_code code, uint64_t node)
+{
+    struct shuffle_reason why;
+
+    (void)shuffle_stage_describe_wait(st, stage, code, node, &why);
+    stage_reasons_add(found, bytes_text(stage->name), &why);
+}
+
+/* ---- sources ---- */
+
+/* True if the source is waiting for this stream, because the stream has no credit or is ending. */
+static bool is_awaited(const struct shuffle_outstream *out)
+{
+    return out->state != SHUFFLE_OUT_DONE &&
+           (out->full != NULL || out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING);
+}
+
+/* Returns the first stream whose records are making no progress, or NULL. */
+static const struct shuffle_outstream *find_stalled_stream(
+        const struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+
+        if (is_awaited(out) && out->acked_records < out->routed_records &&
+                is_stalled_since(st, out->progress_ms)) {
+            return out;
+        }
+    }
+    return NULL;
+}
+
+/* A stage that has lost its last sink is not cut, so no epoch would report the loss. */
+static bool find_lost_sink(const struct shuffle_streams *st, const struct shuffle_source *source,
+        struct shuffle_reason *why)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        const struct shuffle_outstream *out = source->streams[i];
+
+        if (out->state == SHUFFLE_OUT_LOST) {
+            return shuffle_stage_describe_wait(
+                    st, source->stage, SHUFFLE_WAIT_SINK_LOST, out->sink.node, why);
+        }
+    }
+    return false;
+}
+
+/* Finds what an established at-most-once source is waiting for. */
+static bool find_stall(const struct shuffle_streams *st, const struct shuffle_source *source,
+        struct shuffle_reason *why)
+{
+    const struct shuffle_outstream *out = find_stalled_stream(st, source);
+
+    if (out != NULL) {
+        return shuffle_stage_describe_wait(st, source->stage,
+                out->state == SHUFFLE_OUT_OPEN ? SHUFFLE_WAIT_SINK_NOT_READING
+                                               : SHUFFLE_WAIT_SINK_UNREACHABLE,
+                out->sink.node, why);
+    }
+    if (source->spill.is_held) {
+        return shuffle_stage_describe_wait(st, source->stage, SHUFFLE_WAIT_ROTATION, 0, why);
+    }
+    return source->opening.unanswered > 0 &&
+           shuffle_stage_describe_wait(st, source->stage, SHUFFLE_WAIT_NEW_SINKS, 0, why);
+}
+
+static void note_progress(const struct shuffle_streams *st, struct shuffle_source *source)
+{
+    uint64_t committed = shuffle_source_confirmed_records(source);
+
+    if (committed != source->stall.committed_records || committed == source->input.records ||
+            source->stall.progress_ms == 0) {
+        source->stall.committed_records = committed;
+        source->stall.progress_ms = st->now_ms;
+    }
+}
+
+/* Reports any wait that no node has explained, so that a stalled stage never looks healthy. */
+static bool find_overdue_commit(const struct shuffle_streams *st,
+        const struct shuffle_source *source, struct shuffle_reason *why)
+{
+    return st->now_ms >= source->stall.progress_ms + shuffle_demand_interval_ms(st, source) +
+                                 OVERDUE_MS &&
+           shuffle_reason_set(why, SHUFFLE_WAIT_CLUSTER, 0,
+                   "waiting for an overdue commit of stage %s; a sink or a disk may be slow",
+                   source->stage->name);
+}
+
+/* If the established source is stalled, fills in `why` and returns true. */
+static bool find_obstacle(const struct shuffle_streams *st, const struct shuffle_source *source,
+        struct shuffle_reason *why)
+{
+    if (source->mode->is_exactly_once) {
+        return shuffle_stage_why_waiting(st, source->stage, why) ||
+               find_lost_sink(st, source, why) || shuffle_open_send_why_unlisted(st, source, why) ||
+               find_overdue_commit(st, source, why);
+    }
+    return find_stall(st, source, why);
+}
+
+/* Ends the stall of a source whose records move again. If the stall was reported, they must first
+ * keep moving for END_MS. */
+static void end_wait(struct shuffle_streams *st, struct shuffle_source *source)
+{
+    if (source->stall.is_reported && st->now_ms < source->stall.found_ms + END_MS) {
+        return;
+    }
+    if (source->stall.is_reported) {
+        shuffle_notify_attached(st, source);
+    }
+    source->stall.is_reported = false;
+    source->stall.since_ms = 0;
+}
+
+/* Neither a standby nor a handle that watches for the return of a peer holds up its stage. */
+static bool is_meant_to_wait(const struct shuffle_source *source)
+{
+    return source->name.is_standby ||
+           (source->is_handle && source->opening.waits_for.code != SHUFFLE_WAIT_OPENING);
+}
+
+/* If the source is waiting, adds its stage to `found`, and tells its program once the stall has
+ * lasted long enough, or at once if a sink cannot store records. */
+static void update_source(
+        struct shuffle_streams *st, struct shuffle_source *source, struct stage_reasons *found)
+{
+    struct bytes stage = bytes_text(source->stage->name);
+    struct shuffle_reason why;
+
+    note_progress(st, source);
+    if (!shuffle_source_is_established(source)) {
+        if (source->opening.waits_for.text[0] != '\0' && !is_meant_to_wait(source)) {
+            stage_reasons_add(found, stage, &source->opening.waits_for);
+        }
+        return;
+    }
+    if (shuffle_source_is_spent(source) || !find_obstacle(st, source, &why)) {
+        end_wait(st, source);
+        return;
+    }
+    source->stall.found_ms = st->now_ms;
+    stage_reasons_add(found, stage, &why);
+    if (source->stall.since_ms == 0) {
+        source->stall.since_ms = st->now_ms;
+    }
+    if (st->now_ms >= source->stall.since_ms + SHUFFLE_STALLED_REPORT_MS ||
+            shuffle_stage_storage_fault(st, source->stage) != NULL) {
+        shuffle_open_send_notify(st, source, &why);
+        source->stall.is_reported = true;
+    }
+}
+
+/* ---- sinks ---- */
+
+/* True if the source has credit for a frame of the maximum size, or half of a small window. */
+static bool has_credit(const struct shuffle_instream *in)
+{
+    return in->credit_limit - in->received_bytes >=
+           MIN(SHUFFLE_DATA_FRAME_MAX, in->window_bytes / 2);
+}
+
+/* True if the sink's program has yet to handle some records or the end of a source. */
+static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (sink->format == SHUFFLE_FORMAT_LAMINAR) {
+        return st->laminar->waiting.head != NULL;
+    }
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        bool is_unacked = in->acked_records < in->received_records;
+
+        if (in->waiting.head != NULL ||
+                (is_unacked && (in->state == SHUFFLE_IN_DRAINED || !has_credit(in)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void update_sink(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct stage_reasons *found)
+{
+    struct shuffle_reason why;
+
+    if (sink->mode->is_exactly_once) {
+        shuffle_sink_update(st, sink);
+        if (shuffle_job_why_waiting(st, sink, &why) && why.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
+            stage_reasons_add(found, bytes_text(sink->stage->name), &why);
+        }
+    } else if (sink->state == SHUFFLE_SINK_GATHERING) {
+        (void)shuffle_workers_why_waiting(st, sink, &why);
+        stage_reasons_add(found, bytes_text(sink->stage->name), &why);
+    } else if (is_stalled_since(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
+        add_wait(st, found, sink->stage, SHUFFLE_WAIT_SINK_NOT_READING, st->options.id);
+    }
+}
+
+/* ---- the stage laminar ---- */
+
+static void update_laminar(struct shuffle_streams *st, struct stage_reasons *found)
+{
+    const struct shuffle_laminar *laminar = st->laminar;
+
+    if (laminar->is_paused && laminar->stage.sink == NULL) {
+        add_wait(st, found, &laminar->stage, SHUFFLE_WAIT_BUFFER_FULL, st->options.id);
+    }
+    for (size_t i = 0; i < laminar->sources_count; i++) {
+        const struct shuffle_laminar_source *source = &laminar->sources[i];
+        bool is_offering = source->offered_bytes > 0;
+
+        if ((is_offering || source->is_drained) && is_stalled_since(st, source->progress_ms)) {
+            add_wait(st, found, &laminar->stage, SHUFFLE_WAIT_PEER_NOT_ACCEPTING,
+                    is_offering ? source->offered_peer : source->peer);
+        }
+    }
+}
+
+void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
+{
+    struct stage_reasons found = {.items = NULL};
+
+    st->now_ms = now_ms;
+    for (size_t i = 0; i < st->without_epochs.count; i++) {
+        stage_reasons_copy(&found, &st->without_epochs.items[i]);
+    }
+    for (const struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
+        if (s->mode->is_exactly_once && s->cut.echoes.count > 0 &&
+                is_stalled_since(st, s->cut.awaited_ms)) {
+            add_wait(st, &found, s->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
+        }
+    }
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        update_source(st, s, &found);
+    }
+    for (struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
+        update_sink(st, s, &found);
+    }
+    update_laminar(st, &found);
+    stage_reasons_extend(&st->waits, &found, now_ms, SHUFFLE_STALLED_REPORT_MS, END_MS);
+    stage_reasons_update(&st->waits, &found, now_ms);
+}
+
+void shuffle_streams_set_sink_faults(struct shuffle_streams *st, const struct stage_reasons *faults)
+{
+    if (!stage_reasons_equal(&st->sink_faults, faults)) {
+        stage_reasons_set(&st->sink_faults, faults->items, faults->count);
+        st->must_recheck = true;
+        shuffle_streams_request_turn(st);
+    }
+}
+
+void shuffle_streams_set_slow_disk(struct shuffle_streams *st, bool has_slow_disk)
+{
+    st->has_slow_disk = has_slow_disk;
+}
+
+/* ---- streams whose link may be broken ---- */
+
+static void add_suspect(
+        struct stage_reasons *stalled, const struct shuffle_stage *stage, uint64_t peer)
+{
+    stage_reasons_add(stalled, bytes_text(stage->name),
+            &(struct shuffle_reason){.code = SHUFFLE_WAIT_DISCONNECTED, .node = peer});
+}
+
+/* A source does not know the mode of its stage before it has learned the placement. */
+static bool needs_epochs(const struct shuffle_source *source, bool lacks_placement)
+{
+    return !shuffle_source_is_lingering(source) &&
+           (source->mode->is_exactly_once ||
+                   (!shuffle_source_is_established(source) && lacks_placement));
+}
+
+static bool may_have_broken_link(const struct shuffle_outstream *out, uint64_t now_ms)
+{
+    if (out->state != SHUFFLE_OUT_OPEN) {
+        return out->state != SHUFFLE_OUT_DONE && !out->is_unlisted;
+    }
+    return out->acked_records < out->routed_records && now_ms >= out->progress_ms + SUSPECT_LINK_MS;
+}
+
+bool shuffle_stalled_check_sources(const struct shuffle_streams *st, uint64_t now_ms,
+        bool lacks_placement, struct stage_reasons *stalled)
+{
+    bool is_in_use = false;
+
+    for (const struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        if (!needs_epochs(s, lacks_placement)) {
+            continue;
+        }
+        is_in_use = true;
+        for (size_t i = 0; i < s->streams_count; i++) {
+            if (s->streams[i]->sink.node != st->options.id &&
+                    may_have_broken_link(s->streams[i], now_ms)) {
+                add_suspect(stalled, s->stage, s->streams[i]->sink.node);
+            }
+        }
+    }
+    return is_in_use;
+}
+
+bool shuffle_stalled_check_sinks(const struct shuffle_streams *st, uint64_t now_ms,
+        bool (*is_reported_by)(const void *context, uint64_t node), const void *context,
+        struct stage_reasons *stalled)
+{
+    bool is_in_use = false;
+
+    for (const struct shuffle_sink *sink = st->sinks; sink != NULL; sink = sink->next) {
+        if (!sink->mode->is_exactly_once) {
+            continue;
+        }
+        is_in_use |= shuffle_sink_has_open_stream(sink) || !shuffle_sink_is_fully_committed(sink);
+        for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+            if (now_ms >= sink->stage->last_commit_ms + SUSPECT_LINK_MS &&
+                    is_reported_by(context, in->source.node)) {
+                add_suspect(stalled, sink->stage, in->source.node);
+            }
+        }
+    }
+    return is_in_use;
+}

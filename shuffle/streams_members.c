@@ -1,0 +1,207 @@
+/* Membership and link events: applies the changes that the node reports to the sources, sinks and
+ * streams. */
+#include <assert.h>
+
+#include "shuffle/barriers/barriers.h"
+#include "shuffle/barriers/laminar_cut.h"
+#include "shuffle/data_path/context.h"
+#include "shuffle/data_path/instream.h"
+#include "shuffle/data_path/outstream.h"
+#include "shuffle/data_path/programs.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/source_state.h"
+#include "shuffle/data_path/stage.h"
+#include "shuffle/sources_sinks/laminar.h"
+#include "shuffle/sources_sinks/open_accept.h"
+#include "shuffle/sources_sinks/open_send.h"
+#include "shuffle/sources_sinks/sink.h"
+#include "shuffle/sources_sinks/source.h"
+#include "shuffle/streams.h"
+#include "shuffle/tables/key_owners.h"
+#include "shuffle/tables/member_table.h"
+
+void shuffle_streams_recheck(struct shuffle_streams *st)
+{
+    struct shuffle_instream *in = NULL;
+    struct shuffle_source *next_source;
+
+    st->must_recheck = false;
+    st->commit->must_check_rollback = true;
+    shuffle_programs_make_all_due(st);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = next_source) {
+        next_source = s->next;
+        if (!shuffle_source_check_nodes(st, s)) {
+            shuffle_open_send_try(st, s);
+        }
+    }
+    while ((in = shuffle_instream_next(st, in)) != NULL) {
+        shuffle_instream_check_node(st, in);
+    }
+    for (struct shuffle_sink *s = st->sinks; s != NULL; s = s->next) {
+        shuffle_sink_update(st, s);
+    }
+}
+
+void shuffle_streams_update_member(
+        struct shuffle_streams *st, uint64_t now_ms, const struct shuffle_member *member)
+{
+    assert(member->id != st->options.id);
+    shuffle_streams_enter(st, now_ms);
+    shuffle_members_set(&st->members, member);
+    st->must_recheck = true;
+}
+
+void shuffle_streams_remove_member(struct shuffle_streams *st, uint64_t now_ms, uint64_t id)
+{
+    shuffle_streams_enter(st, now_ms);
+    shuffle_members_remove(&st->members, id);
+    st->must_recheck = true;
+}
+
+void shuffle_streams_set_last_received(
+        struct shuffle_streams *st, uint64_t id, uint64_t received_ms)
+{
+    struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id);
+
+    if (entry != NULL && received_ms > entry->received_ms) {
+        entry->received_ms = received_ms;
+    }
+}
+
+void shuffle_streams_on_placement_chosen(struct shuffle_streams *st, uint64_t now_ms,
+        struct bytes stage, const struct shuffle_wire_sinks *sinks)
+{
+    const struct shuffle_stage *known = shuffle_stage_find(st, stage);
+
+    shuffle_streams_enter(st, now_ms);
+    for (struct shuffle_source *s = known == NULL ? NULL : known->sources; s != NULL;
+            s = s->next_of_stage) {
+        shuffle_open_send_on_placed(st, s, sinks);
+    }
+}
+
+/* Tells the outgoing streams to the peer that a link is up. */
+static void streams_up(struct shuffle_streams *st, uint64_t peer)
+{
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            if (s->streams[i]->sink.node == peer) {
+                shuffle_open_send_on_link_up(st, s->streams[i]);
+            }
+        }
+    }
+}
+
+/* Tells the outgoing streams on the link that it has ended. */
+static void streams_down(struct shuffle_streams *st, uint32_t link)
+{
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        for (size_t i = 0; i < s->streams_count; i++) {
+            if (s->streams[i]->link == link) {
+                shuffle_source_link_down(st, s->streams[i]);
+            }
+        }
+    }
+}
+
+/* Handles the end or replacement of our link to the member. */
+static void lose_link(struct shuffle_streams *st, struct shuffle_member_entry *entry)
+{
+    uint32_t link = entry->link;
+    uint64_t peer = entry->facts.id;
+
+    entry->link = 0;
+    streams_down(st, link);
+    shuffle_barriers_on_link_down(st, peer);
+}
+
+void shuffle_streams_on_link_up(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t link, uint64_t peer, bool outgoing)
+{
+    struct shuffle_member_entry *entry;
+
+    assert(link != 0 && link < SHUFFLE_LINK_SELF_BACK);
+    shuffle_streams_enter(st, now_ms);
+    if (outgoing) {
+        entry = shuffle_members_entry(&st->members, peer);
+        if (entry->link != 0 && entry->link != link) {
+            lose_link(st, entry);
+        }
+        entry->link = link;
+        streams_up(st, peer);
+    }
+    entry = shuffle_members_find(&st->members, peer);
+    if (entry != NULL) { /* Gossip may not know the node yet. */
+        entry->received_ms = now_ms;
+    }
+}
+
+void shuffle_streams_on_link_down(struct shuffle_streams *st, uint64_t now_ms, uint32_t link)
+{
+    struct shuffle_member_entry *entry = shuffle_members_link_down(&st->members, link);
+    struct shuffle_instream *in = NULL;
+
+    shuffle_streams_enter(st, now_ms);
+    if (entry == NULL) {
+        shuffle_open_accept_cancel(st, link, 0);
+        shuffle_laminar_on_link_down(st, link);
+        while ((in = shuffle_instream_next(st, in)) != NULL) {
+            if (in->link == link) {
+                shuffle_instream_link_down(st, in);
+            }
+        }
+        return;
+    }
+    entry->received_ms = now_ms;
+    lose_link(st, entry);
+    if (!entry->is_member) {
+        shuffle_members_remove(&st->members, entry->facts.id);
+    }
+    st->must_recheck = true;
+}
+
+/* Returns the source's stream to that node, or NULL. */
+static struct shuffle_outstream *stream_to(const struct shuffle_source *s, uint64_t peer)
+{
+    size_t at = shuffle_placement_find(&s->placement, peer);
+
+    return at < s->placement.sinks_count ? s->streams[at] : NULL;
+}
+
+void shuffle_streams_on_connecting(
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *to)
+{
+    shuffle_streams_enter(st, now_ms);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        struct shuffle_outstream *out = stream_to(s, peer);
+
+        if (out != NULL) {
+            shuffle_open_send_on_connecting(st, out, to);
+        }
+    }
+}
+
+void shuffle_streams_on_unreachable(
+        struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text)
+{
+    shuffle_streams_enter(st, now_ms);
+    for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
+        struct shuffle_outstream *out = stream_to(s, peer);
+
+        if (out != NULL) {
+            shuffle_source_unreachable(st, out, text);
+        }
+    }
+}
+
+void shuffle_streams_on_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,
+        const struct shuffle_laminar_loss *loss, const char *text)
+{
+    const struct shuffle_barriers_peer *listed = shuffle_barriers_find_peer(st, peer);
+
+    st->now_ms = now_ms;
+    shuffle_laminar_peer_lost(st, peer, loss, text);
+    if (listed != NULL && !listed->speaks_weft) {
+        shuffle_barriers_on_link_down(st, peer);
+    }
+}

@@ -1,0 +1,128 @@
+/* The action queue of the record streams (shuffle/streams.h). The streams perform no I/O, so
+ * they describe each piece of work as an action, which the node removes from the queue
+ * (base/actions.h) and carries out. */
+#pragma once
+
+#include "base/actions.h"
+#include "base/frames/block.h"
+#include "shuffle/tables/cut.h"
+#include "shuffle/wire/wire.h"
+
+/* The comment on each type says what the node must do, and names the fields that are set. */
+enum shuffle_streams_action_type {
+    /* Connect to `peer`, and report the result with shuffle_streams_on_link_up or
+     * shuffle_streams_on_unreachable. */
+    SHUFFLE_STREAMS_WANT,
+    SHUFFLE_STREAMS_FRAME, /* Send a frame with `tag` and `payload` on `link`. */
+    SHUFFLE_STREAMS_BLOCK, /* Send `block`, which holds one whole frame, on `link`. */
+    /* Note that a stream has started (`is_used`) or stopped using `link`. */
+    SHUFFLE_STREAMS_LINK_USED,
+    SHUFFLE_STREAMS_CLIENT_FRAME, /* Send a frame with `tag` and `payload` to `client`. */
+    SHUFFLE_STREAMS_CLIENT_BLOCK, /* Send `block`, which holds whole frames, to `client`. */
+    SHUFFLE_STREAMS_CLIENT_READ, /* Start (`should_read`) or stop reading from `client`. */
+    /* Send the summary in `rows` to `client`, as a RESULT frame with id 0. */
+    SHUFFLE_STREAMS_CLIENT_SUMMARY,
+    /* Close the connection to `client` once its queued output is written. */
+    SHUFFLE_STREAMS_CLIENT_CLOSE,
+    /* Publish the gossip entry `weft:sinks` again, because the local sinks have changed. */
+    SHUFFLE_STREAMS_PUBLISH_SINKS,
+    /* Publish `sinks` as the placement of `stage`, or delete the published placement if
+     * `has_placement` is false. */
+    SHUFFLE_STREAMS_PUBLISH_PLACEMENT,
+    /* Publish `name` as the gossip entry of the group `stage`, or delete that entry if `name` is
+     * empty. */
+    SHUFFLE_STREAMS_PUBLISH_GROUP,
+    SHUFFLE_STREAMS_GROUP_FAILED, /* Log `text`, which says why the run of a group has failed. */
+    /* Find a placement of `stage` for a source that waits for `count` sinks, and answer with
+     * shuffle_streams_on_placement_chosen. */
+    SHUFFLE_STREAMS_PLACE,
+    /* Offer `block`, a record of `client`, to the connection pool as VnodeData for `peer` and
+     * `vnode`. The block is left unchanged unless the pool accepts it. */
+    SHUFFLE_STREAMS_LAMINAR,
+    /* Report to the source `client` when the output for `peer` has been written. */
+    SHUFFLE_STREAMS_LAMINAR_FLUSH,
+    /* Pause (`is_paused`) or resume reading from all LaminarDB peers. */
+    SHUFFLE_STREAMS_LAMINAR_PAUSE,
+    SHUFFLE_STREAMS_LINK_HOLD, /* Pause (`is_paused`) or resume reading from `link`. */
+    SHUFFLE_STREAMS_BARRIER, /* Send `barrier` to `peer` in a Barrier frame. */
+    /* Report that this node's part of the cut in `barrier` is on disk, with `stream_checksum`. */
+    SHUFFLE_STREAMS_COMMIT_WRITTEN,
+    /* Report that the cut in `barrier` has failed. The list of blocked stages has the reasons. */
+    SHUFFLE_STREAMS_COMMIT_FAILED,
+    /* Ask the leader to cut `stage`, whose commit interval is `interval_ms`, or the default if that
+     * is 0. */
+    SHUFFLE_STREAMS_COMMIT_WANTED,
+    /* Tell the leader that `stage` has records, but that its `interval_ms` has not passed yet. */
+    SHUFFLE_STREAMS_COMMIT_DEFERRED,
+    /* The sink of `stage` has needed `interval_ms` for the cut `barrier.cut_id`. */
+    SHUFFLE_STREAMS_SINK_WRITTEN,
+    SHUFFLE_STREAMS_SINK_LOST, /* Tell the leader that `stage` has lost the sink in `sinks`. */
+    /* Request `name` in `stage` for the source whose number is `count`, and answer with
+     * shuffle_streams_on_name_granted or shuffle_streams_set_name_wait_reason. */
+    SHUFFLE_STREAMS_NAME_WANTED,
+    /* Ask the leader to reopen the name of the source whose number is `count`, or to finish it if that
+     * source's input has ended. shuffle_named_rerun_request returns the request. */
+    SHUFFLE_STREAMS_RERUN,
+    /* A source is waiting until this node, which has stepped aside, takes part in cuts again. */
+    SHUFFLE_STREAMS_RETURN_WANTED,
+    /* Report the list of blocked stages, which has changed or is due to be repeated. */
+    SHUFFLE_STREAMS_COMMIT_BLOCKED,
+    /* Handle the `event` of the checkpoint in `barrier`. After a failure, `text` is the reason and
+     * `peer` is the node that caused it. */
+    SHUFFLE_STREAMS_CUT,
+};
+
+/* How one stream of a source ended. */
+struct shuffle_summary_row {
+    uint64_t node; /* the sink's node */
+    uint64_t records; /* records routed to the sink */
+    uint64_t confirmed; /* records that the sink has confirmed */
+    uint64_t bytes; /* the size of the record bodies, without their headers */
+};
+
+/* One action. The node takes ownership of `block`. All other pointers are borrowed until the next
+ * call into the streams. */
+struct shuffle_streams_action {
+    enum shuffle_streams_action_type type;
+    uint32_t link;
+    uint32_t client;
+    uint64_t peer;
+    uint32_t vnode;
+    union {
+        uint32_t count; /* a number of sinks, partitions or records */
+        uint32_t number; /* the number of a source or of a stream */
+        uint32_t interval_ms; /* a stage's commit interval, or 0 for the default */
+    };
+    uint8_t tag;
+    union {
+        bool is_used; /* LINK_USED */
+        bool should_read; /* CLIENT_READ */
+        bool is_paused; /* LAMINAR_PAUSE and LINK_HOLD */
+    };
+    bool has_placement; /* PUBLISH_PLACE */
+    struct bytes payload;
+    struct bytes stage;
+    struct bytes name; /* the name of a source */
+    struct shuffle_wire_sinks sinks;
+    const struct shuffle_summary_row *rows;
+    size_t rows_count;
+    struct block *block;
+    struct shuffle_wire_barrier barrier;
+    enum shuffle_cut_event event;
+    uint64_t stream_checksum;
+    struct bytes text; /* NUL-terminated; the size excludes the NUL */
+};
+
+void shuffle_actions_init(struct actions *q);
+
+/* Frees the blocks of actions that were not popped. */
+void shuffle_actions_close(struct actions *q);
+
+/* Queues `action` with a copy of `copied`, which holds its variable-length data: the payload, the
+ * rows, the text with its NUL, or the stage followed by a name or by sinks. When the action is
+ * popped, these fields point into the copy. */
+void shuffle_actions_push(
+        struct actions *q, const struct shuffle_streams_action *action, struct bytes copied);
+
+/* Removes the oldest action. Returns false if the queue is empty. */
+bool shuffle_actions_pop(struct actions *q, struct shuffle_streams_action *action);

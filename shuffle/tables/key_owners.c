@@ -1,0 +1,236 @@
+#include "shuffle/tables/key_owners.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/macros.h"
+#include "base/xmalloc.h"
+
+static_assert(SHUFFLE_SINKS_MAX <= UINT16_MAX,
+        "an owner is an index of 16 bits, and so is the count on the wire");
+
+enum {
+    NAME_BYTES = 12,
+    HEAD_BYTES = NAME_BYTES + 2 + 4 + 8 + 8,
+    FLAG_PARTITIONS = 1,
+};
+
+struct shuffle_owner_table {
+    struct shuffle_owner_table *older;
+    size_t placements_count; /* the open placements that use this table */
+    uint16_t *owners;
+    size_t nodes_count;
+    uint64_t nodes[];
+};
+
+/* Each fixed partition is one vnode, whatever the configured number is. */
+static uint32_t count_vnodes(uint32_t configured, const struct shuffle_wire_sinks *sinks)
+{
+    return sinks->owners.size > 0 ? (uint32_t)sinks->owners.size : configured;
+}
+
+/* Writes the fixed part of the input from which the placement id is hashed. */
+static void put_head(struct writer *w, uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
+{
+    writer_put(w, bytes_text("weft-place-1"));
+    writer_u16le(w, SHUFFLE_HASH_XXH3);
+    writer_u32le(w, count_vnodes(vnodes, sinks));
+    writer_u64le(w, sinks->epoch);
+    writer_u64le(w, sinks->owners.size > 0 ? FLAG_PARTITIONS : 0);
+}
+
+uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *sinks)
+{
+    uint8_t text[HEAD_BYTES + SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES + SHUFFLE_PARTITIONS_MAX];
+    struct writer w = writer_of(text, sizeof(text));
+
+    put_head(&w, vnodes, sinks);
+    assert(w.size == HEAD_BYTES);
+    writer_put(&w, sinks->packed);
+    writer_put(&w, sinks->owners);
+    assert(!w.failed);
+    return hash_xxh3(writer_bytes(&w));
+}
+
+/* Returns the rendezvous hash of a vnode and a node. The node with the highest score owns the
+ * vnode. */
+static uint64_t score(uint64_t vnode, uint64_t node)
+{
+    uint8_t text[16];
+    struct writer w = writer_of(text, sizeof(text));
+
+    writer_u64le(&w, vnode);
+    writer_u64le(&w, node);
+    return hash_xxh3(writer_bytes(&w));
+}
+
+/* Returns the index of the sink that owns the vnode. The sinks are sorted by node id, so the larger
+ * id wins a tie. */
+static uint16_t owner_of(const struct shuffle_owner_table *table, uint32_t vnode)
+{
+    uint64_t best = 0;
+    size_t owner = 0;
+
+    for (size_t i = 0; i < table->nodes_count; i++) {
+        uint64_t s = score(vnode, table->nodes[i]);
+
+        if (s >= best) {
+            best = s;
+            owner = i;
+        }
+    }
+    return (uint16_t)owner;
+}
+
+static bool has_same_nodes(
+        const struct shuffle_owner_table *table, const struct shuffle_wire_sinks *sinks)
+{
+    if (table->nodes_count != shuffle_wire_sinks_count(sinks)) {
+        return false;
+    }
+    for (size_t i = 0; i < table->nodes_count; i++) {
+        if (table->nodes[i] != shuffle_wire_sink_at(sinks, i).node) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void free_unused_tables(struct shuffle_owner_tables *tables, size_t kept_count)
+{
+    struct shuffle_owner_table **at = &tables->newest;
+    size_t unused_count = 0;
+
+    while (*at != NULL) {
+        struct shuffle_owner_table *table = *at;
+
+        if (table->placements_count == 0 && ++unused_count > kept_count) {
+            *at = table->older;
+            free(table->owners);
+            free(table);
+        } else {
+            at = &table->older;
+        }
+    }
+}
+
+void shuffle_owner_tables_close(struct shuffle_owner_tables *tables)
+{
+    free_unused_tables(tables, 0);
+    assert(tables->newest == NULL);
+}
+
+/* Finds or computes the table for the nodes of these sinks. */
+static struct shuffle_owner_table *table_of(
+        struct shuffle_owner_tables *tables, const struct shuffle_wire_sinks *sinks)
+{
+    size_t count = shuffle_wire_sinks_count(sinks);
+    struct shuffle_owner_table *table;
+
+    for (table = tables->newest; table != NULL; table = table->older) {
+        if (has_same_nodes(table, sinks)) {
+            return table;
+        }
+    }
+    free_unused_tables(tables, SHUFFLE_UNUSED_TABLES_MAX);
+    table = xcalloc(1, sizeof(*table) + count * sizeof(table->nodes[0]));
+    table->nodes_count = count;
+    for (size_t i = 0; i < count; i++) {
+        table->nodes[i] = shuffle_wire_sink_at(sinks, i).node;
+    }
+    table->owners = xmalloc(tables->vnodes * sizeof(*table->owners));
+    for (uint32_t v = 0; v < tables->vnodes; v++) {
+        table->owners[v] = owner_of(table, v);
+    }
+    table->older = tables->newest;
+    tables->newest = table;
+    return table;
+}
+
+void shuffle_placement_init(struct shuffle_placement *p, struct shuffle_owner_tables *tables,
+        const struct shuffle_wire_sinks *sinks)
+{
+    size_t count = shuffle_wire_sinks_count(sinks);
+    uint32_t vnodes = count_vnodes(tables->vnodes, sinks);
+
+    assert(vnodes > 0 && count > 0 && count <= SHUFFLE_SINKS_MAX);
+    *p = (struct shuffle_placement){.epoch = sinks->epoch,
+            .vnodes = vnodes,
+            .has_partitions = sinks->owners.size > 0,
+            .sinks_count = count};
+    p->packed = xmalloc(sinks->packed.size);
+    memcpy(p->packed, sinks->packed.data, sinks->packed.size);
+    p->id = shuffle_placement_id(vnodes, sinks);
+    p->vnode_mask = (vnodes & (vnodes - 1)) == 0 ? vnodes - 1 : 0;
+    if (!p->has_partitions) {
+        p->table = table_of(tables, sinks);
+        p->table->placements_count++;
+        p->owners = p->table->owners;
+        return;
+    }
+    p->owners = xmalloc(vnodes * sizeof(*p->owners));
+    for (uint32_t v = 0; v < vnodes; v++) {
+        p->owners[v] = sinks->owners.data[v];
+        assert(p->owners[v] < count);
+    }
+}
+
+void shuffle_placement_close(struct shuffle_placement *p)
+{
+    if (p->table != NULL) {
+        p->table->placements_count--;
+    } else {
+        free(p->owners);
+    }
+    free(p->packed);
+    *p = (struct shuffle_placement){0};
+}
+
+uint64_t shuffle_placement_fullest_percent(const struct shuffle_placement *p)
+{
+    uint32_t owned[SHUFFLE_SINKS_MAX] = {0};
+    uint64_t most = 0;
+
+    assert(p->vnodes > 0);
+    for (uint32_t v = 0; v < p->vnodes; v++) {
+        owned[p->owners[v]]++;
+        most = MAX(most, owned[p->owners[v]]);
+    }
+    return (100 * most * p->sinks_count + p->vnodes - 1) / p->vnodes;
+}
+
+struct shuffle_wire_sinks shuffle_placement_sinks(const struct shuffle_placement *p)
+{
+    return (struct shuffle_wire_sinks){
+            .epoch = p->epoch, .packed = bytes_of(p->packed, p->sinks_count * SHUFFLE_SINK_BYTES)};
+}
+
+struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p, size_t index)
+{
+    struct shuffle_wire_sinks sinks = shuffle_placement_sinks(p);
+
+    return shuffle_wire_sink_at(&sinks, index);
+}
+
+size_t shuffle_placement_find(const struct shuffle_placement *p, uint64_t node)
+{
+    size_t low = 0;
+    size_t high = p->sinks_count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        uint64_t id = shuffle_placement_sink(p, middle).node;
+
+        if (id == node) {
+            return middle;
+        }
+        if (id < node) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return p->sinks_count;
+}

@@ -1,0 +1,74 @@
+#include "shuffle/tables/marks.h"
+
+#include <assert.h>
+#include <string.h>
+
+static void remove_outcome(struct shuffle_pending_outcomes *pending, size_t at)
+{
+    pending->count--;
+    memmove(pending->cut_ids + at, pending->cut_ids + at + 1,
+            (pending->count - at) * sizeof(pending->cut_ids[0]));
+}
+
+#include "base/hash.h"
+#include "base/macros.h"
+
+void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t cut_id)
+{
+    if (pending->count == SHUFFLE_PENDING_MAX) {
+        remove_outcome(pending, 0);
+    }
+    pending->cut_ids[pending->count++] = cut_id;
+}
+
+bool shuffle_pending_outcomes_take(
+        struct shuffle_pending_outcomes *pending, uint64_t cut_id, bool is_final)
+{
+    for (size_t i = 0; i < pending->count; i++) {
+        if (pending->cut_ids[i] == cut_id) {
+            if (is_final) {
+                remove_outcome(pending, i);
+            }
+            return true;
+        }
+    }
+    return false;
+}
+
+bool shuffle_pending_echoes_is_full(const struct shuffle_pending_echoes *pending)
+{
+    return pending->count == SHUFFLE_PENDING_MAX;
+}
+
+void shuffle_pending_echoes_add(
+        struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark)
+{
+    assert(!shuffle_pending_echoes_is_full(pending));
+    pending->marks[pending->count++] = *mark;
+}
+
+static bool is_same(const struct shuffle_wire_mark *a, const struct shuffle_wire_mark *b)
+{
+    return a->stream == b->stream && a->records_before == b->records_before &&
+           a->cut_id == b->cut_id && a->epoch == b->epoch && a->flags == b->flags;
+}
+
+bool shuffle_pending_echoes_take(
+        struct shuffle_pending_echoes *pending, const struct shuffle_wire_mark *mark)
+{
+    if (pending->count == 0 || !is_same(&pending->marks[0], mark)) {
+        return false;
+    }
+    pending->count--;
+    memmove(pending->marks, pending->marks + 1, pending->count * sizeof(pending->marks[0]));
+    return true;
+}
+
+uint64_t shuffle_mark_hash(
+        const struct shuffle_source_id *source, const struct shuffle_sink_id *sink, uint64_t next)
+{
+    const uint64_t parts[] = {source->node, source->generation, source->number, sink->node,
+            sink->generation, sink->number, next};
+
+    return next == 0 ? 0 : hash_words(parts, COUNT_OF(parts));
+}

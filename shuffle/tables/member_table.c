@@ -1,0 +1,215 @@
+#include "shuffle/tables/member_table.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "base/sort.h"
+#include "base/xmalloc.h"
+
+static void free_facts(struct shuffle_member_entry *entry)
+{
+    uint64_t id = entry->facts.id;
+
+    free(entry->facts.epochs);
+    free(entry->memory);
+    entry->memory = NULL;
+    entry->facts = (struct shuffle_member){.id = id};
+    entry->is_member = false;
+}
+
+void shuffle_members_close(struct shuffle_members *m)
+{
+    for (size_t i = 0; i < m->count; i++) {
+        free_facts(&m->items[i]);
+    }
+    free(m->items);
+    *m = (struct shuffle_members){0};
+}
+
+/* Returns the index of the member with that id, or the index at which it would be inserted. */
+static size_t position(const struct shuffle_members *m, uint64_t id)
+{
+    return sort_position(&id, m->items, m->count, sizeof(*m->items), sort_compare_id);
+}
+
+struct shuffle_member_entry *shuffle_members_find(const struct shuffle_members *m, uint64_t id)
+{
+    size_t at = position(m, id);
+
+    return at < m->count && m->items[at].facts.id == id ? &m->items[at] : NULL;
+}
+
+struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, uint64_t id)
+{
+    struct shuffle_member_entry *known = shuffle_members_find(m, id);
+    size_t at = position(m, id);
+
+    if (known != NULL) {
+        return known;
+    }
+    m->items = array_grow(m->items, m->count, sizeof(*m->items));
+    memmove(m->items + at + 1, m->items + at, (m->count - at) * sizeof(*m->items));
+    m->items[at] = (struct shuffle_member_entry){.facts = {.id = id}};
+    m->count++;
+    return &m->items[at];
+}
+
+/* Returns the total size of the stage names and placements that the member's arrays point to. */
+static size_t texts_bytes(const struct shuffle_member *member)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < member->sinks_count; i++) {
+        bytes += member->sinks[i].stage.size;
+    }
+    for (size_t i = 0; i < member->placements_count; i++) {
+        bytes += member->placements[i].stage.size;
+        bytes += member->placements[i].sinks.packed.size;
+    }
+    return bytes;
+}
+
+static void *copy_array(struct writer *arrays, const void *items, size_t bytes)
+{
+    void *copy = arrays->data + arrays->size;
+
+    writer_put(arrays, bytes_of(items, bytes));
+    return copy;
+}
+
+/* Makes a deep copy of the facts, with all arrays and strings in a single allocation. */
+static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_member *member)
+{
+    size_t sinks_bytes = member->sinks_count * sizeof(*member->sinks);
+    size_t placements_bytes = member->placements_count * sizeof(*member->placements);
+    size_t bytes = sinks_bytes + placements_bytes + texts_bytes(member);
+    struct writer w = writer_of(xmalloc(bytes + 1), bytes);
+    struct shuffle_member_sink *sinks = copy_array(&w, member->sinks, sinks_bytes);
+    struct shuffle_member_placement *placements =
+            copy_array(&w, member->placements, placements_bytes);
+    struct control_epochs *epochs = entry->facts.epochs;
+
+    for (size_t i = 0; i < member->sinks_count; i++) {
+        sinks[i].stage = writer_copy(&w, member->sinks[i].stage);
+    }
+    for (size_t i = 0; i < member->placements_count; i++) {
+        placements[i].stage = writer_copy(&w, member->placements[i].stage);
+        placements[i].sinks.packed = writer_copy(&w, member->placements[i].sinks.packed);
+    }
+    entry->memory = w.data;
+    entry->facts = *member;
+    entry->facts.epochs = epochs;
+    entry->facts.sinks = sinks;
+    entry->facts.placements = placements;
+}
+
+void shuffle_members_set(struct shuffle_members *m, const struct shuffle_member *member)
+{
+    struct shuffle_member_entry *entry = shuffle_members_entry(m, member->id);
+    uint8_t *replaced = entry->memory;
+
+    copy_facts(entry, member);
+    free(replaced);
+    entry->is_member = true;
+    if (member->live) {
+        entry->last_live_generation = member->generation;
+    } else if (entry->last_live_generation == member->generation) {
+        entry->dead_generation = member->generation;
+    }
+}
+
+void shuffle_members_remove(struct shuffle_members *m, uint64_t id)
+{
+    struct shuffle_member_entry *entry = shuffle_members_find(m, id);
+    size_t at;
+
+    if (entry == NULL) {
+        return;
+    }
+    free_facts(entry);
+    if (entry->link != 0) {
+        return;
+    }
+    at = (size_t)(entry - m->items);
+    m->count--;
+    memmove(entry, entry + 1, (m->count - at) * sizeof(*entry));
+}
+
+bool shuffle_members_note_claim(
+        struct shuffle_member_entry *entry, uint32_t link, uint64_t generation)
+{
+    if (generation <= entry->claimed_generation) {
+        return false;
+    }
+    entry->claimed_generation = generation;
+    entry->claimed_link = link;
+    return generation > entry->facts.generation;
+}
+
+struct shuffle_member_entry *shuffle_members_link_down(struct shuffle_members *m, uint32_t link)
+{
+    struct shuffle_member_entry *found = NULL;
+
+    for (size_t i = 0; i < m->count; i++) {
+        if (m->items[i].claimed_link == link) {
+            m->items[i].claimed_link = 0;
+            m->items[i].claimed_generation = 0;
+        }
+        if (m->items[i].link == link) {
+            found = &m->items[i];
+        }
+    }
+    return found;
+}
+
+bool shuffle_members_has_restarted(
+        const struct shuffle_members *m, uint64_t id, uint64_t generation)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
+
+    return entry != NULL &&
+           (entry->claimed_generation > generation || entry->facts.generation > generation);
+}
+
+bool shuffle_members_is_dead(const struct shuffle_members *m, uint64_t id, uint64_t generation)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
+
+    return entry == NULL || !entry->is_member || !entry->facts.live ||
+           entry->facts.generation > generation;
+}
+
+bool shuffle_members_is_old_release(const struct shuffle_members *m, uint64_t id)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
+
+    return entry != NULL && entry->facts.speaks_weft && !entry->facts.can_place;
+}
+
+bool shuffle_members_is_usable(const struct shuffle_member_entry *entry)
+{
+    return entry->is_member && entry->facts.live && entry->facts.active && entry->facts.speaks_weft;
+}
+
+uint64_t shuffle_members_find_sink(const struct shuffle_member_entry *entry, struct bytes stage)
+{
+    if (!shuffle_members_is_usable(entry)) {
+        return 0;
+    }
+    for (size_t i = 0; i < entry->facts.sinks_count; i++) {
+        if (!entry->facts.sinks[i].commits && bytes_equal(entry->facts.sinks[i].stage, stage)) {
+            return entry->facts.sinks[i].number;
+        }
+    }
+    return 0;
+}
+
+bool shuffle_members_was_declared_dead(
+        const struct shuffle_members *m, uint64_t id, uint64_t generation)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(m, id);
+
+    return entry != NULL && entry->dead_generation == generation;
+}

@@ -1,0 +1,49 @@
+#include "shuffle/tables/positions.h"
+
+#include <assert.h>
+#include <string.h>
+
+const struct shuffle_position *shuffle_positions_find(
+        const struct shuffle_positions *positions, uint64_t records)
+{
+    for (size_t i = positions->count; i > 0; i--) {
+        if (positions->items[i - 1].records <= records) {
+            return &positions->items[i - 1];
+        }
+    }
+    return NULL;
+}
+
+/* Drops the positions before the newest one that `routed` has reached. No later cut can select
+ * them. */
+static void drop_superseded(struct shuffle_positions *positions, uint64_t routed)
+{
+    const struct shuffle_position *needed = shuffle_positions_find(positions, routed);
+
+    if (needed != NULL) {
+        positions->count -= (size_t)(needed - positions->items);
+        memmove(positions->items, needed, positions->count * sizeof(*needed));
+    }
+}
+
+bool shuffle_positions_add(struct shuffle_positions *positions,
+        const struct shuffle_wire_position *position, uint64_t routed)
+{
+    struct shuffle_position *added;
+
+    assert(position->position.size <= SHUFFLE_POSITION_MAX);
+    if (position->position.size == 0 ||
+            (positions->count > 0 &&
+                    position->records < positions->items[positions->count - 1].records)) {
+        return false;
+    }
+    drop_superseded(positions, routed);
+    if (positions->count < SHUFFLE_POSITIONS_MAX) {
+        positions->count++;
+    }
+    added = &positions->items[positions->count - 1];
+    added->records = position->records;
+    added->size = position->position.size;
+    memcpy(added->data, position->position.data, added->size);
+    return true;
+}

@@ -1,0 +1,60 @@
+/* A table of the sources that have begun in a job and have not finished (shuffle/data_path/job.h).
+ *
+ * The entry of a named source has that name, and `node` 0. The entry of an unnamed source has the
+ * source's id, and a name that is derived from it. In both, `began` is an epoch within the latest
+ * job in which the source took part.
+ *
+ * A *tombstone* is the entry of a name that was forgotten and has not finished since. It overrules
+ * a sink that remembers the name as finished. Its `ended` is the epoch of the removal, and its
+ * `began` is 0 unless the name was unfinished in a job.
+ *
+ * A full table drops its oldest entry. Tombstones with a `began` of 0 can displace at most half of
+ * the table, so that forgetting many old names does not affect a running job.
+ *
+ * The decided state has such a table, which changes through *notes*: the nodes of sinks add them to
+ * the names of a cut. A note has the form of the removal of a name that does not exist, so releases
+ * 0.4 to 0.6 pass it on unchanged and otherwise ignore it. */
+#pragma once
+
+#include "shuffle/tables/name_list.h"
+#include "shuffle/wire/wire.h"
+
+enum {
+    SHUFFLE_UNFINISHED_MAX = 512,
+    SHUFFLE_NOTE_NAME_BYTES = SHUFFLE_STAGE_MAX + 1,
+};
+
+/* Returns the note that the source is running, whose name points into `text`. With `ended` set, the
+ * note says that an unnamed source has finished. */
+struct shuffle_name shuffle_unfinished_note(struct bytes stage,
+        const struct shuffle_source_id *source, char text[static SHUFFLE_NOTE_NAME_BYTES]);
+
+static inline bool shuffle_unfinished_is_note(const struct shuffle_name *name)
+{
+    return name->is_removed && name->node != 0;
+}
+
+/* Returns the entry for the note's source, or NULL. `names` is the table of source names. */
+const struct shuffle_name *shuffle_unfinished_find(const struct shuffle_names *table,
+        const struct shuffle_names *names, const struct shuffle_name *note);
+
+/* Applies a note. A named source that no longer holds its name is ignored. */
+void shuffle_unfinished_apply(struct shuffle_names *table, const struct shuffle_names *names,
+        const struct shuffle_name *note, uint64_t epoch);
+
+/* Stores a copy of the entry. */
+void shuffle_unfinished_add(struct shuffle_names *table, const struct shuffle_name *entry);
+
+/* Records that the name was forgotten in that epoch. */
+void shuffle_unfinished_add_tombstone(
+        struct shuffle_names *table, const struct shuffle_name *name, uint64_t epoch);
+
+bool shuffle_unfinished_has_tombstone(
+        const struct shuffle_names *table, const struct shuffle_name *name);
+
+/* Removes the entry with the same stage and name, if there is one. */
+void shuffle_unfinished_remove(struct shuffle_names *table, const struct shuffle_name *name);
+
+/* Drops notes until the names of a cut are no more than `count_max`. The notes of running sources
+ * go first, because the next cut repeats them. */
+void shuffle_unfinished_trim_notes(struct shuffle_names *list, size_t count_max);
