@@ -80,7 +80,7 @@ if(TARGET weft)
 endif()
 
 # The Python client must take the same steps as the C core of a committing sink.
-script_test(clients_lifecycle_replay_python unit/clients/lifecycle/replay_test.py)
+script_test(clients_lifecycle_replay_python unit/clients/exactly_once/lifecycle/replay_test.py)
 
 # The readers of a Python batch must return exactly the records that its files contain.
 script_test(clients_batch_python unit/clients/batch_test.py)

@@ -4,7 +4,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "cli/common/cmd.h"
-#include "clients/c/source_posix.h"
+#include "clients/c/sources_sinks/source_posix.h"
 
 enum {
     REOPEN_MS = 100,

@@ -5,7 +5,7 @@
 
 #include "api/fields.h"
 #include "base/hash.h"
-#include "clients/c/source_posix.h"
+#include "clients/c/sources_sinks/source_posix.h"
 #include "shuffle/wire/passed_position.h"
 
 enum {

@@ -15,7 +15,7 @@
 
 #include "api/client_posix.h"
 #include "cli/pipe/unsent.h"
-#include "clients/c/files/commit_files.h"
+#include "clients/c/exactly_once/files/commit_files.h"
 #include "clients/c/weft.h"
 
 /* The caller sets both fields, and surveys `unsent` before the first check. */

@@ -18,11 +18,11 @@
 #include "cli/pipe/pipe_files.h"
 #include "cli/recv/standby_posix.h"
 #include "cli/send/replay_posix.h"
-#include "clients/c/files/batch_files_posix.h"
-#include "clients/c/files/directory_lock_posix.h"
-#include "clients/c/job_list_posix.h"
-#include "clients/c/run_file_posix.h"
-#include "clients/c/status_posix.h"
+#include "clients/c/exactly_once/files/batch_files_posix.h"
+#include "clients/c/exactly_once/files/directory_lock_posix.h"
+#include "clients/c/exactly_once/job_list_posix.h"
+#include "clients/c/exactly_once/run_file_posix.h"
+#include "clients/c/exactly_once/status_posix.h"
 
 enum {
     DIRECTORY_MODE = 0777,

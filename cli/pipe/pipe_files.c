@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "cli/send/spool/spool_format.h"
-#include "clients/c/files/commit_files.h"
+#include "clients/c/exactly_once/files/commit_files.h"
 
 #define DONE_PREFIX "done-"
 #define FAILED_PREFIX "failed-"

@@ -19,7 +19,7 @@
 #include "cli/recv/standby_posix.h"
 #include "cli/send/send_posix.h"
 #include "clients/c/batches/batches_posix.h"
-#include "clients/c/source_posix.h"
+#include "clients/c/sources_sinks/source_posix.h"
 #include "shuffle/wire/passed_position.h"
 
 enum {

@@ -13,7 +13,7 @@
 #include "cli/pipe/filter_posix.h"
 #include "cli/pipe/pipe_files.h"
 #include "cli/send/spool/spool_posix.h"
-#include "clients/c/status_posix.h"
+#include "clients/c/exactly_once/status_posix.h"
 
 enum runner_result {
     RUNNER_DONE, /* the file holds the program's output */

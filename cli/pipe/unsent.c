@@ -7,7 +7,7 @@
 
 #include "cli/pipe/pipe_files.h"
 #include "cli/send/spool/spool_format.h"
-#include "clients/c/files/commit_files.h"
+#include "clients/c/exactly_once/files/commit_files.h"
 
 #define UNCHECKED_PREFIX ".unchecked-"
 

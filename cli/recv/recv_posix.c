@@ -12,7 +12,7 @@
 #include "cli/common/cmd.h"
 #include "cli/common/progress_posix.h"
 #include "cli/recv/stdout_posix.h"
-#include "clients/c/sink_posix.h"
+#include "clients/c/sources_sinks/sink_posix.h"
 #include "shuffle/wire/csv_columns.h"
 #include "shuffle/wire/wire.h"
 

@@ -4,7 +4,7 @@
 
 #include "api/client_posix.h"
 #include "cli/common/cmd.h"
-#include "clients/c/files/sink_dir_posix.h"
+#include "clients/c/exactly_once/files/sink_dir_posix.h"
 
 enum {
     PAUSE_MS = 20,

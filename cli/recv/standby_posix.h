@@ -4,7 +4,7 @@
 
 #include "cli/common/cli.h"
 #include "cli/common/progress_posix.h"
-#include "clients/c/files/commit_files.h"
+#include "clients/c/exactly_once/files/commit_files.h"
 
 struct standby {
     struct progress progress;

@@ -16,7 +16,7 @@
 #include "cli/common/settings_posix.h"
 #include "cli/send/input/suggestion_posix.h"
 #include "cli/send/replay_posix.h"
-#include "clients/c/source_status_posix.h"
+#include "clients/c/sources_sinks/source_status_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

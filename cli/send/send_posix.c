@@ -17,7 +17,7 @@
 #include "cli/common/progress_posix.h"
 #include "cli/common/show.h"
 #include "cli/send/follow/send_follow_posix.h"
-#include "clients/c/source_posix.h"
+#include "clients/c/sources_sinks/source_posix.h"
 
 enum {
     BLOCKER_BYTES = 160,

@@ -2,7 +2,7 @@
 
 #include <time.h>
 
-#include "clients/c/files/thread_posix.h"
+#include "clients/c/thread_posix.h"
 
 /* The lock is released during the pause. */
 static void pause_thread(struct linger *l)

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
-#include "clients/c/files/thread_posix.h"
+#include "clients/c/thread_posix.h"
 
 bool sharing_init(struct sharing *sh, pthread_mutex_t *mutex)
 {

@@ -41,10 +41,12 @@ ARROWS = {
     "conf/manual": ["conf"],
     "packaging/static": [],
     "api": ["base/text", "conf", "shuffle/wire"],
-    "clients/c/files": ["base/files", "api"],
-    "clients/c/lifecycle": ["clients/c/files"],
-    "clients/c": ["clients/c/lifecycle"],
-    "clients/c/batches": ["clients/c"],
+    "clients/c": ["base/files", "api"],
+    "clients/c/exactly_once/files": ["clients/c"],
+    "clients/c/exactly_once/lifecycle": ["clients/c/exactly_once/files"],
+    "clients/c/exactly_once": ["clients/c/exactly_once/lifecycle"],
+    "clients/c/sources_sinks": ["clients/c/exactly_once"],
+    "clients/c/batches": ["clients/c/sources_sinks"],
     "clients/c/groups": ["clients/c"],
     "clients/c/peers": ["clients/c"],
     "control": ["base/text", "shuffle/tables"],
@@ -84,12 +86,12 @@ ARROWS = {
     "cli/common": ["api"],
     "cli/admin": ["cli/common"],
     "cli/send/spool": ["base/files", "api"],
-    "cli/send/input": ["cli/send/spool", "cli/formats", "cli/common", "clients/c"],
+    "cli/send/input": ["cli/send/spool", "cli/formats", "cli/common", "clients/c/sources_sinks"],
     "cli/send/follow": ["cli/send/input"],
     "cli/send": ["cli/send/follow"],
-    "cli/recv": ["cli/common", "clients/c"],
+    "cli/recv": ["cli/common", "clients/c/sources_sinks"],
     "cli/pipe": ["cli/send", "cli/recv", "clients/c/batches"],
-    "cli/run": ["cli/common", "clients/c", "node/daemon", "sim/scenario"],
+    "cli/run": ["cli/common", "clients/c/sources_sinks", "node/daemon", "sim/scenario"],
     "cli/listen": ["cli/send", "node/http"],
     "cli": ["cli/admin", "cli/listen", "cli/pipe", "cli/run"],
 }
@@ -117,8 +119,11 @@ CORE_HEADERS = {
 }
 
 # The library has a single public header, so other folders define some of its functions.
-SECOND_HOMES = {"clients/c/weft.h": ("clients/c/batches", "clients/c/groups", "clients/c/peers"),
-                "clients/c/weft_extra.h": ("clients/c/batches",)}
+SECOND_HOMES = {
+    "clients/c/weft.h": ("clients/c/batches", "clients/c/groups", "clients/c/peers",
+                         "clients/c/sources_sinks"),
+    "clients/c/weft_extra.h": ("clients/c/batches", "clients/c/sources_sinks"),
+}
 # The installed headers lie side by side, so they cannot name each other from the root.
 INSTALLED_INCLUDES = {("clients/c/weft.h", "weft_extra.h")}
 

@@ -3,7 +3,7 @@
 
 #include "cli/send/follow/follow_files.h"
 #include "cli/send/input/send_input_options_posix.h"
-#include "clients/c/source_status_posix.h"
+#include "clients/c/sources_sinks/source_status_posix.h"
 
 struct follow_directory {
     struct follow_files files;

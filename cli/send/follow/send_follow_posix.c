@@ -7,7 +7,7 @@
 #include "base/hash.h"
 #include "base/xmalloc.h"
 #include "cli/send/follow/follow_watch.h"
-#include "clients/c/source_posix.h"
+#include "clients/c/sources_sinks/source_posix.h"
 
 int send_follow_open(struct send_follow *s, struct send_input *input, struct error *err)
 {

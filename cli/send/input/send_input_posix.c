@@ -12,7 +12,7 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "cli/send/input/suggestion_posix.h"
-#include "clients/c/source_posix.h"
+#include "clients/c/sources_sinks/source_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

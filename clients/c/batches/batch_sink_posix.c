@@ -11,10 +11,10 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "clients/c/batches/batch_sink_internal_posix.h"
-#include "clients/c/files/thread_posix.h"
-#include "clients/c/sink_posix.h"
-#include "clients/c/status_posix.h"
+#include "clients/c/exactly_once/status_posix.h"
+#include "clients/c/sources_sinks/sink_posix.h"
 #include "clients/c/stream_posix.h"
+#include "clients/c/thread_posix.h"
 #include "shuffle/wire/record.h"
 
 enum {

@@ -34,9 +34,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "clients/c/committer_posix.h"
-#include "clients/c/files/batch_files_posix.h"
 #include "clients/c/batches/lease_posix.h"
+#include "clients/c/exactly_once/committer_posix.h"
+#include "clients/c/exactly_once/files/batch_files_posix.h"
 
 enum batch_sink_state {
     BATCH_SINK_RUNNING,

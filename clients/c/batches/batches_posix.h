@@ -3,8 +3,8 @@
 
 #include <stdbool.h>
 
-#include "clients/c/job_list_posix.h"
-#include "clients/c/status_posix.h"
+#include "clients/c/exactly_once/job_list_posix.h"
+#include "clients/c/exactly_once/status_posix.h"
 #include "clients/c/weft.h"
 
 /* Opens the batches of a pipe, whose strings must outlive them. At the end of the input, these

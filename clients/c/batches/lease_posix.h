@@ -22,7 +22,7 @@
 
 #include <pthread.h>
 
-#include "clients/c/files/commit_files.h"
+#include "clients/c/exactly_once/files/commit_files.h"
 
 enum {
     LEASE_MS = 500,

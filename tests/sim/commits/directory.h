@@ -4,7 +4,7 @@
  * some change on, and the latest records of each file, from some record on. */
 #pragma once
 
-#include "clients/c/files/commit_files.h"
+#include "clients/c/exactly_once/files/commit_files.h"
 #include "sim/internal.h"
 
 struct world_file {

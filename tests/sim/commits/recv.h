@@ -1,7 +1,7 @@
 /* `weft recv --commit-to` on a simulated host.
  *
- * It drives the same cores as the command, clients/c/lifecycle/lifecycle.h and
- * clients/c/files/commit_files.h, in a directory that loses its unsynced changes when the host
+ * It drives the same cores as the command, clients/c/exactly_once/lifecycle/lifecycle.h and
+ * clients/c/exactly_once/files/commit_files.h, in a directory that loses its unsynced changes when the host
  * crashes. It has no run markers, and no other process locks its files.
  *
  * Each step takes time, so that a fault can happen between any two. Like the command, it exits
@@ -21,7 +21,7 @@
  * The files and the decided epochs are checked all the time, by check.c, check_partitions.c and agreement.c. */
 #pragma once
 
-#include "clients/c/lifecycle/lifecycle.h"
+#include "clients/c/exactly_once/lifecycle/lifecycle.h"
 #include "tests/sim/commits/agreement.h"
 #include "tests/sim/commits/directory.h"
 #include "tests/sim/commits/presence.h"

@@ -1,7 +1,7 @@
 /* The names and markers in a pipe's directory. pipe_test.c tests the runs under faults. */
 #include "cli/pipe/pipe_files.h"
 
-#include "clients/c/files/commit_files.h"
+#include "clients/c/exactly_once/files/commit_files.h"
 #include "tests/cmocka.h"
 #include "tests/sim/files/disk.h"
 

@@ -13,7 +13,7 @@
 #include "cli/pipe/pipe_files.h"
 #include "cli/pipe/unsent.h"
 #include "cli/send/spool/spool_queue.h"
-#include "clients/c/files/commit_files.h"
+#include "clients/c/exactly_once/files/commit_files.h"
 #include "tests/sim/files/disk.h"
 
 enum {

@@ -281,7 +281,7 @@ class DirectoryStorage:
 
     def mark(self, mark: Mark) -> None:
         """Renames the current file to the marked file, and syncs it.
-        clients/c/files/commit_files.h explains the order."""
+        clients/c/exactly_once/files/commit_files.h explains the order."""
         if self._has_mark or mark.epoch == 0:
             raise WeftError(f"the node started epoch {mark.epoch} before reporting the outcome of "
                             f"epoch {self._marked.epoch}")

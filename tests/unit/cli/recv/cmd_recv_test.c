@@ -1,8 +1,8 @@
 /* `weft recv --commit-to`: the files after each event, and those of earlier runs. */
 #include <sys/xattr.h>
 
-#include "clients/c/files/epoch_marker_posix.h"
-#include "clients/c/files/sink_dir_posix.h"
+#include "clients/c/exactly_once/files/epoch_marker_posix.h"
+#include "clients/c/exactly_once/files/sink_dir_posix.h"
 #include "tests/unit/cli/ask.h"
 
 #include <dirent.h>

@@ -6,7 +6,7 @@
 
 #include "base/bytes.h"
 #include "base/macros.h"
-#include "clients/c/files/directory_lock_posix.h"
+#include "clients/c/exactly_once/files/directory_lock_posix.h"
 #include "clients/c/weft.h"
 #include "tests/cmocka.h"
 

@@ -1,0 +1,464 @@
+#include "clients/c/exactly_once/files/batch_files_posix.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "api/client_posix.h"
+#include "base/files/descriptor_posix.h"
+#include "base/writer.h"
+#include "clients/c/exactly_once/files/epoch_marker_posix.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    READ_BYTES = 256 << 10,
+    LENGTH_BYTES = 4,
+};
+
+static const uint8_t MAGIC[] = {0x89, 'W', 'B', 1};
+
+void batch_files_head(size_t header_bytes, uint8_t head[static BATCH_HEAD_BYTES])
+{
+    struct writer w = writer_of(head, BATCH_HEAD_BYTES);
+
+    writer_put(&w, bytes_of(MAGIC, sizeof(MAGIC)));
+    writer_u32le(&w, (uint32_t)header_bytes);
+}
+
+static int fail_batch_file(
+        const struct batch_files *f, const char *action, const char *name, struct error *err)
+{
+    return error_set_system(err, ERR_IO, errno, "cannot %s %.300s%s%s", action, f->path,
+            *name == '\0' ? "" : "/", name);
+}
+
+static struct commit_file file_of_batch(const struct batch_files *f, const struct batch_name *name)
+{
+    struct commit_file file = {.epoch = name->epoch, .node = name->node};
+
+    memcpy(file.stage, f->stage, strlen(f->stage) + 1);
+    return file;
+}
+
+static void name_batch(const struct batch_files *f, const struct batch_name *name,
+        char text[static COMMIT_NAME_BYTES])
+{
+    struct commit_file file = file_of_batch(f, name);
+
+    commit_files_final_name(&file, text);
+}
+
+/* --- life cycle --- */
+
+int batch_files_open(struct batch_files *f, const char *path, const char *stage, struct error *err)
+{
+    *f = (struct batch_files){.path = path, .stage = stage, .file_fd = -1};
+    f->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return f->fd < 0 ? fail_batch_file(f, "open the directory", "", err) : 0;
+}
+
+static void close_file(struct batch_files *f)
+{
+    descriptor_close(&f->file_fd);
+    f->offset = 0;
+    f->start = 0;
+    f->end = 0;
+}
+
+void batch_files_close(struct batch_files *f)
+{
+    close_file(f);
+    descriptor_close(&f->fd);
+    free(f->names);
+    free(f->data);
+    free(f->header);
+    *f = (struct batch_files){.fd = -1, .file_fd = -1};
+}
+
+/* --- the directory --- */
+
+/* Calls `visit` with the name of each entry, until it returns a value other than 0. */
+static int each_entry(const struct batch_files *f, int (*visit)(void *context, const char *name),
+        void *context, struct error *err)
+{
+    DIR *list = descriptor_list(f->fd);
+    const struct dirent *entry;
+    int rc = 0;
+
+    if (list == NULL) {
+        return fail_batch_file(f, "list", "", err);
+    }
+    while (rc == 0 && (errno = 0, entry = readdir(list)) != NULL) {
+        rc = visit(context, entry->d_name);
+    }
+    if (rc != 0) {
+        (void)error_set(err, rc, "%s", CLIENT_NO_MEMORY);
+    } else if (errno != 0) {
+        rc = fail_batch_file(f, "list", "", err);
+    }
+    (void)closedir(list);
+    return rc;
+}
+
+struct scan {
+    struct bytes stage;
+    uint64_t highest; /* The highest epoch of a committed file. */
+    uint64_t lowest; /* The lowest epoch of an unfinished file. */
+};
+
+static int scan_entry(void *context, const char *name)
+{
+    struct scan *scan = context;
+    struct commit_file file;
+
+    if (commit_files_parse_final(&file, scan->stage, name)) {
+        scan->highest = file.epoch > scan->highest ? file.epoch : scan->highest;
+    } else if (commit_files_parse(&file, scan->stage, name) && file.epoch != 0 &&
+               file.epoch < scan->lowest) {
+        scan->lowest = file.epoch;
+    }
+    return 0;
+}
+
+int batch_files_scan(
+        const struct batch_files *f, uint64_t *highest, uint64_t *lowest, struct error *err)
+{
+    struct scan scan = {.stage = bytes_text(f->stage), .lowest = UINT64_MAX};
+    int rc = each_entry(f, scan_entry, &scan, err);
+
+    *highest = scan.highest;
+    *lowest = scan.lowest;
+    return rc;
+}
+
+static int compare_batches(const void *a, const void *b)
+{
+    const struct batch_name *x = a;
+    const struct batch_name *y = b;
+
+    return x->epoch != y->epoch ? (x->epoch < y->epoch ? -1 : 1)
+           : x->node != y->node ? (x->node < y->node ? -1 : 1)
+                                : 0;
+}
+
+struct names {
+    struct batch_files *files;
+    struct batch_name latest; /* the last file that is already known */
+    size_t capacity;
+};
+
+static int add_entry(void *context, const char *name)
+{
+    struct names *n = context;
+    struct batch_files *f = n->files;
+    struct batch_name found;
+    struct commit_file file;
+
+    if (!commit_files_parse_final(&file, bytes_text(f->stage), name)) {
+        return 0;
+    }
+    found = (struct batch_name){file.epoch, file.node};
+    if (compare_batches(&found, &n->latest) <= 0) {
+        return 0;
+    }
+    if (f->names_count == n->capacity) {
+        size_t capacity = 2 * n->capacity + 16;
+        void *grown = realloc(f->names, capacity * sizeof(*f->names));
+
+        if (grown == NULL) {
+            return ERR_FULL;
+        }
+        f->names = grown;
+        n->capacity = capacity;
+    }
+    f->names[f->names_count++] = found;
+    return 0;
+}
+
+int batch_files_list(struct batch_files *f, struct error *err)
+{
+    size_t known = f->names_count;
+    struct names n = {.files = f, .capacity = known};
+    int rc;
+
+    if (known > 0) {
+        n.latest = f->names[known - 1];
+    }
+    rc = each_entry(f, add_entry, &n, err);
+    if (rc != 0) {
+        f->names_count = known;
+    } else if (f->names_count > known) {
+        qsort(f->names + known, f->names_count - known, sizeof(*f->names), compare_batches);
+    }
+    return rc;
+}
+
+/* Renaming a file sets its change time, so that is the time of its commit. */
+static void add_usage(struct batch_usage *usage, uint64_t epoch, const struct stat *file)
+{
+    uint64_t committed_ms =
+            (uint64_t)file->st_ctim.tv_sec * 1000 + (uint64_t)file->st_ctim.tv_nsec / 1000000;
+
+    if (usage->files++ == 0) {
+        usage->oldest_epoch = epoch;
+        usage->oldest_unix_ms = committed_ms;
+    }
+    usage->bytes += (uint64_t)file->st_size;
+}
+
+int batch_files_measure(const char *path, const char *stage, uint64_t ready,
+        struct batch_usage *usage, struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+    struct batch_files f;
+    struct stat file;
+    size_t readable = 0;
+    int rc = batch_files_open(&f, path, stage, err);
+
+    *usage = (struct batch_usage){.bytes = 0};
+    rc = rc == 0 ? batch_files_list(&f, err) : rc;
+    for (size_t i = 0; i < f.names_count; i++) {
+        name_batch(&f, &f.names[i], name);
+        if (fstatat(f.fd, name, &file, 0) == 0) {
+            add_usage(usage, f.names[i].epoch, &file);
+        }
+        readable += f.names[i].epoch <= ready;
+    }
+    if (readable > 0) {
+        name_batch(&f, &f.names[(readable - 1) / 2], usage->middle);
+    }
+    batch_files_close(&f);
+    return rc;
+}
+
+int batch_files_check_gap(const struct batch_files *f, uint64_t after, struct error *err)
+{
+    char name[EPOCH_MARKER_NAME_BYTES];
+    struct commit_file removed;
+
+    if (!epoch_marker_read(f->fd, bytes_text(f->stage), EPOCH_MARKER_REMOVED, &removed)) {
+        return fail_batch_file(f, "list", "", err);
+    }
+    if (after >= removed.epoch) {
+        return 0;
+    }
+    epoch_marker_name(&removed, EPOCH_MARKER_REMOVED, name);
+    return error_set(err, ERR_INVALID,
+            "batches up to %" PRIu64
+            " were already processed and removed, but the program asks for those after %" PRIu64
+            "; if its database was restored, send the missing records again, and to continue, "
+            "delete %.150s/%s",
+            removed.epoch, after, f->path, name);
+}
+
+int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+    struct commit_file last;
+    size_t count = 0;
+
+    while (count < f->names_count && f->names[count].epoch <= epoch) {
+        count++;
+    }
+    if (count == 0) {
+        return 0;
+    }
+    /* Advance the marker before removing files, so that a crash cannot hide a removal. */
+    last = file_of_batch(f, &f->names[count - 1]);
+    epoch_marker_advance(f->fd, EPOCH_MARKER_REMOVED, &last);
+    for (size_t i = 0; i < count; i++) {
+        name_batch(f, &f->names[i], name);
+        if (unlinkat(f->fd, name, 0) != 0 && errno != ENOENT) {
+            return fail_batch_file(f, "remove", name, err);
+        }
+    }
+    if (count >= f->names_first) {
+        close_file(f);
+    }
+    f->names_count -= count;
+    f->names_first = count < f->names_first ? f->names_first - count : 0;
+    memmove(f->names, f->names + count, f->names_count * sizeof(*f->names));
+    return fsync(f->fd) != 0 && errno != EINVAL ? fail_batch_file(f, "sync", "", err) : 0;
+}
+
+/* --- a file --- */
+
+/* Reads until `size` bytes are buffered. Returns 1, or 0 if the file ends first. */
+static int fill(struct batch_files *f, size_t size, struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+
+    if (size > f->capacity) {
+        size_t capacity = size < READ_BYTES ? (size_t)READ_BYTES : size;
+        void *grown = realloc(f->data, capacity);
+
+        if (grown == NULL) {
+            return error_set(err, ERR_FULL, "%s", CLIENT_NO_MEMORY);
+        }
+        f->data = grown;
+        f->capacity = capacity;
+    }
+    if (f->start + size > f->capacity) {
+        memmove(f->data, f->data + f->start, f->end - f->start);
+        f->end -= f->start;
+        f->start = 0;
+    }
+    while (f->end - f->start < size) {
+        ssize_t got = pread(f->file_fd, f->data + f->end, f->capacity - f->end, f->offset);
+
+        if (got < 0 && errno != EINTR) {
+            name_batch(f, &f->names[f->names_first - 1], name);
+            return fail_batch_file(f, "read", name, err);
+        }
+        if (got == 0) {
+            return 0;
+        }
+        f->end += got < 0 ? 0 : (size_t)got;
+        f->offset += got < 0 ? 0 : got;
+    }
+    return 1;
+}
+
+static int fail_format(const struct batch_files *f, struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+
+    name_batch(f, &f->names[f->names_first - 1], name);
+    return error_set(err, ERR_INVALID,
+            "%.300s/%s is damaged or is not a batch file; move it away, or choose another "
+            "directory",
+            f->path, name);
+}
+
+/* Reads a length and that many bytes, which may be at most `max`. Returns 1, or 0 at the end of the
+ * file. */
+static int read_part(struct batch_files *f, size_t max, struct bytes *part, struct error *err)
+{
+    size_t size;
+    int rc = fill(f, LENGTH_BYTES, err);
+
+    *part = bytes_of("", 0);
+    if (rc != 1) {
+        return rc < 0 || f->start == f->end ? rc : fail_format(f, err);
+    }
+    size = shuffle_record_u32(f->data + f->start);
+    rc = size > max ? 0 : fill(f, LENGTH_BYTES + size, err);
+    if (rc != 1) {
+        return rc < 0 ? rc : fail_format(f, err);
+    }
+    *part = bytes_of(f->data + f->start + LENGTH_BYTES, size);
+    f->start += LENGTH_BYTES + size;
+    return 1;
+}
+
+int batch_files_record(struct batch_files *f, struct bytes *record, struct error *err)
+{
+    return f->file_fd < 0 ? 0 : read_part(f, SHUFFLE_BODY_MAX, record, err);
+}
+
+void batch_files_rewind(struct batch_files *f)
+{
+    close_file(f);
+    f->names_first = 0;
+}
+
+static int read_header(struct batch_files *f, struct error *err)
+{
+    struct bytes header;
+    char *text;
+    int rc = fill(f, sizeof(MAGIC), err);
+
+    if (rc < 0) {
+        return rc;
+    }
+    if (rc == 0 || memcmp(f->data + f->start, MAGIC, sizeof(MAGIC)) != 0) {
+        return fail_format(f, err);
+    }
+    f->start += sizeof(MAGIC);
+    rc = read_part(f, BATCH_HEADER_MAX, &header, err);
+    if (rc != 1) {
+        return rc < 0 ? rc : fail_format(f, err);
+    }
+    text = realloc(f->header, header.size + 1);
+    if (text == NULL) {
+        return error_set(err, ERR_FULL, "%s", CLIENT_NO_MEMORY);
+    }
+    memcpy(text, header.data, header.size);
+    text[header.size] = '\0';
+    f->header = text;
+    return 0;
+}
+
+int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err)
+{
+    char name[COMMIT_NAME_BYTES];
+    int rc;
+
+    if (f->names_first == f->names_count) {
+        rc = batch_files_list(f, err);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    if (f->names_first == f->names_count || f->names[f->names_first].epoch > *epoch) {
+        return 0;
+    }
+    close_file(f);
+    name_batch(f, &f->names[f->names_first], name);
+    f->file_fd = openat(f->fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (f->file_fd < 0) {
+        return fail_batch_file(f, "open", name, err);
+    }
+    *epoch = f->names[f->names_first++].epoch;
+    rc = read_header(f, err);
+    return rc == 0 ? 1 : rc;
+}
+
+/* Checks whether a file begins with the same header as the open file. */
+static int has_same_header(
+        const struct batch_files *f, const struct batch_name *name, struct error *err)
+{
+    size_t size = BATCH_HEAD_BYTES + strlen(f->header);
+    uint8_t head[BATCH_HEAD_BYTES];
+    char text[COMMIT_NAME_BYTES];
+    uint8_t *found = malloc(size);
+    bool is_same;
+    int fd;
+
+    name_batch(f, name, text);
+    fd = openat(f->fd, text, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (found == NULL || fd < 0) {
+        int rc = fail_batch_file(f, "open", text, err);
+
+        free(found);
+        descriptor_close(&fd);
+        return rc;
+    }
+    batch_files_head(strlen(f->header), head);
+    is_same = pread(fd, found, size, 0) == (ssize_t)size &&
+              memcmp(found, head, sizeof(head)) == 0 &&
+              memcmp(found + sizeof(head), f->header, size - sizeof(head)) == 0;
+    free(found);
+    (void)close(fd);
+    return is_same ? 1 : 0;
+}
+
+uint64_t batch_files_same_header_until(
+        const struct batch_files *f, uint64_t until, struct error *err)
+{
+    uint64_t epoch = f->names[f->names_first - 1].epoch;
+
+    for (size_t i = f->names_first; i < f->names_count; i++) {
+        int rc = f->names[i].epoch > until ? 0 : has_same_header(f, &f->names[i], err);
+
+        if (rc != 1) {
+            return rc < 0 ? 0 : epoch;
+        }
+        epoch = f->names[i].epoch;
+    }
+    return epoch;
+}

@@ -1,0 +1,100 @@
+/* The directory of batches, as its program reads it: a queue of files.
+ *
+ * The thread of batch_sink_posix.h writes the files, under the names of commit_files.h. The program
+ * reads them in the order of their epochs, and removes them when it has processed them. All
+ * integers are little-endian:
+ *
+ *   bytes 89 57 42 01               a magic number that no text file begins with
+ *   header_length u32, header       the CSV header, which is empty if there is none
+ *   length u32, bytes               each record, as in DATA frames of format 1
+ *
+ * Because records are prefixed with their length, they may contain line feeds. A lock on the
+ * directory admits one program at a time.
+ *
+ * Functions return 0, or a negative code with a message. */
+#pragma once
+
+#include <sys/types.h>
+
+#include "clients/c/exactly_once/files/commit_files.h"
+
+enum {
+    BATCH_HEAD_BYTES = 8, /* The size of the magic number and the header's length. */
+    BATCH_HEADER_MAX = 1 << 20,
+};
+
+/* Writes the first bytes of a file, up to the header. */
+void batch_files_head(size_t header_bytes, uint8_t head[static BATCH_HEAD_BYTES]);
+
+struct batch_name {
+    uint64_t epoch;
+    uint64_t node;
+};
+
+struct batch_files {
+    const char *path; /* borrowed */
+    const char *stage; /* borrowed */
+    int fd; /* The open directory. */
+    struct batch_name *names; /* the known committed files, in order */
+    size_t names_count;
+    size_t names_first; /* The index of the next file to open. Earlier files are not removed yet. */
+    int file_fd; /* the open file, or -1 */
+    off_t offset; /* The read position, kept here so that a forked child cannot move it. */
+    uint8_t *data; /* A read buffer, whose unread bytes lie between `start` and `end`. */
+    size_t start;
+    size_t end;
+    size_t capacity;
+    char *header; /* The open file's CSV header as a string, which is empty if there is none. */
+};
+
+/* Opens the directory, which must exist. Does not open a batch file yet. */
+int batch_files_open(struct batch_files *f, const char *path, const char *stage, struct error *err);
+void batch_files_close(struct batch_files *f);
+
+/* Finds the highest epoch of a committed file (0 if there is none), and the lowest epoch of an
+ * unfinished file (UINT64_MAX if there is none). */
+int batch_files_scan(
+        const struct batch_files *f, uint64_t *highest, uint64_t *lowest, struct error *err);
+
+/* Appends the files that have been committed after the known ones to `names`. */
+int batch_files_list(struct batch_files *f, struct error *err);
+
+/* The disk usage of the committed files of a directory. */
+struct batch_usage {
+    uint64_t files;
+    uint64_t bytes;
+    /* The lowest epoch, and the time at which its file received its final name. Both are 0 if there
+     * are no files. */
+    uint64_t oldest_epoch;
+    uint64_t oldest_unix_ms;
+    /* The name of the middle file among the readable files, or "" if there are none. Once this file
+     * is gone, the program has removed half of the batches. */
+    char middle[COMMIT_NAME_BYTES];
+};
+
+/* Measures the committed files. The program may read the files up to epoch `ready`, and may remove
+ * them during the measurement. */
+int batch_files_measure(const char *path, const char *stage, uint64_t ready,
+        struct batch_usage *usage, struct error *err);
+
+/* Opens the next file if its epoch is at most `*epoch`, and stores its epoch there. Returns 1, or 0
+ * if there is no such file. */
+int batch_files_next(struct batch_files *f, uint64_t *epoch, struct error *err);
+
+/* Returns the highest epoch, at most `until`, up to which all files have the same header as the
+ * open file. Returns 0 after an error. */
+uint64_t batch_files_same_header_until(
+        const struct batch_files *f, uint64_t until, struct error *err);
+
+/* Rewinds to the first file that has not been removed. */
+void batch_files_rewind(struct batch_files *f);
+
+/* Reads the next record of the open file, which is valid until the next call. Returns 1, or 0 at
+ * the end of the file. */
+int batch_files_record(struct batch_files *f, struct bytes *record, struct error *err);
+
+/* Fails if a batch later than `after` has been removed, so that the program would miss it. */
+int batch_files_check_gap(const struct batch_files *f, uint64_t after, struct error *err);
+
+/* Durably removes the known files up to this epoch, and records the last one in a marker. */
+int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err);

@@ -1,0 +1,382 @@
+#include "clients/c/exactly_once/files/commit_files.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "shuffle/wire/csv_columns.h"
+
+/* --- names --- */
+
+enum {
+    SINK_BYTES = 2 * 21 + 1, /* The size of NODE.NUMBER, including the NUL. */
+};
+
+/* Formats the part of a name that identifies the sink: NODE or NODE.NUMBER. */
+static void format_sink(const struct commit_file *file, char text[static SINK_BYTES])
+{
+    if (file->worker == 0) {
+        (void)snprintf(text, SINK_BYTES, "%" PRIu64, file->node);
+    } else {
+        (void)snprintf(text, SINK_BYTES, "%" PRIu64 ".%" PRIu64, file->node, file->worker);
+    }
+}
+
+/* The name is built in a copy, because `file` and `name` may be parts of the same struct. */
+void commit_files_final_name(const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
+{
+    const struct commit_file copy = *file;
+    char sink[SINK_BYTES];
+
+    format_sink(&copy, sink);
+    (void)snprintf(name, COMMIT_NAME_BYTES, "%s-%012" PRIu64 "-%s", copy.stage, copy.epoch, sink);
+}
+
+void commit_files_unfinished_name(
+        const struct commit_file *file, char name[static COMMIT_NAME_BYTES])
+{
+    const struct commit_file copy = *file;
+    char sink[SINK_BYTES];
+
+    format_sink(&copy, sink);
+    (void)snprintf(name, COMMIT_NAME_BYTES, ".%s-%012" PRIu64 "-%s.%" PRIu64, copy.stage,
+            copy.epoch, sink, copy.cut_id);
+}
+
+static void set_stage(struct commit_file *file, struct bytes stage)
+{
+    assert(shuffle_wire_is_stage(stage));
+    memcpy(file->stage, stage.data, stage.size);
+    file->stage[stage.size] = '\0';
+}
+
+/* Strips the leading zeros with which an epoch is padded in a name. */
+static struct bytes without_zeros(struct bytes digits)
+{
+    while (digits.size > 1 && digits.data[0] == '0') {
+        digits = bytes_skip(digits, 1);
+    }
+    return digits;
+}
+
+/* Reads the epoch that follows the stage in a name, and leaves the remainder in `rest`. */
+static bool parse_epoch(
+        struct commit_file *file, struct bytes stage, size_t skipped, struct bytes *rest)
+{
+    *file = (struct commit_file){0};
+    set_stage(file, stage);
+    if (rest->size < skipped) {
+        return false;
+    }
+    *rest = bytes_skip(*rest, skipped);
+    return bytes_to_u64(without_zeros(bytes_cut(rest, '-')), &file->epoch);
+}
+
+/* The name must end with NODE.CUT_ID or NODE.NUMBER.CUT_ID. It is accepted only if this
+ * program would have written it in exactly the same way. */
+bool commit_files_parse(struct commit_file *file, struct bytes stage, const char *name)
+{
+    struct bytes rest = bytes_text(name);
+    struct bytes worker;
+    char written[COMMIT_NAME_BYTES];
+
+    if (!parse_epoch(file, stage, stage.size + 2, &rest) ||
+            !bytes_to_u64(bytes_cut(&rest, '.'), &file->node)) {
+        return false;
+    }
+    worker = bytes_cut(&rest, '.');
+    if ((worker.size > 0 && !bytes_to_u64(worker, &file->worker)) ||
+            !bytes_to_u64(rest, &file->cut_id)) {
+        return false;
+    }
+    commit_files_unfinished_name(file, written);
+    return file->worker != 1 && strcmp(written, name) == 0;
+}
+
+/* The name must end with NODE or NODE.NUMBER. */
+bool commit_files_parse_final(struct commit_file *file, struct bytes stage, const char *name)
+{
+    struct bytes rest = bytes_text(name);
+    char written[COMMIT_NAME_BYTES];
+    struct bytes node;
+
+    if (!parse_epoch(file, stage, stage.size + 1, &rest)) {
+        return false;
+    }
+    node = bytes_cut(&rest, '.');
+    if (node.size == 0 ? !bytes_to_u64(rest, &file->node)
+                       : !bytes_to_u64(node, &file->node) || !bytes_to_u64(rest, &file->worker)) {
+        return false;
+    }
+    commit_files_final_name(file, written);
+    return file->worker != 1 && strcmp(written, name) == 0;
+}
+
+/* Copies the first `size` bytes of a name. Returns false if no valid name is that long. */
+static bool copy_stem(const char *name, size_t size, char stem[static COMMIT_NAME_BYTES])
+{
+    if (size >= COMMIT_NAME_BYTES) {
+        return false;
+    }
+    memcpy(stem, name, size);
+    stem[size] = '\0';
+    return true;
+}
+
+static bool begins_suffix(const char *text)
+{
+    return text[0] == '.' &&
+           ((text[1] >= 'a' && text[1] <= 'z') || (text[1] >= 'A' && text[1] <= 'Z'));
+}
+
+/* The search for the suffix starts after the stage, which may contain dots and letters. */
+bool commit_files_parse_output(struct commit_file *file, struct bytes stage, const char *name)
+{
+    char stem[COMMIT_NAME_BYTES];
+    size_t size = stage.size;
+
+    if (strlen(name) < size) {
+        return false;
+    }
+    while (name[size] != '\0' && !begins_suffix(name + size)) {
+        size++;
+    }
+    return copy_stem(name, size, stem) && commit_files_parse_final(file, stage, stem);
+}
+
+bool commit_files_parse_suffixed(
+        struct commit_file *file, struct bytes stage, const char *name, const char *suffix)
+{
+    const char *dot = strrchr(name, '.');
+    char stem[COMMIT_NAME_BYTES];
+
+    return dot != NULL && strcmp(dot, suffix) == 0 && copy_stem(name, (size_t)(dot - name), stem) &&
+           commit_files_parse(file, stage, stem);
+}
+
+bool commit_files_parse_marker(struct commit_file *file, struct bytes stage, const char *name)
+{
+    return commit_files_parse_suffixed(file, stage, name, COMMIT_MARKER_SUFFIX);
+}
+
+/* --- steps --- */
+
+static struct commit_step *add_step(struct commit_files *f, enum commit_step_kind kind)
+{
+    struct commit_step *step = &f->steps[f->steps_count];
+
+    assert(f->steps_count < COMMIT_STEPS_MAX);
+    f->steps_count++;
+    *step = (struct commit_step){.kind = kind};
+    return step;
+}
+
+static void add_file_step(struct commit_files *f, enum commit_step_kind kind,
+        const struct commit_file *file, const struct commit_file *to)
+{
+    struct commit_step *step = add_step(f, kind);
+
+    commit_files_unfinished_name(file, step->name);
+    if (to != NULL) {
+        commit_files_unfinished_name(to, step->to);
+    }
+}
+
+static void publish(struct commit_files *f, const struct commit_file *file)
+{
+    struct commit_step *step = add_step(f, FILE_STEP_PUBLISH);
+
+    commit_files_unfinished_name(file, step->name);
+    commit_files_final_name(file, step->to);
+    step->file = *file;
+    if (!f->defers_sync) {
+        (void)add_step(f, FILE_STEP_SYNC_DIRECTORY);
+    }
+    f->published = file->epoch > f->published ? file->epoch : f->published;
+}
+
+bool commit_files_next(struct commit_files *f, struct commit_step *step)
+{
+    if (f->steps_first == f->steps_count) {
+        return false;
+    }
+    *step = f->steps[f->steps_first++];
+    return true;
+}
+
+/* Asserts that the steps of the previous event were performed. */
+static void begin_event(struct commit_files *f)
+{
+    assert(f->steps_first == f->steps_count);
+    f->steps_first = 0;
+    f->steps_count = 0;
+}
+
+/* --- events --- */
+
+void commit_files_init(struct commit_files *f, struct bytes stage, uint64_t node, uint64_t run)
+{
+    *f = (struct commit_files){
+            .current = {.node = node, .cut_id = run},
+            .marked = {.node = node},
+            .earliest = UINT64_MAX,
+    };
+    set_stage(&f->current, stage);
+    set_stage(&f->marked, stage);
+}
+
+void commit_files_set_worker(struct commit_files *f, uint64_t worker)
+{
+    assert(worker > 0 && !f->has_current && !f->is_marked);
+    worker = worker == 1 ? 0 : worker;
+    if (worker != f->current.worker) {
+        f->current.worker = worker;
+        f->marked.worker = worker;
+        f->earliest = 0;
+    }
+}
+
+void commit_files_on_records(struct commit_files *f)
+{
+    begin_event(f);
+    if (!f->has_current) {
+        add_file_step(f, FILE_STEP_CREATE, &f->current, NULL);
+        f->has_current = true;
+    }
+}
+
+int commit_files_on_mark(struct commit_files *f, uint64_t cut_id, uint64_t epoch, struct error *err)
+{
+    begin_event(f);
+    if (f->is_marked || epoch == 0) {
+        return error_set(err, ERR_INVALID,
+                "the node started epoch %" PRIu64 " before reporting the outcome of epoch %" PRIu64
+                "; are the node and this program of the same version?",
+                epoch, f->marked.epoch);
+    }
+    if (f->waiting == COMMIT_WAITING_MAX) {
+        return error_set(err, ERR_FULL,
+                "%d files are waiting for the file of epoch %" PRIu64
+                ", whose outcome is unknown or which another recv has open",
+                COMMIT_WAITING_MAX, f->earliest);
+    }
+    f->marked.cut_id = cut_id;
+    f->marked.epoch = epoch;
+    f->is_marked = true;
+    if (f->has_current) {
+        commit_files_final_name(&f->marked, add_step(f, FILE_STEP_CHECK)->name);
+        add_file_step(f, FILE_STEP_MARK, &f->current, &f->marked);
+        add_file_step(f, FILE_STEP_SYNC, &f->marked, NULL);
+        (void)add_step(f, FILE_STEP_SYNC_DIRECTORY);
+        f->has_marked = true;
+        f->has_current = false;
+    }
+    (void)add_step(f, FILE_STEP_ECHO);
+    return 0;
+}
+
+/* After an abort, makes the segment the current file again. It is safe to append the later records
+ * before the rename, because an aborted segment is removed after a crash anyway. */
+static void resume(struct commit_files *f)
+{
+    if (f->has_current) {
+        add_file_step(f, FILE_STEP_APPEND, &f->current, &f->marked);
+    }
+    add_file_step(f, FILE_STEP_RESUME, &f->marked, &f->current);
+    f->has_current = true;
+}
+
+/* Leaves a committed segment for a later pass, which assigns final names in the right order. */
+static void defer_segment(struct commit_files *f)
+{
+    add_file_step(f, FILE_STEP_LEAVE, &f->marked, NULL);
+    f->waiting++;
+}
+
+void commit_files_on_outcome(
+        struct commit_files *f, uint64_t cut_id, enum shuffle_outcome_code code)
+{
+    begin_event(f);
+    if (!f->is_marked || cut_id != f->marked.cut_id || code == SHUFFLE_OUTCOME_UNKNOWN) {
+        return;
+    }
+    if (f->has_marked && code == SHUFFLE_OUTCOME_ABORTED) {
+        resume(f);
+    } else if (f->has_marked && f->earliest < f->marked.epoch) {
+        defer_segment(f);
+    } else if (f->has_marked) {
+        publish(f, &f->marked);
+    }
+    f->has_marked = false;
+    f->is_marked = false;
+}
+
+bool commit_files_is_settled(const struct commit_files *f)
+{
+    return !f->has_current && !f->has_marked;
+}
+
+/* --- the files of earlier runs --- */
+
+bool commit_files_precedes(const struct commit_file *a, const struct commit_file *b)
+{
+    return a->node != b->node       ? a->node < b->node
+           : a->worker != b->worker ? a->worker < b->worker
+           : a->epoch != b->epoch   ? a->epoch < b->epoch
+                                    : a->cut_id < b->cut_id;
+}
+
+bool commit_files_is_earlier(const struct commit_file *a, const struct commit_file *b)
+{
+    return a->epoch != b->epoch ? a->epoch < b->epoch : commit_files_precedes(a, b);
+}
+
+static bool is_same(const struct commit_file *a, const struct commit_file *b)
+{
+    return !commit_files_precedes(a, b) && !commit_files_precedes(b, a);
+}
+
+bool commit_files_owns(const struct commit_files *f, const struct commit_file *file)
+{
+    return (f->has_current && is_same(file, &f->current)) ||
+           (f->has_marked && is_same(file, &f->marked));
+}
+
+void commit_files_settle(
+        struct commit_files *f, const struct commit_file *file, enum shuffle_outcome_code code)
+{
+    assert(code != SHUFFLE_OUTCOME_UNKNOWN);
+    begin_event(f);
+    if (file->epoch != 0 && code == SHUFFLE_OUTCOME_COMMITTED) {
+        publish(f, file);
+    } else {
+        add_file_step(f, FILE_STEP_REMOVE, file, NULL);
+    }
+}
+
+void commit_files_end_pass(struct commit_files *f, uint64_t earliest)
+{
+    f->earliest = earliest;
+    if (earliest == UINT64_MAX) {
+        f->waiting = 0;
+    }
+}
+
+/* --- headers --- */
+
+int commit_files_check_header(
+        const struct commit_files *f, struct bytes previous, struct bytes next, struct error *err)
+{
+    char before[SHUFFLE_COLUMNS_TEXT_BYTES];
+    char after[SHUFFLE_COLUMNS_TEXT_BYTES];
+
+    if (commit_files_is_settled(f) || shuffle_columns_equal(previous, next)) {
+        return 0;
+    }
+    return error_set(err, ERR_INVALID,
+            "sources of %s with different columns are sending at the same time, one with %s and "
+            "one with %s; upgrade the node, which then stops the newer source",
+            f->current.stage, shuffle_columns_describe(previous, next, before),
+            shuffle_columns_describe(next, previous, after));
+}

@@ -1,0 +1,212 @@
+#include "clients/c/exactly_once/files/commit_files_posix.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <sys/sendfile.h>
+#include <unistd.h>
+
+#include "base/files/descriptor_posix.h"
+#include "clients/c/thread_posix.h"
+
+enum {
+    APPEND_BYTES = 1 << 30, /* The most bytes to copy in one call. The system's limit is 2 GiB. */
+};
+
+void commit_files_bind(struct commit_directory *d, struct sink_dir *dir)
+{
+    *d = (struct commit_directory){.dir = dir};
+    sink_dir_track(dir, &d->current);
+    sink_dir_track(dir, &d->marked);
+}
+
+void commit_files_release(struct commit_directory *d)
+{
+    sink_dir_release(&d->current);
+    sink_dir_release(&d->marked);
+}
+
+/* --- steps --- */
+
+static int write_current(struct commit_directory *d, struct bytes data, struct error *err)
+{
+    while (data.size > 0) {
+        ssize_t written = write(d->current.fd, data.data, data.size);
+
+        if (written >= 0) {
+            data = bytes_skip(data, (size_t)written);
+            descriptor_write_back(d->current.fd, &d->pending_bytes, (size_t)written);
+        } else if (errno != EINTR) {
+            return sink_dir_fail_file(d->dir, "write to", &d->current, err);
+        }
+    }
+    return 0;
+}
+
+static int create_segment(struct commit_directory *d, const char *name, struct error *err)
+{
+    if (sink_dir_create(d->dir, &d->current, name, true, err) != SINK_LOCKED) {
+        return ERR_IO;
+    }
+    d->current_header_bytes = d->header.size;
+    return write_current(d, d->header, err);
+}
+
+static int append_current(const struct commit_directory *d)
+{
+    off_t from = (off_t)d->current_header_bytes;
+    ssize_t copied;
+
+    do {
+        copied = sendfile(d->marked.fd, d->current.fd, &from, APPEND_BYTES);
+    } while (copied > 0);
+    return copied < 0 ? -1 : 0;
+}
+
+static int mark(struct commit_directory *d, const char *name, struct error *err)
+{
+    if (sink_dir_rename(d->dir, &d->current, name, err) != 0) {
+        return ERR_IO;
+    }
+    d->marked_header_bytes = d->current_header_bytes;
+    d->marked = d->current;
+    d->current.fd = -1;
+    return 0;
+}
+
+struct file_sync {
+    int fd;
+    int error; /* The value of errno, or 0. */
+};
+
+static void *sync_file(void *context)
+{
+    struct file_sync *sync = context;
+
+    sync->error = fsync(sync->fd) == 0 ? 0 : errno;
+    return NULL;
+}
+
+/* Syncs the marked segment and its directory at the same time, or in turn if there is no thread. */
+static int sync_segment(struct commit_directory *d, struct error *err)
+{
+    struct file_sync sync = {.fd = d->marked.fd};
+    pthread_t thread;
+    bool has_thread = thread_start(&thread, sync_file, &sync);
+    int rc = sink_dir_sync(d->dir, err);
+    int directory_error = errno;
+
+    if (has_thread) {
+        (void)pthread_join(thread, NULL);
+    } else {
+        (void)sync_file(&sync);
+    }
+    errno = sync.error != 0 ? sync.error : directory_error;
+    return sync.error != 0 ? sink_dir_fail_file(d->dir, "sync", &d->marked, err) : rc;
+}
+
+static int resume_segment(struct commit_directory *d, const char *name, struct error *err)
+{
+    if (sink_dir_rename(d->dir, &d->marked, name, err) != 0) {
+        return ERR_IO;
+    }
+    sink_dir_release(&d->current);
+    d->current_header_bytes = d->marked_header_bytes;
+    d->current = d->marked;
+    d->marked.fd = -1;
+    return 0;
+}
+
+/* Restores the segment before closing it, in case it was deleted. Its records would otherwise be
+ * lost. */
+static int leave_segment(struct commit_directory *d, struct error *err)
+{
+    int rc = sink_dir_restore(d->dir, &d->marked, err);
+
+    sink_dir_release(&d->marked);
+    return rc;
+}
+
+/* The next sync of the directory also covers the marker. A partition's marker is also
+ * advanced beforehand, because a reader may move the file away as soon as it is published, and a
+ * crash at that moment would leave no evidence of the commit. */
+static int publish_segment(
+        struct commit_directory *d, const struct commit_step *step, struct error *err)
+{
+    int rc;
+
+    if (d->dir->is_claimed) {
+        sink_dir_note_latest(d->dir, &step->file);
+    }
+    rc = sink_dir_publish(d->dir, &d->marked, step->to, err);
+    if (rc == 0) {
+        sink_dir_note_latest(d->dir, &step->file);
+    }
+    return rc;
+}
+
+static int perform_step(
+        struct commit_directory *d, const struct commit_step *step, struct error *err)
+{
+    struct commit_step next = {0};
+
+    switch (step->kind) {
+    case FILE_STEP_CREATE:
+        return create_segment(d, step->name, err);
+    case FILE_STEP_CHECK:
+        return sink_dir_follow(d->dir, err) == 0 ? sink_dir_check_unused(d->dir, step->name, err)
+                                                 : ERR_IO;
+    case FILE_STEP_MARK:
+        return mark(d, step->to, err);
+    case FILE_STEP_SYNC:
+        (void)commit_files_next(&d->files, &next);
+        assert(next.kind == FILE_STEP_SYNC_DIRECTORY);
+        return sync_segment(d, err);
+    case FILE_STEP_APPEND:
+        return append_current(d) == 0 ? 0 : sink_dir_fail_file(d->dir, "write to", &d->marked, err);
+    case FILE_STEP_RESUME:
+        return resume_segment(d, step->to, err);
+    case FILE_STEP_PUBLISH:
+        return publish_segment(d, step, err);
+    case FILE_STEP_LEAVE:
+        return leave_segment(d, err);
+    case FILE_STEP_REMOVE:
+        return sink_dir_remove(d->dir, &d->marked, err);
+    case FILE_STEP_SYNC_DIRECTORY:
+        return sink_dir_sync(d->dir, err);
+    case FILE_STEP_ECHO:
+        break;
+    }
+    return 0;
+}
+
+static int note_failure(struct commit_directory *d, int rc)
+{
+    d->is_full = errno == ENOSPC || errno == EDQUOT;
+    return rc;
+}
+
+int commit_files_perform(struct commit_directory *d, struct error *err)
+{
+    struct commit_step step;
+
+    while (commit_files_next(&d->files, &step)) {
+        int rc = perform_step(d, &step, err);
+
+        if (rc != 0) {
+            return note_failure(d, rc);
+        }
+    }
+    return 0;
+}
+
+int commit_files_write(struct commit_directory *d, struct bytes records, struct error *err)
+{
+    int rc;
+
+    commit_files_on_records(&d->files);
+    rc = commit_files_perform(d, err);
+    if (rc == 0 && (rc = write_current(d, records, err)) != 0) {
+        return note_failure(d, rc);
+    }
+    return rc;
+}

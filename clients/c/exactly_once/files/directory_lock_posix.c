@@ -1,0 +1,75 @@
+#include "clients/c/exactly_once/files/directory_lock_posix.h"
+
+#include <fcntl.h>
+#include <stdbool.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include "base/files/descriptor_posix.h"
+
+enum {
+    FILE_MODE = 0666, /* before the umask is applied */
+};
+
+/* NFS grants an exclusive lock only on a file that is open for writing. A local file system also
+ * accepts a read-only descriptor, which is all that we may get for the file of another user. */
+static int open_file(int parent_fd)
+{
+    const int flags = O_NOFOLLOW | O_CLOEXEC;
+    int fd = openat(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | O_CREAT | O_EXCL | flags, FILE_MODE);
+
+    if (fd >= 0) {
+        descriptor_inherit_owner(parent_fd, fd);
+    } else if (errno == EEXIST) {
+        fd = openat(parent_fd, DIRECTORY_LOCK_FILE, O_RDWR | flags);
+        if (fd < 0 && errno == EACCES) {
+            fd = openat(parent_fd, DIRECTORY_LOCK_FILE, O_RDONLY | flags);
+        }
+    }
+    return fd;
+}
+
+static bool is_lock_file(int parent_fd, int fd)
+{
+    return fd >= 0 && descriptor_has_name(fd, parent_fd, DIRECTORY_LOCK_FILE, AT_SYMLINK_NOFOLLOW);
+}
+
+static bool lock_file(int parent_fd, int *lock_fd)
+{
+    if (!is_lock_file(parent_fd, *lock_fd)) {
+        descriptor_close(lock_fd);
+        *lock_fd = open_file(parent_fd);
+    }
+    if (*lock_fd < 0 || flock(*lock_fd, LOCK_EX | LOCK_NB) != 0) {
+        return false;
+    }
+    if (!is_lock_file(parent_fd, *lock_fd)) {
+        errno = EWOULDBLOCK; /* Its holder has just removed it, so the caller must try again. */
+        return false;
+    }
+    return true;
+}
+
+/* Some network file systems cannot lock a directory at all, so only a conflict counts there. */
+int directory_lock(int dir_fd, int parent_fd, int *lock_fd)
+{
+    if ((flock(dir_fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) &&
+            lock_file(parent_fd, lock_fd)) {
+        return 0;
+    }
+    directory_unlock(dir_fd, lock_fd);
+    return -1;
+}
+
+void directory_unlock(int dir_fd, int *lock_fd)
+{
+    int reason = errno;
+
+    /* A forked child may still have a copy of the descriptor, so closing it is not enough. */
+    if (*lock_fd >= 0) {
+        (void)flock(*lock_fd, LOCK_UN);
+    }
+    descriptor_close(lock_fd);
+    (void)flock(dir_fd, LOCK_UN);
+    errno = reason;
+}

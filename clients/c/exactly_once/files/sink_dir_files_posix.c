@@ -1,0 +1,261 @@
+/* Creates, renames, removes and publishes the files of a sink's directory. */
+#include <stdio.h>
+#include <string.h>
+#include <sys/xattr.h>
+
+#include "base/files/descriptor_posix.h"
+#include "clients/c/exactly_once/files/epoch_marker_posix.h"
+#include "clients/c/exactly_once/files/sink_dir_internal_posix.h"
+
+/* --- unfinished files --- */
+
+/* Between open and flock, another process may mistake the new file for a leftover and remove it.
+ * The name exists already if the directory was replaced by a copy of itself. */
+int sink_dir_create(struct sink_dir *dir, struct sink_file *file, const char *name, bool waits,
+        struct error *err)
+{
+    int rc = SINK_GONE;
+
+    sink_dir_name_file(file, name, false);
+    for (int i = 0; i < ATTEMPTS_MAX && rc == SINK_GONE; i++) {
+        if (sink_dir_follow(dir, err) != 0) {
+            return ERR_IO;
+        }
+        rc = sink_dir_open_locked(dir, file, O_CREAT | O_EXCL, waits, err);
+        if (rc < 0 && errno == EEXIST && unlinkat(parent_of(dir, file), name, 0) == 0) {
+            rc = SINK_GONE;
+        }
+    }
+    return rc == SINK_GONE ? sink_dir_fail_file(dir, "create", file, err) : rc;
+}
+
+int sink_dir_rename(
+        struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err)
+{
+    for (int i = 0; i < ATTEMPTS_MAX; i++) {
+        int parent;
+
+        if (sink_dir_refresh(dir, file, err) != 0) {
+            return ERR_IO;
+        }
+        parent = parent_of(dir, file);
+        if (renameat(parent, file->name, parent, name) == 0) {
+            (void)snprintf(file->name, sizeof(file->name), "%s", name);
+            return 0;
+        }
+        if (!is_missing(errno)) {
+            break;
+        }
+    }
+    return sink_dir_fail_file(dir, "rename", file, err);
+}
+
+int sink_dir_remove(const struct sink_dir *dir, struct sink_file *file, struct error *err)
+{
+    if (unlinkat(parent_of(dir, file), file->name, 0) != 0 && !is_missing(errno)) {
+        return sink_dir_fail_file(dir, "remove", file, err);
+    }
+    sink_dir_release(file);
+    return 0;
+}
+
+/* --- the sources of a job --- */
+
+struct bytes sink_dir_read_sources(const struct sink_dir *dir, char *text, size_t size)
+{
+    char name[SINK_DIR_NAME_BYTES];
+    int fd = openat(marker_directory(dir), sink_dir_name_sources(dir, name),
+            O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    ssize_t count = fd < 0 ? 0 : read(fd, text, size);
+
+    descriptor_close(&fd);
+    return bytes_of(text, count < 0 ? 0 : (size_t)count);
+}
+
+void sink_dir_store_sources(struct sink_dir *dir, struct bytes text)
+{
+    char name[SINK_DIR_NAME_BYTES];
+    struct sink_file file = {.fd = -1};
+
+    if (sink_dir_create_temporary(dir, &file, NULL) != 0) {
+        sink_dir_remove_sources(dir);
+        return;
+    }
+    if (write(file.fd, text.data, text.size) != (ssize_t)text.size || fsync(file.fd) != 0 ||
+            renameat(marker_directory(dir), file.name, marker_directory(dir),
+                    sink_dir_name_sources(dir, name)) != 0 ||
+            sync_directory(marker_directory(dir)) != 0) {
+        (void)sink_dir_remove(dir, &file, NULL);
+        sink_dir_remove_sources(dir);
+    }
+    sink_dir_release(&file);
+}
+
+void sink_dir_remove_sources(const struct sink_dir *dir)
+{
+    char name[SINK_DIR_NAME_BYTES];
+
+    if (unlinkat(marker_directory(dir), sink_dir_name_sources(dir, name), 0) == 0) {
+        (void)sync_directory(marker_directory(dir));
+    }
+}
+
+/* --- committed files --- */
+
+/* The existing file belongs to another cluster, or to one that has lost its `data_dir` and
+ * numbers its epochs from 1 again. */
+static int fail_exists(const struct sink_dir *dir, const char *name, struct error *err)
+{
+    errno = EEXIST;
+    return error_set(err, ERR_IO,
+            "refusing to overwrite %.300s/%s, which another cluster may have written; choose "
+            "another directory",
+            dir->path, name);
+}
+
+static void add_suffix(
+        const struct sink_dir *dir, const char *name, char full_name[static SINK_DIR_NAME_BYTES])
+{
+    (void)snprintf(full_name, SINK_DIR_NAME_BYTES, "%s%s", name, is_output(dir) ? dir->suffix : "");
+}
+
+struct duplicate_search {
+    const struct sink_dir *dir;
+    const char *name; /* without a suffix */
+    struct error *err;
+};
+
+static int reject_duplicate(void *context, const char *name, bool is_legacy)
+{
+    const struct duplicate_search *search = context;
+    char bare_name[COMMIT_NAME_BYTES];
+    struct commit_file file;
+
+    (void)is_legacy;
+    if (!commit_files_parse_output(&file, search->dir->stage, name)) {
+        return 0;
+    }
+    commit_files_final_name(&file, bare_name);
+    return strcmp(bare_name, search->name) == 0 ? fail_exists(search->dir, name, search->err) : 0;
+}
+
+/* Only a listing finds a file with another suffix. New epochs are higher than all that were in
+ * the directory, so ordinary commits need no listing. */
+int sink_dir_check_unused(const struct sink_dir *dir, const char *name, struct error *err)
+{
+    struct duplicate_search search = {dir, name, err};
+    char full_name[SINK_DIR_NAME_BYTES];
+    struct commit_file file;
+
+    add_suffix(dir, name, full_name);
+    if (faccessat(dir->fd, full_name, F_OK, AT_SYMLINK_NOFOLLOW) == 0) {
+        return fail_exists(dir, full_name, err);
+    }
+    if (!is_missing(errno)) {
+        return sink_dir_fail(dir, "create", full_name, err);
+    }
+    return commit_files_parse_final(&file, dir->stage, name) && file.epoch <= dir->highest_epoch
+                   ? sink_dir_list_entries(dir, dir->fd, reject_duplicate, &search, err)
+                   : 0;
+}
+
+struct link_search {
+    const struct sink_dir *dir;
+    const struct sink_file *file;
+};
+
+static int find_link(void *context, const char *name, bool is_legacy)
+{
+    const struct link_search *search = context;
+    struct commit_file parsed;
+
+    (void)is_legacy;
+    return commit_files_parse_output(&parsed, search->dir->stage, name) &&
+           descriptor_has_name(search->file->fd, search->dir->fd, name, AT_SYMLINK_NOFOLLOW);
+}
+
+/* On a file system without a journal, a power failure between the syncs of the two directories
+ * leaves a published file with both of its names. */
+static bool is_published(const struct sink_dir *dir, const struct sink_file *file)
+{
+    struct link_search search = {dir, file};
+    struct stat status;
+
+    return fstat(file->fd, &status) == 0 && status.st_nlink > 1 &&
+           sink_dir_list_entries(dir, dir->fd, find_link, &search, NULL) == 1;
+}
+
+int sink_dir_publish(
+        struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err)
+{
+    char full_name[SINK_DIR_NAME_BYTES];
+
+    add_suffix(dir, name, full_name);
+    for (int i = 0; i < ATTEMPTS_MAX; i++) {
+        if (sink_dir_refresh(dir, file, err) != 0) {
+            return ERR_IO;
+        }
+        if (is_published(dir, file)) {
+            return sink_dir_remove(dir, file, err);
+        }
+        if (sink_dir_check_unused(dir, name, err) != 0) {
+            return ERR_IO;
+        }
+        /* The name contains stage, epoch and node, so no other process creates it. */
+        if (descriptor_rename_exclusive(parent_of(dir, file), file->name, dir->fd, full_name)) {
+            dir->needs_sync = true;
+            sink_dir_release(file);
+            return 0;
+        }
+        if (!is_missing(errno)) {
+            break;
+        }
+    }
+    return errno == EEXIST ? fail_exists(dir, full_name, err)
+                           : sink_dir_fail(dir, "create", full_name, err);
+}
+
+/* --- the latest commit --- */
+
+void sink_dir_note_latest(struct sink_dir *dir, const struct commit_file *file)
+{
+    if (file->epoch > dir->latest.epoch) {
+        dir->latest = *file;
+    }
+    epoch_marker_advance(marker_directory(dir), EPOCH_MARKER_LATEST, file);
+}
+
+void sink_dir_hide_latest(const struct sink_dir *dir)
+{
+    char attribute[ATTRIBUTE_BYTES];
+    char name[EPOCH_MARKER_NAME_BYTES];
+    struct commit_file marker;
+
+    while (epoch_marker_read(dir->hidden_fd, dir->stage, EPOCH_MARKER_LATEST, &marker) &&
+            marker.epoch != 0) {
+        epoch_marker_name(&marker, EPOCH_MARKER_LATEST, name);
+        (void)fsetxattr(dir->fd, sink_dir_name_attribute(dir, attribute), name, strlen(name), 0);
+        if (unlinkat(dir->hidden_fd, name, 0) != 0 && !is_missing(errno)) {
+            return;
+        }
+    }
+}
+
+int sink_dir_read_latest(struct sink_dir *dir, struct commit_file *marker, struct error *err)
+{
+    struct commit_file hidden;
+
+    if (sink_dir_follow(dir, err) != 0) {
+        return ERR_IO;
+    }
+    if (!epoch_marker_read(marker_directory(dir), dir->stage, EPOCH_MARKER_LATEST, marker)) {
+        return sink_dir_fail(dir, "list", is_output(dir) ? SINK_DIR_HIDDEN : "", err);
+    }
+    if (marker->epoch == 0 && sink_dir_read_attribute(dir, &hidden)) {
+        *marker = hidden;
+    }
+    if (marker->epoch > dir->latest.epoch) {
+        dir->latest = *marker;
+    }
+    return 0;
+}

@@ -1,0 +1,325 @@
+#include "clients/c/exactly_once/files/sink_dir_posix.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/xattr.h>
+
+#include "base/files/descriptor_posix.h"
+#include "clients/c/exactly_once/files/epoch_marker_posix.h"
+#include "clients/c/exactly_once/files/sink_dir_internal_posix.h"
+
+enum {
+    DIRECTORY_MODE = 0777, /* before the umask is applied */
+};
+
+/* --- messages --- */
+
+/* A long path is truncated so that the cause still fits. */
+static int fail_path(const struct sink_dir *dir, const char *action, const char *prefix,
+        const char *name, struct error *err)
+{
+    int reason = errno;
+
+    (void)error_set_system(err, ERR_IO, reason, "cannot %s %.300s%s%s%s", action, dir->path,
+            *name == '\0' ? "" : "/", prefix, name);
+    errno = reason;
+    return ERR_IO;
+}
+
+const char *sink_dir_prefix(const struct sink_dir *dir, const struct sink_file *file)
+{
+    return is_output(dir) && !file->is_legacy ? SINK_DIR_HIDDEN "/" : "";
+}
+
+int sink_dir_fail(
+        const struct sink_dir *dir, const char *action, const char *name, struct error *err)
+{
+    return fail_path(dir, action, "", name, err);
+}
+
+int sink_dir_fail_file(const struct sink_dir *dir, const char *action, const struct sink_file *file,
+        struct error *err)
+{
+    return fail_path(dir, action, sink_dir_prefix(dir, file), file->name, err);
+}
+
+/* --- listing --- */
+
+int sink_dir_list_entries(const struct sink_dir *dir, int fd,
+        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
+        struct error *err)
+{
+    bool is_top = fd == dir->fd;
+    const char *name = is_top ? "" : SINK_DIR_HIDDEN;
+    DIR *list = descriptor_list(fd);
+    const struct dirent *entry;
+    int rc = 0;
+
+    if (list == NULL) {
+        return is_output(dir) && is_missing(errno) ? 0 : sink_dir_fail(dir, "list", name, err);
+    }
+    while (rc == 0 && (errno = 0, entry = readdir(list)) != NULL) {
+        rc = visit(context, entry->d_name, is_top && is_output(dir));
+    }
+    if (rc == 0 && errno != 0) {
+        rc = sink_dir_fail(dir, "list", name, err);
+    }
+    (void)closedir(list);
+    return rc;
+}
+
+/* The directory is listed before its subdirectory. Unfinished files only ever move into the
+ * subdirectory, so this order cannot miss a file that is being moved. */
+int sink_dir_list(const struct sink_dir *dir,
+        int (*visit)(void *context, const char *name, bool is_legacy), void *context,
+        struct error *err)
+{
+    int rc = sink_dir_list_entries(dir, dir->fd, visit, context, err);
+
+    return rc == 0 && is_output(dir)
+                   ? sink_dir_list_entries(dir, dir->hidden_fd, visit, context, err)
+                   : rc;
+}
+
+const char *sink_dir_name_sources(const struct sink_dir *dir, char name[static SINK_DIR_NAME_BYTES])
+{
+    (void)snprintf(name, SINK_DIR_NAME_BYTES, ".%.*s.sources", (int)dir->stage.size,
+            (const char *)dir->stage.data);
+    return name;
+}
+
+/* --- the extended attribute --- */
+
+const char *sink_dir_name_attribute(const struct sink_dir *dir, char name[static ATTRIBUTE_BYTES])
+{
+    (void)snprintf(name, ATTRIBUTE_BYTES, SINK_DIR_ATTRIBUTE "%.*s", (int)dir->stage.size,
+            (const char *)dir->stage.data);
+    return name;
+}
+
+bool sink_dir_read_attribute(const struct sink_dir *dir, struct commit_file *marker)
+{
+    char attribute[ATTRIBUTE_BYTES];
+    char name[EPOCH_MARKER_NAME_BYTES] = "";
+
+    return fgetxattr(dir->fd, sink_dir_name_attribute(dir, attribute), name, sizeof(name) - 1) >
+                   0 &&
+           commit_files_parse_suffixed(marker, dir->stage, name, EPOCH_MARKER_LATEST);
+}
+
+void sink_dir_mention_attribute(const struct sink_dir *dir, struct error *err)
+{
+    char attribute[ATTRIBUTE_BYTES];
+    struct commit_file marker;
+    struct error reason;
+
+    if (err != NULL && sink_dir_read_attribute(dir, &marker)) {
+        reason = *err;
+        (void)error_set(err, 0,
+                "%s; emptying this one is not enough, because its extended attribute %s records "
+                "its latest commit",
+                reason.text, sink_dir_name_attribute(dir, attribute));
+    }
+}
+
+/* --- opening the directory --- */
+
+void sink_dir_init(struct sink_dir *dir, const char *path, struct bytes stage, const char *suffix)
+{
+    assert(suffix == NULL || strlen(suffix) <= SINK_DIR_SUFFIX_MAX);
+    *dir = (struct sink_dir){.path = path,
+            .stage = stage,
+            .suffix = suffix,
+            .fd = -1,
+            .hidden_fd = -1,
+            .lock_fd = -1};
+}
+
+void sink_dir_track(struct sink_dir *dir, struct sink_file *file)
+{
+    assert(dir->tracked_count < SINK_DIR_TRACKED_MAX);
+    *file = (struct sink_file){.fd = -1};
+    dir->tracked[dir->tracked_count++] = file;
+}
+
+/* Whoever may write to the directory must be able to write to its subdirectory, whatever the
+ * user and the umask of the process that happened to create it. */
+static void inherit_permissions(const struct sink_dir *dir)
+{
+    struct stat top;
+
+    if (fstat(dir->fd, &top) == 0) {
+        descriptor_inherit_owner(dir->fd, dir->hidden_fd);
+        (void)!fchown(dir->hidden_fd, (uid_t)-1, top.st_gid);
+        (void)fchmod(dir->hidden_fd, (top.st_mode & 07777) | S_IRWXU);
+    }
+}
+
+/* The sync is needed even if the subdirectory exists, because its creator may have crashed. */
+int sink_dir_open_hidden(struct sink_dir *dir, struct error *err)
+{
+    bool is_new = false;
+
+    descriptor_close(&dir->hidden_fd);
+    for (int i = 0; i < ATTEMPTS_MAX && dir->hidden_fd < 0; i++) {
+        is_new = mkdirat(dir->fd, SINK_DIR_HIDDEN, DIRECTORY_MODE) == 0;
+        if (!is_new && errno != EEXIST) {
+            return sink_dir_fail(dir, "create", SINK_DIR_HIDDEN, err);
+        }
+        dir->hidden_fd =
+                openat(dir->fd, SINK_DIR_HIDDEN, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    }
+    if (dir->hidden_fd < 0) {
+        return sink_dir_fail(dir, "open the directory", SINK_DIR_HIDDEN, err);
+    }
+    if (is_new) {
+        inherit_permissions(dir);
+    }
+    return sync_directory(dir->fd) == 0 ? 0 : sink_dir_fail(dir, "sync", "", err);
+}
+
+static int note_highest_epoch(void *context, const char *name, bool is_legacy)
+{
+    struct sink_dir *dir = context;
+    struct commit_file file;
+
+    (void)is_legacy;
+    if (commit_files_parse_output(&file, dir->stage, name) && file.epoch > dir->highest_epoch) {
+        dir->highest_epoch = file.epoch;
+    }
+    return 0;
+}
+
+static int sync_parent(const struct sink_dir *dir)
+{
+    int parent = openat(dir->fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rc = parent < 0 ? -1 : sync_directory(parent);
+
+    descriptor_close(&parent);
+    return rc;
+}
+
+int sink_dir_open(struct sink_dir *dir, struct error *err)
+{
+    bool is_new = mkdir(dir->path, DIRECTORY_MODE) == 0;
+    int rc;
+
+    if (!is_new && errno != EEXIST) {
+        return sink_dir_fail(dir, "create the directory", "", err);
+    }
+    dir->fd = open(dir->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir->fd < 0) {
+        return sink_dir_fail(dir, "open the directory", "", err);
+    }
+    if (faccessat(dir->fd, ".", W_OK | X_OK, AT_EACCESS) != 0) {
+        return sink_dir_fail(dir, "create files in", "", err);
+    }
+    /* The creator of an existing directory may have crashed before this sync. The parent of such a
+     * directory need not be readable, so a failure is ignored. */
+    if (sync_parent(dir) != 0 && is_new) {
+        return sink_dir_fail(dir, "sync the parent of", "", err);
+    }
+    if (!is_output(dir)) {
+        return 0;
+    }
+    dir->highest_epoch = 0;
+    rc = sink_dir_list_entries(dir, dir->fd, note_highest_epoch, dir, err);
+    return rc == 0 ? sink_dir_open_hidden(dir, err) : rc;
+}
+
+void sink_dir_close_directories(struct sink_dir *dir)
+{
+    if (dir->hidden_fd >= 0) {
+        /* This fails, as it should, while there are unfinished files. */
+        (void)unlinkat(dir->fd, SINK_DIR_HIDDEN, AT_REMOVEDIR);
+    }
+    descriptor_close(&dir->hidden_fd);
+    descriptor_close(&dir->fd);
+}
+
+void sink_dir_close(struct sink_dir *dir)
+{
+    for (size_t i = 0; i < dir->tracked_count; i++) {
+        sink_dir_release(dir->tracked[i]);
+    }
+    descriptor_close(&dir->lock_fd);
+    sink_dir_close_directories(dir);
+}
+
+bool sink_dir_must_follow(const struct sink_dir *dir)
+{
+    for (size_t i = 0; i < dir->tracked_count; i++) {
+        if (dir->tracked[i]->fd >= 0) {
+            return true;
+        }
+    }
+    return dir->is_claimed;
+}
+
+/* A published file must be durable under its new name before its old name is durably gone. */
+int sink_dir_sync(struct sink_dir *dir, struct error *err)
+{
+    if ((dir->needs_sync || !is_output(dir)) && sync_directory(dir->fd) != 0) {
+        return sink_dir_fail(dir, "sync", "", err);
+    }
+    dir->needs_sync = false;
+    if (is_output(dir) && sync_directory(dir->hidden_fd) != 0 && !is_missing(errno)) {
+        return sink_dir_fail(dir, "sync", SINK_DIR_HIDDEN, err);
+    }
+    return 0;
+}
+
+/* --- locks --- */
+
+void sink_dir_name_file(struct sink_file *file, const char *name, bool is_legacy)
+{
+    assert(file->fd < 0);
+    file->is_legacy = is_legacy;
+    (void)snprintf(file->name, sizeof(file->name), "%s", name);
+}
+
+int sink_dir_open_locked(const struct sink_dir *dir, struct sink_file *file, int flags, bool waits,
+        struct error *err)
+{
+    int parent = parent_of(dir, file);
+    int rc = SINK_LOCKED;
+
+    file->fd = openat(parent, file->name, O_RDWR | O_NOFOLLOW | O_CLOEXEC | flags, FILE_MODE);
+    if (file->fd < 0) {
+        return is_missing(errno)
+                       ? SINK_GONE
+                       : sink_dir_fail_file(dir, flags == 0 ? "open" : "create", file, err);
+    }
+    if (flock(file->fd, waits ? LOCK_EX : LOCK_EX | LOCK_NB) != 0) {
+        rc = errno == EWOULDBLOCK ? SINK_HELD : sink_dir_fail_file(dir, "lock", file, err);
+    } else if (!contains_file(parent, file)) {
+        rc = SINK_GONE;
+    }
+    if (rc != SINK_LOCKED) {
+        sink_dir_release(file);
+    } else if (flags != 0) {
+        descriptor_inherit_owner(dir->fd, file->fd);
+    }
+    return rc;
+}
+
+int sink_dir_lock(
+        const struct sink_dir *dir, struct sink_file *file, const char *name, struct error *err)
+{
+    int rc;
+
+    sink_dir_name_file(file, name, is_output(dir));
+    rc = sink_dir_open_locked(dir, file, 0, false, err);
+    if (rc == SINK_GONE && file->is_legacy) {
+        file->is_legacy = false;
+        rc = sink_dir_open_locked(dir, file, 0, false, err);
+    }
+    return rc;
+}
+
+void sink_dir_release(struct sink_file *file)
+{
+    descriptor_close(&file->fd);
+}

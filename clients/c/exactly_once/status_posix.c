@@ -1,0 +1,580 @@
+#include "clients/c/exactly_once/status_posix.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "api/fields.h"
+#include "base/files/descriptor_posix.h"
+#include "base/text/write_json.h"
+#include "clients/c/stream_posix.h"
+#include "clients/c/thread_posix.h"
+#include "shuffle/wire/legacy_texts.h"
+
+enum {
+    TICK_MS = 1000, /* The minimum time between two reports. */
+    REPEAT_MS = 5000, /* The maximum time between two reports. */
+    STOP_MS = 500, /* How long a reporter that is stopping waits for the node. */
+    SLICE_MS = 50, /* While it waits for an answer, the thread checks this often for a stop. */
+    MEASURE_PAUSE_FACTOR = 50, /* The pause after a measurement, as a multiple of its duration. */
+    STANDBY_NUMBER_MIN = 1 << 30,
+    /* Room for a path, two messages and the other fields, even if every byte is escaped. */
+    REPORT_BYTES = 6 * (PATH_MAX + 2 * sizeof(struct error) + 512),
+};
+
+/* --- a single text --- */
+
+/* The text may quote a path that is not UTF-8. Showing its beginning is better than nothing. */
+void status_report(struct client *c, const char *socket, const char *stage, const char *text)
+{
+    status_close(c);
+    if (stream_connect(c, socket, NULL) == 0) {
+        client_call(c, &(struct request){.command = REQUEST_STATUS,
+                               .key = bytes_text(stage),
+                               .value = bytes_trim_partial_utf8(bytes_text(text))});
+        client_flush(c);
+    }
+}
+
+void status_close(struct client *c)
+{
+    stream_disconnect(c, getpid());
+}
+
+/* --- facts --- */
+
+static struct status_facts *begin_change(struct status_reporter *r)
+{
+    (void)pthread_mutex_lock(&r->mutex);
+    return &r->facts;
+}
+
+static void end_change(struct status_reporter *r, bool has_changed)
+{
+    r->facts.version += has_changed;
+    (void)pthread_mutex_unlock(&r->mutex);
+}
+
+void status_add_records(struct status_reporter *r, uint64_t records)
+{
+    begin_change(r)->records += records;
+    end_change(r, records > 0);
+}
+
+void status_inherit_batches(struct status_reporter *r, uint64_t highest_epoch)
+{
+    struct timespec now;
+
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    batch_ages_init(&begin_change(r)->ages, client_now_ms(),
+            (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000, highest_epoch);
+    end_change(r, false);
+}
+
+void status_add_batches(struct status_reporter *r, uint64_t epoch)
+{
+    batch_ages_note(&begin_change(r)->ages, client_now_ms(), epoch);
+    end_change(r, false);
+}
+
+void status_set_worker(struct status_reporter *r, uint64_t worker)
+{
+    begin_change(r)->worker = worker;
+    end_change(r, true);
+}
+
+void status_set_text(struct status_reporter *r, const char *text)
+{
+    struct status_facts *facts = begin_change(r);
+    bool differs = strcmp(facts->text.text, text) != 0;
+
+    if (differs) {
+        (void)error_set(&facts->text, 0, "%s", text);
+        facts->text_since_ms = client_now_ms();
+    }
+    end_change(r, differs);
+}
+
+void status_add_failure(struct status_reporter *r, enum status_part part, const char *message)
+{
+    struct status_facts *facts = begin_change(r);
+    struct status_series *series = &facts->series[part];
+    uint64_t now_ms = client_now_ms();
+
+    if (series->ends_ms <= now_ms) {
+        series->began_ms = now_ms;
+    }
+    series->ends_ms = UINT64_MAX;
+    series->is_disk_full = message == NULL;
+    (void)error_set(&series->latest, 0, "%s", message == NULL ? "" : message);
+    facts->failures++;
+    end_change(r, true);
+}
+
+void status_report_refusal(struct status_reporter *r, const char *message)
+{
+    status_add_failure(r, STATUS_SINK, message);
+    status_reporter_start(r);
+}
+
+void status_end_failures(struct status_reporter *r, enum status_part part, uint64_t delay_ms)
+{
+    struct status_series *series = &begin_change(r)->series[part];
+    uint64_t ends_ms = client_now_ms() + delay_ms;
+    bool is_earlier = ends_ms < series->ends_ms;
+
+    if (is_earlier) {
+        series->ends_ms = ends_ms;
+    }
+    end_change(r, is_earlier);
+}
+
+bool status_is_disk_full(const struct error *err)
+{
+    return err->system_error == ENOSPC || err->system_error == EDQUOT;
+}
+
+/* --- the backlog --- */
+
+static bool is_same_time(struct timespec a, struct timespec b)
+{
+    return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
+}
+
+/* Timestamps are coarse, so a change just after a measurement may leave the directory's timestamp
+ * as it was. Each timestamp is therefore measured twice. */
+static bool needs_measuring(struct status_reporter *r)
+{
+    struct stat directory = {0};
+    bool is_same = stat(r->subject.batches, &directory) == 0 && r->is_backlog_known &&
+                   is_same_time(directory.st_mtim, r->modified);
+    bool was_settled = r->is_backlog_settled;
+
+    r->modified = directory.st_mtim;
+    r->is_backlog_settled = is_same;
+    return !is_same || !was_settled;
+}
+
+/* `noted_epoch` is the latest batch that was noted before the measurement began. */
+static void forget_removed_batches(struct status_reporter *r, uint64_t noted_epoch)
+{
+    batch_ages_forget(&begin_change(r)->ages,
+            r->backlog.files > 0 ? r->backlog.oldest_epoch - 1 : noted_epoch);
+    end_change(r, false);
+}
+
+static void measure_backlog(struct status_reporter *r, uint64_t noted_epoch, bool is_last)
+{
+    struct batch_usage before = r->backlog;
+    uint64_t began_ms = client_now_ms();
+
+    if (r->subject.batches == NULL ||
+            (!is_last && (began_ms < r->measure_due_ms || !needs_measuring(r)))) {
+        return;
+    }
+    r->is_backlog_known =
+            batch_files_measure(r->subject.batches, r->subject.stage, 0, &r->backlog, NULL) == 0;
+    r->measure_due_ms = began_ms + MEASURE_PAUSE_FACTOR * (client_now_ms() - began_ms);
+    if (r->is_backlog_known) {
+        forget_removed_batches(r, noted_epoch);
+    }
+    if (before.files != r->backlog.files || before.bytes != r->backlog.bytes ||
+            before.oldest_epoch != r->backlog.oldest_epoch) {
+        r->report_due_ms = 0;
+    }
+}
+
+static uint64_t oldest_age_ms(const struct batch_usage *backlog, const struct batch_ages *ages)
+{
+    if (backlog->files == 0) {
+        return 0;
+    }
+    return batch_ages_age_ms(ages, client_now_ms(), backlog->oldest_epoch, backlog->oldest_unix_ms);
+}
+
+static void count_failed_records(struct status_reporter *r, bool is_last)
+{
+    uint64_t before = r->failed_records;
+    uint64_t began_ms = client_now_ms();
+
+    if (r->subject.count_failed == NULL || (!is_last && began_ms < r->count_due_ms)) {
+        return;
+    }
+    r->failed_records = r->subject.count_failed(r->subject.context);
+    r->count_due_ms = began_ms + MEASURE_PAUSE_FACTOR * (client_now_ms() - began_ms);
+    if (r->failed_records != before) {
+        r->report_due_ms = 0;
+    }
+}
+
+/* --- the report --- */
+
+/* A failure of the sink takes precedence, because a full disk may also fail the program. The report
+ * borrows its error from `facts`, or from `disk_full`, which receives the text for a full disk. */
+static void add_error(struct request_report *report, const struct status_facts *facts,
+        const char *directory, struct error *disk_full)
+{
+    uint64_t now_ms = client_now_ms();
+    const struct status_series *series =
+            &facts->series[facts->series[STATUS_SINK].ends_ms > now_ms ? STATUS_SINK
+                                                                       : STATUS_PROGRAM];
+
+    if (series->ends_ms > now_ms) {
+        (void)error_set(
+                disk_full, 0, "the disk that holds %.300s " SHUFFLE_LEGACY_DISK_FULL, directory);
+        request_report_set_error(report,
+                bytes_text(series->is_disk_full ? disk_full->text : series->latest.text),
+                series->is_disk_full);
+        report->progress.error_ms = now_ms - series->began_ms;
+    }
+}
+
+/* Returns the fields that the reports of all roles contain. */
+static struct request_report begin_report(const struct status_reporter *r)
+{
+    const struct status_subject *subject = &r->subject;
+    struct request_report report = request_report_empty();
+
+    report.directory = bytes_text(r->directory);
+    report.kind = bytes_text(subject->kind);
+    report.to = bytes_text(subject->to != NULL ? subject->to : "");
+    if (subject->partition.count != 0) {
+        report.progress.partition = subject->partition.index;
+        report.progress.partitions = subject->partition.count;
+    }
+    return report;
+}
+
+static struct request_report build_standby_report(const struct status_reporter *r)
+{
+    struct request_report report = begin_report(r);
+
+    report.kind = bytes_text("standby");
+    report.worker = r->standby_number;
+    report.progress.batches = 0;
+    report.progress.bytes = 0;
+    report.progress.oldest_ms = 0;
+    return report;
+}
+
+static struct request_report build_report(
+        const struct status_reporter *r, const struct status_facts *facts)
+{
+    const struct status_subject *subject = &r->subject;
+    struct request_report report = begin_report(r);
+
+    if (subject->batches == NULL || r->is_backlog_known) {
+        report.progress.batches = r->backlog.files;
+        report.progress.bytes = r->backlog.bytes;
+        report.progress.oldest_ms = oldest_age_ms(&r->backlog, &facts->ages);
+    }
+    if (subject->count_failed != NULL) {
+        report.progress.failed_records = r->failed_records;
+    }
+    if (facts->text.text[0] != '\0') {
+        report.status_ms = client_now_ms() - facts->text_since_ms;
+    }
+    report.progress.records = facts->records;
+    report.progress.failures = facts->failures;
+    report.worker = facts->worker > 1 ? facts->worker : ROW_UNKNOWN;
+    report.reported_failures = r->reported_failures > 0 ? r->reported_failures : ROW_UNKNOWN;
+    report.is_final = facts->is_final && r->failed_records == 0;
+    return report;
+}
+
+static void queue_report(struct status_reporter *r, struct request_report report, const char *text)
+{
+    char json[REPORT_BYTES];
+    struct writer w = writer_of(json, sizeof(json));
+
+    json_write(&w, "{\"cmd\":\"status\",\"key\":");
+    json_write_text(&w, bytes_text(r->subject.stage));
+    json_write(&w, ",\"value\":");
+    json_write_text(&w, bytes_text(text));
+    request_report_write(&w, report, ROW_STATUS);
+    json_write(&w, report.is_final ? ",\"is_final\":true}" : "}");
+    client_call_json(&r->node, writer_bytes(&w));
+}
+
+/* --- the connection --- */
+
+static bool is_stopped(struct status_reporter *r)
+{
+    bool result;
+
+    (void)pthread_mutex_lock(&r->mutex);
+    result = r->is_stopped;
+    (void)pthread_mutex_unlock(&r->mutex);
+    return result;
+}
+
+/* Waits without a limit until the reporter is stopped, because a slow node would take a closed
+ * connection to mean that the program has exited. */
+static bool await_answer(struct status_reporter *r, struct client_answer *answer)
+{
+    int rc;
+
+    client_flush(&r->node);
+    do {
+        if (r->stop_deadline_ms == 0 && is_stopped(r)) {
+            r->stop_deadline_ms = client_now_ms() + STOP_MS;
+        }
+        rc = client_wait_answer(&r->node, client_now_ms() + SLICE_MS, answer, NULL);
+    } while (rc == CLIENT_TIMED_OUT &&
+             (r->stop_deadline_ms == 0 || client_now_ms() < r->stop_deadline_ms));
+    return rc == 0;
+}
+
+static void close_if_ended(struct client *c)
+{
+    if (c->fd >= 0 && (client_receive(c, NULL) != 0 || c->ended)) {
+        status_close(c);
+    }
+}
+
+/* Returns true if there is a connection to a node that accepts reports. */
+static bool connect_for_reports(struct status_reporter *r)
+{
+    struct client_answer answer;
+
+    close_if_ended(&r->node);
+    if (r->node.fd >= 0 || client_now_ms() < r->connect_due_ms ||
+            stream_connect(&r->node, r->subject.socket, NULL) != 0) {
+        return r->node.fd >= 0;
+    }
+    r->report_due_ms = 0;
+    client_call(&r->node, &(struct request){.command = REQUEST_OUTCOME});
+    if (!await_answer(r, &answer)) {
+        status_close(&r->node);
+    } else if (!bytes_equal_text(fields_find(answer.json, "reports"), "true")) {
+        status_close(&r->node);
+        r->connect_due_ms = client_now_ms() + REPEAT_MS;
+    }
+    return r->node.fd >= 0;
+}
+
+/* An old node counts the age of a text from its arrival, so each text is sent only once. */
+static void send_text_only(struct status_reporter *r, const struct status_facts *facts)
+{
+    close_if_ended(&r->old_node);
+    if (facts->text.text[0] == '\0') {
+        status_close(&r->old_node);
+    } else if (r->old_node.fd < 0 || facts->text_since_ms != r->sent_text_since_ms) {
+        status_report(&r->old_node, r->subject.socket, r->subject.stage, facts->text.text);
+        r->sent_text_since_ms = facts->text_since_ms;
+    }
+}
+
+static struct status_facts read_facts(struct status_reporter *r)
+{
+    struct status_facts facts;
+
+    (void)pthread_mutex_lock(&r->mutex);
+    facts = r->facts;
+    (void)pthread_mutex_unlock(&r->mutex);
+    return facts;
+}
+
+/* Returns true if the node has answered. */
+static bool send_report(struct status_reporter *r, struct request_report report, const char *text)
+{
+    struct client_answer answer;
+
+    r->report_due_ms = client_now_ms() + REPEAT_MS - TICK_MS / 2;
+    queue_report(r, report, text);
+    if (!await_answer(r, &answer)) {
+        status_close(&r->node);
+    }
+    return r->node.fd >= 0;
+}
+
+static void report_if_due(struct status_reporter *r, bool is_last)
+{
+    bool is_connected = connect_for_reports(r);
+    struct status_facts facts = read_facts(r);
+    struct request_report report;
+    struct error disk_full;
+
+    if (!is_connected) {
+        if (client_now_ms() < r->connect_due_ms) {
+            send_text_only(r, &facts);
+        }
+        return;
+    }
+    status_close(&r->old_node);
+    measure_backlog(r, facts.ages.latest_epoch, is_last);
+    count_failed_records(r, is_last);
+    if (is_last || facts.version != r->sent_version || client_now_ms() >= r->report_due_ms) {
+        r->sent_version = facts.version;
+        report = build_report(r, &facts);
+        add_error(&report, &facts, r->directory, &disk_full);
+        if (send_report(r, report, facts.text.text)) {
+            r->reported_failures = facts.failures;
+        }
+    }
+}
+
+static void report_standby_if_due(struct status_reporter *r)
+{
+    if (connect_for_reports(r) && client_now_ms() >= r->report_due_ms) {
+        (void)send_report(r, build_standby_report(r), "");
+    }
+}
+
+/* Withdraws the report of a standby. The report of an active sink becomes stale instead, because
+ * its backlog may still be in the directory. */
+static void leave_role(struct status_reporter *r)
+{
+    struct request_report withdrawal = build_standby_report(r);
+
+    withdrawal.is_final = true;
+    if (r->connected_role == STATUS_STANDBY && r->node.fd >= 0) {
+        (void)send_report(r, withdrawal, "");
+    }
+    status_close(&r->node);
+    status_close(&r->old_node);
+}
+
+/* --- the thread --- */
+
+/* The directory does not exist if the disk was too full to create it. */
+static void find_absolute_path(struct status_reporter *r)
+{
+    const char *path = r->subject.directory;
+    size_t size = 0;
+
+    if (realpath(path, r->directory) != NULL) {
+        return;
+    }
+    if (path[0] != '/' && getcwd(r->directory, sizeof(r->directory)) != NULL) {
+        size = strlen(r->directory);
+    }
+    (void)snprintf(
+            r->directory + size, sizeof(r->directory) - size, "%s%s", size > 0 ? "/" : "", path);
+}
+
+/* Returns false if the reporter has been stopped. */
+static bool await_tick(struct status_reporter *r)
+{
+    const struct timespec until = thread_deadline(TICK_MS);
+    bool is_running;
+
+    (void)pthread_mutex_lock(&r->mutex);
+    while (!r->is_stopped && pthread_cond_timedwait(&r->stopping, &r->mutex, &until) == 0) {
+    }
+    is_running = !r->is_stopped;
+    (void)pthread_mutex_unlock(&r->mutex);
+    return is_running;
+}
+
+static void report_in_role(struct status_reporter *r, bool is_last)
+{
+    enum status_role role = read_facts(r).role;
+
+    if (role != r->connected_role) {
+        leave_role(r);
+        r->connected_role = role;
+    }
+    if (role == STATUS_ACTIVE) {
+        report_if_due(r, is_last);
+    } else if (role == STATUS_STANDBY && !is_last) {
+        report_standby_if_due(r);
+    }
+}
+
+/* Returns a large worker number, because active workers use the small numbers. */
+static uint64_t choose_standby_number(void)
+{
+    uint32_t random;
+
+    if (getrandom(&random, sizeof(random), 0) != sizeof(random)) {
+        random = (uint32_t)getpid();
+    }
+    return random % STANDBY_NUMBER_MIN + STANDBY_NUMBER_MIN;
+}
+
+static void *run_reporter(void *context)
+{
+    struct status_reporter *r = context;
+
+    find_absolute_path(r);
+    r->standby_number = choose_standby_number();
+    do {
+        report_in_role(r, false);
+    } while (await_tick(r));
+    report_in_role(r, true);
+    leave_role(r);
+    return NULL;
+}
+
+/* --- life cycle --- */
+
+void status_reporter_init(struct status_reporter *r, const struct status_subject *subject)
+{
+    *r = (struct status_reporter){.subject = *subject, .node = {.fd = -1}, .old_node = {.fd = -1}};
+    (void)pthread_mutex_init(&r->mutex, NULL);
+    thread_init_condition(&r->stopping);
+}
+
+/* The caller holds the mutex. */
+static void assume_role(struct status_reporter *r, enum status_role role)
+{
+    r->facts.role = role;
+    if (!r->is_started && !r->is_stopped) {
+        r->is_started = thread_start(&r->thread, run_reporter, r);
+    }
+}
+
+void status_reporter_start(struct status_reporter *r)
+{
+    (void)pthread_mutex_lock(&r->mutex);
+    assume_role(r, STATUS_ACTIVE);
+    (void)pthread_mutex_unlock(&r->mutex);
+}
+
+void status_reporter_stand_by(struct status_reporter *r)
+{
+    (void)pthread_mutex_lock(&r->mutex);
+    if (r->facts.series[STATUS_SINK].ends_ms != UINT64_MAX) {
+        assume_role(r, STATUS_STANDBY);
+    }
+    (void)pthread_mutex_unlock(&r->mutex);
+}
+
+void status_reporter_pause(struct status_reporter *r)
+{
+    (void)pthread_mutex_lock(&r->mutex);
+    r->facts.role = STATUS_SILENT;
+    (void)pthread_mutex_unlock(&r->mutex);
+}
+
+void status_reporter_stop(struct status_reporter *r, bool is_final)
+{
+    bool is_running;
+
+    (void)pthread_mutex_lock(&r->mutex);
+    is_running = r->is_started && !r->is_stopped;
+    r->is_stopped = true;
+    r->facts.is_final = is_final;
+    r->facts.text.text[0] = '\0';
+    (void)pthread_cond_signal(&r->stopping);
+    (void)pthread_mutex_unlock(&r->mutex);
+    if (is_running) {
+        (void)pthread_join(r->thread, NULL);
+    }
+}
+
+void status_reporter_close(struct status_reporter *r, bool is_child)
+{
+    if (is_child) {
+        descriptor_close(&r->node.fd);
+        descriptor_close(&r->old_node.fd);
+        return;
+    }
+    (void)pthread_cond_destroy(&r->stopping);
+    (void)pthread_mutex_destroy(&r->mutex);
+}

@@ -1,0 +1,170 @@
+/* Status reports: tell the node what a program is doing, so that `weft info` and `weft stages` can
+ * show it. See the request `status` in docs/internals/requests.md.
+ *
+ * A status is only informative, so it is not an error if there is no node, or if the node is too
+ * old for the request.
+ *
+ * A reporter describes the directory of an exactly-once sink. It has its own thread and connection,
+ * so that reports continue while the program is busy or the sink is detached, and so that delivery
+ * never waits for a report. Once a second, the thread sends a report if something has changed, or
+ * if the previous report is five seconds old. It reconnects to a node that restarts. A node that
+ * does not announce support for reports receives only the status text.
+ *
+ * The thread measures the backlog only after the directory has been modified, and spends at most
+ * 2% of its time on that, so the figures of a very large directory may lag. It writes no files. */
+#pragma once
+
+#include <limits.h>
+#include <pthread.h>
+#include <time.h>
+
+#include "api/client_posix.h"
+#include "clients/c/exactly_once/files/batch_ages.h"
+#include "clients/c/exactly_once/files/batch_files_posix.h"
+
+/* --- a single text --- */
+
+/* Closes the connection `c`, unless its `fd` is -1, and sends the text on a new one. The node shows
+ * the text until that connection is closed. Does not wait for the answer. `socket` is a path, or
+ * NULL for the default. */
+void status_report(struct client *c, const char *socket, const char *stage, const char *text);
+
+/* Removes the status, even if a child process has a copy of the connection. */
+void status_close(struct client *c);
+
+/* --- the reporter --- */
+
+/* The sink that a reporter describes. All strings are borrowed. */
+struct status_subject {
+    const char *socket; /* NULL for the default path */
+    const char *stage;
+    const char *kind; /* "recv", "batches" or "pipe" */
+    const char *directory; /* The directory that the user has named. */
+    const char *batches; /* The directory that holds the backlog, or NULL if there never is one. */
+    const char *to; /* The second stage of a pipe, or NULL. */
+    struct commit_partition partition;
+    /* Counts the records that a pipe has set aside, or is NULL. The reporter's thread calls it. */
+    uint64_t (*count_failed)(void *context);
+    void *context;
+};
+
+/* The sink and the program of a pipe fail and recover independently of each other. */
+enum status_part {
+    STATUS_SINK,
+    STATUS_PROGRAM,
+    STATUS_PARTS,
+};
+
+/* A series of failures without a success in between. */
+struct status_series {
+    struct error latest; /* The message of the latest failure. */
+    bool is_disk_full;
+    uint64_t began_ms;
+    uint64_t ends_ms; /* The series lasts until this time, which is 0 if there is none. */
+};
+
+/* What the reporter tells the node. Any role may follow any other. */
+enum status_role {
+    STATUS_SILENT,
+    STATUS_STANDBY, /* The program waits to take over from another worker. */
+    STATUS_ACTIVE,
+};
+
+/* The values that the program's threads pass to the reporter's thread. */
+struct status_facts {
+    uint64_t version; /* Incremented by every change. */
+    enum status_role role;
+    uint64_t records;
+    uint64_t failures;
+    uint64_t worker;
+    struct error text;
+    uint64_t text_since_ms;
+    struct status_series series[STATUS_PARTS];
+    struct batch_ages ages;
+    bool is_final;
+};
+
+struct status_reporter {
+    struct status_subject subject;
+    pthread_t thread;
+    pthread_cond_t stopping;
+    pthread_mutex_t mutex; /* Protects the next three fields. It is never held during I/O. */
+    struct status_facts facts;
+    bool is_started;
+    bool is_stopped;
+
+    /* The remaining fields belong to the thread. */
+    char directory[PATH_MAX]; /* The absolute path of `subject.directory`. */
+    struct client node; /* The connection for reports. */
+    struct client old_node; /* The connection for the text, if the node accepts no reports. */
+    enum status_role connected_role; /* The role for which these connections are used. */
+    uint64_t standby_number; /* The random `worker` in the reports of a standby. */
+    uint64_t connect_due_ms;
+    uint64_t report_due_ms;
+    uint64_t stop_deadline_ms; /* The end of the wait for the last answers, or 0 while running. */
+    uint64_t sent_version;
+    uint64_t reported_failures; /* The count in the last report that the node answered. */
+    uint64_t sent_text_since_ms;
+    struct batch_usage backlog;
+    bool is_backlog_known;
+    struct timespec modified; /* The directory's modification time at the latest measurement. */
+    bool is_backlog_settled; /* Two measurements in a row have seen that time. */
+    uint64_t measure_due_ms;
+    uint64_t failed_records; /* The latest result of `subject.count_failed`. */
+    uint64_t count_due_ms;
+};
+
+void status_reporter_init(struct status_reporter *r, const struct status_subject *subject);
+
+/* Begins to report, or ends a pause. Call this once the node has accepted the sink. An earlier
+ * report would replace the active worker's report, or hide the refusal that the previous start has
+ * reported. Does nothing if no thread can be created. */
+void status_reporter_start(struct status_reporter *r);
+
+/* Reports the program as a standby until the next start, pause or stop, which withdraws that report.
+ * The report has its own worker number, so it does not replace the active worker's report. Does
+ * nothing while the sink is failing. */
+void status_reporter_stand_by(struct status_reporter *r);
+
+/* Stops reporting until the next start, because the program no longer owns the directory. */
+void status_reporter_pause(struct status_reporter *r);
+
+/* Sends a last report and stops the thread, which waits at most half a second for the node. Call
+ * this before unlocking the directory. `is_final` means that the job has ended and nothing is left.
+ * It is ignored while records are set aside. Does nothing after the first call. */
+void status_reporter_stop(struct status_reporter *r, bool is_final);
+
+/* Frees a reporter that is stopped or was never started. In a forked child, it only closes the
+ * inherited descriptors. */
+void status_reporter_close(struct status_reporter *r, bool is_child);
+
+/* Any thread may call the following functions, and none of them waits. */
+
+/* Counts committed records. */
+void status_add_records(struct status_reporter *r, uint64_t records);
+
+/* Begins to measure ages (batch_ages.h) in a directory that has batches up to `highest_epoch`. */
+void status_inherit_batches(struct status_reporter *r, uint64_t highest_epoch);
+
+/* Notes that the batches up to `epoch` have their final names. */
+void status_add_batches(struct status_reporter *r, uint64_t epoch);
+
+/* Sets the number that distinguishes several sinks of a node which share one directory. */
+void status_set_worker(struct status_reporter *r, uint64_t worker);
+
+/* Sets the status text, which may be empty. Its age restarts only if the text differs. */
+void status_set_text(struct status_reporter *r, const char *text);
+
+/* Counts a failure, which begins or continues a series. NULL stands for a full disk. */
+void status_add_failure(struct status_reporter *r, enum status_part part, const char *message);
+
+/* Reports the error with which the sink stops, even if it has not reported anything yet. Call this
+ * only if the program holds the directory's lock or the cluster has rejected it, because the report
+ * replaces that of any other program with this directory. */
+void status_report_refusal(struct status_reporter *r, const char *message);
+
+/* Ends the series of failures after `delay_ms`, unless there is another failure by then. */
+void status_end_failures(struct status_reporter *r, enum status_part part, uint64_t delay_ms);
+
+/* True if error_set_system has recorded a full disk or an exceeded quota in the error. */
+bool status_is_disk_full(const struct error *err);

@@ -1,0 +1,672 @@
+/* The sink functions of weft.h, which receive records through the node's local socket.
+ *
+ * Credit-based flow control. Each GRANT frame acknowledges records and lets the node send
+ * SINK_WINDOW_BYTES more. A GRANT is sent after SINK_GRANT_BYTES have been processed, and before
+ * the program sleeps. A slow program therefore slows the sources, and no queue grows here.
+ *
+ * Checkpoints. The sink echoes a MARK when the program has accepted it and all records before it
+ * are acknowledged.
+ *
+ * The end of the input. No records follow a MARK with the flag DRAIN. The sink answers it with DONE
+ * when all records are acknowledged. */
+#include "clients/c/sources_sinks/sink_posix.h"
+
+#include <poll.h>
+#include <stdlib.h>
+
+#include "clients/c/exactly_once/job_list_posix.h"
+#include "clients/c/stream_posix.h"
+#include "shuffle/wire/reason.h"
+#include "shuffle/wire/record.h"
+
+enum {
+    SINK_WINDOW_BYTES = 1 << 20,
+    SINK_GRANT_BYTES = SINK_WINDOW_BYTES / 4,
+};
+
+struct weft_sink {
+    struct stream stream;
+    enum weft_format format;
+    struct job_list *list; /* NULL unless the sink's job lists its sources. */
+    bool is_committing;
+    bool is_left_out;
+    uint32_t interval_ms; /* The commit interval that each GRANT states. */
+    bool holds_records; /* The program is reading records in the receive buffer. */
+    bool is_drained; /* The node has announced the end of the input. */
+    uint64_t records; /* The total number of records. Valid only if is_drained is set. */
+    uint64_t sender; /* The node that sent the latest frame of records, or 0. */
+    uint64_t next_sender; /* The node in the latest SENDER, which may only precede a loss. */
+    uint64_t lost; /* the number of lost sources */
+    struct error loss; /* the message for the first lost source */
+    uint64_t acked_records; /* Records and bytes that the program has acknowledged. */
+    uint64_t acked_bytes;
+    uint64_t granted_records; /* Records and bytes that the last GRANT acknowledged. */
+    uint64_t granted_bytes;
+
+    struct shuffle_records batch; /* the frame that weft_sink_next is reading */
+    size_t current_bytes; /* the size of the record that the program holds, or 0 */
+    uint64_t read_records; /* Records and bytes that precede the record that the program holds. */
+    uint64_t read_bytes;
+};
+
+/* --- to the node --- */
+
+static void queue_grant(struct weft_sink *s)
+{
+    stream_queue(&s->stream, SHUFFLE_TAG_GRANT,
+            &(struct shuffle_wire_grant){
+                    .taken = s->acked_records,
+                    .limit = s->acked_bytes + SINK_WINDOW_BYTES,
+                    .record_max = SHUFFLE_RECORD_MAX,
+                    .interval_ms = s->interval_ms,
+            });
+    s->granted_records = s->acked_records;
+    s->granted_bytes = s->acked_bytes;
+}
+
+/* Sends a GRANT if the node has not been told about all acknowledged records. */
+static void grant_if_pending(struct weft_sink *s)
+{
+    if (s->acked_records > s->granted_records) {
+        queue_grant(s);
+    }
+}
+
+/* Echoes the marks that are due. The node must first receive the acknowledgement of all records
+ * before a mark. */
+static void echo_marks(struct weft_sink *s)
+{
+    struct mark *due;
+
+    while ((due = marks_next_to_echo(&s->stream.marks, s->acked_records)) != NULL) {
+        grant_if_pending(s);
+        stream_queue(&s->stream, SHUFFLE_TAG_MARK, &due->wire);
+        due->is_echoed = true;
+    }
+}
+
+/* Queues DONE and ends the sink, if the input has ended and all records are acknowledged. */
+static void end_if_acked(struct weft_sink *s)
+{
+    if (!s->is_drained || s->acked_records < s->records || stream_result(&s->stream) != WEFT_OK) {
+        return;
+    }
+    grant_if_pending(s);
+    stream_queue(
+            &s->stream, SHUFFLE_TAG_DONE, &(struct shuffle_wire_done){.taken = s->acked_records});
+    s->stream.state = STREAM_ENDED;
+}
+
+void weft_sink_acknowledge(struct weft_sink *s, uint64_t records, uint64_t size)
+{
+    if (s == NULL) {
+        return;
+    }
+    s->acked_records = records;
+    s->acked_bytes = size;
+    if (size - s->granted_bytes >= SINK_GRANT_BYTES) {
+        queue_grant(s);
+    }
+    echo_marks(s);
+    end_if_acked(s);
+}
+
+void sink_set_interval(struct weft_sink *s, uint32_t interval_ms)
+{
+    if (s != NULL && s->interval_ms != interval_ms && stream_result(&s->stream) == WEFT_OK) {
+        s->interval_ms = interval_ms;
+        queue_grant(s);
+    }
+}
+
+void weft_sink_flush(struct weft_sink *s)
+{
+    if (s != NULL && stream_check_process(&s->stream) == WEFT_OK) {
+        grant_if_pending(s);
+        client_flush(&s->stream.client);
+    }
+}
+
+/* --- life cycle --- */
+
+static struct shuffle_records batch_of(const struct weft_sink *s, struct bytes records)
+{
+    return shuffle_records_of(
+            records, (uint8_t)s->format, s->format == WEFT_LAMINAR ? SIZE_MAX : SHUFFLE_RECORD_MAX);
+}
+
+static struct bytes recall_sources(
+        const struct job_list *list, char text[static SHUFFLE_JOB_NAMES_BYTES])
+{
+    struct writer w = writer_of(text, SHUFFLE_JOB_NAMES_BYTES);
+    struct shuffle_job_names names;
+
+    job_list_recall(list, &names);
+    shuffle_job_names_format(&names, &w);
+    return writer_bytes(&w);
+}
+
+/* The result borrows `name`, into which the sink's options are encoded. */
+static struct shuffle_wire_attach attach_of(
+        const struct sink_options *o, char name[static SHUFFLE_SINK_OPTIONS_BYTES])
+{
+    struct shuffle_wire_attach attach = {
+            .role = SHUFFLE_ROLE_SINK, .format = (uint8_t)o->format, .want = o->sources};
+    struct shuffle_sink_options options = {.since = o->since};
+    char sources[SHUFFLE_JOB_NAMES_BYTES];
+
+    if (o->list != NULL) {
+        options.has_sources = true;
+        options.sources = recall_sources(o->list, sources);
+    }
+    switch (o->kind) {
+    case SINK_AT_MOST_ONCE:
+        break;
+    case SINK_FIXED_WORKER:
+        options.has_workers = true;
+        options.workers = o->workers;
+        break;
+    case SINK_COMMITTING:
+        attach.role = SHUFFLE_ROLE_COMMITTING_SINK;
+        break;
+    case SINK_SHARED:
+        attach.role = o->partition.count != 0 ? SHUFFLE_ROLE_PARTITION : SHUFFLE_ROLE_WORKER;
+        options.number = o->number;
+        options.ended = o->ended;
+        options.partition = o->partition.index;
+        options.partitions = o->partition.count;
+        break;
+    }
+    options.has_since = shuffle_role_commits(attach.role) && o->since != WEFT_NO_EPOCH;
+    attach.name = shuffle_sink_options_format(attach.role, &options, name);
+    return attach;
+}
+
+struct weft_sink *sink_open(const char *path, int fd, const struct sink_options *options)
+{
+    char name[SHUFFLE_SINK_OPTIONS_BYTES];
+    struct shuffle_wire_attach attach = attach_of(options, name);
+    struct weft_sink *s = calloc(1, sizeof(*s));
+
+    if (s == NULL) {
+        if (fd >= 0) {
+            client_close(&(struct client){.fd = fd});
+        }
+        return NULL;
+    }
+    s->format = (enum weft_format)attach.format;
+    s->list = options->list;
+    s->is_committing = shuffle_role_commits(attach.role);
+    s->interval_ms = options->interval_ms;
+    s->batch = batch_of(s, bytes_of(NULL, 0));
+    stream_open(&s->stream, path, fd, options->stage, &attach);
+    /* LaminarDB's records are limited only by the maximum size of a frame. */
+    s->stream.client.frame_max = s->format == WEFT_LAMINAR
+                                         ? UINT32_MAX - 4
+                                         : SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX + 1;
+    if (stream_result(&s->stream) == WEFT_OK) {
+        queue_grant(s);
+        client_flush(&s->stream.client);
+    }
+    return s;
+}
+
+struct weft_sink *weft_sink_open(const char *path, const char *stage, uint32_t sources)
+{
+    return weft_sink_open_as(path, stage, sources, WEFT_WHOLE, false);
+}
+
+struct weft_sink *weft_sink_open_committing(const char *path, const char *stage, uint32_t sources)
+{
+    return weft_sink_open_as(path, stage, sources, WEFT_WHOLE, true);
+}
+
+struct weft_sink *weft_sink_open_as(const char *path, const char *stage, uint32_t sources,
+        enum weft_format format, int is_committing)
+{
+    return sink_open(path, -1,
+            &(struct sink_options){.kind = is_committing ? SINK_COMMITTING : SINK_AT_MOST_ONCE,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = format,
+                    .since = WEFT_NO_EPOCH});
+}
+
+struct weft_sink *weft_sink_open_workers(
+        const char *path, const char *stage, uint32_t sources, uint32_t workers)
+{
+    return sink_open(path, -1,
+            &(struct sink_options){.kind = SINK_FIXED_WORKER,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = WEFT_WHOLE,
+                    .workers = workers});
+}
+
+struct weft_sink *weft_sink_open_since(
+        const char *path, const char *stage, uint32_t sources, uint64_t since)
+{
+    return sink_open(path, -1,
+            &(struct sink_options){.kind = SINK_COMMITTING,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = WEFT_WHOLE,
+                    .since = since});
+}
+
+struct weft_sink *weft_sink_attach(
+        int fd, const char *stage, uint32_t sources, enum weft_format format, int is_committing)
+{
+    return sink_open(NULL, fd,
+            &(struct sink_options){.kind = is_committing ? SINK_COMMITTING : SINK_AT_MOST_ONCE,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = format,
+                    .since = WEFT_NO_EPOCH});
+}
+
+struct weft_sink *weft_sink_attach_workers(
+        int fd, const char *stage, uint32_t sources, uint32_t workers)
+{
+    return sink_open(NULL, fd,
+            &(struct sink_options){.kind = SINK_FIXED_WORKER,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = WEFT_WHOLE,
+                    .workers = workers});
+}
+
+struct weft_sink *weft_sink_attach_since(
+        int fd, const char *stage, uint32_t sources, enum weft_format format, uint64_t since)
+{
+    return sink_open(NULL, fd,
+            &(struct sink_options){.kind = SINK_COMMITTING,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = format,
+                    .since = since});
+}
+
+struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
+        uint32_t number, uint64_t since, uint32_t ended)
+{
+    return sink_open(NULL, fd,
+            &(struct sink_options){.kind = SINK_SHARED,
+                    .stage = stage,
+                    .sources = sources,
+                    .format = WEFT_WHOLE,
+                    .since = since,
+                    .number = number,
+                    .ended = ended});
+}
+
+void weft_sink_close(struct weft_sink *s)
+{
+    if (s != NULL) {
+        if (s->read_records > s->acked_records) {
+            weft_sink_acknowledge(s, s->read_records, s->read_bytes);
+        }
+        weft_sink_flush(s);
+        stream_disconnect(&s->stream.client, s->stream.process);
+        free(s);
+    }
+}
+
+bool sink_is_standby(const struct weft_sink *s)
+{
+    return s->stream.has_reported_wait && s->stream.reason_code == SHUFFLE_WAIT_PARTITION_HELD;
+}
+
+bool sink_needs_operator(const struct weft_sink *s)
+{
+    return s->stream.has_reported_wait &&
+           (s->stream.reason_code == SHUFFLE_WAIT_DESTINATION ||
+                   s->stream.reason_code == SHUFFLE_WAIT_UNFINISHED_SOURCE ||
+                   s->stream.reason_code == SHUFFLE_WAIT_MORE_SOURCES);
+}
+
+enum lifecycle_loss sink_loss(const struct weft_sink *s)
+{
+    return lifecycle_loss_of(s->is_left_out, s->stream.reason_code);
+}
+
+const char *weft_sink_error(const struct weft_sink *s)
+{
+    return s == NULL ? CLIENT_NO_MEMORY : s->stream.error.text;
+}
+
+uint64_t weft_sink_sender(const struct weft_sink *s)
+{
+    return s == NULL ? 0 : s->sender;
+}
+
+uint64_t weft_sink_lost(const struct weft_sink *s)
+{
+    return s == NULL ? 0 : s->lost;
+}
+
+void weft_sink_set_timeout(struct weft_sink *s, int timeout_ms)
+{
+    if (s != NULL) {
+        s->stream.timeout_ms = timeout_ms;
+    }
+}
+
+void weft_sink_on_event(struct weft_sink *s, weft_event_function *function, void *context)
+{
+    if (s != NULL) {
+        s->stream.on_event = function;
+        s->stream.context = context;
+    }
+}
+
+/* --- from the node --- */
+
+static void on_first_source(struct weft_sink *s)
+{
+    if (s->stream.state == STREAM_ATTACHING) {
+        stream_set_running(&s->stream, "no record has arrived yet");
+        (void)stream_notify(
+                &s->stream, &(struct weft_event){.type = WEFT_STARTED}, bytes_of(NULL, 0));
+    }
+}
+
+/* The node sends ATTACHED twice: without a text when the sink has attached, and with a text when
+ * the first source has attached. That source may have no records for this sink. */
+static void on_sink_state(struct weft_sink *s, struct bytes payload)
+{
+    struct stream *st = &s->stream;
+    struct shuffle_wire_state state;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
+            state.code != SHUFFLE_STATE_ATTACHED || st->state == STREAM_RUNNING) {
+        stream_on_state(st, payload);
+    } else if (state.text.size > 0) {
+        on_first_source(s);
+    } else if (st->state == STREAM_ATTACHING) {
+        (void)error_set(&st->waiting, 0, "waiting for a source");
+        (void)stream_notify(st, &(struct weft_event){.type = WEFT_ATTACHED}, state.text);
+    }
+}
+
+static void on_sink_mark(struct weft_sink *s, struct bytes payload)
+{
+    struct shuffle_wire_mark mark;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_MARK, payload, &mark)) {
+        return;
+    }
+    if ((mark.flags & SHUFFLE_FLAG_DRAIN) != 0) {
+        s->is_drained = true;
+        s->records = mark.records_before;
+        end_if_acked(s);
+    } else if (stream_notify_mark(&s->stream, &mark)) {
+        marks_add(&s->stream.marks, &mark);
+        echo_marks(s);
+    }
+}
+
+/* Handles a FAIL frame. A lost source is only counted, and any other failure ends the sink. */
+static void on_fail(struct weft_sink *s, struct bytes payload)
+{
+    struct stream *st = &s->stream;
+    struct shuffle_wire_fail failed;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_FAIL, payload, &failed)) {
+        return;
+    }
+    on_first_source(s);
+    if (failed.code == SHUFFLE_FAIL_SOURCE_LOST) {
+        if (s->lost++ == 0) {
+            (void)error_set(
+                    &s->loss, 0, "%.*s", (int)failed.text.size, (const char *)failed.text.data);
+        }
+        (void)stream_notify(st, &(struct weft_event){.type = WEFT_SOURCE_LOST}, failed.text);
+        return;
+    }
+    s->is_left_out = s->is_committing && failed.code == SHUFFLE_FAIL_NODE_LOST;
+    if (!s->is_left_out ||
+            stream_notify(st, &(struct weft_event){.type = WEFT_LEFT_OUT}, failed.text)) {
+        (void)stream_fail(st, "%.*s", (int)failed.text.size, (const char *)failed.text.data);
+    }
+}
+
+static void on_number(struct weft_sink *s, struct bytes payload)
+{
+    struct shuffle_wire_worker worker;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_WORKER, payload, &worker)) {
+        (void)stream_notify(&s->stream,
+                &(struct weft_event){
+                        .type = WEFT_NUMBER, .epoch = worker.epoch, .records = worker.number},
+                bytes_of(NULL, 0));
+    }
+}
+
+static void on_sources(struct weft_sink *s, struct bytes payload)
+{
+    struct shuffle_wire_sources sources;
+
+    if (s->list != NULL && shuffle_wire_decode(SHUFFLE_TAG_SOURCES, payload, &sources)) {
+        job_list_update(s->list, sources.text);
+    }
+}
+
+static void on_sender(struct weft_sink *s, struct bytes payload)
+{
+    struct shuffle_wire_sender sender;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_SENDER, payload, &sender)) {
+        s->next_sender = sender.node;
+    }
+}
+
+/* Returns true for a frame of records, and stores it in `data`. */
+static bool on_frame(struct weft_sink *s, const struct frame *frame, struct shuffle_wire_data *data)
+{
+    switch (frame->tag) {
+    case SHUFFLE_TAG_REASON:
+        stream_on_reason(&s->stream, frame->payload);
+        break;
+    case SHUFFLE_TAG_STATE:
+        on_sink_state(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_SENDER:
+        on_sender(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_DATA:
+        s->sender = s->next_sender;
+        on_first_source(s);
+        return shuffle_wire_decode(SHUFFLE_TAG_DATA, frame->payload, data);
+    case SHUFFLE_TAG_MARK:
+        on_sink_mark(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_OUTCOME:
+        stream_on_outcome(&s->stream, frame->payload);
+        break;
+    case SHUFFLE_TAG_FAIL:
+        on_fail(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_HEADER:
+        (void)stream_notify(&s->stream, &(struct weft_event){.type = WEFT_HEADER}, frame->payload);
+        break;
+    case SHUFFLE_TAG_WORKER:
+        on_number(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_SOURCES:
+        on_sources(s, frame->payload);
+        break;
+    default: /* Ignore frames that this version does not know. */
+        break;
+    }
+    return false;
+}
+
+/* Handles the received frames up to the next frame of records. Returns 1 if there is one, and
+ * otherwise 0. */
+static int find_records(struct weft_sink *s, struct shuffle_wire_data *data)
+{
+    struct stream *st = &s->stream;
+    struct error err;
+    struct frame frame;
+    int rc = 0;
+
+    while (stream_result(st) == WEFT_OK && !s->is_drained &&
+            (rc = client_next_frame(&st->client, &frame, &err)) == 1) {
+        if (on_frame(s, &frame, data)) {
+            return 1;
+        }
+    }
+    if (rc < 0) {
+        (void)stream_fail(st, "%s", err.text);
+    }
+    return 0;
+}
+
+/* --- reading --- */
+
+struct weft_poll weft_sink_poll(const struct weft_sink *s)
+{
+    short events = 0;
+
+    if (s != NULL && client_queued_bytes(&s->stream.client) > 0) {
+        events |= POLLOUT;
+    }
+    if (s != NULL && !s->holds_records && !s->is_drained && !s->stream.client.ended &&
+            stream_result(&s->stream) == WEFT_OK) {
+        events |= POLLIN;
+    }
+    return (struct weft_poll){.fd = events == 0 ? -1 : s->stream.client.fd, .events = events};
+}
+
+/* Receiving may move the buffer, so nothing is received while the program is reading records in
+ * it. */
+int weft_sink_advance(struct weft_sink *s)
+{
+    struct client *c;
+
+    if (s == NULL) {
+        return WEFT_ERROR;
+    }
+    if (stream_check_process(&s->stream) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    c = &s->stream.client;
+    client_flush(c);
+    if ((weft_sink_poll(s).events & POLLIN) != 0 && client_receive(c, NULL) != 0) {
+        c->ended = true;
+    }
+    return stream_result(&s->stream);
+}
+
+/* Sends and receives once. If `waits` is set, it first waits for the socket. */
+static int exchange_sink_frames(struct weft_sink *s, bool waits, uint64_t deadline_ms)
+{
+    if (waits) {
+        if (s->stream.timeout_ms != 0) {
+            weft_sink_flush(s);
+        }
+        if (stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) != WEFT_OK) {
+            return WEFT_AGAIN;
+        }
+    }
+    (void)weft_sink_advance(s);
+    return WEFT_OK;
+}
+
+int weft_sink_take(struct weft_sink *s, const void **records, size_t *size)
+{
+    struct shuffle_wire_data data = {.stream = 0};
+    uint64_t deadline_ms = 0;
+    bool waits = false;
+
+    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    s->holds_records = false;
+    while (find_records(s, &data) == 0) {
+        int rc = s->is_drained ? WEFT_END : stream_result(&s->stream);
+
+        if (rc != WEFT_OK) {
+            return rc;
+        }
+        if (s->stream.client.ended) {
+            return stream_fail(
+                    &s->stream, "the node closed the connection before the end of the input");
+        }
+        if (waits && deadline_ms == 0) {
+            deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+        }
+        if (exchange_sink_frames(s, waits, deadline_ms) != WEFT_OK) {
+            return WEFT_AGAIN;
+        }
+        waits = true;
+    }
+    s->holds_records = true;
+    *records = data.records.data;
+    *size = data.records.size;
+    return WEFT_OK;
+}
+
+/* Waits until the last frames have been sent to the node. */
+static int flush_last_frames(struct weft_sink *s)
+{
+    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+
+    while (client_flush(&s->stream.client), client_queued_bytes(&s->stream.client) > 0) {
+        if (stream_wait(&s->stream, weft_sink_poll(s), deadline_ms) != WEFT_OK) {
+            return WEFT_AGAIN;
+        }
+    }
+    return WEFT_END;
+}
+
+/* Acknowledges the records that have been read, and waits for the next frame of records. */
+static int next_batch(struct weft_sink *s)
+{
+    const void *records = NULL;
+    size_t size = 0;
+    int rc;
+
+    if (s->batch.failed) {
+        return stream_fail(&s->stream, "the node sent a truncated record");
+    }
+    weft_sink_acknowledge(s, s->read_records, s->read_bytes);
+    rc = weft_sink_take(s, &records, &size);
+    if (rc == WEFT_OK) {
+        s->batch = batch_of(s, bytes_of(records, size));
+    } else if (rc == WEFT_END) {
+        rc = flush_last_frames(s);
+        if (rc == WEFT_END && s->lost > 0) {
+            rc = error_set(&s->stream.error, WEFT_ERROR, "%s", s->loss.text);
+        }
+    } else if (rc == WEFT_AGAIN) {
+        weft_sink_flush(s);
+    }
+    return rc;
+}
+
+int weft_sink_next(struct weft_sink *s, struct weft_record *record)
+{
+    struct shuffle_record next;
+    int rc;
+
+    if (s == NULL) {
+        return WEFT_ERROR;
+    }
+    if (s->current_bytes > 0) {
+        s->read_records++;
+        s->read_bytes += s->current_bytes;
+        s->current_bytes = 0;
+    }
+    while (!shuffle_records_next(&s->batch, &next)) {
+        rc = next_batch(s);
+        if (rc != WEFT_OK) {
+            return rc;
+        }
+    }
+    s->current_bytes = next.whole.size;
+    record->data = (const char *)next.body.data;
+    record->size = next.body.size;
+    return WEFT_OK;
+}

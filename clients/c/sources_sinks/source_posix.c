@@ -1,0 +1,1015 @@
+/* A source on the node's local socket. Its state machine is in source_state.h.
+ *
+ * Records are packed into DATA frames in the connection's send queue. The open frame is
+ * the last one there, and is closed when it is full or when the queue is sent.
+ *
+ * Backpressure. A record that needs another frame waits while SOURCE_QUEUE_BYTES are
+ * queued. The node does not read the socket while a sink is slow.
+ *
+ * Positions. A program may set a position after every record, so setting one does not close
+ * the open frame. Only the newest position is kept, and it follows the next frame that is
+ * closed. */
+#include "clients/c/sources_sinks/source_posix.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "clients/c/linger_posix.h"
+#include "clients/c/packer.h"
+#include "clients/c/sharing_posix.h"
+#include "clients/c/sources_sinks/source_state.h"
+#include "clients/c/sources_sinks/source_status_posix.h"
+#include "clients/c/stream_posix.h"
+#include "shuffle/wire/legacy_texts.h"
+#include "shuffle/wire/reason.h"
+
+enum {
+    SOURCE_QUEUE_BYTES = 256 << 10, /* The limit for closed frames in the send queue. */
+};
+
+static_assert(WEFT_POSITION_MAX == SHUFFLE_POSITION_MAX, "weft.h has the limit of the protocol");
+
+struct weft_source {
+    struct stream stream;
+    struct linger linger;
+    struct sharing sharing;
+    struct source_status status;
+    enum weft_format format;
+    struct packer packer;
+    struct source_state state;
+    bool has_described_commits; /* The reason for the failure says how much is committed. */
+    bool is_hurried;
+    bool wants_own_marks; /* The event function ignores epochs that commit nothing of the source. */
+};
+
+/* A record that is not encoded yet. The format determines which fields are used. */
+struct item {
+    enum weft_format format;
+    struct bytes body;
+    struct bytes key; /* a part of the body */
+    uint64_t number; /* the key's hash, or LaminarDB's peer */
+    uint32_t vnode;
+};
+
+/* --- state --- */
+
+static bool has_unsent_data(const struct weft_source *s)
+{
+    return s->packer.records > s->packer.first || client_queued_bytes(&s->stream.client) > 0 ||
+           source_state_is_position_due(&s->state);
+}
+
+bool source_stores_positions(const struct weft_source *s)
+{
+    return s->state.node_stores_positions;
+}
+
+bool source_lacks_sink(const struct weft_source *s)
+{
+    return s->stream.reason_code == SHUFFLE_WAIT_NO_SINK;
+}
+
+const char *weft_source_error(const struct weft_source *s)
+{
+    return s == NULL ? CLIENT_NO_MEMORY : s->stream.error.text;
+}
+
+uint64_t weft_source_acknowledged(const struct weft_source *s)
+{
+    return s == NULL ? 0 : s->state.acked;
+}
+
+void weft_source_set_timeout(struct weft_source *s, int timeout_ms)
+{
+    if (s != NULL) {
+        s->stream.timeout_ms = timeout_ms;
+    }
+}
+
+void weft_source_on_event(struct weft_source *s, weft_event_function *function, void *context)
+{
+    if (s != NULL) {
+        s->stream.on_event = function;
+        s->stream.context = context;
+    }
+}
+
+void source_omit_empty_commits(struct weft_source *s)
+{
+    if (s != NULL) {
+        s->wants_own_marks = true;
+    }
+}
+
+/* --- from the node --- */
+
+/* Once the program has failed the source, `waiting` holds its reason and must not be
+ * overwritten. */
+static void on_source_state(struct weft_source *s, struct bytes payload)
+{
+    struct stream *st = &s->stream;
+    struct shuffle_wire_state state;
+
+    if (s->state.input == SOURCE_INPUT_FAILING) {
+        return;
+    }
+    if (s->state.is_direct && shuffle_legacy_is_invalid_name(payload)) {
+        (void)stream_fail(st, "the local node " SOURCE_STATE_OLDER_NODE "; upgrade it");
+        return;
+    }
+    if (st->state != STREAM_ATTACHING || !shuffle_wire_decode(SHUFFLE_TAG_STATE, payload, &state) ||
+            state.code != SHUFFLE_STATE_ATTACHED) {
+        stream_on_state(st, payload);
+        return;
+    }
+    source_state_on_start(&s->state);
+    stream_set_running(st, "the sinks have not accepted the records yet");
+    (void)stream_notify(st, &(struct weft_event){.type = WEFT_STARTED}, state.text);
+}
+
+static void on_result(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_result result;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_RESULT, payload, &result) && result.id == 0) {
+        (void)stream_notify(&s->stream, &(struct weft_event){.type = WEFT_REPORT}, result.json);
+    }
+}
+
+static void on_source_mark(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_mark mark;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_MARK, payload, &mark)) {
+        marks_add(&s->stream.marks, &mark);
+        (void)stream_notify_mark(&s->stream, &mark);
+    }
+}
+
+static void on_source_outcome(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_outcome outcome;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_OUTCOME, payload, &outcome)) {
+        source_state_on_outcome(&s->state, &outcome, &s->stream.marks);
+    }
+    stream_on_outcome(&s->stream, payload);
+}
+
+/* Handles the node's last frame. */
+static void on_end(struct weft_source *s, uint64_t acked, const struct bytes *reason)
+{
+    struct stream *st = &s->stream;
+    struct error err;
+    int rc = source_state_on_end(&s->state, s->packer.records, acked, reason, &err);
+
+    if (!stream_notify(st, &(struct weft_event){.type = WEFT_CONFIRMED, .records = acked},
+                bytes_of(NULL, 0))) {
+        return;
+    }
+    if (rc != 0) {
+        (void)stream_fail(st, "%s", err.text);
+        return;
+    }
+    st->state = STREAM_ENDED;
+}
+
+static void on_position(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_position position;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_POSITION, payload, &position)) {
+        source_state_on_position(&s->state, &position);
+    }
+}
+
+static void on_grant(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_grant grant;
+    struct shuffle_wire_grant answer;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_GRANT, payload, &grant)) {
+        return;
+    }
+    if (source_state_on_grant(&s->state, &grant, &answer)) {
+        stream_queue(&s->stream, SHUFFLE_TAG_GRANT, &answer);
+        client_flush(&s->stream.client);
+    }
+    source_status_running(&s->status);
+}
+
+static void on_done(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_done done;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_DONE, payload, &done)) {
+        on_end(s, done.taken, NULL);
+    }
+}
+
+static void on_fail(struct weft_source *s, struct bytes payload)
+{
+    struct shuffle_wire_fail failed;
+
+    if (shuffle_wire_decode(SHUFFLE_TAG_FAIL, payload, &failed)) {
+        on_end(s, failed.taken, &failed.text);
+    }
+}
+
+static void on_frame(struct weft_source *s, const struct frame *frame)
+{
+    source_state_on_frame(&s->state);
+    switch (frame->tag) {
+    case SHUFFLE_TAG_REASON:
+        stream_on_reason(&s->stream, frame->payload);
+        break;
+    case SHUFFLE_TAG_STATE:
+        on_source_state(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_RESULT:
+        on_result(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_POSITION:
+        on_position(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_GRANT:
+        on_grant(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_MARK:
+        on_source_mark(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_OUTCOME:
+        on_source_outcome(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_DONE:
+        on_done(s, frame->payload);
+        break;
+    case SHUFFLE_TAG_FAIL:
+        on_fail(s, frame->payload);
+        break;
+    default: /* Ignore frames that this version does not know. */
+        break;
+    }
+}
+
+static void receive(struct weft_source *s)
+{
+    struct stream *st = &s->stream;
+    struct error err;
+    struct frame frame;
+    int rc = client_receive(&st->client, &err);
+
+    while (rc == 0 && stream_result(st) == WEFT_OK &&
+            (rc = client_next_frame(&st->client, &frame, &err)) == 1) {
+        on_frame(s, &frame);
+        rc = 0;
+    }
+    if (rc >= 0 && st->client.ended && stream_result(st) == WEFT_OK) {
+        rc = source_state_on_disconnect(&s->state, s->packer.records, &err);
+    }
+    if (rc < 0) {
+        (void)stream_fail(st, "%s", err.text);
+    }
+}
+
+/* --- to the node --- */
+
+static uint32_t wanted_flags(const struct weft_source *s)
+{
+    uint32_t flags = 0;
+
+    /* Only an event function can observe the epochs that commit nothing of this source. */
+    if (s->stream.on_event == NULL || s->wants_own_marks) {
+        flags |= SHUFFLE_GRANT_OWN_MARKS;
+    }
+    if (s->is_hurried) {
+        flags |= SHUFFLE_GRANT_HURRY;
+    }
+    return flags;
+}
+
+/* Queues the open frame, followed by the control frames that are due. */
+static void close_frame(struct weft_source *s)
+{
+    struct shuffle_wire_grant grant;
+    struct shuffle_wire_position position;
+
+    client_queue_reserved(&s->stream.client, packer_close(&s->packer));
+    /* With no capacity, the next record takes the slow path and opens a new frame. */
+    s->packer.capacity = 0;
+    if (source_state_next_grant(&s->state, wanted_flags(s), &grant)) {
+        stream_queue(&s->stream, SHUFFLE_TAG_GRANT, &grant);
+    }
+    if (source_state_next_position(&s->state, &position)) {
+        stream_queue(&s->stream, SHUFFLE_TAG_POSITION, &position);
+    }
+}
+
+/* Sends and receives as much as possible without blocking. Returns the same as stream_result. */
+static int advance(struct weft_source *s)
+{
+    if (stream_result(&s->stream) == WEFT_OK && stream_check_process(&s->stream) == WEFT_OK) {
+        close_frame(s);
+        client_flush(&s->stream.client);
+        receive(s);
+    }
+    return stream_result(&s->stream);
+}
+
+static struct weft_poll poll_events(const struct weft_source *s)
+{
+    if (stream_result(&s->stream) != WEFT_OK) {
+        return (struct weft_poll){.fd = -1};
+    }
+    return (struct weft_poll){
+            .fd = s->stream.client.fd,
+            .events = has_unsent_data(s) ? POLLIN | POLLOUT : POLLIN,
+    };
+}
+
+/* Works like exchange_frames, but lets other threads use the source during the wait. */
+static int exchange_frames_shared(struct weft_source *s, uint64_t deadline_ms)
+{
+    struct stream *st = &s->stream;
+    enum sharing_result result;
+
+    if (stream_result(st) != WEFT_OK || stream_check_process(st) != WEFT_OK) {
+        return stream_result(st);
+    }
+    result = sharing_wait(&s->sharing, poll_events(s), deadline_ms);
+    if (result == SHARING_TIMED_OUT && stream_result(st) == WEFT_OK) {
+        st->error = st->waiting;
+        return WEFT_AGAIN;
+    }
+    return result == SHARING_LED ? advance(s) : stream_result(st);
+}
+
+/* Waits until the socket is ready, and then sends and receives once. */
+static int exchange_frames(struct weft_source *s, uint64_t deadline_ms)
+{
+    int rc;
+
+    if (s->sharing.mutex != NULL) {
+        return exchange_frames_shared(s, deadline_ms);
+    }
+    rc = stream_wait(&s->stream, poll_events(s), deadline_ms);
+    return rc == WEFT_OK ? advance(s) : rc;
+}
+
+static bool is_ready(const struct weft_source *s)
+{
+    return s->stream.state == STREAM_RUNNING && s->state.input == SOURCE_INPUT_OPEN &&
+           !s->stream.client.is_send_closed &&
+           client_queued_bytes(&s->stream.client) < SOURCE_QUEUE_BYTES;
+}
+
+/* This function and put_item are inline, because they run for every record. */
+static inline bool pack_item(struct weft_source *s, const struct item *item)
+{
+    switch (item->format) {
+    case WEFT_WHOLE:
+        return packer_add_whole(&s->packer, item->body);
+    case WEFT_KEYED:
+        return packer_add_keyed(&s->packer, item->body, item->key);
+    case WEFT_HASHED:
+        return packer_add_hashed(&s->packer, item->number, item->body);
+    case WEFT_LAMINAR:
+        break;
+    }
+    return packer_add_laminar(&s->packer, item->number, item->vnode, item->body);
+}
+
+/* Begins a frame with room for at least this record. */
+static int add_in_next_frame(struct weft_source *s, const struct item *item)
+{
+    size_t room = PACKER_HEAD_BYTES + SHUFFLE_LAMINAR_HEAD_BYTES + item->body.size;
+    uint8_t *memory;
+    bool is_added;
+
+    if (room < PACKER_ROOM_BYTES) {
+        room = PACKER_ROOM_BYTES;
+    }
+    close_frame(s);
+    memory = client_reserve(&s->stream.client, room);
+    if (memory == NULL) {
+        (void)sharing_wake_leader(&s->sharing);
+        return stream_fail(&s->stream, CLIENT_NO_MEMORY);
+    }
+    packer_begin(&s->packer, memory, room);
+    is_added = pack_item(s, item);
+    assert(is_added);
+    return WEFT_OK;
+}
+
+size_t weft_source_record_max(const struct weft_source *s)
+{
+    return s == NULL ? SHUFFLE_BODY_MAX : source_state_record_max(&s->state, (uint8_t)s->format);
+}
+
+/* Rejects an invalid record, without failing the source. */
+static int check_item(struct weft_source *s, const struct item *item)
+{
+    size_t max_bytes = weft_source_record_max(s);
+    struct error *err = &s->stream.error;
+
+    if (item->format != s->format) {
+        return error_set(err, WEFT_ERROR,
+                "this function cannot be used with the record format that the source was opened "
+                "with");
+    }
+    if (s->format != WEFT_LAMINAR && item->body.size > max_bytes) {
+        return error_set(err, WEFT_ERROR,
+                "a record of %zu bytes is too long; the sinks accept at most %zu", item->body.size,
+                max_bytes);
+    }
+    if (s->state.input != SOURCE_INPUT_OPEN) {
+        return error_set(err, WEFT_ERROR, "a record cannot be sent after the end of the input");
+    }
+    return WEFT_OK;
+}
+
+/* The slow path of sending: validates the record, waits until the source is ready, and adds the
+ * record to a new frame. The record is validated again after the wait, because the sinks' size
+ * limit is known only once the source has started. */
+static int add_when_ready(struct weft_source *s, const struct item *item)
+{
+    uint64_t deadline_ms;
+    int rc;
+
+    if (stream_result(&s->stream) != WEFT_OK || check_item(s, item) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    while (!is_ready(s)) {
+        rc = exchange_frames(s, deadline_ms);
+        if (rc != WEFT_OK) {
+            /* Another thread may have ended the input during the wait. */
+            return rc == WEFT_END ? check_item(s, item) : rc;
+        }
+    }
+    return check_item(s, item) == WEFT_OK ? add_in_next_frame(s, item) : WEFT_ERROR;
+}
+
+/* Adds the record to the open frame, or takes the slow path if it does not fit. */
+static inline int put_item(struct weft_source *s, const struct item *item)
+{
+    return s->format == item->format && pack_item(s, item) ? WEFT_OK : add_when_ready(s, item);
+}
+
+/* `key` points into `body` unless the source's format is WEFT_HASHED. */
+static inline struct item keyed_item(
+        const struct weft_source *s, struct bytes body, struct bytes key)
+{
+    if (s->format == WEFT_HASHED) {
+        return (struct item){.format = WEFT_HASHED, .body = body, .number = packer_hash(key)};
+    }
+    return (struct item){.format = WEFT_KEYED, .body = body, .key = key};
+}
+
+static int send_whole(struct weft_source *s, struct bytes body)
+{
+    struct item item = s->format == WEFT_WHOLE ? (struct item){.format = WEFT_WHOLE, .body = body}
+                                               : keyed_item(s, body, bytes_line(body));
+
+    return put_item(s, &item);
+}
+
+/* This function is inline, because it runs for every record. */
+static inline int send_one(struct weft_source *s, const void *record, size_t size)
+{
+    struct bytes body = bytes_of(record, size);
+    bool is_added = s->format == WEFT_KEYED
+                            ? packer_add_keyed(&s->packer, body, bytes_line(body))
+                            : s->format == WEFT_WHOLE && packer_add_whole(&s->packer, body);
+
+    return is_added ? WEFT_OK : send_whole(s, body);
+}
+
+static int flush(struct weft_source *s)
+{
+    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    int rc = stream_result(&s->stream);
+
+    if (rc != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    close_frame(s);
+    while (rc == WEFT_OK && client_queued_bytes(&s->stream.client) > 0) {
+        rc = exchange_frames(s, deadline_ms);
+    }
+    return rc;
+}
+
+/* Waits until the stage's delivery mode is known, and returns an error, without failing the source,
+ * unless it is exactly-once. */
+static int require_exactly_once(struct weft_source *s, uint64_t deadline_ms)
+{
+    int rc = stream_result(&s->stream);
+
+    while (rc == WEFT_OK && !source_state_is_exactly_once(&s->state) &&
+            s->stream.state == STREAM_ATTACHING) {
+        rc = exchange_frames(s, deadline_ms);
+    }
+    if (source_state_is_exactly_once(&s->state)) {
+        return WEFT_OK;
+    }
+    if (rc == WEFT_ERROR || rc == WEFT_AGAIN) {
+        return rc;
+    }
+    return error_set(&s->stream.error, WEFT_ERROR, "cannot wait for a commit, because %s",
+            source_state_why_no_commits(&s->state));
+}
+
+static int wait_for_commit(struct weft_source *s)
+{
+    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    uint64_t count = s->packer.records;
+    /* A source that has already failed may have rejected a record that `count` omits. */
+    bool had_failed = s->stream.state == STREAM_FAILED;
+    int rc = require_exactly_once(s, deadline_ms);
+
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    rc = stream_result(&s->stream);
+    while (rc == WEFT_OK && s->state.acked < count) {
+        rc = exchange_frames(s, deadline_ms);
+        /* The traffic of other threads must not extend the wait. */
+        if (rc == WEFT_OK && s->state.acked < count && client_remaining_ms(deadline_ms) == 0) {
+            s->stream.error = s->stream.waiting;
+            rc = WEFT_AGAIN;
+        }
+    }
+    if (s->state.acked >= count && !had_failed) {
+        return WEFT_OK;
+    }
+    if (rc == WEFT_AGAIN) {
+        source_state_describe_commits(&s->state, count, "may still be committed", &s->stream.error);
+    } else if (s->state.acked < count && !s->has_described_commits) {
+        s->has_described_commits = true;
+        source_state_describe_commits(
+                &s->state, s->packer.records, "may have been committed too", &s->stream.error);
+    }
+    return rc;
+}
+
+/* Waits until the node has granted the source its name, or the source has started. */
+static int wait_for_name(struct weft_source *s)
+{
+    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    int rc = stream_result(&s->stream);
+
+    while (rc == WEFT_OK && !s->state.has_grant && s->stream.state == STREAM_ATTACHING) {
+        rc = exchange_frames(s, deadline_ms);
+    }
+    return rc;
+}
+
+static int set_position(struct weft_source *s, struct bytes position)
+{
+    if (s->stream.state == STREAM_FAILED || source_state_set_position(&s->state, s->packer.records,
+                                                    position, &s->stream.error) != 0) {
+        return WEFT_ERROR;
+    }
+    return WEFT_OK;
+}
+
+/* Appends a NUL and the id to the last field of ATTACH, which must be the only frame in the send queue. Any
+ * error fails the source, because it would otherwise send its records to other nodes. */
+static int set_node(struct weft_source *s, uint64_t id)
+{
+    struct client *c = &s->stream.client;
+    size_t queued_bytes = client_queued_bytes(c);
+    char suffix[1 + sizeof("18446744073709551615")];
+    size_t size = (size_t)snprintf(suffix, sizeof(suffix), "%c%llu", '\0', (unsigned long long)id);
+    struct frame attach;
+    size_t frame_bytes;
+    uint8_t *end;
+
+    if (s->stream.state == STREAM_FAILED) {
+        return WEFT_ERROR;
+    }
+    if (s->state.is_direct || s->stream.state != STREAM_ATTACHING ||
+            frame_peek(bytes_of(c->out.data + c->out.start, queued_bytes), &attach, &frame_bytes) !=
+                    FRAME_WHOLE ||
+            attach.tag != SHUFFLE_TAG_ATTACH || frame_bytes != queued_bytes) {
+        return stream_fail(
+                &s->stream, "call weft_source_set_node only once, before the source is first used");
+    }
+    end = client_reserve(c, size);
+    if (end == NULL) {
+        return stream_fail(&s->stream, CLIENT_NO_MEMORY);
+    }
+    memcpy(end, suffix, size);
+    frame_put_header(end - frame_bytes, SHUFFLE_TAG_ATTACH, attach.payload.size + size);
+    client_queue_reserved(c, size);
+    source_state_set_direct(&s->state);
+    return WEFT_OK;
+}
+
+/* Queues the MARK frame that announces the end of the input. */
+static void queue_drain(struct weft_source *s)
+{
+    stream_queue(&s->stream, SHUFFLE_TAG_MARK,
+            &(struct shuffle_wire_mark){
+                    .records_before = s->packer.records,
+                    .flags = SHUFFLE_FLAG_DRAIN,
+            });
+}
+
+static int finish_source(struct weft_source *s)
+{
+    uint64_t deadline_ms = stream_deadline_ms(s->stream.timeout_ms);
+    int rc = stream_result(&s->stream);
+
+    while (rc == WEFT_OK) {
+        close_frame(s);
+        switch (source_state_finish(&s->state)) {
+        case SOURCE_FINISH_WAIT:
+            break;
+        case SOURCE_FINISH_DRAIN:
+            queue_drain(s);
+            break;
+        case SOURCE_FINISH_DONE:
+            s->stream.state = STREAM_ENDED;
+            return WEFT_OK;
+        }
+        rc = exchange_frames(s, deadline_ms);
+    }
+    return rc == WEFT_END ? WEFT_OK : rc;
+}
+
+/* Queues a FAIL frame. `reason` becomes the source's error once the node has answered. */
+static void queue_failure(struct weft_source *s, const char *reason)
+{
+    if (stream_result(&s->stream) != WEFT_OK) {
+        return;
+    }
+    source_status_end(&s->status, reason);
+    close_frame(s);
+    source_state_fail(&s->state, reason);
+    s->stream.waiting = s->state.failure;
+    stream_queue(&s->stream, SHUFFLE_TAG_FAIL,
+            &(struct shuffle_wire_fail){
+                    .taken = s->packer.records,
+                    .code = SHUFFLE_FAIL_SOURCE_LOST,
+                    .text = bytes_text(s->state.failure.text),
+            });
+}
+
+/* --- public functions, which take the lock --- */
+
+/* Takes the lock, or returns false if the source cannot be used. Checking for a fork calls getpid,
+ * which costs more than packing a record. The check is therefore made only once per LINGER_MS, and
+ * before the source sends or receives. */
+static inline bool lock_source(struct weft_source *s)
+{
+    if (s == NULL || (s->stream.timeout_ms != 0 && !s->linger.is_due &&
+                             stream_check_process(&s->stream) != WEFT_OK)) {
+        return false;
+    }
+    linger_lock(&s->linger);
+    return true;
+}
+
+/* Schedules a delayed flush if data is left unsent, releases the lock, and returns `rc`. */
+static inline int unlock_source(struct weft_source *s, int rc)
+{
+    if (s->stream.timeout_ms != 0 && !s->linger.is_due && has_unsent_data(s)) {
+        linger_schedule(&s->linger);
+    }
+    linger_unlock(&s->linger);
+    return rc;
+}
+
+/* Rejects a call without failing the source. */
+static int reject(struct weft_source *s, const char *reason)
+{
+    return lock_source(s) ? unlock_source(s, error_set(&s->stream.error, WEFT_ERROR, "%s", reason))
+                          : WEFT_ERROR;
+}
+
+/* This function schedules no flush, because the program may yet choose a timeout of 0. */
+int weft_source_set_node(struct weft_source *s, uint64_t id)
+{
+    int rc;
+
+    if (!lock_source(s)) {
+        return WEFT_ERROR;
+    }
+    rc = set_node(s, id);
+    linger_unlock(&s->linger);
+    return rc;
+}
+
+int weft_source_send(struct weft_source *s, const void *record, size_t size)
+{
+    return lock_source(s) ? unlock_source(s, send_one(s, record, size)) : WEFT_ERROR;
+}
+
+int weft_source_send_many(
+        struct weft_source *s, const struct weft_record *records, size_t count, size_t *sent)
+{
+    int rc = WEFT_OK;
+
+    *sent = 0;
+    if (!lock_source(s)) {
+        return WEFT_ERROR;
+    }
+    for (; *sent < count; ++*sent) {
+        rc = send_one(s, records[*sent].data, records[*sent].size);
+        if (rc != WEFT_OK) {
+            break;
+        }
+    }
+    return unlock_source(s, rc);
+}
+
+static inline int send_item(struct weft_source *s, const struct item *item)
+{
+    return lock_source(s) ? unlock_source(s, put_item(s, item)) : WEFT_ERROR;
+}
+
+int weft_source_send_keyed(
+        struct weft_source *s, const void *record, size_t size, size_t key_at, size_t key_size)
+{
+    struct bytes body = bytes_of(record, size);
+    struct item item;
+
+    if (s == NULL) {
+        return WEFT_ERROR;
+    }
+    if (key_at > size || key_size > size - key_at) {
+        return reject(s, "the key is not inside its record");
+    }
+    item = keyed_item(s, body, (struct bytes){body.data + key_at, key_size});
+    return send_item(s, &item);
+}
+
+int weft_source_send_with_key(
+        struct weft_source *s, const void *record, size_t size, const void *key, size_t key_size)
+{
+    if (s != NULL && s->format != WEFT_HASHED) {
+        return reject(s, "weft_source_send_with_key needs a source that was opened with "
+                         "weft_source_open_hashed");
+    }
+    return weft_source_send_hashed(s, record, size, packer_hash(bytes_of(key, key_size)));
+}
+
+int weft_source_send_hashed(struct weft_source *s, const void *record, size_t size, uint64_t hash)
+{
+    return send_item(s,
+            &(struct item){.format = WEFT_HASHED, .body = bytes_of(record, size), .number = hash});
+}
+
+int weft_source_send_laminar(
+        struct weft_source *s, const void *record, size_t size, uint64_t peer, uint32_t vnode)
+{
+    return send_item(s, &(struct item){.format = WEFT_LAMINAR,
+                                .body = bytes_of(record, size),
+                                .number = peer,
+                                .vnode = vnode});
+}
+
+int weft_source_committed(struct weft_source *s, uint64_t *records)
+{
+    int rc = lock_source(s) ? unlock_source(s, wait_for_name(s)) : WEFT_ERROR;
+
+    *records = rc == WEFT_OK ? s->state.committed : 0;
+    return rc;
+}
+
+int weft_source_position(struct weft_source *s, struct weft_record *position, uint64_t *skip)
+{
+    uint64_t committed;
+    int rc = weft_source_committed(s, &committed);
+
+    *position = (struct weft_record){"", 0};
+    *skip = 0;
+    if (rc == WEFT_OK) {
+        position->data = (const char *)s->state.stored.data;
+        position->size = s->state.stored.size;
+        *skip = source_state_records_to_skip(&s->state);
+    }
+    return rc;
+}
+
+int weft_source_set_position(struct weft_source *s, const void *position, size_t size)
+{
+    return lock_source(s) ? unlock_source(s, set_position(s, bytes_of(position, size)))
+                          : WEFT_ERROR;
+}
+
+void source_hurry(struct weft_source *s, bool is_hurried)
+{
+    if (lock_source(s)) {
+        s->is_hurried = is_hurried;
+        (void)unlock_source(s, WEFT_OK);
+    }
+}
+
+void source_put_position(struct weft_source *s, struct bytes position)
+{
+    if (lock_source(s)) {
+        source_state_put_position(&s->state, s->packer.records, position);
+        (void)unlock_source(s, WEFT_OK);
+    }
+}
+
+int weft_source_has_ended(const struct weft_source *s)
+{
+    return s != NULL && s->state.has_ended;
+}
+
+void weft_source_set_header(struct weft_source *s, const void *header, size_t size)
+{
+    if (size > SHUFFLE_HEADER_MAX || !lock_source(s)) {
+        return;
+    }
+    if (s->state.has_grant) { /* Older nodes would close the connection. */
+        close_frame(s);
+        client_queue_frame(
+                &s->stream.client, SHUFFLE_TAG_HEADER, bytes_of(header, size), bytes_of(NULL, 0));
+    }
+    (void)unlock_source(s, WEFT_OK);
+}
+
+int weft_source_flush(struct weft_source *s)
+{
+    return lock_source(s) ? unlock_source(s, flush(s)) : WEFT_ERROR;
+}
+
+int weft_source_wait_for_commit(struct weft_source *s)
+{
+    return lock_source(s) ? unlock_source(s, wait_for_commit(s)) : WEFT_ERROR;
+}
+
+int weft_source_share(struct weft_source *s)
+{
+    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
+        return WEFT_ERROR;
+    }
+    if (s->sharing.mutex != NULL) {
+        return WEFT_OK;
+    }
+    if (!linger_start(&s->linger)) {
+        return reject(s, "cannot share the source, because no thread can be started");
+    }
+    if (!sharing_init(&s->sharing, &s->linger.mutex)) {
+        return error_set(
+                &s->stream.error, WEFT_ERROR, "cannot share the source: %s", strerror(errno));
+    }
+    return WEFT_OK;
+}
+
+void weft_source_copy_error(struct weft_source *s, char *text, size_t size)
+{
+    bool is_locked = lock_source(s);
+
+    (void)snprintf(text, size, "%s", weft_source_error(s));
+    if (is_locked) {
+        (void)unlock_source(s, WEFT_OK);
+    }
+}
+
+int weft_source_finish(struct weft_source *s)
+{
+    return lock_source(s) ? unlock_source(s, finish_source(s)) : WEFT_ERROR;
+}
+
+void weft_source_fail(struct weft_source *s, const char *reason)
+{
+    if (lock_source(s)) {
+        queue_failure(s, reason);
+        (void)unlock_source(s, WEFT_OK);
+    }
+}
+
+int weft_source_advance(struct weft_source *s)
+{
+    if (!lock_source(s)) {
+        return WEFT_ERROR;
+    }
+    /* While another thread is polling the socket, only that thread may receive. */
+    return unlock_source(
+            s, sharing_wake_leader(&s->sharing) ? stream_result(&s->stream) : advance(s));
+}
+
+/* The next two functions take no lock, because a source in an event loop has no thread. */
+struct weft_poll weft_source_poll(const struct weft_source *s)
+{
+    return s == NULL ? (struct weft_poll){.fd = -1} : poll_events(s);
+}
+
+int weft_source_is_ready(const struct weft_source *s)
+{
+    return s != NULL && is_ready(s);
+}
+
+/* --- life cycle --- */
+
+/* The flush function of `linger`. */
+static bool flush_lingering(void *owner)
+{
+    struct weft_source *s = owner;
+
+    if (stream_result(&s->stream) == WEFT_OK) {
+        close_frame(s);
+        client_flush(&s->stream.client);
+    }
+    return stream_result(&s->stream) != WEFT_OK || client_queued_bytes(&s->stream.client) == 0;
+}
+
+static struct weft_source *open_source(const char *path, int fd, const char *stage, uint32_t sinks,
+        enum weft_format format, const char *name)
+{
+    struct weft_source *s = calloc(1, sizeof(*s));
+
+    if (s != NULL) {
+        s->linger = (struct linger){.flush = flush_lingering, .owner = s};
+        s->format = format;
+        source_state_init(&s->state, name);
+        source_status_init(&s->status, stage, name);
+        if (fd < 0) {
+            source_status_enable(&s->status, path);
+        }
+        stream_open(&s->stream, path, fd, stage,
+                &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_SOURCE,
+                        .format = (uint8_t)format,
+                        .want = sinks,
+                        .name = bytes_text(name == NULL ? "" : name)});
+    } else if (fd >= 0) {
+        client_close(&(struct client){.fd = fd});
+    }
+    return s;
+}
+
+struct weft_source *weft_source_open(const char *path, const char *stage, uint32_t sinks)
+{
+    return open_source(path, -1, stage, sinks, WEFT_KEYED, NULL);
+}
+
+struct weft_source *weft_source_open_named(
+        const char *path, const char *stage, uint32_t sinks, const char *name)
+{
+    return open_source(path, -1, stage, sinks, WEFT_KEYED, name);
+}
+
+struct weft_source *weft_source_open_hashed(
+        const char *path, const char *stage, uint32_t sinks, const char *name)
+{
+    return open_source(path, -1, stage, sinks, WEFT_HASHED, name);
+}
+
+struct weft_source *weft_source_open_as(
+        const char *path, const char *stage, uint32_t sinks, enum weft_format format)
+{
+    return open_source(path, -1, stage, sinks, format, NULL);
+}
+
+struct weft_source *weft_source_attach(
+        int fd, const char *stage, uint32_t sinks, enum weft_format format)
+{
+    return open_source(NULL, fd, stage, sinks, format, NULL);
+}
+
+struct weft_source *weft_source_attach_named(
+        int fd, const char *stage, uint32_t sinks, enum weft_format format, const char *name)
+{
+    return open_source(NULL, fd, stage, sinks, format, name);
+}
+
+struct source_status *source_status_of(struct weft_source *s)
+{
+    return s == NULL ? NULL : &s->status;
+}
+
+/* A program that closes a working source has stopped it on purpose. A source that the node has
+ * refused never took part in its stage, so its error is not a fault of the stage. */
+static void report_end(struct weft_source *s)
+{
+    if (s->stream.state != STREAM_FAILED) {
+        source_status_end(&s->status, NULL);
+    } else if (s->state.has_grant || s->packer.records > 0) {
+        source_status_end(&s->status, s->stream.error.text);
+    }
+}
+
+void weft_source_close(struct weft_source *s)
+{
+    if (s != NULL) {
+        bool is_inherited = stream_check_process(&s->stream) != WEFT_OK;
+
+        if (!is_inherited) {
+            linger_close(&s->linger);
+            report_end(s);
+        }
+        sharing_close(&s->sharing, is_inherited);
+        stream_disconnect(&s->stream.client, s->stream.process);
+        free(s);
+    }
+}
