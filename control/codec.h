@@ -3,7 +3,7 @@
  * Each kind of message is described by a table that lists its fields in the order in which they
  * are written. A field whose `phases` is 0 is present in every message of its kind. Any other
  * field has one bit for each variant of the message in which it appears. Only the files of this
- * folder include this header. */
+ * folder and of commit/wire include this header. */
 #pragma once
 
 #include "control/control_json.h"

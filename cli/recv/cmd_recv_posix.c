@@ -16,8 +16,8 @@ enum {
     SENDER_MINOR_VERSION = 9, /* Nodes name the senders of records since release 0.9. */
 };
 
-/* The driver of the life cycle (clients/c/exactly_once/committer_posix.h) for --commit-to. Its functions
- * return an exit code, and have printed the reason unless that is CLI_EXIT_DONE. */
+/* The driver of the life cycle (clients/c/exactly_once/committer_posix.h) for --commit-to. Its
+ * functions return an exit code, and have printed the reason unless that is CLI_EXIT_DONE. */
 struct driver {
     const struct cli *cli;
     struct recv_options options;

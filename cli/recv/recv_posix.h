@@ -11,7 +11,8 @@
  *
  * Output. Records go to standard output, which must not block, because the node's frames
  * must be handled while the reader is slow. With --commit-to they go into files: see
- * clients/c/exactly_once/files/commit_files.h, and sink_dir_posix.h for the layout of the directory. */
+ * clients/c/exactly_once/files/commit_files.h, and sink_dir_posix.h for the layout of the
+ * directory. */
 #pragma once
 
 #include "cli/recv/output.h"
@@ -51,5 +52,6 @@ struct recv_options {
 int recv_run(int fd, const struct recv_options *options);
 
 /* The command `weft recv`. With --commit-to, it drives the life cycle of
- * clients/c/exactly_once/lifecycle/lifecycle.h, and calls recv_run each time that the sink attaches. */
+ * clients/c/exactly_once/lifecycle/lifecycle.h, and calls recv_run each time that the sink
+ * attaches. */
 int cmd_recv(const struct cli *cli);

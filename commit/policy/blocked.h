@@ -4,8 +4,8 @@
  *   blocked stage   A member reports it, with the reason, and repeats the report every second.
  *   silent member   It has not answered for a second. The stages of its sinks are skipped.
  *   slow stage      Its sinks were late in a cut. They then sync in advance, and report the
- *                   stage as blocked meanwhile (shuffle/exactly_once/pace.h). If they are late again,
- *                   the next cut gives them more time.
+ *                   stage as blocked meanwhile (shuffle/exactly_once/pace.h). If they are late
+ *                   again, the next cut gives them more time.
  *   lost sink       A source or the leader has declared it lost, so it is never used again. If
  *                   it is still attached, the leader tells its node to detach it. Its program then
  *                   attaches as a new sink. */

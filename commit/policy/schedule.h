@@ -11,9 +11,9 @@
  *
  * Only a stream is called *stalled*, when its records do not move (shuffle/stalled.h).
  *
- * Commit intervals are timed by the nodes of the sources (shuffle/exactly_once/demand.h). A request for a
- * stage with its own interval leads to a cut of the due stages alone. Any other reason for a cut
- * also includes all stages that do not have a long interval.
+ * Commit intervals are timed by the nodes of the sources (shuffle/exactly_once/demand.h). A request
+ * for a stage with its own interval leads to a cut of the due stages alone. Any other reason for a
+ * cut also includes all stages that do not have a long interval.
  *
  * The cluster runs one cut at a time. While a much quicker stage is active, a stage therefore rests
  * after each commit, for four times as long as its own sinks typically need. The quicker stage then

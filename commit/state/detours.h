@@ -2,7 +2,8 @@
  *
  * A link is *severed* when each of its two nodes publishes that the other does not answer its
  * probes. A paused, dead or isolated node publishes no such thing, and is handled as absent instead.
- * Both nodes give up the streams of services across a severed link (shuffle/exactly_once/severed.h).
+ * Both nodes give up the streams of services across a severed link
+ * (shuffle/exactly_once/severed.h).
  *
  * They also *avoid* each other until the link has worked for a hold time, which doubles from 10 to
  * 320 seconds if the link keeps failing. The leader places a service on the sinks that the fewest

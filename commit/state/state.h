@@ -1,7 +1,7 @@
 /* The state of the commit core. commit.h describes the protocol.
  *
  * struct commit is divided into parts, and most parts name the file that is responsible for them.
- * All layers of commit share the whole struct. Code outside them reads some fields directly,
+ * All layers of commit/ share the whole struct. Code outside them reads some fields directly,
  * mainly the decided state, `lost` and `waiting`, and makes changes through commit.h. Times are
  * monotonic milliseconds. */
 #pragma once

@@ -10,9 +10,10 @@
  * commit_changes, to which learner/learner.h reacts. The one exception is the keeper, which a node
  * without a roster also learns from gossip, and which the journal therefore stores separately.
  *
- * Source names (shuffle/sources_sinks/named_source.h). An epoch without a cut grants names to sources,
- * records the start and the end of reruns, and removes names (policy/name_plan.h). An epoch with a cut
- * updates the record count and the position of each name whose source took part in the cut. */
+ * Source names (shuffle/sources_sinks/named_source.h). An epoch without a cut grants names to
+ * sources, records the start and the end of reruns, and removes names (policy/name_plan.h). An
+ * epoch with a cut updates the record count and the position of each name whose source took part in
+ * the cut. */
 #pragma once
 
 #include "base/actions.h"

@@ -16,10 +16,10 @@
  * same way.
  *
  * Why each key has one owner. A sink's node accepts the streams of only one placement at a time
- * (shuffle/sources_sinks/open_accept.h), so two placements can be in force together only if they share
- * no sink. Each query has a ballot, as in Paxos: a member that has answered a query rejects lower
- * ballots of other nodes, which then retry. All members therefore answer two queries in the same
- * order, and the later query contains every sink of the earlier one that still exists.
+ * (shuffle/sources_sinks/open_accept.h), so two placements can be in force together only if they
+ * share no sink. Each query has a ballot, as in Paxos: a member that has answered a query rejects
+ * lower ballots of other nodes, which then retry. All members therefore answer two queries in the
+ * same order, and the later query contains every sink of the earlier one that still exists.
  *
  * This argument holds whichever node runs a query; the leader merely keeps nodes from competing.
  * A node runs the query itself if its leader cannot be reached or has not answered for a gossip

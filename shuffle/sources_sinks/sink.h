@@ -1,6 +1,6 @@
-/* The life cycle of a sink: attaching, receiving records, and ending. shuffle/data_path/sink_state.h
- * shows its states. The functions are implemented in sink.c, sink_delivery.c and
- * sink_placement.c.
+/* The life cycle of a sink: attaching, receiving records, and ending.
+ * shuffle/data_path/sink_state.h shows its states. The functions are implemented in sink.c,
+ * sink_delivery.c and sink_placement.c.
  *
  * A sink takes records from its streams round robin, one block at a time, within the credit that
  * its client has granted. Records after a cut wait until the client has been sent the cut's

@@ -28,7 +28,8 @@
  * Records with other columns wait while the sink expects an outcome, which may commit the earlier
  * records. They cannot wait longer, because the next cut includes the records of both sources. So
  * the newer source is stopped, with a message that names both headers. It is then a lost source
- * like any other (shuffle/exactly_once/commit_cut.h): if the sink has received its records, it rolls back.
+ * like any other (shuffle/exactly_once/commit_cut.h): if the sink has received its records, it
+ * rolls back.
  *
  * Each sink decides alone. It compares the epochs of the sources' first cuts, and then their ids,
  * so that all sinks choose the same source. A source announces that epoch on each later stream,

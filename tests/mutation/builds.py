@@ -107,7 +107,7 @@ class Build:
 
     def link(self, path, where):
         """Links the library of the file's folder with what was compiled last."""
-        name = re.match("(clients/c|api)(?=/)|[a-z]+", path)[0]
+        name = re.match("clients/c(?=/)|[a-z]+", path)[0]
         library = f"libweft_{name.replace('/', '_')}.so"
         if library not in self.links:
             listed = must(["ninja", "-C", self.build, "-t", "commands", library])

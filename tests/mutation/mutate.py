@@ -4,7 +4,7 @@
     mutate.py [--count 300] [--minutes 25] [--seed S] [--jobs 2] [--slow SECONDS]
               [--at FILE[:LINE]]... [FOLDER...]
 
-A folder may be a subfolder, such as commit. Mutants are drawn at random.
+A folder may be a subfolder, such as commit/leader. Mutants are drawn at random.
 
 A mutant (mutants.py) is detected if a unit test, a simulation or the replay of a
 fuzz corpus fails or does not end. Mutants that do not compile, or compile to the

@@ -1,8 +1,8 @@
 /* `weft recv --commit-to` on a simulated host.
  *
  * It drives the same cores as the command, clients/c/exactly_once/lifecycle/lifecycle.h and
- * clients/c/exactly_once/files/commit_files.h, in a directory that loses its unsynced changes when the host
- * crashes. It has no run markers, and no other process locks its files.
+ * clients/c/exactly_once/files/commit_files.h, in a directory that loses its unsynced changes when
+ * the host crashes. It has no run markers, and no other process locks its files.
  *
  * Each step takes time, so that a fault can happen between any two. Like the command, it exits
  * when its node or its host fails, or at the end of the input. The caller starts the next one,

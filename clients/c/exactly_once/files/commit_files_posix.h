@@ -1,5 +1,5 @@
-/* The files of a committing sink: performs the steps of clients/c/exactly_once/files/commit_files.h in one
- * directory, for `weft recv --commit-to` and for batches (batch_sink_posix.c).
+/* The files of a committing sink: performs the steps of clients/c/exactly_once/files/commit_files.h
+ * in one directory, for `weft recv --commit-to` and for batches (batch_sink_posix.c).
  *
  * Each file of CSV records begins with their header.
  *

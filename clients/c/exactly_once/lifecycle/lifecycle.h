@@ -1,7 +1,8 @@
 /* The life cycle of a committing sink, as a state machine.
  *
  * `weft recv --commit-to`, batches and the simulator all drive this core. The Python client
- * implements the same rules, and both replay the scripts in tests/unit/clients/exactly_once/lifecycle.
+ * implements the same rules, and both replay the scripts in
+ * tests/unit/clients/exactly_once/lifecycle.
  *
  *     ┌─► ASK_NODE ─► READ_DIRECTORY ─► PROBE or CHECK_CUT ─► BEGIN_RUN ─► SETTLE ─► ATTACH
  *     │      │                                │                   │                   │ │

@@ -1,8 +1,9 @@
 """The node's side of exactly-once batches: a committing sink that runs in a background thread.
 
 The sink checks the cluster's history, attaches to the node, and passes records, marks and outcomes
-to a storage (_storage.py). clients/c/exactly_once/lifecycle/lifecycle.h draws this life cycle and explains the
-history check. Both libraries replay the scripts in tests/unit/clients/exactly_once/lifecycle."""
+to a storage (_storage.py). clients/c/exactly_once/lifecycle/lifecycle.h draws this life cycle and
+explains the history check. Both libraries replay the scripts in
+tests/unit/clients/exactly_once/lifecycle."""
 
 from __future__ import annotations
 
