@@ -111,11 +111,25 @@ class Layers(unittest.TestCase):
                                 found[0])
 
     def test_no_arrows_lead_from_the_node_or_the_libraries_to_their_users(self):
-        users = {"node": {"clients", "cli"}, "clients": {"cli"}}
+        users = {"node": {"sim", "clients", "cli"}, "sim": {"clients", "cli"}, "clients": {"cli"}}
+        users.update(dict.fromkeys(["control", "commit", "api"], {"node", *users["node"]}))
         for folder, allowed in layers.ALLOWED.items():
             with self.subTest(folder=folder):
                 forbidden = users.get(folder.split("/")[0], set())
                 self.assertEqual([end for end in allowed if end.split("/")[0] in forbidden], [])
+
+    def test_barriers_and_exactly_once_cannot_include_each_other(self):
+        self.assertNotIn("shuffle/exactly_once", layers.ALLOWED["shuffle/barriers"])
+        self.assertNotIn("shuffle/barriers", layers.ALLOWED["shuffle/exactly_once"])
+
+    def test_no_other_subfolder_of_the_shuffle_can_include_exactly_once(self):
+        users = [folder for folder, allowed in layers.ALLOWED.items()
+                 if folder.startswith("shuffle/") and "shuffle/exactly_once" in allowed]
+        self.assertEqual(users, ["shuffle/exactly_once"])
+
+    def test_peers_and_groups_of_the_library_cannot_include_exactly_once(self):
+        for folder in "clients/c/peers", "clients/c/groups":
+            self.assertEqual([end for end in layers.ALLOWED[folder] if "exactly_once" in end], [])
 
     def test_a_folder_without_arrows_is_found(self):
         self.assertEqual(list(layers.violations(self.tree({"gossip/new/x.c": "int x;"}))),
