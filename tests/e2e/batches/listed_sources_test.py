@@ -10,7 +10,7 @@ import weft.aio
 from support.cluster import LIMIT_S, ClusterTest, wait_until
 from support.files import FAST
 from support.machine import needs
-from support.released import SEVENTH, released_weft
+from support.released import V0_7, released_weft
 
 
 def records_of(batches):
@@ -157,11 +157,11 @@ class ListedSources(ClusterTest):
         self.assertRaisesRegex(TypeError, "only batches", self.node.sink, "s", ["east"])
 
 
-@needs(SEVENTH)
+@needs(V0_7)
 class OlderNodes(ClusterTest):
     def test_cluster_with_an_older_node_refuses_a_list(self):
         nodes = [self.start_node(1, **FAST),
-                 self.start_node(2, weft=released_weft(SEVENTH), **FAST)]
+                 self.start_node(2, weft=released_weft(V0_7), **FAST)]
         weft.connect(nodes[0].socket).members(wait=2)
         for number, node in enumerate(nodes):
             with weft.connect(node.socket).batches("s", self.path(str(number)), 0, ["east"],

@@ -14,7 +14,7 @@ from support import PYTHON_LIBRARY
 from support.c_programs import CLIENT
 from support.cluster import ClusterTest, agree, freeze, wait_until
 from support.machine import needs
-from support.released import FOURTH, released_weft
+from support.released import V0_4, released_weft
 
 # The same program as `client worker`.
 WORKER = """
@@ -207,9 +207,9 @@ class PythonWorkers(Workers):
             worker.finish()
             worker.expect(*"abcd"[:count])
 
-    @needs(FOURTH)
+    @needs(V0_4)
     def test_detached_worker_of_a_released_node_gets_its_batches(self):
-        self.test_detached_worker_gets_its_batches(weft=released_weft(FOURTH), **{"admin.bind": ""})
+        self.test_detached_worker_gets_its_batches(weft=released_weft(V0_4), **{"admin.bind": ""})
 
     def test_detached_worker_gets_no_batch_after_a_takeover(self):
         node, = self.start_nodes(1)

@@ -8,7 +8,7 @@ import weft
 from support.c_programs import CLIENT
 from support.cluster import WEFT, ClusterTest, wait_until
 from support.programs import DONE, NO, Program, Stories
-from support.released import FOURTH, released_weft
+from support.released import V0_4, released_weft
 
 EAST, WEST = b"item,count", b"count,item"
 CSV = ("--csv", "--key-field", "item")
@@ -245,7 +245,7 @@ class TwoNodes(Columns):
 class EarlierNode(Columns):
     """A node of release 0.4 delivers the rows of both sources, so the sink must refuse them."""
 
-    release = FOURTH
+    release = V0_4
 
     def write_until(self, has_failed):
         sources = [(self.source(self.nodes[0], *CSV), header) for header in (EAST, WEST)]

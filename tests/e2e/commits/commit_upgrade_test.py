@@ -12,17 +12,7 @@ from support.files import Files, final_names, lines_in
 from support.flow import KEYS, Flow
 from support.machine import needs
 from support.programs import DONE, NO, Stories, joined, words
-from support.released import (
-    EIGHTH,
-    FIFTH,
-    FIRST,
-    FOURTH,
-    SECOND,
-    SEVENTH,
-    SIXTH,
-    THIRD,
-    released_weft,
-)
+from support.released import V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, released_weft
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 EXPECT = {"checkpoint.expect": 3}
@@ -32,7 +22,7 @@ class RollingUpgrade(Files):
     """Old and new nodes decide epochs together, whichever leads. Until the last node is upgraded,
     each version opens the `data_dir` of the other."""
 
-    release = THIRD
+    release = V0_3
 
     def setUp(self):
         self.common = self.settings
@@ -84,8 +74,8 @@ class RollingUpgradeWithExpect(RollingUpgrade):
     settings = {**Files.settings, **EXPECT}
 
 
-class RollingUpgradeFromFourth(RollingUpgrade):
-    release = FOURTH
+class RollingUpgradeFromV0_4(RollingUpgrade):
+    release = V0_4
 
     def test_no_record_is_lost_or_doubled_and_the_cluster_ends_with_voters(self):
         """Both releases are voters, and each opens the state that the other has stored. The whole
@@ -101,35 +91,35 @@ class RollingUpgradeFromFourth(RollingUpgrade):
         self.assertEqual(commits_of(self.nodes[0])["history"], history)
 
 
-class RollingUpgradeFromFifth(RollingUpgradeFromFourth):
-    release = FIFTH
+class RollingUpgradeFromV0_5(RollingUpgradeFromV0_4):
+    release = V0_5
 
 
-class RollingUpgradeFromSixth(RollingUpgradeFromFourth):
-    release = SIXTH
+class RollingUpgradeFromV0_6(RollingUpgradeFromV0_4):
+    release = V0_6
 
 
-class RollingUpgradeFromSeventh(RollingUpgradeFromFourth):
-    release = SEVENTH
+class RollingUpgradeFromV0_7(RollingUpgradeFromV0_4):
+    release = V0_7
 
 
-class RollingUpgradeFromEighth(RollingUpgradeFromFourth):
-    release = EIGHTH
+class RollingUpgradeFromV0_8(RollingUpgradeFromV0_4):
+    release = V0_8
 
 
-class RollingUpgradeFromSecond(RollingUpgrade):
-    release = SECOND
+class RollingUpgradeFromV0_2(RollingUpgrade):
+    release = V0_2
 
 
-class RollingUpgradeFromSecondWithExpect(RollingUpgradeWithExpect):
-    release = SECOND
+class RollingUpgradeFromV0_2WithExpect(RollingUpgradeWithExpect):
+    release = V0_2
 
 
 class RollingUpgradeOfTwelve(ClusterTest, Stories):
     """A service with three sinks and two sources, on twelve nodes of which most have no program.
     Its programs stop before their node does, and start again afterwards."""
 
-    release = EIGHTH
+    release = V0_8
     usual_seconds = 100
     NUMBERS = range(1, 13)
     SINKS, SOURCES = (2, 7, 9), (3, 8)
@@ -240,8 +230,8 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
         self.check_order()
 
 
-class RollingUpgradeOfTwelveFromSeventh(RollingUpgradeOfTwelve):
-    release = SEVENTH
+class RollingUpgradeOfTwelveFromV0_7(RollingUpgradeOfTwelve):
+    release = V0_7
     is_release_check = True
 
 
@@ -284,9 +274,9 @@ class Releases(ClusterTest, Stories, Voters):
 class StoredState(Releases):
     """All nodes of a release are killed, and this version starts on their data directories."""
 
-    @needs(FIRST)
-    def test_state_of_the_first_release_keeps_its_checkpoint_epochs(self):
-        nodes = self.start_all(released_weft(FIRST))
+    @needs(V0_1)
+    def test_state_of_release_0_1_keeps_its_checkpoint_epochs(self):
+        nodes = self.start_all(released_weft(V0_1))
         wait_until("a checkpoint commits", lambda: nodes[0].call("barrier")[0] == DONE)
         epoch = int(nodes[0].info()["checkpoint"]["epoch"])
         self.kill(nodes)
@@ -304,14 +294,14 @@ class StoredState(Releases):
         nodes = self.start_all(WEFT)
         voters_are(nodes, 1, 2, 3)
         # An epoch introduces the voters, unless the release had them already.
-        added = 1 if release in (SECOND, THIRD) else 0
+        added = 1 if release in (V0_2, V0_3) else 0
         wait_until("the latest epoch is recovered",
                    lambda: int(commits_of(nodes[1])["epoch"]) >= epoch + added)
         return nodes
 
-    @needs(SECOND)
-    def test_state_of_the_second_release_keeps_its_epochs(self):
-        nodes = self.upgrade_after_job(SECOND)
+    @needs(V0_2)
+    def test_state_of_release_0_2_keeps_its_epochs(self):
+        nodes = self.upgrade_after_job(V0_2)
         self.run_job(nodes[1], words(20)[10:])
         self.assertCountEqual(lines_in(self.files), words(20))
 
@@ -320,33 +310,33 @@ class StoredState(Releases):
         self.run_job(nodes[1], words(20), "--name", "import")
         self.assertCountEqual(lines_in(self.files), words(20))
 
-    @needs(THIRD)
-    def test_state_of_the_third_release_keeps_its_named_sources(self):
-        self.resume_named_source_of(THIRD)
+    @needs(V0_3)
+    def test_state_of_release_0_3_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_3)
 
-    @needs(FOURTH)
-    def test_state_of_the_fourth_release_keeps_its_named_sources(self):
-        self.resume_named_source_of(FOURTH)
+    @needs(V0_4)
+    def test_state_of_release_0_4_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_4)
 
-    @needs(FIFTH)
-    def test_state_of_the_fifth_release_keeps_its_named_sources(self):
-        self.resume_named_source_of(FIFTH)
+    @needs(V0_5)
+    def test_state_of_release_0_5_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_5)
 
-    @needs(SIXTH)
-    def test_state_of_the_sixth_release_keeps_its_named_sources(self):
-        self.resume_named_source_of(SIXTH)
+    @needs(V0_6)
+    def test_state_of_release_0_6_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_6)
 
-    @needs(SEVENTH)
-    def test_state_of_the_seventh_release_keeps_its_named_sources(self):
-        self.resume_named_source_of(SEVENTH)
+    @needs(V0_7)
+    def test_state_of_release_0_7_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_7)
 
-    @needs(EIGHTH)
-    def test_state_of_the_eighth_release_keeps_its_named_sources(self):
-        self.resume_named_source_of(EIGHTH)
+    @needs(V0_8)
+    def test_state_of_release_0_8_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_8)
 
 
-class RollbackToFifth(Releases):
-    release = FIFTH
+class RollbackToV0_5(Releases):
+    release = V0_5
 
     def test_release_resumes_a_named_source_from_the_journals_of_killed_nodes(self):
         nodes = self.start_all(WEFT)
@@ -359,8 +349,8 @@ class RollbackToFifth(Releases):
         self.assertCountEqual(lines_in(self.files), words(20))
 
 
-class RollbackToSixth(RollbackToFifth):
-    release = SIXTH
+class RollbackToV0_6(RollbackToV0_5):
+    release = V0_6
 
     def test_job_with_an_unfinished_source_is_completed_after_the_rollback(self):
         """Release 0.6 ignores the stored list of unfinished sources, and 0.7 reads it."""
@@ -379,12 +369,12 @@ class RollbackToSixth(RollbackToFifth):
             self.kill(nodes)
 
 
-class RollbackToSeventh(RollbackToSixth):
-    release = SEVENTH
+class RollbackToV0_7(RollbackToV0_6):
+    release = V0_7
 
 
-class RollbackToEighth(RollbackToSixth):
-    release = EIGHTH
+class RollbackToV0_8(RollbackToV0_6):
+    release = V0_8
 
 
 class RoundTrip(Releases):
@@ -417,9 +407,9 @@ class RoundTrip(Releases):
         self.assertRegex(old.log(), 'the file "?commits.* move it away')
         self.assertEqual(commits.read_bytes(), stored)
 
-    @needs(SECOND, THIRD, FOURTH)
+    @needs(V0_2, V0_3, V0_4)
     def test_nothing_is_lost_and_old_releases_refuse_the_log(self):
-        nodes = self.start_all(released_weft(FOURTH))
+        nodes = self.start_all(released_weft(V0_4))
         self.job(nodes, 10)
         voters_are(nodes, 1, 2, 3)
         self.kill(nodes)
@@ -429,11 +419,11 @@ class RoundTrip(Releases):
         self.job(nodes, 20)
         tables = self.tables(nodes[1])
         self.kill(nodes)
-        for release in (SECOND, THIRD, FOURTH):
+        for release in (V0_2, V0_3, V0_4):
             self.assert_refuses_crashed_node(release)
 
         self.restart_and_stop(nodes)
-        nodes = self.start_all(released_weft(FOURTH))
+        nodes = self.start_all(released_weft(V0_4))
         self.assert_knows_position_and_partition(nodes[1])
         self.assertEqual(self.tables(nodes[1]), tables)
         self.job(nodes, 30)
@@ -460,10 +450,10 @@ class Rollback(Releases):
         self.move_unfinished_files()
         return self.start_all(released_weft(release), order=(3, 2, 1))
 
-    @needs(SECOND, THIRD)
+    @needs(V0_2, V0_3)
     def test_old_releases_commit_after_a_rollback_and_can_be_upgraded_again(self):
         lines = words(40)
-        for release, first in ((THIRD, 0), (SECOND, 20)):
+        for release, first in ((V0_3, 0), (V0_2, 20)):
             nodes = self.start_all(WEFT)
             self.run_job(nodes[1], lines[first:first + 10])
             voters_are(nodes, 1, 2, 3)
@@ -478,14 +468,14 @@ class RollbackWithExpect(Rollback):
 
 
 class Obstacles(Releases):
-    @needs(SECOND, THIRD)
+    @needs(V0_2, V0_3)
     def test_old_leader_that_returns_after_the_switch_decides_nothing(self):
         nodes = self.start_all(WEFT)
         self.run_job(nodes[1], words(10))
         voters_are(nodes, 1, 2, 3)
         self.kill(nodes)
         self.restart_and_stop(nodes[:1])
-        for release in (SECOND, THIRD):
+        for release in (V0_2, V0_3):
             old = self.start_node(1, weft=released_weft(release))
             epoch = commits_of(old)["epoch"]
             files = self.path(f"files-{release}")
@@ -500,14 +490,14 @@ class Obstacles(Releases):
         voters_are(nodes, 1, 2, 3)
         self.assertCountEqual(lines_in(self.files), words(20))
 
-    @needs(THIRD)
+    @needs(V0_3)
     def test_rollback_without_the_procedure_is_recovered_by_force(self):
         nodes = self.start_all(WEFT)
         self.run_job(nodes[1], words(10))
         voters_are(nodes, 1, 2, 3)
         self.kill(nodes)
         self.restart_and_stop(nodes)
-        nodes = self.start_all(released_weft(THIRD))
+        nodes = self.start_all(released_weft(V0_3))
         self.recv(nodes[1], "--commit-to", self.path("never"))
         self.source(nodes[1]).write([b"never"])
         wait_until("the old nodes have stored their state without the voters", lambda: all(
@@ -526,9 +516,9 @@ class Obstacles(Releases):
         with open(path, encoding="utf-8", errors="replace") as f:
             return f.read()
 
-    @needs(THIRD)
+    @needs(V0_3)
     def test_lost_leader_of_an_old_cluster_is_given_up_once_the_others_are_upgraded(self):
-        nodes = self.start_all(released_weft(THIRD))
+        nodes = self.start_all(released_weft(V0_3))
         self.recv(nodes[1], "--commit-to", self.files, "--follow")
         self.sinks_on(nodes[1], [nodes[1]], key="weft:commits")
         self.send_well(nodes[1], joined(words(10)))

@@ -15,8 +15,7 @@ from support.cluster import WEFT, wait_until
 from support.files import Files, final_names, hidden_names, lines_in
 from support.machine import needs
 from support.programs import Program, joined, lines_of
-from support.released import SECOND as SECOND_RELEASE
-from support.released import released_weft
+from support.released import V0_2, released_weft
 
 F_SETPIPE_SZ = 1031  # Python 3.9 lacks this constant.
 FIRST = [b"first %d" % n for n in range(1000)]
@@ -153,12 +152,12 @@ class ContinuedFiles(Named):
         self.check_files(self.dirs[0])
 
 
-@needs(SECOND_RELEASE)
+@needs(V0_2)
 class FilesOfReleasedNode(Files):
     """A node of version 0.2 knows no runs."""
 
     def setUp(self):
-        self.settings = {**self.settings, "weft": released_weft(SECOND_RELEASE)}
+        self.settings = {**self.settings, "weft": released_weft(V0_2)}
         super().setUp()
         for node in self.nodes:
             node.weft = WEFT  # the commands are of this version

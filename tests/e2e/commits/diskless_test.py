@@ -4,7 +4,7 @@ from support.cluster import ClusterTest, Node, agree, wait_until
 from support.files import lines_in
 from support.machine import needs
 from support.programs import DONE, NO, TIMED_OUT, Program, Stories
-from support.released import EIGHTH, released_weft
+from support.released import V0_8, released_weft
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 PARTITION = ("--partition", "0/1")
@@ -107,9 +107,9 @@ class Diskless(ClusterTest, Stories, Voters):
         self.send_well(empty, b"second\n")
         self.assertEqual(commits_of(empty)["history"], history)
 
-    @needs(EIGHTH)
-    def test_nodes_of_the_eighth_release_follow_a_new_leader(self) -> None:
-        old = released_weft(EIGHTH)
+    @needs(V0_8)
+    def test_nodes_of_release_0_8_follow_a_new_leader(self) -> None:
+        old = released_weft(V0_8)
         diskless, leader = self.start_pair(weft=old)
         follower = self.start_node(3, weft=old)
         agree([diskless, leader, follower], (1, 2, 3))

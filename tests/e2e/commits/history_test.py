@@ -15,7 +15,7 @@ from support.files import FAST, final_names, lines_in
 from support.flow import Flow
 from support.machine import needs
 from support.programs import DONE, NO, TIMED_OUT, Program, Stories
-from support.released import SECOND, THIRD, released_python, released_weft
+from support.released import V0_2, V0_3, released_python, released_weft
 
 LOST = "so it has lost its commit history; start again with a new directory"
 BEHIND = r"the cluster is only at epoch \d+, " + LOST
@@ -255,7 +255,7 @@ class StoppedNode(Directories):
 
 class Releases(Directories):
     def write_released_batch(self, record, after):
-        library = released_python(THIRD, self.path("released"))
+        library = released_python(V0_3, self.path("released"))
         program = """if True:
             import sys, weft
             for batch in weft.connect(sys.argv[1]).batches("python", sys.argv[2], int(sys.argv[3])):
@@ -268,31 +268,31 @@ class Releases(Directories):
         self.assertEqual((reader.returncode, received), (DONE, record))
         return int(number)
 
-    @needs(SECOND, THIRD)
+    @needs(V0_2, V0_3)
     def test_directories_survive_upgrades_and_rollbacks(self):
         records = [b"1", b"2", b"3", b"4"]
         last = 0
-        for record, program in zip(records, (released_weft(THIRD), WEFT) * 2):
+        for record, program in zip(records, (released_weft(V0_3), WEFT) * 2):
             self.write_output(record, program=program)
             self.write_pipe(record, program=program)
             write = self.write_batch if program == WEFT else self.write_released_batch
             last = write(record, last)
-        self.write_output(b"5", program=released_weft(SECOND))
+        self.write_output(b"5", program=released_weft(V0_2))
         self.assertEqual(lines_in(self.path("out")), [*records, b"5"])
         self.assertEqual(lines_in(self.path("piped")), records)
 
-    @needs(SECOND, THIRD)
+    @needs(V0_2, V0_3)
     def test_directory_without_a_marker_is_compared_by_its_files(self):
         self.reach(20)
-        self.write_output(b"a", program=released_weft(SECOND))
-        self.write_output(b"b", program=released_weft(THIRD))
+        self.write_output(b"a", program=released_weft(V0_2))
+        self.write_output(b"b", program=released_weft(V0_3))
         self.restart(self.node, is_emptied=True)
         self.expect_refusal(self.output(), BEHIND)
 
-    @needs(THIRD)
+    @needs(V0_3)
     def test_released_node_that_has_lost_its_history_is_refused(self):
         self.reach(40)
         self.write_output(b"a")
-        self.node.weft = released_weft(THIRD)
+        self.node.weft = released_weft(V0_3)
         self.restart(self.node, is_emptied=True)
         self.expect_refusal(self.output(), BEHIND)

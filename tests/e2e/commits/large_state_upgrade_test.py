@@ -6,7 +6,7 @@ import pathlib
 from support.cluster import WEFT, ClusterTest, agree, wait_until
 from support.files import lines_in
 from support.programs import DONE, FAST, Stories, joined
-from support.released import EIGHTH, released_weft
+from support.released import V0_8, released_weft
 from support.voters import voters_are
 
 # A state with more than 64 entries is abridged.
@@ -16,7 +16,7 @@ NAMES = [f"export-{i}" for i in range(66)]
 class LargeState(ClusterTest, Stories):
     """Three voters, of which the running one with the lowest number leads."""
 
-    release = EIGHTH
+    release = V0_8
     usual_seconds = 20
 
     def setUp(self) -> None:

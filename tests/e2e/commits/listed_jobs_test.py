@@ -11,7 +11,7 @@ from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
 from support.files import hidden_names, lines_in
 from support.machine import needs
 from support.programs import DONE, FAST, NO, Program, Stories, joined, lines_of
-from support.released import EIGHTH, SEVENTH, released_weft
+from support.released import V0_7, V0_8, released_weft
 
 USAGE = 2
 EARLIER = "had already finished before this sink started"
@@ -401,10 +401,10 @@ class PartitionedDeadLetters(DeadLetters):
     flags = ("--partition", "0/1")
 
 
-@needs(SEVENTH)
+@needs(V0_7)
 class OlderNode(Job):
     def test_list_is_refused_at_and_beside_a_node_of_release_0_7(self):
-        older = self.start_node(2, weft=released_weft(SEVENTH), **FAST, **{"admin.bind": ""})
+        older = self.start_node(2, weft=released_weft(V0_7), **FAST, **{"admin.bind": ""})
         agree([self.node, older], [1, 2])
         self.fails_with(self.sink("a,b"), "runs a release before 0.8")
         self.node.socket = older.socket
@@ -441,10 +441,10 @@ class Overlap(Job):
         self.succeeds(sink, b"a1", b"o1")
 
 
-@needs(EIGHTH)
+@needs(V0_8)
 class OverlapWithOlderNode(Job):
     def test_sources_at_a_node_of_release_0_8_reach_only_their_own_job(self):
-        older = self.start_node(2, weft=released_weft(EIGHTH), **FAST, **{"admin.bind": ""})
+        older = self.start_node(2, weft=released_weft(V0_8), **FAST, **{"admin.bind": ""})
         agree([self.node, older], [1, 2])
         first = self.sink("a,")
         running = self.source(older, "--name", "a")

@@ -15,7 +15,7 @@ from support.files import FAST, final_names, hidden_names, lines_in, marked_name
 from support.flow import Flow
 from support.machine import needs
 from support.programs import DONE, Stories
-from support.released import SECOND, THIRD, released_weft
+from support.released import V0_2, V0_3, released_weft
 
 
 def plain_files(directory):
@@ -225,21 +225,21 @@ class EarlierReleases(Output):
             name.startswith(".") for name in plain_files(self.out)))
         self.next_file(".csv")
         self.check(flow, [sink, other], self.out, self.path("other"))
-        self.assertEqual("unfinished job" in sink.said(), release == THIRD, sink.said())
+        self.assertEqual("unfinished job" in sink.said(), release == V0_3, sink.said())
 
-    @needs(SECOND)
+    @needs(V0_2)
     def test_files_of_0_2_whose_epoch_commits(self):
-        self.upgrade(SECOND, True)
+        self.upgrade(V0_2, True)
 
-    @needs(THIRD)
+    @needs(V0_3)
     def test_files_of_0_3_whose_epoch_commits(self):
-        self.upgrade(THIRD, True)
+        self.upgrade(V0_3, True)
 
-    @needs(THIRD)
+    @needs(V0_3)
     def test_files_of_0_3_whose_epoch_is_undecided(self):
-        self.upgrade(THIRD, False)
+        self.upgrade(V0_3, False)
 
-    @needs(THIRD)
+    @needs(V0_3)
     def test_0_3_settles_files_that_are_moved_out_of_the_subdirectory(self):
         """This is how a user goes back to an earlier release after a crash."""
         sink = self.sink()
@@ -250,17 +250,17 @@ class EarlierReleases(Output):
         self.kill_with_marked_file(sink, other, True)
         for name in hidden_names(self.out):
             os.rename(os.path.join(self.out, name), os.path.join(self.out, os.path.basename(name)))
-        old = self.sink(weft=released_weft(THIRD))
+        old = self.sink(weft=released_weft(V0_3))
         wait_until("it has taken over", lambda: "earlier run" in old.said())
         # This may be the settled file, so it does not prove that `old` is attached.
         self.next_file()
         self.next_file()
         self.check(flow, [old, other], self.out, self.path("other"))
 
-    @needs(SECOND, THIRD)
+    @needs(V0_2, V0_3)
     def test_running_recvs_of_both_releases_are_not_disturbed(self):
-        olds = [self.sink(weft=released_weft(THIRD)),
-                self.sink(number=2, weft=released_weft(SECOND))]
+        olds = [self.sink(weft=released_weft(V0_3)),
+                self.sink(number=2, weft=released_weft(V0_2))]
         self.sinks_on(self.nodes[0], self.nodes, key="weft:commits")
         flow = self.flow()
         self.next_file()

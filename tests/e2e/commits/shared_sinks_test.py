@@ -6,7 +6,7 @@ import re
 from support.cluster import WEFT, agree, wait_until
 from support.files import Files, final_names
 from support.machine import needs
-from support.released import SECOND, released_weft
+from support.released import V0_2, released_weft
 
 
 class Shared(Files):
@@ -90,7 +90,7 @@ class RandomEndsInOneDirectory(RandomEndsOfSharedSinks):
         self.own_dirs = [self.dirs[0]] * 4
 
 
-@needs(SECOND)
+@needs(V0_2)
 class BesideEarlierNodes(Shared):
     """Nodes 1 and 3 are of version 0.2."""
 
@@ -98,7 +98,7 @@ class BesideEarlierNodes(Shared):
         super().setUp()
         for number in (1, 3):
             self.nodes[number - 1].stop()
-            self.nodes[number - 1] = self.start_node(number, weft=released_weft(SECOND),
+            self.nodes[number - 1] = self.start_node(number, weft=released_weft(V0_2),
                                                      **self.settings)
         agree(self.nodes, (1, 2, 3))
 

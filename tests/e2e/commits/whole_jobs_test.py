@@ -10,7 +10,7 @@ from support.cluster import ClusterTest, agree, wait_until
 from support.files import lines_in
 from support.machine import needs
 from support.programs import DONE, FAST, NO, Program, Stories, joined, lines_of
-from support.released import SIXTH, released_weft
+from support.released import V0_6, released_weft
 
 
 class Job(ClusterTest, Stories):
@@ -148,12 +148,12 @@ class Chain(Recv):
         self.downstream = ()
 
 
-@needs(SIXTH)
+@needs(V0_6)
 class OlderLeader(Recv):
     """The leader, which also has the sources, runs release 0.6."""
 
     def start_cluster(self):
-        self.sender = self.start_node(1, weft=released_weft(SIXTH), **FAST, **{"admin.bind": ""})
+        self.sender = self.start_node(1, weft=released_weft(V0_6), **FAST, **{"admin.bind": ""})
         self.node = self.start_node(2, **FAST)
         agree([self.sender, self.node], [1, 2])
 
@@ -222,14 +222,14 @@ class Names(Job):
         self.send_well(self.sender, b"b1\n")
         self.fails_with(sink, "was lost earlier in this job")
 
-    @needs(SIXTH)
+    @needs(V0_6)
     def test_release_0_6_resumes_an_unfinished_job(self):
         sink = self.sink()
         self.begin(b"a1", "--name", "a").kill()
         self.waits_for(sink, "a")
         sink.kill()
         self.node.stop()
-        self.node.weft = released_weft(SIXTH)
+        self.node.weft = released_weft(V0_6)
         self.node.start()
         sink = self.sink()
         self.complete("a", b"a1", b"a2")

@@ -18,7 +18,7 @@ from support.c_programs import HEADER
 from support.cluster import ClusterTest, SharedClusterTest, agree, check_growth
 from support.groups import WAIT_S, CMember, joined, opened, together
 from support.machine import needs
-from support.released import EIGHTH, released_python, released_weft
+from support.released import V0_8, released_python, released_weft
 
 
 def import_numpy():
@@ -299,11 +299,11 @@ class Aborts(SharedClusterTest):
             self.assertEqual(successor.allreduce(1), 1)
 
 
-@needs(EIGHTH)
+@needs(V0_8)
 class Released(ClusterTest):
     def test_old_node_carries_buffers_and_old_member_fails(self):
         nodes = [self.cluster.node(1).start(), self.cluster.node(2)]
-        nodes[1].weft = released_weft(EIGHTH)
+        nodes[1].weft = released_weft(V0_8)
         nodes[1].start()
         agree(nodes, [1, 2])
         first, second = groups = members(self, nodes, "pc", "old-node")
@@ -314,6 +314,6 @@ class Released(ClusterTest):
         old = self.start_process(
             [sys.executable, "-c", "import weft; weft.connect().group('old', 2, print).barrier(1)"],
             env={"WEFT_NODE_SOCKET": nodes[1].socket,
-                 "PYTHONPATH": released_python(EIGHTH, self.path("old"))}, stderr=subprocess.PIPE)
+                 "PYTHONPATH": released_python(V0_8, self.path("old"))}, stderr=subprocess.PIPE)
         self.assertRaises(weft.GroupError, opened(nodes[0], "old", 2).allreduce, 1)
         self.assertIn(b"GroupError", old.communicate(timeout=WAIT_S)[1])

@@ -17,7 +17,7 @@ from support import ROOT, c_programs
 from support.cluster import ClusterTest
 from support.machine import needs
 from support.programs import Shared, Stories, joined
-from support.released import FIRST, SECOND, THIRD, released_weft
+from support.released import V0_1, V0_2, V0_3, released_weft
 from weft import _xxh3
 
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"
@@ -145,18 +145,18 @@ class LibraryKeysAtOtherNodes(ClusterTest, Stories):
         with weft.connect(node.socket).source("orders", name="import", timeout=30) as source:
             self.assertEqual(source.committed, 1)
 
-    @needs(FIRST, SECOND, THIRD)
+    @needs(V0_1, V0_2, V0_3)
     def test_python_keys_work_with_every_released_node(self):
         async def send_with_asyncio(path):
             async with (await weft.aio.connect(path)).source("aio", bytes.lower) as source:
                 await source.send("asyncio")
 
-        for number, release in enumerate((FIRST, SECOND, THIRD), 1):
+        for number, release in enumerate((V0_1, V0_2, V0_3), 1):
             node = self.cluster.node(number, weft=released_weft(release), seeds=[],
-                                     **{"admin.bind": ""} if release != FIRST else {}).start()
+                                     **{"admin.bind": ""} if release != V0_1 else {}).start()
             sinks = [self.recv(node, stage=stage) for stage in ("keys", "aio")]
             with weft.connect(node.socket).source("keys", bytes.lower, timeout=30) as source:
-                if release == FIRST:
+                if release == V0_1:
                     with self.assertRaisesRegex(ValueError, "needs a node of release 0.2"):
                         source.send("OUTSIDE")
                 else:
@@ -166,5 +166,5 @@ class LibraryKeysAtOtherNodes(ClusterTest, Stories):
             asyncio.run(asyncio.wait_for(send_with_asyncio(node.socket), 30))
             self.end_well(*sinks)
             self.assertEqual(sinks[0].lines(),
-                             [b"inside"] if release == FIRST else [b"OUTSIDE", b"inside"])
+                             [b"inside"] if release == V0_1 else [b"OUTSIDE", b"inside"])
             self.assertEqual(sinks[1].lines(), [b"asyncio"])

@@ -11,7 +11,7 @@ from support.cluster import ClusterTest
 from support.machine import needs
 from support.pages import saved_file
 from support.programs import joined
-from support.released import THIRD, released_weft
+from support.released import V0_3, released_weft
 
 PAGE = "docs/reference/sources.md"
 
@@ -92,9 +92,9 @@ class LibraryPositions(ClusterTest):
                 self.assertEqual(self.resume_after_kills(language),
                                  ["None 0", "20 5", "20 7", "40 0"])
 
-    @needs(THIRD)
+    @needs(V0_3)
     def test_killed_program_resumes_by_count_at_a_released_node(self):
-        self.start_node(weft=released_weft(THIRD))
+        self.start_node(weft=released_weft(V0_3))
         for language in PROGRAMS:
             with self.subTest(language):
                 self.assertEqual(self.resume_after_kills(language),
@@ -135,17 +135,17 @@ class LibraryPositions(ClusterTest):
         with node.source("orders", name="import", timeout=30) as source:
             self.assertEqual((source.position, source.skip), (b"\0", 0))
 
-    @needs(THIRD)
+    @needs(V0_3)
     def test_released_clients_ignore_positions(self):
         """The released `weft send` contains the released C library."""
         self.start_node()
         records = self.read("orders")
         subprocess.run([*PROGRAMS["c"], self.node.socket, "orders", "3", "2"],
                        stdin=subprocess.DEVNULL, check=True, timeout=60)
-        subprocess.run([released_weft(THIRD), "send", "orders", "--name", "import"],
+        subprocess.run([released_weft(V0_3), "send", "orders", "--name", "import"],
                        input=b"0\n1\n2\n3\n", env=self.environment, check=True, timeout=60)
         archive = self.path("released.zip")
-        subprocess.run(["git", "-C", ROOT, "archive", "-o", archive, f"{THIRD}:clients/python/src"],
+        subprocess.run(["git", "-C", ROOT, "archive", "-o", archive, f"{V0_3}:clients/python/src"],
                        check=True)
         subprocess.run([sys.executable, "-c", "import weft\n"
                         "with weft.connect().source('orders', name='import') as source:\n"

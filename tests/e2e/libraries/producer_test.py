@@ -21,7 +21,7 @@ from support import PYTHON_LIBRARY, ROOT
 from support.cluster import LIMIT_S, WEFT, ClusterTest, freeze, wait_until
 from support.machine import needs
 from support.programs import Stories
-from support.released import FIFTH, FIRST, LATEST, OLDER, SIXTH, released_python, released_weft
+from support.released import LATEST, OLDER, V0_1, V0_5, V0_6, released_python, released_weft
 
 sys.path.insert(0, PYTHON_LIBRARY)
 import weft
@@ -200,9 +200,9 @@ class Restarts(ProducerTest):
         held.result()
         self.expect_records(["before", "held"])
 
-    @needs(SIXTH)
+    @needs(V0_6)
     def test_a_quiet_producer_ends_its_input_at_a_shutdown(self):
-        self.start(released_weft(SIXTH))  # A newer node that is alone may end the source first.
+        self.start(released_weft(V0_6))  # A newer node that is alone may end the source first.
         sink = self.start_sink("--follow")
         self.producer.send("before")
         stream = self.producer._sender.get()._stream
@@ -234,9 +234,9 @@ class Restarts(ProducerTest):
     def test_a_written_record_is_not_sent_again(self):
         self.check_killed_node(WEFT)
 
-    @needs(FIFTH)
+    @needs(V0_5)
     def test_it_reconnects_to_a_node_of_release_5(self):
-        self.check_killed_node(released_weft(FIFTH))
+        self.check_killed_node(released_weft(V0_5))
 
     @needs(*LATEST)
     def test_sources_of_the_latest_releases_ignore_the_notice(self):
@@ -250,7 +250,7 @@ class Restarts(ProducerTest):
         self.start()
         sink = self.recv(self.node, "--follow")
         programs = []
-        for release in set(releases) - {FIRST}:  # The first release had no Python library.
+        for release in set(releases) - {V0_1}:  # Release 0.1 had no Python library.
             programs.append(self.python("""
                 with weft.connect().source(stage) as source:
                     for line in sys.stdin:

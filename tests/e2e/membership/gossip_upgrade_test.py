@@ -2,14 +2,14 @@
 
 from support.cluster import WEFT, ClusterTest, Node, agree, wait_until
 from support.machine import needs
-from support.released import EIGHTH, released_weft
+from support.released import V0_8, released_weft
 
 
 def syns_received(node: Node) -> int:
     return int(node.info()["gossip"]["syns_received"]["v1"])
 
 
-@needs(EIGHTH)
+@needs(V0_8)
 class GossipUpgrade(ClusterTest):
     def check_gossip(self, nodes: list[Node], newest: Node) -> None:
         agree(nodes, (1, 2, 3))
@@ -23,7 +23,7 @@ class GossipUpgrade(ClusterTest):
             self.assertEqual((dropped["type"], dropped["digest"]), (0, 0))
 
     def test_old_nodes_get_no_compact_digest_during_an_upgrade_and_a_rollback(self) -> None:
-        old = released_weft(EIGHTH)
+        old = released_weft(V0_8)
         settings = {"admin.bind": "", "security.key_file": self.key_file()}
         nodes = self.start_nodes(3, weft=old, **settings)
         for program in WEFT, old:

@@ -12,7 +12,7 @@ from support.cluster import wait_until
 from support.disks import on_small_disk
 from support.machine import needs
 from support.programs import NO, Program
-from support.released import THIRD, released_weft
+from support.released import V0_3, released_weft
 
 
 class Python(Reports, BusyWorker):
@@ -194,13 +194,13 @@ class Partitions(Reports):
         self.check_standbys(self.pipe_in, "pipe")
 
 
-@needs(THIRD)
+@needs(V0_3)
 class ReleasedNode(Reports):
     def test_pipe_sends_only_its_text(self):
         node = self.nodes[0]
         node.kill()
         node.settings["node.data_dir"] = self.path("released")
-        current, node.weft = node.weft, released_weft(THIRD)
+        current, node.weft = node.weft, released_weft(V0_3)
         node.start()
         node.weft = current
         self.output()

@@ -6,7 +6,7 @@ import time
 from support.admin import ask, served
 from support.cluster import ClusterTest, agree, wait_until
 from support.machine import needs
-from support.released import FIRST, SECOND, released_weft
+from support.released import V0_1, V0_2, released_weft
 
 WRONG = {"gossip.advertise": "127.0.0.1:9"}
 
@@ -52,10 +52,10 @@ class Health(ClusterTest):
         agree([first, second.start()], [1, 2])
         wait_until("a checkpoint commits", lambda: second.call("barrier")[0] == 0)
 
-    @needs(FIRST, SECOND)
+    @needs(V0_1, V0_2)
     def test_nodes_beside_earlier_releases(self):
         old = [self.cluster.node(i, weft=released_weft(commit)).start()
-               for i, commit in ((1, FIRST), (2, SECOND))]
+               for i, commit in ((1, V0_1), (2, V0_2))]
         new = self.cluster.node(3).start()
         wrong = self.cluster.node(4, **WRONG).start()
         agree([*old, new, wrong], [1, 2, 3, 4])

@@ -15,7 +15,7 @@ from support.cluster import DEFAULT_PHI, LIMIT_S, WEFT, ClusterTest, agree, wait
 from support.disks import on_small_disk
 from support.files import lines_in
 from support.machine import needs
-from support.released import THIRD, released_weft
+from support.released import V0_3, released_weft
 
 SLOW_WORKER = """
 import sys, time, weft
@@ -229,10 +229,10 @@ class UnevenKeys(StagesTest):
         self.assertGreater(min(len(first), len(second)), 400)
 
 
-@needs(THIRD)
+@needs(V0_3)
 class Released(StagesTest):
     def test_a_node_or_client_of_release_0_3_has_an_unknown_backlog(self):
-        earlier = released_weft(THIRD)
+        earlier = released_weft(V0_3)
         new = self.start_node(1)
         old = self.start_node(2, weft=earlier)
         agree([new, old], [1, 2])

@@ -9,7 +9,7 @@ from support.healing import Healing
 from support.hosts import HostsTest
 from support.machine import needs
 from support.programs import DONE, lines_of
-from support.released import FIRST, released_weft
+from support.released import V0_1, released_weft
 
 
 class Moving(HostsTest, Healing):
@@ -62,11 +62,11 @@ class Streams(Moving):
 class BesideAnEarlierRelease(Moving):
     """It takes a node at another address for another process."""
 
-    @needs(FIRST)
+    @needs(V0_1)
     def test_streams_fail_with_exact_counts(self):
         a, b, c = self.nodes
         self.hosts.add(4)
-        old = self.node(4, weft=released_weft(FIRST))
+        old = self.node(4, weft=released_weft(V0_1))
         agree([*self.nodes, old], [1, 2, 3, 4])
         load = self.streaming(a, [b, c])
         self.hosts.move(2, 20)

@@ -6,7 +6,7 @@ import os
 from support.cluster import agree, wait_until
 from support.hosts import HostsTest
 from support.machine import needs
-from support.released import FIRST, released_weft
+from support.released import V0_1, released_weft
 
 KEYS = 60
 
@@ -45,9 +45,9 @@ class Packets(HostsTest):
         for node in [*self.nodes, late]:
             self.assertEqual(node.info()["gossip"]["dropped"]["part"], 0)
 
-    @needs(FIRST)
+    @needs(V0_1)
     def test_beside_a_released_node_too(self):
-        self.join(5, weft=released_weft(FIRST))
+        self.join(5, weft=released_weft(V0_1))
         values = self.write_keys(self.nodes[1])
         late = self.join(4)
         agree([*self.nodes, late], [1, 2, 3, 4, 5])
@@ -92,10 +92,10 @@ class Upgrade(HostsTest):
         self.assertEqual(taken.communicate(timeout=30)[0], b"a\nb\nc\n")
         self.assertEqual(source.run("barrier").returncode, 0)
 
-    @needs(FIRST)
+    @needs(V0_1)
     def test_nodes_are_upgraded_one_after_another(self):
         for number in (1, 2, 3):
-            self.replace(number, weft=released_weft(FIRST))
+            self.replace(number, weft=released_weft(V0_1))
         for number in (1, 2, 3):
             self.replace(number)
             self.assertEqual(len(self.shows_versions()), 1 if number == 3 else 2)

@@ -7,7 +7,7 @@ from support.cluster import ClusterTest, agree
 from support.machine import needs
 from support.programs import FAST, Stories
 from support.proxy import TcpProxy
-from support.released import EIGHTH, released_weft
+from support.released import V0_8, released_weft
 
 REGISTERED_MAX = 1024
 REGISTER = """
@@ -95,7 +95,7 @@ class RegisterPeer(ClusterTest, Stories):
         two = self.start_node(2, **FAST)
         self.assertEqual(self.address_used(node, two), two.info()["shuffle"]["addr"])
 
-    @needs(EIGHTH)
+    @needs(V0_8)
     def test_older_node_must_be_upgraded(self):
-        node = self.start_node(1, weft=released_weft(EIGHTH), **FAST)
+        node = self.start_node(1, weft=released_weft(V0_8), **FAST)
         self.assertIn("release before 0.9", self.register(node, 2, self.proxy_of(node)))

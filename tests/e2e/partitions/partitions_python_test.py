@@ -12,7 +12,7 @@ import weft.aio
 from support.c_programs import CLIENT
 from support.cluster import Cluster, ClusterTest, SharedClusterTest, agree, wait_until
 from support.machine import needs
-from support.released import THIRD, released_weft
+from support.released import V0_3, released_weft
 
 KEYS = [b"key %d" % n for n in range(60)]
 
@@ -273,10 +273,10 @@ class Partitions(SharedClusterTest):
         asyncio.run(main())
 
 
-@needs(THIRD)
+@needs(V0_3)
 class EarlierRelease(ClusterTest):
     def test_worker_asks_for_an_upgrade(self):
-        node = self.cluster.node(1, weft=released_weft(THIRD),
+        node = self.cluster.node(1, weft=released_weft(V0_3),
                                  **{"node.data_dir": self.path("data")})
         batches = weft.connect(node.start().socket).batches("s", self.path("b"), None, timeout=60,
                                                             partition=(0, 1))

@@ -12,7 +12,7 @@ from support.c_programs import CLIENT
 from support.cluster import LIMIT_S, WEFT, agree, wait_until, with_growing_timeout
 from support.machine import needs
 from support.partitions import KEY_FIELD, KEYS, PartitionTest
-from support.released import THIRD, released_weft
+from support.released import V0_3, released_weft
 
 
 class KeysStay(PartitionTest):
@@ -403,11 +403,11 @@ class Owners(PartitionTest):
                                  [key for key in KEYS if expected[key] == node])
 
 
-@needs(THIRD)
+@needs(V0_3)
 class EarlierRelease(PartitionTest):
     def test_a_claim_waits_until_the_last_node_is_upgraded(self):
         a = self.start_node(1)
-        old = self.start_node(2, weft=released_weft(THIRD))
+        old = self.start_node(2, weft=released_weft(V0_3))
         agree([a, old], [1, 2])
         result = subprocess.run(
             [WEFT, "-S", old.socket, "recv", "s", "--commit-to", self.path("p1"),

@@ -7,7 +7,7 @@ from support.cluster import WEFT, agree, wait_until
 from support.machine import needs
 from support.pipes import OneNode
 from support.programs import DONE, Program
-from support.released import FOURTH, released_weft
+from support.released import V0_4, released_weft
 
 
 class Copies(OneNode):
@@ -104,7 +104,7 @@ class OneRelease(Copies):
         self.arrives(b"first", b"first")
 
 
-@needs(FOURTH)
+@needs(V0_4)
 class MixedReleases(Copies):
     def restart(self, weft):
         node = self.nodes[0]
@@ -114,7 +114,7 @@ class MixedReleases(Copies):
         node.weft = WEFT
 
     def test_record_is_kept_under_a_leader_of_release_0_4(self):
-        self.restart(released_weft(FOURTH))
+        self.restart(released_weft(V0_4))
         self.nodes.append(self.start_node(2, **self.settings))
         agree(self.nodes, (1, 2))
         self.copy_with_input()
@@ -124,7 +124,7 @@ class MixedReleases(Copies):
     def test_release_0_4_opens_a_state_with_the_record(self):
         self.copy_with_input()
         self.passes_on(b"first")
-        self.restart(released_weft(FOURTH))
+        self.restart(released_weft(V0_4))
         self.output()
         self.start("current")
         self.feed(b"second\n")

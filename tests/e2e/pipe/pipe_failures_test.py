@@ -10,7 +10,7 @@ from support.disks import on_small_disk
 from support.machine import needs
 from support.pipes import OneNode
 from support.programs import DONE, NO, joined
-from support.released import EIGHTH, THIRD, released_weft
+from support.released import V0_3, V0_8, released_weft
 
 # Copies its input, but fails at a line that contains "bad".
 PICKY = ("awk", "/bad/ { exit 2 } { print }")
@@ -96,9 +96,9 @@ class RetriedJobs(OneNode):
         self.path(f"pipe1/in/.{self.stage()}.sources", "a+")
         self.assertEqual(self.job("a"), (NO, NO))
 
-    @needs(EIGHTH)
+    @needs(V0_8)
     def test_job_that_release_0_8_has_begun_stays_incomplete(self):
-        self.nodes[0].weft = released_weft(EIGHTH)
+        self.nodes[0].weft = released_weft(V0_8)
         pipe = self.listing("a,b")
         self.nodes[0].weft = WEFT
         self.feed(b"bad\n", "--name", "a")
@@ -160,10 +160,10 @@ class SettingAside(OneNode):
         self.assertIn("set aside 1 unprocessed record in", pipe.said())
         self.assertEqual((self.lines(), self.failed()), ([], [b"older\n", b"a\n"]))
 
-    @needs(THIRD)
+    @needs(V0_3)
     def test_input_that_blocks_a_released_pipe_is_set_aside(self):
         sink = self.sink(1)
-        self.nodes[0].weft = released_weft(THIRD)
+        self.nodes[0].weft = released_weft(V0_3)
         pipe = self.pipe(1, *PICKY)
         self.nodes[0].weft = WEFT
         self.feed(b"bad\n", "--name", "once")

@@ -10,7 +10,7 @@ from support.cluster import WEFT, freeze, wait_until
 from support.machine import needs
 from support.pipes import OneNode
 from support.programs import Program
-from support.released import FOURTH, released_weft
+from support.released import V0_4, released_weft
 
 # Copies its input, reports that, and then waits for permission to exit.
 GATED = 'cat; : > "$0.ran"; until test -e "$0.go"; do sleep 0.02; done'
@@ -110,11 +110,11 @@ class Locks(Standby):
         self.start("cat")
         self.arrives(b"first", b"second")
 
-    @needs(FOURTH)
+    @needs(V0_4)
     def test_release_0_4_sends_output_that_a_successor_has_renamed(self):
         self.leave_renamed_output()
         self.output()
-        self.nodes[0].weft = released_weft(FOURTH)
+        self.nodes[0].weft = released_weft(V0_4)
         self.start("cat")
         self.nodes[0].weft = WEFT
         self.arrives(b"first", b"second")

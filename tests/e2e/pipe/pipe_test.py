@@ -10,7 +10,7 @@ from support.cluster import REPEAT, WEFT, agree, freeze, seeded, wait_until
 from support.machine import needs
 from support.pipes import Piped
 from support.programs import DONE, Program, joined
-from support.released import SECOND, released_weft
+from support.released import V0_2, released_weft
 
 LINES = 60000
 KILLS = 8 * REPEAT
@@ -190,12 +190,12 @@ class Programs(Piped):
         self.assertFalse(os.path.exists(ended))
 
 
-@needs(SECOND)
+@needs(V0_2)
 class PipeOfReleasedNode(Piped):
     """A node of version 0.2 knows neither names nor the request "status"."""
 
     def setUp(self):
-        self.settings = {**self.settings, "weft": released_weft(SECOND)}
+        self.settings = {**self.settings, "weft": released_weft(V0_2)}
         super().setUp()
         for node in self.nodes:
             node.weft = WEFT  # the commands are of this version

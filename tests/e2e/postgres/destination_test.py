@@ -8,7 +8,7 @@ import subprocess
 
 from support.machine import needs, program
 from support.postgres_workers import PROLOGUE, PostgresTest, SharedPostgresTest, Worker
-from support.released import FIFTH, SEVENTH, SIXTH, released_python, released_weft
+from support.released import V0_5, V0_6, V0_7, released_python, released_weft
 
 LINES = [str(number) for number in range(100)]
 READER = """
@@ -51,13 +51,13 @@ class Destination(SharedPostgresTest):
         self.send(LINES)
         self.expect_lines(LINES)
 
-    @needs(FIFTH)
+    @needs(V0_5)
     def test_worker_of_release_0_5_is_admitted(self):
         self.worker()
         self.expect_sinks(1)
         old = Worker(self.cluster.dir, self.nodes[0],
                      f"{PROLOGUE}weft.postgres.process(stage, database, function)", self.name,
-                     self.postgres.url(), library=released_python(FIFTH, self.path("released")))
+                     self.postgres.url(), library=released_python(V0_5, self.path("released")))
         self.addCleanup(old.kill)
         self.expect_sinks(2)
 
@@ -82,10 +82,10 @@ class Destination(SharedPostgresTest):
             self.postgres.query("".join(f"DROP TABLE {name};" for name in self.tables()))
         self.assertIn("weft_batches", self.tables())
 
-    @needs(SIXTH)
+    @needs(V0_6)
     def test_dump_of_release_0_6_is_restored_over_upgraded_tables(self):
         old = self.worker("function = lambda batch, db: 1 / 0",
-                          library=released_python(SIXTH, self.path("released")))
+                          library=released_python(V0_6, self.path("released")))
         self.send(["dumped"])
         old.wait()
         dump, url = self.path("dump"), self.postgres.url()
@@ -133,13 +133,13 @@ class DestinationWithoutWorkers(PostgresTest):
         worker.kill()
         self.wait_until("the stage expires", lambda: "no longer belongs" in self.nodes[0].log())
 
-    @needs(SIXTH)
+    @needs(V0_6)
     def test_upgrade_from_0_6_and_rollback_keep_the_destination(self):
-        self.upgrade_and_roll_back(SIXTH)
+        self.upgrade_and_roll_back(V0_6)
 
-    @needs(SEVENTH)
+    @needs(V0_7)
     def test_upgrade_from_0_7_and_rollback_keep_the_destination(self):
-        self.upgrade_and_roll_back(SEVENTH)
+        self.upgrade_and_roll_back(V0_7)
 
     def upgrade_and_roll_back(self, release):
         current, released = self.nodes[0].weft, released_weft(release)

@@ -12,7 +12,7 @@ from support.clicks import WrongResult
 from support.clicks_worker import CRASH_CODE
 from support.machine import needs
 from support.postgres_mutations import QUEUE_MUTATIONS, SWITCH_MUTATIONS
-from support.released import SIXTH, released_python
+from support.released import V0_6, released_python
 
 THREADS = {"direct": 4, "pool": 3, "breaker": 2}
 STATEMENTS = {"move": b"weft_enqueue(", "pick": b"weft_pick(", "claim": b"weft_claim_key(",
@@ -121,7 +121,7 @@ class KeysAndLostConnections(WithKeys, postgres_exact_test.Exactness):
                         "DROP SEQUENCE delays")
 
 
-@needs(SIXTH)
+@needs(V0_6)
 class SwitchFromRelease6(WithKeys, postgres_exact_test.Exactness):
     """Workers of 0.6 create the tables, and are replaced one by one while the sources send."""
 
@@ -131,7 +131,7 @@ class SwitchFromRelease6(WithKeys, postgres_exact_test.Exactness):
 
     def setUp(self):
         super().setUp()
-        self.released = released_python(SIXTH, self.path("released"))
+        self.released = released_python(V0_6, self.path("released"))
 
     def options(self, route):
         return super().options(route) if self.has_key else {"max_records": 2}

@@ -9,7 +9,7 @@ from support import ROOT
 from support.machine import needs
 from support.postgres import PYTHONPATH
 from support.postgres_workers import SharedPostgresTest, python
-from support.released import SEVENTH, released_python
+from support.released import V0_7, released_python
 
 # The key is a record's first letter, unless a file exists whose name is the record's last letter.
 LOOKING_UP = """
@@ -98,10 +98,10 @@ class KeyReading(SharedPostgresTest):
         self.worker("weft.postgres._worker.NO_KEY_S = 0")
         self.expect_report("this worker has no key")
 
-    @needs(SEVENTH)
+    @needs(V0_7)
     def test_csv_key_with_spaces_stays_in_one_queue_through_an_upgrade_and_a_rollback(self):
         """All calls fail until the end, and the workers of the two releases take turns."""
-        released = released_python(SEVENTH, self.path("released"))
+        released = released_python(V0_7, self.path("released"))
         self.postgres.query(python("-m", "weft.postgres", path=[released, *PYTHONPATH]).stdout)
         lines = []
         for library, users in ((released, "a"), (None, "ab"), (released, "ab"), (None, "ab")):

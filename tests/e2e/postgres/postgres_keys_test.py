@@ -9,7 +9,7 @@ import unittest
 from support.machine import needs, program
 from support.postgres import PYTHONPATH, PgBouncer
 from support.postgres_workers import GRANT, HOLDING, SharedPostgresTest, python
-from support.released import SIXTH, released_python
+from support.released import V0_6, released_python
 
 BY_LETTER = "key=lambda record: record[:1], "
 RETRYING = BY_LETTER + "on_error='retry', "
@@ -364,11 +364,11 @@ class CompetingKeys(KeysTest):
         self.expect_exit(worker, "more than 1 records")
 
 
-@needs(SIXTH)
+@needs(V0_6)
 class KeysAndRelease6(KeysTest):
     def setUp(self):
         super().setUp()
-        self.library = released_python(SIXTH, self.path("released"))
+        self.library = released_python(V0_6, self.path("released"))
         self.postgres.query(python("-m", "weft.postgres", path=[self.library, *PYTHONPATH]).stdout)
 
     def user(self, name):

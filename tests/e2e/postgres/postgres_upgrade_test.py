@@ -5,7 +5,7 @@ import threading
 
 from support.postgres import PYTHONPATH
 from support.postgres_workers import GRANT, SharedPostgresTest, python
-from support.released import FIFTH, SEVENTH, SIXTH, released_python
+from support.released import V0_5, V0_6, V0_7, released_python
 
 PICKY = """
 weft.postgres._inbox.PART_BYTES = 1
@@ -93,8 +93,8 @@ class UpgradeTest(SharedPostgresTest):
         return finish
 
 
-class FromSeventh(UpgradeTest):
-    release = SEVENTH
+class FromV0_7(UpgradeTest):
+    release = V0_7
 
     def revision(self):
         return self.postgres.value("SELECT to_jsonb(u) -> 'revision' FROM weft_upgrade u")
@@ -139,8 +139,8 @@ class FromSeventh(UpgradeTest):
         self.wait_until("the tables are upgraded", lambda: self.revision() > 1)
 
 
-class FromSixth(UpgradeTest):
-    release = SIXTH
+class FromV0_6(UpgradeTest):
+    release = V0_6
 
     def test_upgrade_and_rollback_under_load_with_only_the_documented_grant(self):
         """Follows docs/operate/upgrading.md."""
@@ -172,8 +172,8 @@ class FromSixth(UpgradeTest):
         self.expect_lines("abcd")
 
 
-class FromFifth(UpgradeTest):
-    release = FIFTH
+class FromV0_5(UpgradeTest):
+    release = V0_5
 
     def test_deployment_upgrade_and_rollback_under_load_with_only_the_documented_grant(self):
         url, finish = self.user_with_the_released_grant(), self.start_load()

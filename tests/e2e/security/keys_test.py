@@ -27,7 +27,7 @@ from support.flow import Flow
 from support.frames import addr_of, frame, hello
 from support.machine import needs
 from support.programs import DONE, Stories
-from support.released import FIRST, released_weft
+from support.released import V0_1, released_weft
 
 HALF_OPEN = 10000  # connections
 REPLAYED = 50000 * REPEAT  # datagrams
@@ -300,10 +300,10 @@ class Changing(Keys):
         self.assertEqual(refused.returncode, 1)
         self.assertIn(b"node 3 (n3) has no data directory", refused.stderr)
 
-    @needs(FIRST)
+    @needs(V0_1)
     def test_a_plain_cluster_moves_without_losing_a_record(self):
         file = self.key_file()
-        nodes = [self.cluster.node(i, weft=released_weft(FIRST)).start() for i in (1, 2, 3)]
+        nodes = [self.cluster.node(i, weft=released_weft(V0_1)).start() for i in (1, 2, 3)]
         agree(nodes, [1, 2, 3])
         for security in ({"security.key_file": file, "security.insecure": "yes"},
                          {"security.key_file": file}):

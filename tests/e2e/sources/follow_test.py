@@ -12,7 +12,7 @@ import time
 
 from support.cluster import ClusterTest, freeze, wait_until
 from support.machine import needs
-from support.released import FIFTH, LATEST, SIXTH, released_weft
+from support.released import LATEST, V0_5, V0_6, released_weft
 
 
 class Following(ClusterTest):
@@ -294,9 +294,9 @@ class CutLines(Following):
     def test_latest_releases_resume_after_a_joined_line_and_hand_over_before_one(self):
         self.check_joined_lines_with(LATEST)
 
-    @needs(FIFTH, SIXTH)
+    @needs(V0_5, V0_6)
     def test_earlier_releases_resume_after_a_joined_line_and_hand_over_before_one(self):
-        self.check_joined_lines_with((FIFTH, SIXTH))
+        self.check_joined_lines_with((V0_5, V0_6))
 
     def check_joined_lines_with(self, releases):
         self.send_and_stop("a")
@@ -434,7 +434,7 @@ class RotatedWhileDown(Following):
         self.follow()
         self.expect(*"a87654321")
 
-    @needs(FIFTH)
+    @needs(V0_5)
     def test_each_release_resumes_from_the_position_of_the_other(self):
         self.send_lines("a")
         self.log.rename(self.beside(".1"))
@@ -442,7 +442,7 @@ class RotatedWhileDown(Following):
         self.kill()
         self.append("b\n")
         command = self.node.command("send", "s", self.log, "--follow", "--name", "n")
-        self.follower = self.start_process([released_weft(FIFTH), *command[1:]])
+        self.follower = self.start_process([released_weft(V0_5), *command[1:]])
         self.expect("a", "b")
         self.kill()
         self.append("c\n")

@@ -7,7 +7,7 @@ from support.cluster import agree, wait_until
 from support.files import Files, lines_in
 from support.machine import needs
 from support.programs import DONE, NO, joined
-from support.released import THIRD, released_weft
+from support.released import V0_3, released_weft
 
 TABLE_SIZE = 1024
 USAGE = 2
@@ -74,13 +74,13 @@ class Forget(Names):
         self.end_well(sink)
 
 
-@needs(THIRD)
+@needs(V0_3)
 class TablesOfEarlierRelease(Names):
     """The cluster begins on 0.3. While it is stopped, the test fills the stored tables."""
 
     def setUp(self):
         self.settings = {**self.settings, "checkpoint.expect": 3, "admin.bind": "",
-                         "weft": released_weft(THIRD)}
+                         "weft": released_weft(V0_3)}
         super().setUp()
         sink = self.sink(1)
         self.send_as(2, "import", [b"a"])

@@ -402,11 +402,11 @@ class Spool(Files):
         self.end_well(self.send_from(1))
         self.arrives([*lines, b"last"])
 
-    @needs(released.THIRD)
-    def test_directory_left_by_the_third_release_is_resumed(self):
+    @needs(released.V0_3)
+    def test_directory_left_by_release_0_3_is_resumed(self):
         self.put("a", [b"1"])
         self.put("b", [b"2"])
-        with subprocess.Popen([released.released_weft(released.THIRD), "send", self.stage(),
+        with subprocess.Popen([released.released_weft(released.V0_3), "send", self.stage(),
                                "--from", self.spool, "-S", self.nodes[0].socket],
                               stderr=subprocess.DEVNULL) as old:
             try:

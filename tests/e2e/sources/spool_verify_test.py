@@ -199,11 +199,11 @@ class Resuming(Spooling):
         self.run_spool(DONE, *JSON)
         self.arrives(OBJECTS[:9])
 
-    @needs(released.FOURTH)
-    def test_file_of_the_fourth_release_is_resumed_by_count(self):
+    @needs(released.V0_4)
+    def test_file_of_release_0_4_is_resumed_by_count(self):
         self.sink("--follow")
         self.put("day", joined([*OBJECTS[:3], b"oops"]))
-        subprocess.run([released.released_weft(released.FOURTH), "send", self.stage(), "--from",
+        subprocess.run([released.released_weft(released.V0_4), "send", self.stage(), "--from",
                         self.spool, *JSON, "-S", self.node.socket], capture_output=True, timeout=60)
         self.arrives(OBJECTS[:3])
         self.put(self.left()[0], joined(OBJECTS[:5]))

@@ -9,7 +9,7 @@ from support.cluster import ClusterTest, agree
 from support.files import Files, lines_in
 from support.machine import needs
 from support.programs import NO, Stories, joined
-from support.released import FIRST, SECOND, released_weft
+from support.released import V0_1, V0_2, released_weft
 
 MIB = 1 << 20
 SIZES = (16 * MIB, 1, 300_000, 262_132, 3 * MIB, 262_133, 5 * MIB, 100_000, 12 * MIB)
@@ -56,9 +56,9 @@ class LargeRecords(ClusterTest, Stories):
         sink.wait()
         return sent.stderr.decode()
 
-    @needs(FIRST, SECOND)
+    @needs(V0_1, V0_2)
     def test_nodes_of_earlier_releases_refuse_them(self):
-        for commit in (FIRST, SECOND):
+        for commit in (V0_1, V0_2):
             with self.subTest(commit):
                 old = self.cluster.node(1, **FAST, weft=released_weft(commit)).start()
                 new = self.cluster.node(2, **FAST)

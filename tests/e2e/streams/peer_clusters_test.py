@@ -13,7 +13,7 @@ from support.cluster import LIMIT_S, ClusterTest, agree, allow_files, check_grow
 from support.machine import needs
 from support.peers import Handles, records
 from support.programs import FAST, Shared, words
-from support.released import EIGHTH, released_weft
+from support.released import V0_8, released_weft
 from weft import Barrier, Message
 
 # This peer returns each record to its sender, and exits when it has returned a barrier too.
@@ -167,11 +167,11 @@ class ThirtyNodes(ClusterTest, Handles):
         check_growth(largest_kib, 128 << 10, "a node")
 
 
-@needs(EIGHTH)
+@needs(V0_8)
 class OlderNode(ClusterTest, Handles):
     def test_release_0_8_at_either_end_is_named(self):
         current = self.start_node(1, **FAST)
-        older = self.start_node(2, weft=released_weft(EIGHTH), **FAST, **{"admin.bind": ""})
+        older = self.start_node(2, weft=released_weft(V0_8), **FAST, **{"admin.bind": ""})
         agree([current, older], [1, 2])
         self.assertRaisesRegex(weft.WeftError, "local node.*before 0.9.*upgrade", self.open, older)
         with self.assertRaisesRegex(weft.WeftError, "before 0.9"):

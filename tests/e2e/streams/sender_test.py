@@ -3,7 +3,7 @@
 from support.cluster import ClusterTest, agree
 from support.machine import needs
 from support.programs import FAST, NO, Stories, joined, words
-from support.released import EIGHTH, released_weft
+from support.released import V0_8, released_weft
 
 
 class Sender(ClusterTest, Stories):
@@ -26,10 +26,10 @@ class Sender(ClusterTest, Stories):
         self.end_well(sink)
         self.assertEqual(sink.lines(), [b"1\tk,a", b"1\t1,2", b"1\tk,b", b"1\t3,4"])
 
-    @needs(EIGHTH)
+    @needs(V0_8)
     def test_older_node_can_send_but_cannot_name_senders(self):
         current = self.start_node(1, **FAST)
-        older = self.start_node(2, weft=released_weft(EIGHTH), **FAST)
+        older = self.start_node(2, weft=released_weft(V0_8), **FAST)
         agree([current, older], [1, 2])
         sink = self.recv(current, "--sender")
         self.send_well(older, joined(words(3)))

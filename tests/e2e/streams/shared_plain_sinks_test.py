@@ -9,7 +9,7 @@ from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, agree, freeze, wait_until
 from support.machine import needs
 from support.programs import DONE, NO, TIMED_OUT, Shared, Stories, joined, words
-from support.released import FIRST, SECOND, released_weft
+from support.released import V0_1, V0_2, released_weft
 
 HEADER = b"number,city"
 ROWS = [b'%d,"city %d"' % (i, i % 200) if i % 2 else b"%d,city %d" % (i, i % 199)
@@ -167,13 +167,13 @@ class PlainSinks(Shared, Shares):
         self.attached(self.nodes[1], 2)
 
 
-@needs(FIRST, SECOND)
+@needs(V0_1, V0_2)
 class BesideEarlierReleases(ClusterTest, Shares):
     def setUp(self):
         super().setUp()
         self.new = self.cluster.node(1).start()
         self.old = [self.cluster.node(2 + i, weft=released_weft(commit)).start()
-                    for i, commit in enumerate((FIRST, SECOND))]
+                    for i, commit in enumerate((V0_1, V0_2))]
         agree([self.new, *self.old], (1, 2, 3))
 
     def test_their_sinks_get_records_without_hashes(self):

@@ -1,7 +1,7 @@
 """The programs of earlier releases, built from this repository's history, for
 clusters in which old and new nodes work together.
 
-A test declares the releases that it uses, as in `@needs(THIRD)`, or in its class's attribute
+A test declares the releases that it uses, as in `@needs(V0_3)`, or in its class's attribute
 `release`. CI runs the tests that need only LATEST, and the release checks run the others.
 As a program, this module builds the releases that its arguments name.
 """
@@ -16,15 +16,15 @@ import tempfile
 
 from support import ROOT
 
-FIRST = "46fdcfd"  # 0.1
-SECOND = "1c6a257"  # 0.2, with committed files
-THIRD = "2b00565"  # 0.3, with batches, pipes and named sources
-FOURTH = "88889e7b"  # 0.4, with voters and partitions
-FIFTH = "a700c1ff"  # 0.5, with PostgreSQL workers, the follower and the journal
-SIXTH = "7fdc5c1e"  # 0.6, with producers and destinations
-SEVENTH = "b0745aef"  # 0.7, with keys in PostgreSQL workers, whole jobs and detours
-EIGHTH = "2d7ac90e"  # 0.8, with groups, listed jobs, zones and the listener
-RELEASES = (FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH)
+V0_1 = "46fdcfd"
+V0_2 = "1c6a257"  # It added committed files.
+V0_3 = "2b00565"  # It added batches, pipes and named sources.
+V0_4 = "88889e7b"  # It added voters and partitions.
+V0_5 = "a700c1ff"  # It added PostgreSQL workers, the follower and the journal.
+V0_6 = "7fdc5c1e"  # It added producers and destinations.
+V0_7 = "b0745aef"  # It added keys in PostgreSQL workers, whole jobs and detours.
+V0_8 = "2d7ac90e"  # It added groups, listed jobs, zones and the listener.
+RELEASES = (V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8)
 OLDER, LATEST = RELEASES[:-2], RELEASES[-2:]
 # All clones share the programs. Machines with other system libraries may share the home directory.
 FOLDER = os.path.join(os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache"), "weft",
