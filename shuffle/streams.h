@@ -23,15 +23,10 @@
  * broken connection is replaced within three times `connect_timeout`, its streams resume without
  * loss or duplicates. A stream to the local node works in the same way, but has no connection.
  *
- * The code has four layers, each of which calls only those below it:
- *
- *   shuffle     this interface; dispatches frames, runs the turn, and builds reports
- *   shuffle/cut        checkpoints and epochs; the two delivery modes
- *   shuffle/sources_sinks   the life cycles of sources, sinks and workers; the OPEN handshake
- *   shuffle/data_path       the shared state; routing, streams, windows and credit
- *
- * A lower layer reports events upwards through the table of its delivery mode
- * (shuffle/data_path/mode.h), or through a return value.
+ * This interface dispatches frames, runs the turn and builds reports. Below it lie the two delivery
+ * modes (barriers/ and exactly_once/), and then cut/, sources_sinks/, peers/ and data_path/, which
+ * docs/internals/architecture.md describes. A layer calls only lower layers. It reports events
+ * upwards through the table of its delivery mode (data_path/mode.h), or through a return value.
  *
  * This is a core: it performs no I/O. The node reports members, links and frames, and must drain
  * `shuffle_streams_next` after every call. It calls `shuffle_streams_flush` at the end of each

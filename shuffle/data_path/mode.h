@@ -2,7 +2,8 @@
  *
  * Each source and sink points to one of two constant tables, which at_most_once.c and
  * exactly_once.c define. The code that moves records reads the table's properties, and reports
- * events through its operations, so it needs to know nothing about checkpoints or epochs.
+ * events through its operations. That code stores marks and epochs, but the modes decide when a cut
+ * begins and what its outcome means.
  *
  * No operation is called for each record or for each DATA frame. */
 #pragma once
