@@ -1,9 +1,9 @@
 """Sinks that learn which node has sent each record: `weft recv --sender` and `weft_sink_sender`."""
 
-from support.cluster import ClusterTest, agree
+from support.cluster import WEFT, ClusterTest, agree
 from support.machine import needs
 from support.programs import FAST, NO, Stories, joined, words
-from support.released import V0_8, released_weft
+from support.released import V0_8, V0_9, released_weft
 
 
 class Sender(ClusterTest, Stories):
@@ -25,6 +25,17 @@ class Sender(ClusterTest, Stories):
             self.send_well(node, table, "--csv", "--key-field", "k")
         self.end_well(sink)
         self.assertEqual(sink.lines(), [b"1\tk,a", b"1\t1,2", b"1\tk,b", b"1\t3,4"])
+
+    @needs(V0_9)
+    def test_commands_compare_versions_as_numbers(self):
+        """As text, "0.10.0" would come before "0.9.0", the first release that names senders."""
+        node = self.start_node(1, **FAST)
+        for program in WEFT, released_weft(V0_9):
+            node.weft = program
+            sink = self.recv(node, "--sender")
+            self.send_well(node, b"a\n")
+            self.end_well(sink)
+            self.assertEqual(sink.lines(), [b"1\ta"])
 
     @needs(V0_8)
     def test_older_node_can_send_but_cannot_name_senders(self):
