@@ -13,6 +13,7 @@ stream with a checkpoint each second is counted beside itself without, in turns.
 import contextlib
 import json
 import os
+import signal
 import socket
 import struct
 import subprocess
@@ -151,7 +152,7 @@ def load(cluster, nodes):
         yield
     finally:
         for process in running:
-            process.kill()
+            process.send_signal(signal.SIGKILL)
             process.wait()
 
 

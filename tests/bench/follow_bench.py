@@ -68,7 +68,7 @@ def bench_follow(cluster, rounds):
             return rate
         finally:
             for program in programs:
-                program.kill()
+                program.end()
                 program.communicate()
             shutil.rmtree(out)
 
@@ -101,7 +101,7 @@ def send_rotated_files(node, directory, count):
         return cpu_seconds(programs[-1])
     finally:
         for program in programs:
-            program.kill()
+            program.end()
             program.communicate()
 
 

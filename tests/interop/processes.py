@@ -74,16 +74,20 @@ class Process:
 
     def pause(self):
         self.process.send_signal(signal.SIGSTOP)
+        if self.process.poll() is not None:
+            raise Failure(f"{self} exited with {self.process.returncode} before it was paused")
 
     def resume(self):
         self.process.send_signal(signal.SIGCONT)
 
     def kill(self):
         self.process.kill()
-        self.process.wait()
+        if self.process.wait() != -signal.SIGKILL:
+            raise Failure(f"{self} exited with {self.process.returncode} before it was killed")
 
     def close(self):
-        self.kill()
+        self.process.kill()
+        self.process.wait()
         for pipe in (self.process.stdin, self.process.stdout, self.process.stderr):
             if pipe is not None:
                 pipe.close()

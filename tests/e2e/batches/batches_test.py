@@ -22,9 +22,10 @@ import weft.aio
 from support import PYTHON_LIBRARY
 from support.batches import EXAMPLE
 from support.c_programs import CLIENT, TOTALS
-from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, freeze, seeded, wait_until
+from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, seeded, wait_until
 from support.files import FAST
 from support.machine import needs
+from support.process import Process, freeze
 
 RANDOM_S = 10 * REPEAT
 
@@ -313,16 +314,15 @@ class Loops(Batches):
                     print(os.getpid(), error, flush=True)
                 time.sleep(60)
             time.sleep(60)"""
-        parent = subprocess.Popen([sys.executable, "-c", program, self.nodes[0].socket,
-                                   self.directory], stdout=subprocess.PIPE, text=True,
-                                  env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
+        parent = Process([sys.executable, "-c", program, self.nodes[0].socket,
+                          self.directory], stdout=subprocess.PIPE, text=True,
+                         env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
         self.send(b"one")
         with parent.stdout:
             child, error = parent.stdout.readline().split(maxsplit=1)
         self.addCleanup(os.kill, int(child), signal.SIGKILL)
         self.assertIn("belongs to the process", error)
         parent.kill()
-        parent.wait()
         self.assertEqual(list(next(self.batches(sources=0))), [b"one"])
 
     def test_asyncio_loop_can_be_cancelled(self):
@@ -399,7 +399,6 @@ class Languages(Batches):
 
         wait_until("the C program counts", lambda: last() > self.last)
         program.kill()
-        program.wait()
         return last()
 
     def test_each_record_is_counted_once(self):
@@ -458,12 +457,12 @@ class Failures(Batches):
     def check_too_large(self, command, error):
         """The sink writes one batch, and fails with a large record. Another program gets that."""
         large = b"x" * 200_000
-        reader = subprocess.Popen(
+        reader = Process(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
             env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY},
             restore_signals=False,  # SIGXFSZ is ignored
             preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000)))
-        self.addCleanup(reader.kill)
+        self.addCleanup(reader.end)
         with reader.stdout, weft.connect(self.nodes[2].socket).source(
                 "orders", timeout=30) as source:
             source.send(b"one")

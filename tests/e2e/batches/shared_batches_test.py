@@ -74,7 +74,6 @@ class SharedBatches(Piped):
                 self.nodes[1].restart()
             else:
                 programs[what].kill()
-                programs[what].wait()
                 programs[what] = self.start(what)
         self.attached(2)
         for more in (KILLS, KILLS + 1):  # the second one has its keys with the next epoch

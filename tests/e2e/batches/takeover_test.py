@@ -12,8 +12,9 @@ import sys
 import weft
 from support import PYTHON_LIBRARY
 from support.c_programs import CLIENT
-from support.cluster import ClusterTest, agree, freeze, wait_until
+from support.cluster import ClusterTest, agree, wait_until
 from support.machine import needs
+from support.process import Process, freeze
 from support.released import V0_4, released_weft
 
 # The same program as `client worker`.
@@ -102,15 +103,15 @@ class Worker:
         self.test = test
         self.log = pathlib.Path(test.path(f"log{len(os.listdir(test.cluster.dir))}"))
         with self.log.open("w") as log:
-            self.process = subprocess.Popen(
+            self.process = Process(
                 [*test.program, node.socket, "s", test.path(directory), test.path("stored"),
                  str(max_bytes)], stdin=subprocess.PIPE, stdout=log, bufsize=0,
                 env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
-        test.addCleanup(self.kill)
+        test.addCleanup(self.process.communicate)
+        test.addCleanup(self.process.end)
 
     def kill(self):
         self.process.kill()
-        self.process.communicate()
 
     def lines(self, start):
         return [line for line in self.log.read_text().split("\n")[:-1] if line.startswith(start)]

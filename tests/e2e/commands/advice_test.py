@@ -26,6 +26,7 @@ from support.cluster import (
 )
 from support.machine import needs
 from support.ports import free_port
+from support.process import Process
 
 DONE, NO, USAGE, NO_NODE, CONFIG = 0, 1, 2, 3, 78
 RIGHT = "the configuration is valid"
@@ -343,14 +344,14 @@ class Commands(Advice):
             code, said = weft("health", *flags)
             self.assertEqual(code, NO_NODE)
             command = re.search("start one with `weft ([^`]+)`", said).group(1)
-            node = subprocess.Popen(["sh", "-c", f"exec {WEFT} {command}"],
-                                    stderr=subprocess.DEVNULL)
+            node = Process(["sh", "-c", f"exec {WEFT} {command}"],
+                           stderr=subprocess.DEVNULL)
             try:
                 self.assertEqual(weft("health", *flags, "--timeout", "20s")[0], DONE)
             finally:
                 node.terminate()
                 node.wait(LIMIT_S)
-        node = subprocess.Popen([WEFT, "run", "-c", configuration], stderr=subprocess.DEVNULL)
+        node = Process([WEFT, "run", "-c", configuration], stderr=subprocess.DEVNULL)
         self.addCleanup(node.wait)
         self.addCleanup(node.terminate)
         self.assertEqual(weft("health", "-c", configuration, "--timeout", "20s")[0], DONE)

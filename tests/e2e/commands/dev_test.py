@@ -19,6 +19,7 @@ import unittest
 from support import PYTHON_LIBRARY, machine
 from support.cluster import LIMIT_S, WEFT, wait_until
 from support.machine import needs
+from support.process import Process
 
 PROGRAM = os.path.abspath(WEFT)
 # An ordinary user for a user namespace. Its /tmp/weft-UID is unique to this process.
@@ -54,12 +55,11 @@ class DevTest(unittest.TestCase):
     def spawn(self, *command, **variables):
         """Starts a command. Its `said()` returns what it has printed so far."""
         fd, path = tempfile.mkstemp(dir=self.dir)
-        process = subprocess.Popen(command, cwd=self.dir, env={**self.env, **variables},
-                                   stdin=subprocess.DEVNULL, stdout=fd, stderr=fd)
+        process = Process(command, cwd=self.dir, env={**self.env, **variables},
+                          stdin=subprocess.DEVNULL, stdout=fd, stderr=fd)
         os.close(fd)
         process.said = pathlib.Path(path).read_text
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
+        self.addCleanup(process.end)
         return process
 
     def finish(self, process, code=0):

@@ -13,6 +13,7 @@ import unittest
 
 import support
 from support.cluster import REPEAT, WEFT
+from support.process import Process
 
 ROOT = pathlib.Path(support.ROOT)
 SAMPLES = sorted((ROOT / "conf").glob("sim-*.ini"))
@@ -158,8 +159,8 @@ class SimTest(unittest.TestCase):
     def test_a_run_that_aborts_is_our_bug_and_can_be_seen_again(self):
         endless = self.file(SMALL.replace("1m", "168h").replace("runs = 3", "runs = 1"), "it's.ini")
         command = [WEFT, "sim", endless, "--seed", "9", "-s", "gossip.phi=9"]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-                              text=True) as sim:
+        with Process(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                     text=True) as sim:
             os.kill(self.child_of(sim.pid), signal.SIGABRT)
             stdout, stderr = sim.communicate(timeout=60)
         self.assertEqual(sim.returncode, 1)

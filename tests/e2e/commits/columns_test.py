@@ -7,6 +7,7 @@ import subprocess
 import weft
 from support.c_programs import CLIENT
 from support.cluster import WEFT, ClusterTest, wait_until
+from support.process import Process
 from support.programs import DONE, NO, Program, Stories
 from support.released import V0_4, released_weft
 
@@ -288,9 +289,9 @@ class EarlierNode(Columns):
     def test_c_reads_no_mixed_batch(self):
         command = [CLIENT, "batches", self.nodes[0].socket, self.stage(), "0", self.out,
                    self.path("results")]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as program:
+        with Process(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as program:
             try:
                 self.write_until(lambda: program.poll() is not None)
             finally:
-                program.kill()
+                program.end()
             self.check_message(program.stdout.read().decode())

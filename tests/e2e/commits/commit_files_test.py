@@ -7,7 +7,7 @@ import pathlib
 import signal
 import time
 
-from support.cluster import agree, everything, freeze, wait_until
+from support.cluster import agree, everything, wait_until
 from support.files import (
     FAST,
     Files,
@@ -16,6 +16,7 @@ from support.files import (
     marked_names,
 )
 from support.flow import Flow
+from support.process import freeze
 from support.programs import DONE, NO, joined
 
 

@@ -10,6 +10,7 @@ from support import PYTHON_LIBRARY
 from support.c_programs import CLIENT
 from support.cluster import wait_until
 from support.pipes import OneNode
+from support.process import Process
 from support.programs import DONE, Program
 
 RECORDS = 30
@@ -28,12 +29,12 @@ PROGRAM = """if True:
 
 class Intervals(OneNode):
     def start(self, command, **environment):
-        program = subprocess.Popen(
+        program = Process(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
             env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY,
                  **environment})
         self.addCleanup(program.__exit__, None, None, None)
-        self.addCleanup(program.kill)
+        self.addCleanup(program.end)
         return program
 
     def python(self, stage, interval):

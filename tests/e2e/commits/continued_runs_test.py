@@ -201,7 +201,6 @@ class ContinuedBatches(Named):
         wait_until("it has noted the end", lambda: any(
             os.path.getsize(path) for path in glob.glob(self.path("batches/.*.since"))))
         program.kill()
-        program.wait()
 
     def check_end(self, program):
         self.assertEqual(program.wait(60), 0)
@@ -212,7 +211,6 @@ class ContinuedBatches(Named):
         program = self.start_program()
         self.end_well(self.send_named(2, "first", FIRST))
         program.kill()
-        program.wait()
         program = self.start_program()
         self.end_well(self.send_named(3, "second", SECOND))
         self.check_end(program)
@@ -226,7 +224,6 @@ class ContinuedBatches(Named):
         self.end_well(self.send_named(3, "second", SECOND))
         self.assertLess(len(self.results()), 2000)
         program.kill()
-        program.wait()
         self.check_end(self.start_program())
 
     def test_killed_after_sources_without_names(self):

@@ -14,6 +14,7 @@ from support.cluster import WEFT, ClusterTest, wait_until, with_growing_timeout
 from support.files import FAST, final_names, lines_in
 from support.flow import Flow
 from support.machine import needs
+from support.process import Process
 from support.programs import DONE, NO, TIMED_OUT, Program, Stories
 from support.released import V0_2, V0_3, released_python, released_weft
 
@@ -90,11 +91,11 @@ class Directories(ClusterTest, Stories):
 
     def c_reader(self, after=0, stage="c", sources=1):
         self.path("results.last", f"{after} 0")
-        reader = subprocess.Popen([CLIENT, "batches", self.node.socket, stage, str(sources),
-                                   self.path(stage), self.path("results")],
-                                  stdout=subprocess.PIPE, text=True)
+        reader = Process([CLIENT, "batches", self.node.socket, stage, str(sources),
+                          self.path(stage), self.path("results")],
+                         stdout=subprocess.PIPE, text=True)
         self.addCleanup(reader.communicate)
-        self.addCleanup(reader.kill)
+        self.addCleanup(reader.end)
         return reader
 
     def write_c_batch(self, record, after=0, stage="c"):

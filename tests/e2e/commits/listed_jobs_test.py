@@ -10,6 +10,7 @@ from support.c_programs import CLIENT
 from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
 from support.files import hidden_names, lines_in
 from support.machine import needs
+from support.process import freeze
 from support.programs import DONE, FAST, NO, Program, Stories, joined, lines_of
 from support.released import V0_7, V0_8, released_weft
 
@@ -420,7 +421,7 @@ class Overlap(Job):
         wait_until("the line is stored", lambda: os.path.isdir(other[1]) and lines_in(other[1]))
         sink = self.sink("b,")
         self.says(sink, "waiting for the job of a on node 1")
-        first.process.send_signal(signal.SIGSTOP)
+        freeze(first.process)
         source.write([b"a2"])
         first.kill()
         self.complete("b", b"b1")

@@ -10,10 +10,11 @@ import stat
 import tempfile
 import time
 
-from support.cluster import WEFT, ClusterTest, freeze, wait_until
+from support.cluster import WEFT, ClusterTest, wait_until
 from support.files import FAST, final_names, hidden_names, lines_in, marked_names
 from support.flow import Flow
 from support.machine import needs
+from support.process import freeze
 from support.programs import DONE, Stories
 from support.released import V0_2, V0_3, released_weft
 

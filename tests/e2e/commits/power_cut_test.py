@@ -7,7 +7,6 @@ import os
 import pathlib
 import signal
 import sqlite3
-import subprocess
 import sys
 import time
 
@@ -17,6 +16,7 @@ from support.cluster import REPEAT, ClusterTest, seeded, wait_until
 from support.disks import Disk
 from support.files import lines_in
 from support.machine import needs
+from support.process import Process
 from support.programs import Program, Stories
 from support.voters import Voters, commits_of
 
@@ -52,7 +52,7 @@ class Launched:
 
     @staticmethod
     def spawn(*command, **kwargs):
-        return subprocess.Popen(command, env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY}, **kwargs)
+        return Process(command, env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY}, **kwargs)
 
 
 @needs("disks", "ptrace", "strace")
@@ -116,7 +116,7 @@ class PowerCuts(ClusterTest, Stories, Voters):
     def kill_all(self):
         processes = [each.process for each in (*self.nodes, *self.sinks.values())]
         for process in processes:
-            process.kill()
+            process.send_signal(signal.SIGKILL)
         for process in processes:
             process.wait(TIMEOUT_S)
 
@@ -202,6 +202,8 @@ class PowerCuts(ClusterTest, Stories, Voters):
         for _ in range(self.chance.randrange(10, 100)):
             self.send_some(source)
             time.sleep(0.002)
+        for each in *self.nodes, *self.sinks.values():
+            self.assertIsNone(each.process.poll(), each.process.args)
         self.cut_power_while_sending(source)
 
     def cut_after_confirmation(self):

@@ -6,6 +6,7 @@ import subprocess
 import weft
 from support.c_programs import CLIENT
 from support.cluster import ClusterTest
+from support.process import Process
 
 STAGES = (".orders", ".", "..", ".weft", ".lock", "-1-2.3", "a.since", "." * 64)
 
@@ -34,8 +35,8 @@ class Names(ClusterTest):
         for stage in STAGES:
             directory = self.path(f"d{stage}")
             command = [CLIENT, "partition", self.node.socket, stage, directory, "0", "1"]
-            with self.subTest(stage), subprocess.Popen(command, stdout=subprocess.PIPE) as program:
-                self.addCleanup(program.kill)
+            with self.subTest(stage), Process(command, stdout=subprocess.PIPE) as program:
+                self.addCleanup(program.end)
                 self.send(stage)
                 self.assertEqual(program.communicate(timeout=30)[0][:8], b"one 0/1 ")
 

@@ -113,7 +113,7 @@ class WorkerProbe(PostgresTest):
             code = code.replace("INSERT INTO totals", "INSERT INTO misspelled")
         setting = f"import os; os.environ['DATABASE_URL'] = {self.postgres.url()!r}\n"
         program = Worker(self.cluster.dir, node, setting + code)
-        self.addCleanup(program.kill)
+        self.addCleanup(program.end)
         self.workers.append(program)
         return program
 

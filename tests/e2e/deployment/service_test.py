@@ -91,7 +91,7 @@ class LateNode(ClusterTest):
         waiting = [node.spawn(*command, "--timeout", "60s") for command in commands]
         for program in waiting:
             self.addCleanup(program.communicate)
-            self.addCleanup(program.kill)
+            self.addCleanup(program.end)
         with self.assertRaises(subprocess.TimeoutExpired):
             waiting[0].wait(3)  # longer than a command waits that was told nothing
         self.assertEqual([p.poll() for p in waiting], [None, None, None])

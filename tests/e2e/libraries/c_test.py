@@ -14,10 +14,10 @@ from support.cluster import (
     ClusterTest,
     SharedClusterTest,
     check_growth,
-    freeze,
     memory_kib,
     wait_until,
 )
+from support.process import Process, freeze
 
 MEMORY_KIB = 16 * 1024  # that a source may take while its sink is full
 
@@ -245,7 +245,7 @@ class CLibrary(SharedClusterTest):
         sink = build_sink_example(self.cluster.dir)
         source = build_example(self.cluster.dir, "docs/reference/c.md")
         environment = {**os.environ, "WEFT_NODE_SOCKET": self.nodes[0].socket}
-        reading = subprocess.Popen([sink], env=environment, stdout=subprocess.PIPE)
+        reading = Process([sink], env=environment, stdout=subprocess.PIPE)
         subprocess.run([source], env=environment, check=True, timeout=60)
         self.assertEqual(reading.communicate(timeout=60)[0], b"loom\n")
         listing = build_example(self.cluster.dir, "docs/reference/c.md", 1)

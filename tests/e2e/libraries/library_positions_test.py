@@ -10,6 +10,7 @@ from support.c_programs import CLIENT, build_example
 from support.cluster import ClusterTest
 from support.machine import needs
 from support.pages import saved_file
+from support.process import Process
 from support.programs import joined
 from support.released import V0_3, released_weft
 
@@ -70,7 +71,7 @@ class LibraryPositions(ClusterTest):
         # The second run sets its only position, 22, while it is still skipping.
         for total, every, is_killed in ((25, 10, True), (27, 22, True), (40, 1, False),
                                         (41, 1, False)):
-            with subprocess.Popen(
+            with Process(
                     [*PROGRAMS[language], self.node.socket, language, str(total), str(every)],
                     stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=self.environment,
                     text=True) as program:
@@ -79,8 +80,10 @@ class LibraryPositions(ClusterTest):
                         program.stdin.close()
                         self.assertEqual(program.wait(60), 0)
                     self.expect(records, range(first, total))
+                    if is_killed:
+                        program.kill()
                 finally:
-                    program.kill()
+                    program.end()
                 resumed.append(program.stdout.read().removeprefix("resumes ").strip())
             first = total
         return resumed

@@ -18,8 +18,9 @@ from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 from support import PYTHON_LIBRARY, ROOT
-from support.cluster import LIMIT_S, WEFT, ClusterTest, freeze, wait_until
+from support.cluster import LIMIT_S, WEFT, ClusterTest, wait_until
 from support.machine import needs
+from support.process import freeze
 from support.programs import Stories
 from support.released import LATEST, OLDER, V0_1, V0_5, V0_6, released_python, released_weft
 

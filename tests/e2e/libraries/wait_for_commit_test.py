@@ -10,7 +10,8 @@ from unittest import mock
 import weft
 import weft.aio
 from support.c_programs import Program
-from support.cluster import LIMIT_S, ClusterTest, freeze, wait_until
+from support.cluster import LIMIT_S, ClusterTest, wait_until
+from support.process import freeze
 
 THREADS, ROUNDS = 8, 5
 MAY_STILL = "1 of 2 records are known to be committed, and the others may still be committed"

@@ -58,7 +58,7 @@ class Asleep(ClusterTest, Stories):
 
     def sleep(self, nodes, seconds):
         for node in nodes:
-            node.signal(signal.SIGSTOP)
+            node.freeze()
         time.sleep(seconds)
 
     def wake(self, nodes):
@@ -87,7 +87,7 @@ class Asleep(ClusterTest, Stories):
         b.run("kv", "set", "colour", "madder")
         wait_until("a has its key", lambda: a.get("colour", 2) == "madder")
         before = self.generation(a, 2)
-        b.signal(signal.SIGSTOP)
+        b.freeze()
         wait_until("it is missed", lambda: a.live() == c.live() == [1, 3])
         time.sleep(1)
         b.signal(signal.SIGCONT)

@@ -110,7 +110,7 @@ class Members(ClusterTest):
 
     def test_a_stopped_node_is_missed_and_goes_on(self):
         a, b, c = self.cluster.start(3)
-        c.signal(signal.SIGSTOP)
+        c.freeze()
         agree([a, b], [1, 2])
         c.signal(signal.SIGCONT)
         agree([a, b, c], [1, 2, 3])

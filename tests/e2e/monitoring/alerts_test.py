@@ -20,10 +20,11 @@ import unittest
 
 from support import ROOT
 from support.admin import ask, served
-from support.cluster import CALL, LIMIT_S, ClusterTest, agree, freeze, wait_until
+from support.cluster import CALL, LIMIT_S, ClusterTest, agree, wait_until
 from support.disks import slow_syncs
 from support.machine import needs
 from support.metrics import promtool
+from support.process import freeze
 from support.programs import Stories
 
 RULES = os.path.join(ROOT, "conf", "alerts.yml")
@@ -404,7 +405,7 @@ class AlertsOfLoops(Alerts):
                    for _ in range(CLIENTS)]
         for client in clients:
             client.start()
-            self.addCleanup(client.kill)
+            self.addCleanup(client.end)
         return clients
 
     def test_busy_loop_is_reported(self):

@@ -10,6 +10,7 @@ import weft
 from support import PYTHON_LIBRARY
 from support.batches import Reports
 from support.cluster import wait_until
+from support.process import Process
 
 PROLOGUE = """\
 import asyncio, os, sys, time, weft, weft.aio
@@ -27,12 +28,12 @@ class Workers(Reports):
         self.directory = self.path("batches")
 
     def worker(self, code, directory=None):
-        worker = subprocess.Popen(
+        worker = Process(
             [sys.executable, "-c", PROLOGUE + textwrap.dedent(code), self.nodes[0].socket,
              self.stage(), directory or self.directory], stderr=subprocess.PIPE,
             env={**os.environ, "PYTHONPATH": PYTHON_LIBRARY})
         self.addCleanup(worker.communicate)
-        self.addCleanup(worker.kill)
+        self.addCleanup(worker.end)
         return worker
 
     def feed(self, data):
@@ -49,7 +50,6 @@ class Refusals(Workers):
         self.feed(b"a\n")
         self.await_report(self.directory, records=1, batches=0)
         worker.kill()
-        worker.wait()
         shutil.rmtree(self.directory)
         for _ in range(2):
             self.assertIn("weft forget partition", self.run_worker(WORKING))

@@ -6,8 +6,9 @@ import secrets
 import signal
 import socket
 
-from support.cluster import LIMIT_S, ClusterTest, freeze, wait_until
+from support.cluster import LIMIT_S, ClusterTest, wait_until
 from support.frames import addr_of
+from support.process import freeze
 from support.programs import DONE
 
 STRANGERS = 20

@@ -9,6 +9,7 @@ import sys
 
 from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, wait_until
+from support.process import Process
 
 PRODUCER = """
 import signal, sys, time, weft
@@ -40,11 +41,11 @@ class SourceStatesTest(ClusterTest):
 
     def start(self, command):
         environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY}
-        program = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
-                                   stderr=subprocess.DEVNULL, env=environment)
+        program = Process(command, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
+                          stderr=subprocess.DEVNULL, env=environment)
         self.addCleanup(program.wait)
         self.addCleanup(program.stdin.close)
-        self.addCleanup(program.kill)
+        self.addCleanup(program.end)
         return program
 
     def stage(self):

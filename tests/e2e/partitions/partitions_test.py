@@ -12,6 +12,7 @@ from support.c_programs import CLIENT
 from support.cluster import LIMIT_S, WEFT, agree, wait_until, with_growing_timeout
 from support.machine import needs
 from support.partitions import KEY_FIELD, KEYS, PartitionTest
+from support.process import Process
 from support.released import V0_3, released_weft
 
 
@@ -354,11 +355,11 @@ class Owners(PartitionTest):
         a, b = self.start_nodes(2)
 
         def client(node, directory, index):
-            program = subprocess.Popen(
+            program = Process(
                 [CLIENT, "partition", node.socket, "s", self.path(directory), str(index), "2"],
                 stdout=subprocess.PIPE, stderr=subprocess.PIPE)
             self.addCleanup(program.communicate)
-            self.addCleanup(program.kill)
+            self.addCleanup(program.end)
             return program
         programs = [client(a, "p0", 0), client(b, "p1", 1)]
         self.wait_for_holders(a, 1, 2)

@@ -16,7 +16,7 @@ import threading
 import time
 
 from support import ROOT
-from support.cluster import LIMIT_S, REPEAT, ClusterTest, everything, seeded, wait_until
+from support.cluster import REPEAT, ClusterTest, everything, seeded, wait_until
 
 EXAMPLE = os.path.join(ROOT, "docs", "examples", "sessions.py")
 PARTITIONS = 3
@@ -93,7 +93,6 @@ class Source(threading.Thread):
 
     def end(self):
         self.process.kill()
-        self.process.wait(LIMIT_S)
         self.join()
 
 

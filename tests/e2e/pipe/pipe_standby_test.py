@@ -6,9 +6,10 @@ import pathlib
 import shutil
 import signal
 
-from support.cluster import WEFT, freeze, wait_until
+from support.cluster import WEFT, wait_until
 from support.machine import needs
 from support.pipes import OneNode
+from support.process import freeze
 from support.programs import Program
 from support.released import V0_4, released_weft
 

@@ -6,9 +6,10 @@ import time
 
 from support.batches import Pipe
 from support.c_programs import CLIENT
-from support.cluster import REPEAT, WEFT, agree, freeze, seeded, wait_until
+from support.cluster import REPEAT, WEFT, agree, seeded, wait_until
 from support.machine import needs
 from support.pipes import Piped
+from support.process import freeze
 from support.programs import DONE, Program, joined
 from support.released import V0_2, released_weft
 

@@ -58,7 +58,7 @@ class Destination(SharedPostgresTest):
         old = Worker(self.cluster.dir, self.nodes[0],
                      f"{PROLOGUE}weft.postgres.process(stage, database, function)", self.name,
                      self.postgres.url(), library=released_python(V0_5, self.path("released")))
-        self.addCleanup(old.kill)
+        self.addCleanup(old.end)
         self.expect_sinks(2)
 
     def test_recreated_tables_replace_those_of_a_killed_worker(self):
@@ -142,7 +142,7 @@ class DestinationWithoutWorkers(PostgresTest):
         self.upgrade_and_roll_back(V0_7)
 
     @needs(V0_9)
-    def test_upgrade_from_release_0_9_and_rollback(self):
+    def test_upgrade_from_0_9_and_rollback_keep_the_destination(self):
         self.upgrade_and_roll_back(V0_9)
 
     def upgrade_and_roll_back(self, release):

@@ -2,7 +2,7 @@
 two minutes, and runs only by name: tests/e2e/run.py postgres.http_endpoint_full"""
 
 from postgres import http_endpoint_test
-from support.cluster import freeze
+from support.process import freeze
 
 
 class FullService(http_endpoint_test.Service):

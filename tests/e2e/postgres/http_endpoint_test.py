@@ -53,7 +53,7 @@ def kill_group(program):
     if program.process.returncode is None:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(program.process.pid, signal.SIGKILL)
-        program.kill()
+        program.end()
 
 
 @needs("flask")

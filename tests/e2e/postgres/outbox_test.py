@@ -19,7 +19,7 @@ class Outbox(PostgresTest):
             code = code.replace(crash_after, f"{crash_after}; os._exit({CRASHED})")
         prologue = f"import os\nos.environ['DATABASE_URL'] = {self.postgres.url()!r}\n"
         self.workers.append(Worker(self.cluster.dir, self.nodes[0], prologue + code))
-        self.addCleanup(self.workers[-1].kill)
+        self.addCleanup(self.workers[-1].end)
         return self.workers[-1]
 
     def wait_for(self, stage):

@@ -10,10 +10,11 @@ import subprocess
 import time
 
 from support import ROOT
-from support.cluster import LIMIT_S, freeze
+from support.cluster import LIMIT_S
 from support.machine import search_path
 from support.postgres import PASSWORD, PYTHONPATH, PgBouncer
 from support.postgres_workers import GRANT, SharedPostgresTest, python
+from support.process import freeze
 
 
 class DatabaseSetup(SharedPostgresTest):

@@ -21,13 +21,14 @@ import unittest
 
 from support import clicks
 from support.clicks_worker import OVERLAP
-from support.cluster import DEFAULT_PHI, REPEAT, ClusterTest, agree, freeze, seeded, wait_until
+from support.cluster import DEFAULT_PHI, REPEAT, ClusterTest, agree, seeded, wait_until
 from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, Hosts
 from support.machine import needs
 from support.postgres import PgBouncer, Postgres
 from support.postgres_breaker import COMMIT, INSERT, Breaker
 from support.postgres_mutations import MUTATIONS
 from support.postgres_workers import STAGE, Worker
+from support.process import freeze
 from support.voters import voters_are
 
 SECONDS = float(os.environ.pop("WEFT_SECONDS", 30 * (REPEAT - 1)))
@@ -128,7 +129,7 @@ class Exactness(ClusterTest):
         return source
 
     def end(self, worker):
-        worker.kill()
+        worker.end()
         if worker.breaker:
             worker.breaker.close()
 

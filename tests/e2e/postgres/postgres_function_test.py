@@ -93,7 +93,7 @@ class FunctionErrors(SharedPostgresTest):
     def retry(self, code=""):
         program = f"{PROLOGUE}{code}\nprint(weft.postgres.retry_failed(stage, database, function))"
         worker = Worker(self.cluster.dir, self.nodes[0], program, self.name, self.postgres.url())
-        self.addCleanup(worker.kill)
+        self.addCleanup(worker.end)
         self.assertEqual(worker.wait(), 0, worker.log())
         return int(worker.log())
 

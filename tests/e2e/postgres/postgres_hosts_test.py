@@ -41,7 +41,7 @@ class VanishedMachine(hosts.HostsTest):
         worker = Worker(self.cluster.dir, node,
                         f"{PROLOGUE}{code}\nweft.postgres.process(stage, database, function)",
                         stage, url)
-        self.addCleanup(worker.kill)
+        self.addCleanup(worker.end)
         return worker
 
     def send(self, stage, line):

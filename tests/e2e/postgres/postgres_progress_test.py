@@ -110,7 +110,7 @@ class WorkersOnAnotherNode(PostgresTest):
                     producer.send("a", timeout=1)
                 except TimeoutError as error:
                     print(error)""")
-        self.addCleanup(producer.kill)
+        self.addCleanup(producer.end)
         self.wait_until("a record is processed", self.lines)
         self.postgres.stop()
         self.expect_log(producer, "timed out: the database is unavailable to node 2")

@@ -14,10 +14,10 @@ import threading
 import time
 
 from support import ROOT
-from support.cluster import freeze
 from support.pages import saved_file
 from support.ports import free_port
 from support.postgres_workers import PostgresTest, Worker, python
+from support.process import freeze
 
 PAGE = "docs/recipes/remote-calls.md"
 PAYMENTS_PER_SECOND, CUSTOMERS = 20, 1000
@@ -68,7 +68,7 @@ class Scoring(PostgresTest):
     def program(self, node, name, prologue):
         code = saved_file(PAGE, name).replace("8090", str(self.port))
         program = Worker(self.cluster.dir, node, prologue + code)
-        self.addCleanup(program.kill)
+        self.addCleanup(program.end)
         return program
 
     def start_workers(self):

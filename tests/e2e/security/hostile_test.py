@@ -258,8 +258,7 @@ class Hostile(ClusterTest):
 
     @staticmethod
     def end_program(program):
-        program.kill()
-        program.wait()
+        program.end()
         program.stderr.close()
 
     def check_alive(self, rss_before, bound_kib):

@@ -20,12 +20,12 @@ from support.cluster import (
     ClusterTest,
     agree,
     check_growth,
-    freeze,
     wait_until,
 )
 from support.flow import Flow
 from support.frames import addr_of, frame, hello
 from support.machine import needs
+from support.process import freeze
 from support.programs import DONE, Stories
 from support.released import V0_1, released_weft
 

@@ -147,7 +147,7 @@ class SlowClients(ClusterTest):
                 node.spawn("kv", "watch", "colour", "--count", "1")]
         for program in idle:
             self.addCleanup(program.communicate)
-            self.addCleanup(program.kill)
+            self.addCleanup(program.end)
         wait_until("a sink is attached", lambda: node.info()["stages"])
 
         def serve():

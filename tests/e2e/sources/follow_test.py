@@ -10,8 +10,9 @@ import signal
 import tarfile
 import time
 
-from support.cluster import ClusterTest, freeze, wait_until
+from support.cluster import ClusterTest, wait_until
 from support.machine import needs
+from support.process import freeze
 from support.released import LATEST, V0_5, V0_6, released_weft
 
 
@@ -42,7 +43,6 @@ class Following(ClusterTest):
 
     def kill(self):
         self.follower.kill()
-        self.follower.wait()
 
     def messages(self):
         return pathlib.Path(self.path("messages")).read_text()
@@ -426,7 +426,6 @@ class RotatedWhileDown(Following):
     def test_end_of_a_file_does_not_await_the_commit_interval(self):
         self.send_and_stop("a")
         self.sink.kill()
-        self.sink.wait()
         self.start_sink("1h")
         self.log.rename(self.beside(".9"))
         for number in range(8, 0, -1):

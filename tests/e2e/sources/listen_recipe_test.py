@@ -63,7 +63,6 @@ class Recipe(ClusterTest):
     def kill(self, beginning: str) -> None:
         if process := self.running.pop(beginning, None):
             process.kill()
-            process.wait(LIMIT_S)
 
     def logs(self) -> str:
         return "".join(f"\n--- {log.name}\n{log.read_text(encoding='utf-8')[-2000:]}"

@@ -15,11 +15,11 @@ from support.cluster import (
     ClusterTest,
     allow_files,
     check_growth,
-    freeze,
     memory_kib,
     wait_until,
 )
 from support.files import lines_in
+from support.process import freeze
 
 MIB = 1 << 20
 LINES = {"Content-Type": "application/x-ndjson; charset=utf-8"}
@@ -242,7 +242,7 @@ class Failures(Listening):
         self.node.kill()
         self.assertIn(b" 504 ", unknown.recv(4096))
         waiting = self.pool.submit(self.post, b"waiting")
-        self.sink.kill()
+        self.sink.end()
         self.node.start()
         self.start_sink()
         self.assertEqual(waiting.result(LIMIT_S)[0], 200)

@@ -119,7 +119,6 @@ class NamedProgram(Files):
             while len(found) < 1000:
                 found += next(batches)
             program.kill()
-            program.wait()
         os.remove(self.path("orders.txt"))
         self.path("orders.txt", joined(orders))
         program = self.start_program(3)

@@ -11,6 +11,7 @@ from support import released
 from support.cluster import REPEAT, WEFT, seeded, wait_until
 from support.files import Files, lines_in
 from support.machine import needs
+from support.process import Process
 from support.programs import DONE, NO, Program, joined, lines_of
 
 KILLS = 6 * REPEAT
@@ -325,7 +326,7 @@ class Spool(Files):
         self.put("a", [b"1"])
         path = os.path.join(self.spool, "a")
         trace = self.path("trace", "")
-        writer = subprocess.Popen(
+        writer = Process(
             ["timeout", "60", "sh", "-c",
              'until grep -q ^fsync "$0"; do sleep 0.02; done; exec sleep 60 >> "$1"', trace, path])
         self.addCleanup(writer.wait)
@@ -406,9 +407,9 @@ class Spool(Files):
     def test_directory_left_by_release_0_3_is_resumed(self):
         self.put("a", [b"1"])
         self.put("b", [b"2"])
-        with subprocess.Popen([released.released_weft(released.V0_3), "send", self.stage(),
-                               "--from", self.spool, "-S", self.nodes[0].socket],
-                              stderr=subprocess.DEVNULL) as old:
+        with Process([released.released_weft(released.V0_3), "send", self.stage(),
+                      "--from", self.spool, "-S", self.nodes[0].socket],
+                     stderr=subprocess.DEVNULL) as old:
             try:
                 wait_until("it takes a file", lambda: "a" not in self.left())
             finally:

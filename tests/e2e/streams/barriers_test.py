@@ -24,7 +24,6 @@ from support.cluster import (
     ClusterTest,
     agree,
     everything,
-    freeze,
     seeded,
     wait_until,
 )
@@ -38,6 +37,7 @@ from support.flow import (
     marks,
 )
 from support.ports import free_port
+from support.process import freeze
 from support.programs import Shared as AnyShared
 from support.proxy import TcpProxy
 
@@ -320,7 +320,7 @@ class Sick(ClusterTest, Barriers):
         source.flush()
         wait_until("the record has arrived", sink.lines)
         self.barrier(a)
-        c.signal(signal.SIGSTOP)
+        c.freeze()
         failed = []
         for node in (a, b):
             answer = self.aborted(node)
@@ -351,7 +351,7 @@ class Sick(ClusterTest, Barriers):
 
     def two_lost(self, nodes):
         """Node 3 is stopped, and left out."""
-        nodes[2].signal(signal.SIGSTOP)
+        nodes[2].freeze()
         for _ in range(2):
             self.aborted(nodes[0])
 
@@ -489,7 +489,7 @@ class Kept(ClusterTest, Barriers):
         wait_until("it has acked", lambda:
                   (self.latest(follower) or {"acked_us": None})["acked_us"] is not None)
         epoch = self.latest(follower)["epoch"]
-        follower.signal(signal.SIGSTOP)
+        follower.freeze()
         proxy.hold()
         if decided:
             sink.process.send_signal(signal.SIGCONT)

@@ -6,8 +6,9 @@ import subprocess
 import sys
 
 from support import PYTHON_LIBRARY
-from support.cluster import ClusterTest, agree, freeze, wait_until
+from support.cluster import ClusterTest, agree, wait_until
 from support.machine import needs
+from support.process import Process, freeze
 from support.programs import DONE, NO, TIMED_OUT, Shared, Stories, joined, words
 from support.released import V0_1, V0_2, released_weft
 
@@ -116,10 +117,10 @@ class PlainSinks(Shared, Shares):
     def test_python_workers(self):
         environment = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY}
         command = [sys.executable, "-B", "-c", WORKER, self.nodes[1].socket, self.stage()]
-        workers = [subprocess.Popen(command, stdout=subprocess.PIPE, env=environment)
+        workers = [Process(command, stdout=subprocess.PIPE, env=environment)
                    for _ in range(2)]
         for worker in workers:
-            self.addCleanup(worker.kill)
+            self.addCleanup(worker.end)
         self.send_well(self.nodes[0], joined(words(2000)))
         shares = [worker.communicate(timeout=60)[0].split() for worker in workers]
         self.check_shares(shares, words(2000))

@@ -22,13 +22,13 @@ from support.cluster import (
     REPEAT,
     ClusterTest,
     check_growth,
-    freeze,
     memory_kib,
     seeded,
     wait_until,
     with_growing_timeout,
 )
 from support.frames import frame
+from support.process import Process, freeze
 from support.programs import (
     DONE,
     FAST,
@@ -408,7 +408,7 @@ class EndsOfPrograms(Shared):
         self.assertEqual(self.lost(receiver.said()), [(1, 500)])
 
     def test_a_sink_that_has_enough_ends_the_source(self):
-        head = subprocess.Popen(["head", "-1"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        head = Process(["head", "-1"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         receiver = self.recv(self.nodes[1], "-q", stdout=head.stdin)
         head.stdin.close()
         self.sinks_on(self.nodes[0], self.nodes[1:2])
@@ -483,7 +483,7 @@ class EndsOfPrograms(Shared):
         lines = [b"%08d" % i + b"x" * 92 for i in range(200000)]
         out = self.path("slept")
         with open(out, "wb") as f:
-            slow = subprocess.Popen(
+            slow = Process(
                 ["sh", "-c", "sleep 5; exec cat"], stdin=subprocess.PIPE, stdout=f
             )
         receiver = self.recv(self.nodes[1], stdout=slow.stdin)
@@ -553,7 +553,7 @@ class UnderLoad(ClusterTest, Stories):
     @staticmethod
     def fast(stdin):
         """Numbers, as fast as they are taken."""
-        with subprocess.Popen(["seq", "1", "1000000000"], stdout=stdin) as numbers:
+        with Process(["seq", "1", "1000000000"], stdout=stdin) as numbers:
             stdin.close()
             numbers.wait()
 
@@ -636,7 +636,7 @@ class UnderLoad(ClusterTest, Stories):
 
     def test_a_node_that_stays_stopped_is_given_up(self):
         (_, b, _), source, (stopped, kept) = self.flowing(self.fast)
-        b.signal(signal.SIGSTOP)
+        b.freeze()
         start = time.monotonic()
         rows = self.report(source)
         print(f"    the source knows: {time.monotonic() - start:.2f} s", flush=True)
@@ -731,7 +731,7 @@ class Chance(Shared):
 class Crosswise(ClusterTest, Stories):
     def pipe(self, node, takes, gives):
         """`recv takes | cat | send gives` on one node."""
-        middle = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        middle = Process(["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.addCleanup(middle.wait)
         receiver = self.recv(node, stage=takes, stdout=middle.stdin)
         middle.stdin.close()

@@ -6,6 +6,7 @@ import subprocess
 
 from support import BUILD, ROOT
 from support.cluster import is_sanitized
+from support.process import Process
 
 CLIENT = os.path.join(BUILD, "tests/client")
 TOTALS = os.path.join(BUILD, "tests/totals")
@@ -45,7 +46,7 @@ class Program:
         else:
             arguments = (node.socket, *arguments)
         with open(self.path, "wb") as out:
-            self.process = subprocess.Popen(
+            self.process = Process(
                 [CLIENT, name, *map(str, arguments)],
                 stdin=subprocess.PIPE, stdout=out, stderr=out, env=environment)
         test.addCleanup(self.end)
@@ -66,6 +67,5 @@ class Program:
         return self.lines()
 
     def end(self):
-        self.process.kill()
-        self.process.wait()
+        self.process.end()
         self.process.stdin.close()

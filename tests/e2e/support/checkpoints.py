@@ -2,8 +2,9 @@
 
 import json
 
-from support.cluster import everything, freeze, wait_until
+from support.cluster import everything, wait_until
 from support.flow import Flow
+from support.process import freeze
 from support.programs import FAST as QUICK
 from support.programs import Stories
 

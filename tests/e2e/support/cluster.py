@@ -26,6 +26,7 @@ import unittest
 
 from support import BUILD, PYTHON_LIBRARY
 from support.ports import free_port
+from support.process import AlreadyExited, Process, freeze
 
 WEFT = os.environ.get("WEFT", f"{BUILD}/weft")
 LIMIT_S = 60  # How long a test waits for something that should happen within seconds.
@@ -80,9 +81,7 @@ class Node:
         for seed in self.seeds:
             args += ["-s", f"cluster.seed={seed}"]
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(
-                args, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+            self.process = Process(args, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         if wait:
             wait_until(f"node {self.number} answers", self.answers)
         return self
@@ -121,7 +120,7 @@ class Node:
         kwargs.setdefault("stdin", subprocess.DEVNULL)
         kwargs.setdefault("stdout", subprocess.PIPE)
         kwargs.setdefault("stderr", subprocess.PIPE)
-        return subprocess.Popen(self.command(*args), **kwargs)
+        return Process(self.command(*args), **kwargs)
 
     def call(self, cmd, timeout=30, **fields):
         """(exit code, answer) of a call at the local socket: what the command prints
@@ -192,12 +191,10 @@ class Node:
         self.process.send_signal(number)
 
     def kill(self):
-        """SIGKILL, of which it has died, and of nothing else."""
-        self.signal(signal.SIGKILL)
-        code = self.process.wait(LIMIT_S)
-        if code != -signal.SIGKILL:
-            raise AssertionError(
-                f"node {self.number} ended with {code} before it was killed:\n{self.log()}")
+        try:
+            self.process.kill()
+        except AlreadyExited as error:
+            raise AlreadyExited(f"{error}:\n{self.log()}") from None
         self.cluster.delivered["killed"] += 1
 
     def restart(self):
@@ -222,10 +219,8 @@ class Node:
         return code
 
     def end(self):
-        if self.process is not None and self.process.poll() is None:
-            self.process.send_signal(signal.SIGCONT)
-            self.process.kill()
-            self.process.wait(LIMIT_S)
+        if self.process is not None:
+            self.process.end()
 
     def account(self):
         """What it says of itself and of checkpoints, and the end of its log."""
@@ -320,14 +315,6 @@ def allow_files(test, count):
     test.addCleanup(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
 
 
-def freeze(process):
-    """Sends SIGSTOP to a child process, and waits until all of its threads have stopped. They keep
-    running until one thread has handled the signal, which a busy processor or disk can delay."""
-    process.send_signal(signal.SIGSTOP)
-    if process.returncode is None:
-        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
-
-
 def with_growing_timeout(check):
     """Calls check(milliseconds) with ever longer timeouts until its assertions hold. This is for a
     command that must time out, but can name the cause only if its node has answered by then."""
@@ -404,7 +391,7 @@ class ProcessTest(unittest.TestCase):
         """A command that goes on, until the test ends."""
         program = node.spawn(*args, **kwargs)
         self.addCleanup(program.communicate)
-        self.addCleanup(program.kill)
+        self.addCleanup(program.end)
         return program
 
     def spawn_logged(self, node, *args, **kwargs):
@@ -419,9 +406,8 @@ class ProcessTest(unittest.TestCase):
         """Starts any program, which can import weft and is killed when the test ends. `env`
         contains additional environment variables."""
         env = {**os.environ, "PYTHONPATH": PYTHON_LIBRARY, **(env or {})}
-        process = subprocess.Popen(command, env=env, **kwargs)
-        self.addCleanup(process.wait)
-        self.addCleanup(process.kill)
+        process = Process(command, env=env, **kwargs)
+        self.addCleanup(process.end)
         return process
 
 

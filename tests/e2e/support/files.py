@@ -5,8 +5,9 @@ import os
 import signal
 import time
 
-from support.cluster import REPEAT, ClusterTest, agree, freeze, seeded, wait_until
+from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
 from support.flow import Flow
+from support.process import freeze
 from support.programs import DONE, Stories, joined
 from support.programs import FAST as QUICK
 

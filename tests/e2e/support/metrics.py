@@ -8,9 +8,9 @@ import urllib.parse
 import urllib.request
 
 from support import ROOT
-from support.cluster import LIMIT_S
 from support.machine import program
 from support.ports import free_port
+from support.process import Process
 
 
 def promtool(*args, text=None):
@@ -37,7 +37,7 @@ class Prometheus:
                 }]}, f)
         self.port = free_port()
         with open(os.path.join(directory, "prometheus.log"), "wb") as log:
-            self.process = subprocess.Popen(
+            self.process = Process(
                 [program("prometheus"), f"--config.file={config}",
                  f"--storage.tsdb.path={directory}/prometheus",
                  f"--web.listen-address=127.0.0.1:{self.port}"],
@@ -62,5 +62,4 @@ class Prometheus:
         return None if data is None else data["result"]
 
     def close(self):
-        self.process.kill()
-        self.process.wait(LIMIT_S)
+        self.process.end()

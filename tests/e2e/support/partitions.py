@@ -2,7 +2,7 @@
 
 import glob
 
-from support.cluster import LIMIT_S, ClusterTest, wait_until
+from support.cluster import ClusterTest, wait_until
 
 KEYS = [f"key-{i}" for i in range(40)]
 KEY_FIELD = ("--key-field", "1")
@@ -21,7 +21,6 @@ class PartitionTest(ClusterTest):
     def kill(self, program):
         self.assertIsNone(program.poll(), program.said())
         program.kill()
-        program.wait(LIMIT_S)
 
     def succeeds(self, program):
         wait_until("the command exits", lambda: program.poll() is not None, quiet=True)

@@ -11,6 +11,7 @@ from support.admin import ask, served
 from support.cluster import Cluster, ClusterTest, wait_until
 from support.machine import needs
 from support.postgres import PYTHONPATH, Postgres
+from support.process import Process
 
 STAGE = "lines"
 # A worker's program is this text, the test's own code, and a call of process(). The default
@@ -55,7 +56,7 @@ class Worker:
         environment = {**os.environ, "WEFT_NODE_SOCKET": node.socket,
                        "PYTHONPATH": os.pathsep.join(filter(None, [library, *PYTHONPATH]))}
         with open(fd, "wb") as log:
-            self.process = subprocess.Popen(
+            self.process = Process(
                 [*node.launcher, sys.executable, "-u", "-c", program, *arguments], cwd=directory,
                 env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
@@ -75,7 +76,9 @@ class Worker:
 
     def kill(self):
         self.process.kill()
-        self.process.wait(60)
+
+    def end(self):
+        self.process.end()
 
 
 @needs("postgresql")
@@ -105,7 +108,7 @@ class PostgresTest(ClusterTest):
         program = f"{PROLOGUE}{textwrap.dedent(code)}\n{self.process_call.format(options)}\n"
         worker = Worker(self.cluster.dir, node or self.nodes[0], program, stage,
                         database or self.postgres.url(), library=library)
-        self.addCleanup(worker.kill)
+        self.addCleanup(worker.end)
         self.workers.append(worker)
         return worker
 

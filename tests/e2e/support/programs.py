@@ -6,7 +6,8 @@ import os
 import re
 import subprocess
 
-from support.cluster import LIMIT_S, SharedClusterTest, everything, wait_until
+from support.cluster import SharedClusterTest, everything, wait_until
+from support.process import AlreadyExited
 
 DONE, NO, TIMED_OUT = 0, 1, 5
 FAST = {"shuffle.connect_timeout": "1s", "shuffle.reconnect_max": "1s"}
@@ -76,13 +77,13 @@ class Program:
         return self.wait()
 
     def kill(self):
-        self.process.kill()
-        self.wait()
+        try:
+            self.process.kill()
+        except AlreadyExited as error:
+            raise AlreadyExited(f"{error}:\n{self.said()}") from None
 
     def end(self):
-        if self.process.poll() is None:
-            self.process.kill()
-            self.process.wait(LIMIT_S)
+        self.process.end()
         if self.stdin is not None:
             try:
                 self.stdin.close()

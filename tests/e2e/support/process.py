@@ -1,0 +1,36 @@
+"""Child processes, and signals that fail a test if they come too late."""
+
+import os
+import signal
+import subprocess
+
+EXIT_S = 60
+
+
+class AlreadyExited(AssertionError):
+    """A fault was aimed at a process that was no longer running."""
+
+
+class Process(subprocess.Popen):
+    """Use `kill` to inject a crash, and `end` to clean up."""
+
+    def kill(self):
+        """Sends SIGKILL, and fails unless the process dies of it."""
+        was_running = self.poll() is None
+        self.end()
+        if not was_running or self.returncode != -signal.SIGKILL:
+            raise AlreadyExited(f"{self.args} exited with {self.returncode} before it was killed")
+
+    def end(self):
+        super().kill()
+        self.wait(EXIT_S)
+
+
+def freeze(process):
+    """Sends SIGSTOP to a child process, and waits until all of its threads have stopped. They keep
+    running until one thread has handled the signal, which a busy processor or disk can delay."""
+    process.send_signal(signal.SIGSTOP)
+    if process.returncode is None:
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+    if process.poll() is not None:
+        raise AlreadyExited(f"{process.args} exited with {process.returncode} before it was frozen")
