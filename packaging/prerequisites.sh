@@ -69,29 +69,23 @@ need_server() {
     quietly dpkg-deb --extract "$to/$1"_*.deb "$to"
 }
 
-# need_from_pip FOLDER REQUIREMENT...: installs Python packages in build/FOLDER, for the Python that
-# runs the tests.
+# need_from_pip NAME [OPTION...]: installs tests/requirements/NAME.txt in build/NAME, for the Python
+# that runs the tests. The file must list the dependencies too.
 need_from_pip() {
-    local to=build/$1 python=python3
-    [[ $(cat "$to/requirements" 2>/dev/null) != "${*:2}" ]] || return 0
+    local to=build/$1 requirements=tests/requirements/$1.txt
+    ! cmp --silent "$requirements" "$to/requirements" || return 0
 
-    "$python" -m pip --version >/dev/null 2>&1 || need python3-pip
-    echo "fetching ${*:2}"
+    need python3-pip
+    echo "fetching the Python packages in $requirements"
     rm -rf "$to"
-    quietly "$python" -m pip install --no-deps --target "$to" "${@:2}"
-    echo "${*:2}" >"$to/requirements"
-}
-
-need_psycopg() {
-    local requirements
-    mapfile -t requirements < <(grep -v '^#' tests/psycopg.txt)
-    need_from_pip psycopg "${requirements[@]}"
+    quietly python3 -m pip install --no-deps --target "$to" --requirement "$requirements" "${@:2}"
+    cp "$requirements" "$to/requirements"
 }
 
 # Provides PostgreSQL, PgBouncer and psycopg.
 need_postgresql() {
     local server
-    need_psycopg
+    need_from_pip psycopg
     is_missing pgbouncer/usr/sbin/pgbouncer || return 0
 
     update_lists
@@ -110,31 +104,8 @@ need_tool() {
         ;;
     nginx) need_server nginx usr/sbin/nginx ;;
     logrotate) need_server logrotate usr/sbin/logrotate ;;
-    duckdb) need_from_pip duckdb duckdb-cli==2.0.1 ;;
-    flask)
-        need_from_pip flask blinker==1.9.0 click==8.5.1 flask==3.1.3 gunicorn==27.0.1 \
-            itsdangerous==2.2.0 jinja2==3.1.6 markupsafe==3.0.4 werkzeug==3.1.9
-        ;;
-    python-servers)
-        need_from_pip python-servers dnspython==2.9.2 eventlet==0.41.4 gevent==26.9.0 \
-            greenlet==3.5.6 packaging==26.4 pyuwsgi==2.0.31 zope.event==6.2 zope.interface==8.7
-        ;;
-    http-clients)
-        need_from_pip http-clients anyio==4.16.0 certifi==2026.10.19.post1 \
-            charset-normalizer==3.5.3 h11==0.16.0 httpcore==1.0.9 httpx==0.29.0 idna==3.22 \
-            requests==2.34.2 typing-extensions==4.16.0 urllib3==2.8.1
-        ;;
-    orms)
-        need_from_pip orms alembic==1.20.1 asgiref==3.14.0 django==5.2.20 mako==1.4.3 \
-            markupsafe==3.0.4 psycopg-pool==3.3.4 sqlalchemy==2.1.10 sqlparse==0.6.1 \
-            typing-extensions==4.16.0
-        ;;
-    readers)
-        # The tests import only a small part of these packages.
-        need_from_pip readers --no-compile duckdb==2.0.1 fsspec==2026.9.0 numpy==2.4.6 \
-            pandas==3.1.2 polars==2.2.0 polars-runtime-32==2.2.0 pyarrow==27.0.0 \
-            python-dateutil==4.0.0 tzdata==2026.6
-        ;;
+    duckdb | flask | http-clients | orms | python-servers) need_from_pip "$1" ;;
+    readers) need_from_pip readers --no-compile ;; # The tests import only a small part of them.
     postgresql) need_postgresql ;;
     weft-*)
         need git
@@ -149,8 +120,7 @@ need_tool() {
 need_for_bench() {
     if [[ " $* " == *" keys "* ]]; then
         need_postgresql
-        need_from_pip procrastinate asgiref==3.14.0 attrs==26.1.0 croniter==8.0.1 packaging==26.4 \
-            procrastinate==3.10.0 psycopg-pool==3.3.4 python-dateutil==4.0.0 tzdata==2026.6
+        need_from_pip procrastinate
     fi
     if [[ " $* " == *" large "* ]]; then
         need iproute2
@@ -165,7 +135,7 @@ need_for_bench() {
     [[ " $*" =~ \ (job|service) || ! " $*" =~ \ [a-z] ]] || return 0
 
     need_server nats-server usr/sbin/nats-server
-    need_from_pip job-packages polars==2.2.0 polars-runtime-32==2.2.0 nats-py==2.17.0
+    need_from_pip job-packages
     need strace
     need_postgresql
 }
