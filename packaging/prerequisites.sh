@@ -2,49 +2,146 @@
 # The part of ./dev that provides what its commands need: Debian packages, which it installs, and
 # servers and Python packages for the tests, which it unpacks in build/.
 
-compile_packages=(build-essential cmake ninja-build pkg-config libuv1-dev libinih-dev libzstd-dev
-    zlib1g-dev libxxhash-dev libjson-c-dev libsodium-dev libmicrohttpd-dev libcmocka-dev)
-build_packages=("${compile_packages[@]}" python3 iproute2 nftables)
-lint_packages=(git clang clang-format clang-tidy libclang-rt-dev shellcheck
+cmake_min=3.25
+compile_packages=(gcc libc6-dev cmake ninja-build pkg-config libuv1-dev libinih-dev libzstd-dev
+    zlib1g-dev libxxhash-dev libjson-c-dev libsodium-dev libmicrohttpd-dev)
+unit_packages=("${compile_packages[@]}" libcmocka-dev)
+test_packages=("${unit_packages[@]}" python3 python3-pip iproute2 nftables libsqlite3-dev mandoc)
+clang_packages=(clang libclang-rt-dev)
+lint_packages=("${clang_packages[@]}" python3 python3-pip git clang-format clang-tidy shellcheck
     libzmq3-dev libsqlite3-dev)
 
-# need PACKAGE...: installs missing Debian packages. On other systems, CMake reports what is missing.
-need() {
-    command -v dpkg-query >/dev/null || return 0
+# packages_of COMMAND: prints the packages that the command needs whatever its arguments are.
+packages_of() {
+    case $1 in
+    build | install | demo) echo "${compile_packages[@]}" ;;
+    check | sim) echo "${unit_packages[@]}" ;;
+    test) echo "${test_packages[@]}" ;;
+    lint) echo "${unit_packages[@]}" "${lint_packages[@]}" ;;
+    reference) echo python3 python3-pip ;;
+    package) echo "${compile_packages[@]}" build-essential file python3 python3-venv ;;
+    fuzz) echo "${unit_packages[@]}" "${clang_packages[@]}" python3 ;;
+    coverage) echo "${test_packages[@]}" "${clang_packages[@]}" llvm ;;
+    mutate) echo "${unit_packages[@]}" python3 git ;;
+    interop | differential | compare | peers | soak) echo "${test_packages[@]}" build-essential ;;
+    bench) echo "${test_packages[@]}" libzmq3-dev ;;
+    profile) echo "${test_packages[@]}" linux-perf ;;
+    setup | release-check)
+        echo "${test_packages[@]}" "${lint_packages[@]}" build-essential strace
+        ;;
+    esac
+}
 
-    local installed package missing=()
-    installed=$(dpkg-query -W -f '${db:Status-Status} ${Package}\n' "$@" \
-        2>/dev/null || true)
+# is_at_least MINIMUM VERSION
+is_at_least() {
+    printf '%s\n' "$1" "${2:-0}" | sort -V -C
+}
+
+# A missing CMake is no error here, because it can still be installed.
+check_cmake() {
+    local version
+    version=$(cmake --version 2>/dev/null | sed -n '1s/.* //p') || return 0
+    is_at_least "$cmake_min" "$version" ||
+        fail "Weft needs CMake $cmake_min or newer, but $(command -v cmake) is version $version;" \
+            "put a newer one first in PATH, for example with: pipx install cmake"
+}
+
+# is_present PACKAGE: build tools also count if they come from elsewhere, such as pip.
+is_present() {
+    case $1 in
+    cmake | pkg-config | ninja-build) command -v "${1%-build}" >/dev/null ;;
+    python3-pip) python3 -m pip --version >/dev/null 2>&1 ;;
+    *) [[ $(dpkg-query -W -f ' ${db:Status-Status}' "$1" 2>/dev/null) == *" installed"* ]] ;;
+    esac
+}
+
+# missing_among PACKAGE...: prints the missing packages, one on each line.
+missing_among() {
+    local package
     for package in "$@"; do
-        grep -qx "installed $package" <<<"$installed" || missing+=("$package")
-    done
-    if ((${#missing[@]})); then
-        install_packages "${missing[@]}"
+        is_present "$package" || echo "$package"
+    done | sort -u
+}
+
+may_install() {
+    [[ ${DEV_MAY_INSTALL:-} != false ]] || return 1
+    ((EUID == 0)) || command -v sudo >/dev/null
+}
+
+# need PACKAGE...: installs missing Debian packages. Elsewhere, CMake reports what is missing.
+need() {
+    local missing
+    command -v dpkg-query >/dev/null || return 0
+    mapfile -t missing < <(missing_among "$@")
+    ((${#missing[@]})) || return 0
+
+    may_install ||
+        fail "some packages are missing; run this as root: apt-get install ${missing[*]}"
+    echo "installing ${missing[*]}"
+    update_system_lists
+    apt_get install --yes --no-remove --no-upgrade --no-install-recommends "${missing[@]}"
+}
+
+# prepare_for COMMAND: checks the machine before anything is installed.
+prepare_for() {
+    local packages
+    read -ra packages <<<"$(packages_of "$1")"
+    ((${#packages[@]})) || return 0
+    check_cmake
+    need "${packages[@]}"
+    check_cmake
+}
+
+# list_packages COMMAND: prints the packages that the command would install.
+list_packages() {
+    local packages server
+    read -ra packages <<<"$(packages_of "$1")"
+    if [[ $1 == test ]] && is_missing pgbouncer/usr/sbin/pgbouncer; then
+        if server=$(postgresql_server); then
+            mapfile -t -O "${#packages[@]}" packages \
+                < <(libraries_of "$server" "${server/-/-client-}" pgbouncer)
+        else
+            echo "dev: run apt-get update to include the libraries of PostgreSQL" >&2
+        fi
     fi
+    missing_among "${packages[@]}"
 }
 
 # apt_get ARGS: runs apt-get as root. The lock lets several commands of this script run at once.
 apt_get() {
     local root=()
-    if ((EUID != 0)); then
-        command -v sudo >/dev/null || fail "sudo is not installed; run this as root: apt-get $*"
-        root=(sudo)
-    fi
+    ((EUID == 0)) || root=(sudo)
     quietly flock --close dev "${root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get "$@"
 }
 
-# Updates apt's lists once, because they may be empty or outdated. A user who cannot become root
-# has to manage with the existing lists.
-update_lists() {
-    ((EUID == 0)) || command -v sudo >/dev/null || return 0
-    [[ -v has_updated_lists ]] || apt_get update
-    has_updated_lists=yes
+# Updates apt's lists once, because they may be empty or outdated.
+update_system_lists() {
+    [[ -v has_system_lists ]] || apt_get update
+    has_system_lists=yes
 }
 
-install_packages() {
-    echo "installing $*"
-    update_lists
-    apt_get install --yes --no-remove --no-install-recommends "$@"
+# Provides current lists for a download. Unless an installation has just updated the system's
+# lists, it keeps its own in build/, which needs no root.
+list_options=()
+update_lists() {
+    [[ ! -v has_system_lists && ${#list_options[@]} == 0 ]] || return 0
+    mkdir -p build/apt/lists/partial
+    list_options=(-o "Dir::State::Lists=$PWD/build/apt/lists" -o "Dir::Cache=$PWD/build/apt"
+        -o Dir::Cache::pkgcache=packages.bin -o Acquire::Languages=none)
+    quietly flock --close dev apt-get "${list_options[@]}" update
+}
+
+dependencies_of() {
+    apt-cache "${list_options[@]}" depends "$@" 2>/dev/null | sed -n 's/^ *Depends: //p'
+}
+
+libraries_of() {
+    dependencies_of "$@" | sed -n '/^libjs-/d; /^lib\|^tzdata$/p'
+}
+
+# Prints the package of this system's PostgreSQL server, such as postgresql-15.
+postgresql_server() {
+    dependencies_of postgresql | grep -x 'postgresql-[0-9]*'
 }
 
 # is_missing PATTERN: succeeds if no file in build/ matches, and apt could provide one.
@@ -60,12 +157,11 @@ need_server() {
 
     echo "fetching $1"
     update_lists
-    mapfile -t libraries < <(apt-cache depends "$1" |
-        sed -n '/libjs-/d; s/^ *Depends: \(lib.*\|tzdata\)$/\1/p')
+    mapfile -t libraries < <(libraries_of "$1")
     need "${libraries[@]}"
     rm -rf "$to"
     mkdir -p "$to"
-    quietly env -C "$to" apt-get download "$1"
+    quietly env -C "$to" apt-get "${list_options[@]}" download "$1"
     quietly dpkg-deb --extract "$to/$1"_*.deb "$to"
 }
 
@@ -89,7 +185,7 @@ need_postgresql() {
     is_missing pgbouncer/usr/sbin/pgbouncer || return 0
 
     update_lists
-    server=$(apt-cache depends postgresql | sed -n 's/^ *Depends: \(postgresql-[0-9]*\)$/\1/p')
+    server=$(postgresql_server) || fail "apt knows no PostgreSQL server; check its sources"
     need_server "$server" "usr/lib/postgresql/${server#*-}/bin/postgres"
     need_server "${server/-/-client-}" "usr/lib/postgresql/${server#*-}/bin/psql"
     need_server pgbouncer usr/sbin/pgbouncer
@@ -149,7 +245,5 @@ need_cargo() {
 }
 
 cargo_is_new() {
-    local version
-    version=$(cargo --version 2>/dev/null | cut -d' ' -f2)
-    printf '%s\n' 1.86 "${version:-0}" | sort -V -C
+    is_at_least 1.86 "$(cargo --version 2>/dev/null | cut -d' ' -f2)"
 }

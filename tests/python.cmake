@@ -91,6 +91,9 @@ script_test(clients_peers_python unit/clients/peers_test.py)
 # A PostgreSQL worker with a key must pick the right kinds of keys at the right times.
 script_test(clients_pick_policy_python unit/clients/pick_policy_test.py)
 
+# ./dev must install only what a command lacks.
+script_test(prerequisites install/prerequisites_test.py)
+
 # The benchmarks must fail when a result misses its limit.
 script_test(bench_verdicts bench/run_test.py)
 

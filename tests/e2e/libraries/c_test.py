@@ -17,6 +17,7 @@ from support.cluster import (
     memory_kib,
     wait_until,
 )
+from support.machine import needs
 from support.process import Process, freeze
 
 MEMORY_KIB = 16 * 1024  # that a source may take while its sink is full
@@ -254,6 +255,7 @@ class CLibrary(SharedClusterTest):
 
 
 class Header(unittest.TestCase):
+    @needs("g++")
     def test_all_standards_accept_it(self):
         for language, standards in (("c", "c89 c99 c11 c2x"), ("c++", "c++98 c++11 c++20")):
             for standard in standards.split():

@@ -74,7 +74,7 @@ NEEDS = {
     "nodejs": Need("Node.js 18 or newer", "node --eval fetch", "nodejs"),
     "libsqlite3": Need("the headers of SQLite", "pkg-config --exists sqlite3"),
     **{name: Need(f"the program {name}", f"command -v {name}", name)
-       for name in ("curl", "duckdb", "logrotate", "nginx", "pv", "sqlite3")},
+       for name in ("curl", "duckdb", "g++", "logrotate", "nginx", "pv", "sqlite3")},
 }
 
 
