@@ -52,6 +52,12 @@ if(WEFT_SANITIZE OR WEFT_FUZZ)
     target_link_options(weft_flags INTERFACE -fsanitize=address,undefined)
 endif()
 
+# Programs start sooner if they contain the sanitizers' libraries, as they always do with clang.
+if(WEFT_SANITIZE AND NOT WEFT_SHARED AND CMAKE_C_COMPILER_ID STREQUAL "GNU")
+    target_link_options(weft_flags INTERFACE -static-libasan
+        $<$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>:-static-libubsan>)
+endif()
+
 # What distributions add to their packages: a build from source has it, too.
 if(CMAKE_BUILD_TYPE MATCHES "^Rel" AND NOT WEFT_SANITIZE AND NOT WEFT_FUZZ)
     target_compile_options(weft_flags INTERFACE -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2

@@ -4,6 +4,7 @@
 # Some steps compute, and others mostly wait. `beside` runs a step in the background at low
 # priority, and `join` waits for it and prints its output.
 
+export DEV_WERROR=ON # The presets then treat warnings as errors.
 logs=$PWD/build/ci
 declare -A started # process groups, by the name of the log
 
