@@ -92,6 +92,7 @@ int main(void)
 
     rc = sqlite3_open("totals.db", &db);
     check(db, rc == SQLITE_OK);
+    sqlite3_busy_timeout(db, 5000); /* A commit waits for programs that read the totals. */
     run(db, TABLES);
     add = prepare(db, ADD);
     batches = weft_batches_open(NULL, "orders", 1, "orders.batches", last_batch(db));
