@@ -23,12 +23,13 @@ TYPE = re.compile(r"^(?:static const )?((?:struct|enum) \w+) \{", re.MULTILINE)
 
 
 def declared_names(root: pathlib.Path) -> set[str]:
-    """What the source files declare at their left edge, and the files themselves."""
+    """What the source files declare at their left edge, and the files and folders themselves."""
     names: set[str] = set()
     for folder in SOURCES:
         for path in (root / folder).rglob("*.[ch]"):
             text = path.read_text(encoding="utf-8")
-            names.update([path.name], TYPE.findall(text), DECLARATION.findall(text))
+            names.update([path.name, path.parent.name], TYPE.findall(text),
+                         DECLARATION.findall(text))
     return names
 
 
