@@ -181,6 +181,7 @@ class Faults(ClusterTest):
         rounds = [step for i in range(20) for step in ("each=1000,1000", f"barrier={i}")]
         for member in start_members(self, nodes, "join", *rounds, "finish"):
             self.assertEqual(member.wait()[-2:], ["barrier 19: 2000000 bytes", "finished"])
+        self.assertGreater(proxy.forward.hits["length"], 3)
 
     def test_restarted_node_fails_the_group_which_then_forms_again(self):
         nodes = self.cluster.start(2)

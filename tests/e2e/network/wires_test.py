@@ -14,6 +14,7 @@ from support.ports import free_port
 from support.proxy import TcpProxy, UdpProxy
 
 RUNS = 3  # of what is repeated
+SPLIT_DATA = "split", 0x32  # A reset has split a DATA frame.
 
 
 class Wires(ClusterTest, Healing):
@@ -52,6 +53,9 @@ class Wires(ClusterTest, Healing):
                 for quality, value in qualities.items():
                     setattr(way, quality, value)
 
+    def hits(self, proxies, what):
+        return sum(proxy.forward.hits[what] + proxy.back.hits[what] for proxy in proxies.values())
+
     def nobody_dies(self, rounds=RUNS):
         """Keys reach all nodes, and all nodes are live."""
         for _ in range(rounds):
@@ -82,7 +86,9 @@ class Connections(Wires):
         """Each lets through so many bytes, and is reset; so are those after it."""
         for i in range(RUNS):
             there = self.streaming(self.a, self.nodes, f"there{i}")
+            before = self.hits(self.tcp, SPLIT_DATA)
             self.all_ways(self.tcp, length=self.chance.randrange(20000, 60000))
+            wait_until("frames are split", lambda: self.hits(self.tcp, SPLIT_DATA) >= before + 2)
             there.goes_on()
             self.all_ways(self.tcp, length=None)
             self.all_is_right(self.nodes)
@@ -106,7 +112,8 @@ class Connections(Wires):
             there = self.streaming(self.a, self.nodes, f"there{i}")
             back = self.streaming(self.c, self.nodes, f"back{i}")
             for _ in range(5):
-                self.tcp[self.chance.choice((1, 2, 3))].break_all()
+                wait_until("a connection is reset", lambda: any(
+                    self.tcp[number].break_all() for number in self.chance.sample((1, 2, 3), 3)))
                 time.sleep(self.chance.uniform(0, 2 * INTERVAL_S))
             self.all_is_right(self.nodes)
             there.check_whole()
@@ -145,17 +152,14 @@ class Datagrams(Wires):
         before = {n: m["generation"] for n, m in self.a.members().items()}
         self.nobody_dies()
         self.all_take_part(self.nodes)
-        carried = sum(p.carried for p in self.udp.values())
-        lost = sum(p.lost for p in self.udp.values())
-        print(f"    {carried} datagrams, {lost} more were lost", flush=True)
+        wait_until("each fault has hit", lambda: all(self.hits(self.udp, q) for q in qualities))
         self.all_ways(self.udp, **{quality: 0.0 for quality in qualities})
         self.all_is_right(self.nodes)
         self.assertEqual({n: m["generation"] for n, m in self.a.members().items()}, before)
         there.check_whole()
-        return lost
 
     def test_that_are_lost(self):
-        self.assertGreater(self.carries(loss=0.3), 0)
+        self.carries(loss=0.3)
 
     def test_that_are_late(self):
         self.carries(delay=INTERVAL_S / 2, jitter=INTERVAL_S / 2)
@@ -164,5 +168,5 @@ class Datagrams(Wires):
         self.carries(doubles=0.3, overtaken=0.3)
 
     def test_that_suffer_all_of_it(self):
-        self.assertGreater(self.carries(
-            loss=0.2, doubles=0.2, overtaken=0.2, delay=INTERVAL_S / 4, jitter=INTERVAL_S / 2), 0)
+        self.carries(
+            loss=0.2, doubles=0.2, overtaken=0.2, delay=INTERVAL_S / 4, jitter=INTERVAL_S / 2)

@@ -98,8 +98,8 @@ class OfConnections(Leaks):
             self.sinks_on(a, [b], stage=f"s{i}")
             flow = Flow(self, a, f"s{i}", rate=100000)
             wait_until("lines come", sink.out, quiet=True)
-            for _ in range(10):
-                proxy.break_all()
+            for _ in range(3):
+                wait_until("a connection is reset", proxy.break_all, quiet=True)
                 time.sleep(0.05)
             self.assertEqual(flow.finish(), DONE, flow.said())
             self.assertEqual(sink.wait(), DONE, sink.said())

@@ -7,9 +7,10 @@ namespaces. That takes root, iproute2 and nftables.
 """
 
 import os
+import re
 import subprocess
 
-from support.cluster import LIMIT_S, ClusterTest, agree
+from support.cluster import LIMIT_S, ClusterTest, agree, wait_until
 from support.machine import needs
 
 NAME = f"weft{os.getpid()}"
@@ -147,7 +148,7 @@ class Hosts:
 
     def deafen(self, i, to):
         """Nothing from the hosts `to` arrives at host `i`; the other way is open."""
-        self.rules(i, *(f"ip saddr {self.address(j)} drop" for j in to))
+        self.rules(i, *(f"ip saddr {self.address(j)} counter drop" for j in to))
 
     def part(self, i, others):
         """Nothing arrives in either direction."""
@@ -158,10 +159,16 @@ class Hosts:
     def lose(self, percent):
         """So many of all packets that arrive anywhere are lost, whatever they are."""
         for i in self.names:
-            self.rules(i, f"numgen random mod 100 < {percent} drop")
+            self.rules(i, f"numgen random mod 100 < {percent} counter drop")
+
+    def has_dropped(self, i):
+        rules = subprocess.check_output([*self.launcher(i), "nft", "list", "ruleset"], text=True,
+                                        timeout=LIMIT_S)
+        return re.search("counter packets [1-9]", rules) is not None
 
     def calm(self):
-        """Everything arrives again."""
+        """Ends `deafen`, `part` or `lose`, as soon as that fault has dropped a packet."""
+        wait_until("packets are dropped", lambda: any(map(self.has_dropped, self.names)))
         for i in self.names:
             self.rules(i)
 

@@ -8,16 +8,18 @@ through here. What goes `forward` (from the peers to the node) and what comes
     proxy.forward.delay = 0.05      # s, that everything takes
     proxy.forward.jitter = 0.02     # and up to so much more
     proxy.forward.rate = 20000      # bytes a second are read, no more    (TCP)
-    proxy.back.length = 10000       # then the connection is reset        (TCP)
+    proxy.back.length = 10000       # further bytes pass, before a reset  (TCP)
     proxy.forward.loss = 0.3        # chance that one never arrives       (UDP)
     proxy.forward.doubles = 0.2     # that it arrives twice               (UDP)
     proxy.forward.overtaken = 0.3   # that later ones come before it      (UDP)
 
 TCP keeps its order whatever the jitter. `hold` keeps what the connecting side
 sends; `break_all` resets every connection on both sides; `refuse` ends
-listening. The chance of a way is its own, from the seed.
+listening. The chance of a way is its own, from the seed. Each way counts in `hits`
+what it has done to the traffic, so that a test can prove its fault.
 """
 
+import collections
 import contextlib
 import heapq
 import itertools
@@ -46,20 +48,44 @@ class Way:
         self.delay = self.jitter = 0.0
         self.rate = self.length = None
         self.loss = self.doubles = self.overtaken = 0.0
+        self.hits = collections.Counter()
 
     def due(self):
         """When what comes now is to arrive."""
+        self.hits.update(quality for quality in ("delay", "jitter") if getattr(self, quality))
         return time.monotonic() + self.delay + self.jitter * self.chance.random()
 
     def happens(self, quality):
-        return self.chance.random() < quality
+        is_hit = self.chance.random() < getattr(self, quality)
+        self.hits[quality] += is_hit
+        return is_hit
 
     def arrivals(self):
         """When a datagram that comes now is to arrive; not at all, or twice."""
-        if self.happens(self.loss):
+        if self.happens("loss"):
             return []
-        late = OVERTAKEN_S if self.happens(self.overtaken) else 0
-        return [self.due() + late for _ in range(2 if self.happens(self.doubles) else 1)]
+        late = OVERTAKEN_S if self.happens("overtaken") else 0
+        return [self.due() + late for _ in range(2 if self.happens("doubles") else 1)]
+
+
+class FrameTracker:
+    """Follows the frames of an unencrypted connection. Each begins with its length and its tag."""
+
+    HEADER = struct.Struct(">IB")
+
+    def __init__(self):
+        self.header = b""
+        self.tag, self.missing = None, 0
+
+    def advance(self, data):
+        while len(data) > self.missing:
+            end = self.missing + self.HEADER.size - len(self.header)
+            self.header += data[self.missing:end]
+            data, self.missing = data[end:], 0
+            if len(self.header) == self.HEADER.size:
+                length, self.tag = self.HEADER.unpack(self.header)
+                self.header, self.missing = b"", max(0, length - 1)
+        self.missing -= len(data)
 
 
 class Pipe:
@@ -70,7 +96,8 @@ class Pipe:
         self.pair, self.source, self.sink = pair, source, sink
         self.way, self.opened = way, opened
         self.underway = queue.Queue(UNDERWAY_PIECES)
-        self.passed = 0
+        self.passed = 0  # These bytes have passed while the way had a length.
+        self.frames = FrameTracker()
         for work in (self.read, self.write):
             threading.Thread(target=work, daemon=True).start()
 
@@ -104,6 +131,7 @@ class Pipe:
                 due, data = self.underway.get()
                 time.sleep(max(0, due - time.monotonic()))
                 if not data:
+                    self.pair.is_open = False
                     self.sink.shutdown(socket.SHUT_WR)
                     return
                 self.pass_on(data)
@@ -112,11 +140,16 @@ class Pipe:
 
     def pass_on(self, data):
         """All of it, or what the way still lets through, and then the reset."""
-        if self.way.length is not None and self.passed + len(data) > self.way.length:
-            self.sink.sendall(data[:max(0, self.way.length - self.passed)])
+        length = self.way.length
+        allowed = data if length is None else data[:max(0, length - self.passed)]
+        self.passed = 0 if length is None else self.passed + len(allowed)
+        self.sink.sendall(allowed)
+        self.frames.advance(allowed)
+        if len(allowed) < len(data):
+            self.way.hits["length"] += 1
+            if self.frames.missing:
+                self.way.hits["split", self.frames.tag] += 1
             raise ConnectionResetError
-        self.sink.sendall(data)
-        self.passed += len(data)
 
 
 class Pair:
@@ -125,8 +158,10 @@ class Pair:
 
     def __init__(self, near, far):
         self.sockets = (near, far)
+        self.is_open = True
 
     def reset(self):
+        self.is_open = False
         for s in self.sockets:
             reset(s)
 
@@ -175,10 +210,13 @@ class TcpProxy:
         self.opened.set()
 
     def break_all(self):
+        """Returns the number of connections that were still open."""
         with self.lock:
             pairs, self.pairs = self.pairs, []
+        count = sum(pair.is_open for pair in pairs)
         for pair in pairs:
             pair.reset()
+        return count
 
     def refuse(self):
         """No new connection from now on: they are refused."""
@@ -207,7 +245,6 @@ class UdpProxy:
         self.behind = {}  # by peer: its socket towards the node
         self.underway = []  # (due, order, socket, address, datagram), a heap
         self.order = itertools.count()
-        self.carried = self.lost = 0
         self.closing = False
         self.selector = selectors.DefaultSelector()
         self.selector.register(self.front, selectors.EVENT_READ)
@@ -245,10 +282,7 @@ class UdpProxy:
         return self.behind[peer]
 
     def take(self, way, out, to, data):
-        arrivals = way.arrivals()
-        self.carried += len(arrivals)
-        self.lost += not arrivals
-        for due in arrivals:
+        for due in way.arrivals():
             heapq.heappush(self.underway, (due, next(self.order), out, to, data))
 
     def deliver(self):
