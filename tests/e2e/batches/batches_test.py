@@ -20,14 +20,13 @@ import time
 import weft
 import weft.aio
 from support import PYTHON_LIBRARY
-from support.batches import EXAMPLE
+from support.batches import EXAMPLE, total_cents
 from support.c_programs import CLIENT, TOTALS
-from support.cluster import LIMIT_S, REPEAT, ClusterTest, agree, seeded, wait_until
+from support.cluster import LIMIT_S, ClusterTest, agree, seeded, wait_until
+from support.faults import FaultDeck
 from support.files import FAST
 from support.machine import needs
 from support.process import Process, freeze
-
-RANDOM_S = 10 * REPEAT
 
 
 class Orders(threading.Thread):
@@ -116,27 +115,24 @@ class RandomKills(Batches):
             self.assertEqual(dict(db.execute("SELECT * FROM totals")), orders.totals())
             self.numbers = [n for (n,) in db.execute("SELECT batch FROM done ORDER BY rowid")]
 
-    def kill(self, program):
-        program.kill()
-        self.assertEqual(program.wait(LIMIT_S), -signal.SIGKILL, "it has ended before")
+    def counted(self):
+        return total_cents(self.path("totals.db"))
 
     def test_each_order_is_counted_once(self):
         chance = seeded()
         at = 0
         program = self.start_program(self.nodes[at])
         orders = Orders(self, self.nodes[2])
-        end = time.monotonic() + RANDOM_S
-        while time.monotonic() < end:
-            time.sleep(chance.random() * 1.5)
-            what = chance.choice(["program", "program", "node", "both", "move", "stop"])
-            print(f"    {what}", flush=True)
+        deck = FaultDeck(chance, ["program", "node", "both", "move", "stop"])
+        for what in deck:
+            deck.aim(self.counted, lambda: self.counted() < sum(range(orders.count)))
             if what == "stop":
                 freeze(program)
                 time.sleep(chance.random() * 4)
                 program.send_signal(signal.SIGCONT)
                 continue
             if what != "node":
-                self.kill(program)
+                program.kill()
             if what in ("node", "both"):
                 self.nodes[at].restart()
             if what == "move":

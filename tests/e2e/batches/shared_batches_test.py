@@ -1,19 +1,19 @@
 """Several programs with batches, and several pipes, share the keys of one node."""
 
-import contextlib
 import os
-import sqlite3
+import pathlib
 import subprocess
 import sys
-import time
 
-from support.batches import Pipe
+from support.batches import Pipe, query_live
 from support.c_programs import CLIENT
-from support.cluster import REPEAT, seeded, wait_until
+from support.cluster import seeded, wait_until
+from support.faults import FaultDeck
+from support.files import unfinished_names
+from support.growing import GrowingInput
 from support.pipes import Piped
-from support.programs import Program, joined, lines_of
+from support.programs import Program, check_lines, joined, lines_of
 
-KILLS = 8 * REPEAT
 PART = 2000  # lines
 
 PROGRAM = """if True:
@@ -49,38 +49,41 @@ class SharedBatches(Piped):
             stage["sinks"] for stage in self.nodes[1].info()["stages"]
             if stage["name"] == self.stage()])
 
+    def stored_by(self, language):
+        path = pathlib.Path(self.path(f"{language}.results"))
+        if language == "python":
+            return [record for (record,) in query_live(path, "SELECT record FROM records")]
+        return lines_of(path.read_bytes()) if path.exists() else []
+
     def check_results(self, programs, sent):
         self.assertEqual([program.wait(60) for program in programs], [0, 0])
-        with contextlib.closing(sqlite3.connect(self.path("python.results"))) as db:
-            of_python = [record for (record,) in db.execute("SELECT record FROM records")]
-        with open(self.path("c.results"), "rb") as f:
-            of_c = lines_of(f.read())
-        self.assertTrue(sorted(of_python + of_c) == sorted(sent), (len(of_python), len(of_c)))
+        of_python, of_c = self.stored_by("python"), self.stored_by("c")
+        check_lines(sorted(of_python + of_c), sorted(sent))
         self.assertTrue(of_python and of_c)
 
     def test_each_record_is_counted_once_whatever_is_killed(self):
         chance = seeded()
         programs = {language: self.start(language) for language in COMMANDS}
         self.attached(2)
-        source = self.source(self.nodes[2], "--name", "parts")
-        sent = []
-        for kill in range(KILLS):
-            sent += part(kill)
-            source.write(part(kill))
-            time.sleep(chance.random())
-            what = chance.choice([*COMMANDS, *COMMANDS, "node"])
-            print(f"    {what}", flush=True)
-            if what == "node":
+        log = GrowingInput(lambda number: b"line %d" % number)
+        source = log.feed(self.source(self.nodes[2], "--name", "parts"))
+        deck = FaultDeck(chance, [*COMMANDS, "node"])
+        for kind in deck:
+            language = chance.choice(list(COMMANDS)) if kind == "node" else kind
+            deck.aim(done=lambda: len(self.stored_by(language)),
+                     is_pending=lambda: unfinished_names(self.path(f"{language}.batches")))
+            if kind == "node":
                 self.nodes[1].restart()
             else:
-                programs[what].kill()
-                programs[what] = self.start(what)
+                programs[language].kill()
+                programs[language] = self.start(language)
         self.attached(2)
-        for more in (KILLS, KILLS + 1):  # the second one has its keys with the next epoch
-            sent += part(more)
-            source.write(part(more))
-            time.sleep(1.5)
-        self.end_input(source)
+        written = log.count()
+        for language in COMMANDS:
+            wait_until(f"the program in {language} has keys again", lambda: any(
+                int(line.split()[1]) > written for line in self.stored_by(language)[-1:]))
+        sent = log.close()
+        self.end_well(source)
         self.check_results(programs.values(), sent)
 
     def at_its_limit(self, language):

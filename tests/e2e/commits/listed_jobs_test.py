@@ -8,10 +8,11 @@ import types
 
 from support.c_programs import CLIENT
 from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
-from support.files import hidden_names, lines_in
+from support.faults import FaultDeck
+from support.files import count_lines, hidden_names, lines_in
 from support.machine import needs
-from support.process import freeze
-from support.programs import DONE, FAST, NO, Program, Stories, joined, lines_of
+from support.process import AlreadyExited, freeze
+from support.programs import DONE, FAST, NO, Program, Stories, check_lines, joined, lines_of
 from support.released import V0_7, V0_8, released_weft
 
 USAGE = 2
@@ -470,7 +471,8 @@ class OverlapWithOlderNode(Job):
 
 class Round:
     """One job on three nodes, each of which has a sink and a source. A program that has failed or
-    was killed is started again, as a supervisor would do."""
+    was killed is started again, as a supervisor would do. The input of one source grows until the
+    last fault has hit, whereas the other sources may finish between the faults."""
 
     RECORDS = 600
     CHUNK = 30
@@ -484,6 +486,7 @@ class Round:
         self.dirs = [test.path(f"{self.stage}-{i}") for i in range(3)]
         self.programs = {}
         self.written = [0] * 3
+        self.growing = chance.randrange(3)
         self.succeeded = set()
         self.due = {(kind, i): time.monotonic() + chance.choice([0, 0, 1, 3])
                     for kind in ("sink", "source") for i in range(3)}
@@ -500,10 +503,13 @@ class Round:
     def feed(self, i, source):
         if source.stdin.closed:
             return
+        lines = self.lines[i]
+        if i == self.growing and self.written[i] + self.CHUNK >= len(lines):
+            lines += [b"%d-%d" % (i, len(lines) + n) for n in range(self.CHUNK)]
         try:
-            source.write(self.lines[i][self.written[i]:][:self.CHUNK])
+            source.write(lines[self.written[i]:][:self.CHUNK])
             self.written[i] += self.CHUNK
-            if self.written[i] >= self.RECORDS:
+            if self.written[i] >= len(lines):
                 source.stdin.close()
         except BrokenPipeError:
             pass
@@ -536,10 +542,18 @@ class Round:
                 self.feed(key[1], program)
         return len(self.succeeded) == len(self.due)
 
-    def disturb(self):
-        kind = self.chance.choice(["sink", "source", "node", "stop"])
-        i = self.chance.randrange(3)
-        print(f"    disturb: {kind} {i}", flush=True)
+    def running(self, kind):
+        return [i for (each, i), program in self.programs.items()
+                if each == kind and program.process.poll() is None]
+
+    def committed(self):
+        """Keeps the job going, and returns the number of its committed lines."""
+        self.advance()
+        return count_lines(*self.dirs)
+
+    def disturb(self, kind):
+        """Strikes a running sink or source, or a node that has a running sink."""
+        i = self.chance.choice(self.running("source" if kind == "source" else "sink"))
         node = self.test.nodes[i]
         if kind == "node":
             node.restart()
@@ -547,15 +561,19 @@ class Round:
             node.stop()
             node.seeds = self.test.cluster.seeds()
             node.start()
-        elif (kind, i) in self.programs:
+        else:
             self.programs[kind, i].kill()
 
     def run(self):
-        for _ in range(5):
-            for _ in range(self.chance.randrange(2, 20)):
-                self.advance()
-                time.sleep(0.05)
-            self.disturb()
+        deck = FaultDeck(self.chance, ["sink", "source", "node", "stop"], rounds=1)
+        for kind in deck:
+            deck.aim(self.committed, lambda: self.committed() < sum(map(len, self.lines))
+                     and self.running("source") and self.running("sink"))
+            try:
+                self.disturb(kind)
+            except AlreadyExited:
+                deck.judge(False)
+        self.growing = None
         try:
             wait_until(f"{self.stage} ends", self.advance)
         except AssertionError:
@@ -563,7 +581,7 @@ class Round:
                 print(key, program.process.poll(), program.said())
             raise
         stored = [line for directory in self.dirs for line in lines_in(directory)]
-        self.test.assertEqual(sorted(stored), sorted(sum(self.lines, [])))
+        check_lines(sorted(stored), sorted(sum(self.lines, [])))
 
 
 class Random(ClusterTest, Stories):

@@ -2,45 +2,28 @@
 each order counts once."""
 
 import collections
-import contextlib
-import signal
-import sqlite3
 import sys
-import time
 
-from support.batches import EXAMPLE
-from support.cluster import LIMIT_S, REPEAT, agree, seeded, wait_until
+from support.batches import EXAMPLE, query_live, total_cents
+from support.cluster import seeded, wait_until
+from support.faults import FaultDeck
 from support.files import Files
+from support.growing import GrowingInput, MovingSource
 from support.programs import Program
 
-RANDOM_S = 10 * REPEAT
 CUSTOMERS = 97
-ORDERS_PER_S = 4000
+
+
+def order(number):
+    """The first line is the header. The price of each order is its number."""
+    if number == 0:
+        return b"id,customer,cents"
+    return b"%d,customer %d,%d" % (number, number % CUSTOMERS, number)
 
 
 class WholeWay(Files):
     """`send --name` at any node, `pipe` at nodes 1 and 2, and the example of the Python client,
     which writes to SQLite, at node 3."""
-
-    def setUp(self):
-        super().setUp()
-        self.orders_file = self.path("orders.csv")
-        self.orders = 0
-        with open(self.orders_file, "wb") as f:
-            f.write(b"id,customer,cents\n")
-        self.grow()
-        self.filters = {number: self.filter(number) for number in (1, 2)}
-        self.program = self.start_program()
-
-    def grow(self, more=ORDERS_PER_S):
-        with open(self.orders_file, "ab") as f:
-            for number in range(self.orders, self.orders + more):
-                f.write(b"%d,customer %d,%d\n" % (number, number % CUSTOMERS, number))
-        self.orders += more
-
-    def source(self, number):
-        return Program(self, self.nodes[number - 1], "send", "raw", self.orders_file,
-                       "--name", "import", "--csv", "--key-field", "customer")
 
     def filter(self, number):
         return Program(self, self.nodes[number - 1], "pipe", "raw", "orders", "--csv",
@@ -51,44 +34,34 @@ class WholeWay(Files):
         return self.start_process([sys.executable, EXAMPLE], cwd=self.cluster.dir,
                                   env={"WEFT_NODE_SOCKET": self.nodes[2].socket})
 
-    def kill(self, what):
-        """The program, or a filter by its number."""
-        if what == "program":
-            self.program.kill()
-            self.assertEqual(self.program.wait(LIMIT_S), -signal.SIGKILL, "it has ended before")
-            self.program = self.start_program()
-        else:
-            self.filters[what].kill()
-            self.filters[what] = self.filter(what)
-
-    def kill_node(self, number):
-        self.nodes[number - 1].restart()
-        self.kill("program" if number == 3 else number)
-        agree(self.nodes, (1, 2, 3))
-
-    def totals(self):
-        path = self.path("totals.db")
-        with contextlib.closing(sqlite3.connect(path)) as db:
-            return dict(db.execute("SELECT * FROM totals"))
+    def start_worker(self, number):
+        return self.start_program() if number == 3 else self.filter(number)
 
     def test_each_order_counts_once(self):
-        chance = seeded()
-        end = time.monotonic() + RANDOM_S
-        while time.monotonic() < end:
-            source = self.source(1 + chance.randrange(3))
-            time.sleep(chance.random() * 1.5)
-            what = chance.choice(["source", 1, 2, "program", "node"])
-            print(f"    {what}", flush=True)
-            if what == "node":
-                self.kill_node(1 + chance.randrange(3))
-            elif what != "source":
-                self.kill(what)
-            source.kill()
-            self.grow()
-        self.assertEqual(self.source(1).wait(), 0)
+        chance, database = seeded(), self.path("totals.db")
+        workers = {number: self.start_worker(number) for number in (1, 2, 3)}
+        log = GrowingInput(order)
+        source = MovingSource(self, log, chance, "--name", "import", "--csv", "--key-field",
+                              "customer", stage="raw")
+
+        def is_pending():
+            return total_cents(database) < sum(range(log.count()))
+
+        deck = FaultDeck(chance, ["source", "filter", "program", "node"])
+        for kind in deck:
+            deck.aim(lambda: total_cents(database), is_pending)
+            if kind == "source":
+                source.kill_and_move()
+                continue
+            number = chance.choice({"filter": [1, 2], "program": [3], "node": [1, 2, 3]}[kind])
+            if kind == "node":
+                source.restart_node(self.nodes[number - 1])
+                workers[number].end()
+            else:
+                workers[number].kill()
+            workers[number] = self.start_worker(number)
         expected = collections.Counter()
-        for number in range(self.orders):
+        for number in range(1, len(source.finish())):
             expected[f"customer {number % CUSTOMERS}"] += number
-        wait_until("all orders have counted",
-                   lambda: sum(self.totals().values()) >= expected.total())
-        self.assertEqual(self.totals(), dict(expected))
+        wait_until("all orders have counted", lambda: not is_pending())
+        self.assertEqual(dict(query_live(database, "SELECT * FROM totals")), dict(expected))

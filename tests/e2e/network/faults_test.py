@@ -5,15 +5,14 @@ must make of it while it lasts; afterwards all must be right again, and every
 record accounted for on both ends. The last one does all of it.
 """
 
-import collections
 import time
 
 from support.checkpoints import FAST
 from support.cluster import DEFAULT_PHI, REPEAT, agree, seeded, wait_until
+from support.faults import FaultDeck
 from support.healing import INTERVAL_S, Healing
 from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, HostsTest
 
-STORM_S = 6 * REPEAT
 SHORT_S, LONG_S = 3 * INTERVAL_S, 25 * INTERVAL_S  # no node is declared dead, and each is
 PEER_TIMEOUT_S = 30  # a connection without progress for so long is lost
 ADDRESSES = set(range(101, 250))
@@ -229,25 +228,24 @@ class OfAddresses(Faults):
 class Storm(Faults):
     """One fault after another, whichever it may be, short or long."""
 
+    usual_seconds = 30
+
     def test_one_fault_after_another(self):
         self.chance = seeded()
-        told = collections.Counter()
         faults = (self.killed, self.frozen, self.unplugged, self.down, self.deaf, self.unheard,
                   self.lossy, self.moved)
-        end = time.monotonic() + STORM_S
-        while time.monotonic() < end:
-            fault = self.chance.choice(faults)
+        deck = FaultDeck(self.chance, faults, rounds=REPEAT)
+        for i, fault in enumerate(deck):
             node = self.chance.choice(self.nodes)
-            stream = self.streaming(
-                self.chance.choice(self.nodes), self.nodes, f"{told.total()}")
+            stream = self.streaming(self.chance.choice(self.nodes), self.nodes, f"{i}")
             seconds = self.chance.choice((SHORT_S, LONG_S))
-            print(f"    {fault.__name__}: node {node.number}, {seconds} s", flush=True)
+            print(f"    node {node.number}, {seconds} s", flush=True)
+            deck.aim(done=lambda: stream.received()[node.number],
+                     is_pending=lambda: stream.flow.process.poll() is None)
             fault(node, seconds)
             self.all_is_right(self.nodes)
             if stream.source_on in self.nodes:
                 stream.check(killed=[node.number] if node not in self.nodes else [])
-            told[fault.__name__] += 1
-        print(f"    faults: {dict(told)}; {dict(self.cluster.delivered)}", flush=True)
 
     def killed(self, node, seconds):
         node.kill()

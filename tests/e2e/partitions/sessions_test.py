@@ -1,14 +1,13 @@
 """docs/examples/sessions.py finds the same sessions as a single process, although workers, nodes
 and the source are killed, and workers move between nodes with their directories.
 
-The test takes about 15 seconds. Under `./dev soak` (WEFT_REPEAT=20) it takes five minutes, with a
-kill every five seconds."""
+The test takes about 15 seconds, and five minutes under `./dev soak` (WEFT_REPEAT=20)."""
 
 import collections
 import contextlib
 import datetime
+import glob
 import os
-import signal
 import sqlite3
 import subprocess
 import sys
@@ -16,13 +15,15 @@ import threading
 import time
 
 from support import ROOT
+from support.batches import query_live
 from support.cluster import REPEAT, ClusterTest, everything, seeded, wait_until
+from support.faults import FaultDeck
+from support.files import unfinished_names
 
 EXAMPLE = os.path.join(ROOT, "docs", "examples", "sessions.py")
 PARTITIONS = 3
 GAP_S = 30 * 60
-LINES_PER_S = 500
-DURATION_S, KILL_EVERY_S = (15 * REPEAT, 5) if REPEAT > 1 else (12, 1.5)
+LINES = 10000 * REPEAT
 
 CLIENTS = [*(f"203.0.113.{n}" for n in range(150)), *(f"2001:db8::{n:x}" for n in range(50)),
            "::1", "crawler.example.org"]
@@ -85,14 +86,14 @@ class Source(threading.Thread):
         lines, sent = self.test.lines, 0
         with contextlib.suppress(BrokenPipeError), self.process.stdin as pipe:
             while sent < len(lines) and self.process.poll() is None:
-                written = self.test.lines_written()
+                written = self.test.written
                 pipe.write(b"".join(lines[sent:written]))
                 pipe.flush()
                 sent = written
                 time.sleep(0.02)
 
     def end(self):
-        self.process.kill()
+        self.process.end()
         self.join()
 
 
@@ -103,15 +104,23 @@ class Sessions(ClusterTest):
         self.nodes = self.start_nodes(3)
         self.places = list(self.nodes)  # The node of each partition's worker.
         self.workers = [self.start_worker(i) for i in range(PARTITIONS)]
-        self.lines, self.times, self.malformed = make_log(self.chance, DURATION_S * LINES_PER_S)
-        self.began, self.is_log_complete = time.monotonic(), False
+        self.lines, self.times, self.malformed = make_log(self.chance, LINES)
+        self.written = 0
         self.source = Source(self, self.nodes[0])
 
-    def lines_written(self):
+    def extend_log(self, count):
         """The last line is held back, so that the job cannot end before the last kill."""
-        if self.is_log_complete:
-            return len(self.lines)
-        return min(int((time.monotonic() - self.began) * LINES_PER_S), len(self.lines) - 1)
+        self.written = min(self.written + count, len(self.lines) - 1)
+
+    def count_batches(self):
+        self.extend_log(1)
+        return sum(len(query_live(f"{self.home(i)}/sessions.db", "SELECT batch FROM done"))
+                   for i in range(PARTITIONS))
+
+    def is_receiving(self):
+        self.extend_log(5)
+        return any(unfinished_names(path) for i in range(PARTITIONS)
+                   for path in glob.glob(f"{self.home(i)}/*/"))
 
     def home(self, i):
         return os.path.join(self.places[i].dir, f"{i}-of-{PARTITIONS}")
@@ -132,18 +141,14 @@ class Sessions(ClusterTest):
         if process.returncode != code:
             self.fail(f"{process.args} exited with {process.returncode}:\n{self.report()}")
 
-    def kill(self, process):
-        process.kill()
-        self.assert_exit(process, -signal.SIGKILL)
-
     def kill_worker(self):
         i = self.chance.randrange(PARTITIONS)
-        self.kill(self.workers[i])
+        self.workers[i].kill()
         self.workers[i] = self.start_worker(i)
 
     def move_worker(self):
         i = self.chance.randrange(PARTITIONS)
-        self.kill(self.workers[i])
+        self.workers[i].kill()
         old = self.home(i)
         self.places[i] = self.chance.choice([n for n in self.nodes if n is not self.places[i]])
         subprocess.run(["mkdir", "-p", old], check=True)  # The worker may not have got that far.
@@ -152,7 +157,7 @@ class Sessions(ClusterTest):
         self.workers[i] = self.start_worker(i)
 
     def kill_source(self):
-        self.kill(self.source.process)
+        self.source.process.kill()
         self.source = Source(self, self.chance.choice(self.nodes))
 
     def kill_node(self):
@@ -171,17 +176,13 @@ class Sessions(ClusterTest):
         return sorted(rows)
 
     def test_sessions_equal_those_of_a_single_process(self):
-        faults, done = [], collections.Counter()
-        for turn in range(1, int(DURATION_S / KILL_EVERY_S) + 1):
-            time.sleep(max(0, self.began + turn * KILL_EVERY_S - time.monotonic()))
-            # Each round has every kind of fault once, in a random order.
-            faults = faults or self.chance.sample(
-                [self.kill_worker, self.move_worker, self.kill_source, self.kill_node], 4)
-            fault = faults.pop()
-            print(f"    {time.monotonic() - self.began:5.1f} s: {fault.__name__}", flush=True)
+        deck = FaultDeck(self.chance,
+                         [self.kill_worker, self.move_worker, self.kill_source, self.kill_node])
+        for fault in deck:
+            self.extend_log(400)
+            deck.aim(self.count_batches, self.is_receiving)
             fault()
-            done[fault.__name__] += 1
-        self.is_log_complete = True
+        self.written = len(self.lines)
         for process in (self.source.process, *self.workers):
             self.assert_exit(process, 0)
 
@@ -194,5 +195,4 @@ class Sessions(ClusterTest):
                          sorted(zip(self.malformed)))
         batches = len(self.query("SELECT batch FROM done"))
         self.assertGreater(batches, PARTITIONS, "nothing was committed between the kills")
-        print(f"    {len(self.lines)} lines, {len(found)} sessions, {batches} batches, "
-              f"{dict(done)}")
+        print(f"    {len(self.lines)} lines, {len(found)} sessions, {batches} batches")

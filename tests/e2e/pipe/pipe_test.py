@@ -6,15 +6,15 @@ import time
 
 from support.batches import Pipe
 from support.c_programs import CLIENT
-from support.cluster import REPEAT, WEFT, agree, seeded, wait_until
+from support.cluster import WEFT, seeded, wait_until
+from support.faults import FaultDeck
+from support.files import count_lines
+from support.growing import GrowingInput, MovingSource
 from support.machine import needs
 from support.pipes import Piped
 from support.process import freeze
-from support.programs import DONE, Program, joined
+from support.programs import check_lines, joined
 from support.released import V0_2, released_weft
-
-LINES = 60000
-KILLS = 8 * REPEAT
 
 
 class Pipes(Piped):
@@ -61,39 +61,36 @@ class Pipes(Piped):
     def test_each_record_has_one_output_whatever_is_killed(self):
         """The source, a pipe, the last sink or the node of a pipe. The pipe of node 3 has little
         room."""
-        flags = {2: ["--follow"], 3: ["--follow", "--max-bytes", "100KiB"]}
+        def start_pipe(number):
+            room = ["--max-bytes", "100KiB"] if number == 3 else []
+            return self.pipe(number, "sed", "s/^/x/", flags=["--follow", *room])
+
+        def committed():
+            return count_lines(self.dirs[0])
+
         chance = seeded()
-        lines = [b"line %07d" % n for n in range(LINES)]
-        path = self.input(lines)
         sink = self.output()
-        pipes = {n: self.pipe(n, "sed", "s/^/x/", flags=flags[n]) for n in (2, 3)}
+        pipes = {number: start_pipe(number) for number in (2, 3)}
         self.placed(2, 3)
-        part = LINES // KILLS
-        for kill in range(KILLS):
-            self.input(lines[:(kill + 1) * part])
-            source = Program(self, self.nodes[chance.randrange(3)], "send", self.stage(), path,
-                             "--name", "import")
-            time.sleep(chance.random())
-            what = chance.choice(["source", "pipe", "pipe", "sink", "node"])
-            print(f"    {what}", flush=True)
-            number = 2 + chance.randrange(2)
-            if what == "source":
-                source.process.kill()
-            elif what == "sink":
+        log = GrowingInput(lambda number: b"line %09d" % number, rate=4000)
+        source = MovingSource(self, log, chance, "--name", "import")
+        deck = FaultDeck(chance, ["source", "pipe", "sink", "node"])
+        for kind in deck:
+            deck.aim(done=committed, is_pending=lambda: committed() < log.count())
+            number = chance.choice([2, 3])
+            if kind == "source":
+                source.kill_and_move()
+            elif kind == "sink":
                 sink.kill()
                 sink = self.output()
             else:
                 pipes[number].kill()
-                if what == "node":
-                    self.nodes[number - 1].restart()
-                    agree(self.nodes, (1, 2, 3))
-                pipes[number] = self.pipe(number, "sed", "s/^/x/", flags=flags[number])
-            source.wait()
-        self.input(lines)
-        last = Program(self, self.nodes[0], "send", self.stage(), path, "--name", "import")
-        self.assertEqual(last.wait(), DONE, last.said())
-        wait_until("all output is committed", lambda: len(self.lines()) >= LINES)
-        self.assertEqual(sorted(self.lines()), [b"x" + line for line in lines])
+                if kind == "node":
+                    source.restart_node(self.nodes[number - 1])
+                pipes[number] = start_pipe(number)
+        lines = source.finish()
+        wait_until("all output is committed", lambda: committed() >= len(lines))
+        check_lines(sorted(self.lines()), [b"x" + line for line in lines])
 
 
 class Programs(Piped):

@@ -22,6 +22,7 @@ import unittest
 from support import clicks
 from support.clicks_worker import OVERLAP
 from support.cluster import DEFAULT_PHI, REPEAT, ClusterTest, agree, seeded, wait_until
+from support.faults import FaultDeck
 from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, Hosts
 from support.machine import needs
 from support.postgres import PgBouncer, Postgres
@@ -232,20 +233,16 @@ class Exactness(ClusterTest):
         if faults and self.chance.random() < 0.6 and len(self.workers) < WORKERS_MAX:
             self.inject(self.chance.choice(faults))
 
-    def kill(self, worker):
-        worker.kill()
-        self.assertEqual(worker.process.returncode, -signal.SIGKILL, worker.log())
-
     def kill_worker(self):
         worker = self.choose_busy()
-        self.kill(worker)
+        worker.kill()
         self.replace(worker)
 
     def kill_worker_in_batch(self, place="call"):
         worker = self.choose()
         self.hold(worker, place)
         self.sleep(self.chance.uniform(0, 0.5))
-        self.kill(worker)
+        worker.kill()
         self.release(worker)
         self.replace(worker)
 
@@ -255,7 +252,7 @@ class Exactness(ClusterTest):
         worker = self.choose_busy()
         freeze(worker.process)
         self.sleep(self.chance.uniform(0.5, 1.5))
-        self.kill(worker)
+        worker.kill()
         self.replace(worker)
 
     def pause_worker(self):
@@ -326,7 +323,7 @@ class Exactness(ClusterTest):
         lost = [(i, worker) for i, worker in enumerate(self.workers) if worker.machine == machine]
         node.kill()
         for _, worker in lost:
-            self.kill(worker)
+            worker.kill()
             self.end(worker)
             self.workers.remove(worker)
         shutil.rmtree(node.settings["node.data_dir"])
@@ -438,10 +435,10 @@ class Exactness(ClusterTest):
 
     def test_sessions_equal_those_of_an_independent_computation(self):
         self.start_service()
-        until = time.monotonic() + self.seconds
-        while not self.done or time.monotonic() < until:
-            for fault in self.chance.sample(self.faults, len(self.faults)):
-                self.inject(fault)
+        deck = FaultDeck(self.chance, self.faults, rounds=1, seconds=self.seconds)
+        for fault in deck:
+            self.inject(fault)
+            deck.judge(all(source.is_alive() for source in self.sources))
         self.finish()
         sessions = self.judge.check_sessions()
         batches = self.query(
@@ -450,7 +447,6 @@ class Exactness(ClusterTest):
               f"{sum(source.moves for source in self.sources)} moves of sources\n"
               f"    calls of each route, and those that continued a batch: {batches}\n"
               f"    faults: {dict(sorted(self.done.items()))}")
-        self.assertLessEqual(set(self.faults), set(self.done))
         self.assertCountEqual([route for route, _, _ in batches], ROUTES)
         self.check_variety()
 

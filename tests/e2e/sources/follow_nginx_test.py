@@ -14,9 +14,11 @@ import subprocess
 import time
 
 from support.cluster import REPEAT, seeded, wait_until
+from support.faults import FaultDeck
 from support.machine import needs, program
 from support.ports import free_port
 from support.postgres_workers import STAGE, PostgresTest
+from support.process import freeze
 
 SECONDS = float(os.environ.pop("WEFT_SECONDS", 15 * REPEAT))
 USERS = 7
@@ -54,6 +56,7 @@ LOGROTATE = """\
 class RotatedAccessLog(PostgresTest):
     nodes_count = 3
     usual_seconds = 40
+    requests = 0
 
     def start_nginx(self):
         self.port = free_port()
@@ -70,14 +73,14 @@ class RotatedAccessLog(PostgresTest):
 
     def request_until(self, is_over):
         """Returns the number of requests."""
-        number = 0
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, 60)) as client:
             while not is_over():
+                number = self.requests
                 client.request("GET", f"/?user=u{number % USERS}&number={number}")
                 client.getresponse().read()
-                number += 1
+                self.requests += 1
                 time.sleep(0.005)
-        return number
+        return self.requests
 
     def follow(self):
         with open(self.path("follower.log"), "ab") as log:
@@ -89,33 +92,31 @@ class RotatedAccessLog(PostgresTest):
         with open(self.path("follower.log"), encoding="utf-8") as log:
             return log.read()
 
-    def disturb(self, chance, until):
+    def stored(self):
+        return self.postgres.value("SELECT count(*) FROM lines")
+
+    def disturb(self, chance):
         """Rotates the log after each pause, and sometimes twice while the follower is away."""
-        counts = collections.Counter()
-        faults = []
-        while time.monotonic() < until or faults:
-            faults = faults or chance.sample(["none", "kill", "pause", "kill node"], 4)
-            fault = faults.pop()
-            time.sleep(chance.uniform(0.5, 3))
+        deck = FaultDeck(chance, ["none", "kill", "pause", "kill node"], 1, SECONDS)
+        for fault in deck:
+            deck.aim(self.stored, lambda: self.stored() < self.requests, pause_max_s=3)
             self.assertIsNone(self.follower.poll(), self.follower_log())
-            if fault != "none":
-                self.follower.send_signal(signal.SIGSTOP if fault == "pause" else signal.SIGKILL)
+            if fault == "pause":
+                freeze(self.follower)
+            elif fault != "none":
+                self.follower.kill()
             if fault == "kill node":
                 self.nodes[0].kill()
             for _ in range(1 if fault == "none" else chance.randrange(3)):
                 subprocess.run([program("logrotate"), "--force", "--state", self.path("state"),
                                 self.path("logrotate.conf")], check=True, timeout=60)
-                counts["rotations"] += 1
                 time.sleep(chance.uniform(0, 0.5))
             if fault == "kill node":
                 self.nodes[0].start()
             if fault == "pause":
                 self.follower.send_signal(signal.SIGCONT)
             elif fault != "none":
-                self.follower.wait()
                 self.follower = self.follow()
-            counts[fault] += 1
-        return counts
 
     def test_every_request_arrives_once_and_in_order(self):
         self.start_nginx()
@@ -128,13 +129,13 @@ class RotatedAccessLog(PostgresTest):
             requests = threads.submit(self.request_until, lambda: over)
             try:
                 self.wait_until("the first line is stored", self.lines)
-                counts = self.disturb(seeded(), time.monotonic() + SECONDS)
+                self.disturb(seeded())
             finally:
                 over.append(True)
         total = requests.result()
         self.wait_until("all lines are stored", lambda: self.follower.poll() is not None
-                        or self.postgres.value("SELECT count(*) FROM lines") >= total)
-        print(f"    {total} requests, {dict(counts)}")
+                        or self.stored() >= total)
+        print(f"    {total} requests")
         found = collections.defaultdict(list)
         for line in self.lines():
             found[line.split()[0]].append(int(line.split()[1]))

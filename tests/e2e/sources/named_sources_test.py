@@ -2,17 +2,16 @@
 
 import os
 import sys
-import time
 
 import weft
 from support.c_programs import build_example
-from support.cluster import REPEAT, agree, seeded, wait_until
-from support.files import Files, final_names, lines_in
+from support.cluster import agree, seeded, wait_until
+from support.faults import FaultDeck
+from support.files import Files, count_lines, final_names, lines_in, unfinished_names
+from support.growing import GrowingInput
 from support.pages import saved_file
-from support.programs import DONE, Program, joined
+from support.programs import DONE, Program, check_lines, joined
 
-LINES = 400000
-KILLS = 8 * REPEAT
 PAGE = "docs/reference/sources.md"
 
 
@@ -28,22 +27,28 @@ class NamedSources(Files):
                       for line in lines_in(directory))
 
     def test_each_line_is_in_one_file_whatever_is_killed(self):
-        """The command, and now and then its node. It is started again on any node."""
+        """The source is started again on any node. Its last run reads the lines from a file."""
         chance = seeded()
-        lines = [b"line %07d" % n for n in range(LINES)]
-        path = self.input(lines)
         sinks = [self.sink(n) for n in (2, 3)]
         self.placed(2, 3)
-        for kill in range(KILLS):
-            source = self.import_at(1 + chance.randrange(3), path)
-            time.sleep(chance.random())
-            source.kill()
-            if kill % 3 == 2:
-                self.nodes[0].restart()
+        log = GrowingInput(lambda number: b"line %09d" % number, rate=20000)
+        deck = FaultDeck(chance, ["source", "source", "node"])
+        for kind in deck:
+            node = self.nodes[0] if kind == "node" else chance.choice(self.nodes)
+            source = log.feed(self.source(node, "--name", "import"))
+            deck.aim(done=lambda: count_lines(*self.dirs),
+                     is_pending=lambda: any(map(unfinished_names, self.dirs[1:])))
+            if kind == "source":
+                source.kill()
+            else:
+                deck.judge(source.process.poll() is None)
+                node.restart()
+                source.end()
                 agree(self.nodes, (1, 2, 3))
-        self.assertEqual(self.import_at(2, path).wait(), DONE)
+        lines = log.close()
+        self.end_well(self.import_at(2, self.input(lines)))
         self.end_well(*sinks)
-        self.assertEqual(self.committed(), lines)
+        check_lines(self.committed(), lines)
 
     def test_an_input_that_is_committed_needs_no_sink(self):
         path = self.input([b"a", b"b", b"c"])

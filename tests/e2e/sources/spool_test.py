@@ -4,18 +4,17 @@ import lzma
 import os
 import re
 import shutil
+import signal
 import subprocess
 import time
 
 from support import released
-from support.cluster import REPEAT, WEFT, seeded, wait_until
-from support.files import Files, lines_in
+from support.cluster import WEFT, seeded, wait_until
+from support.faults import FaultDeck
+from support.files import Files, count_lines, lines_in
 from support.machine import needs
-from support.process import Process
-from support.programs import DONE, NO, Program, joined, lines_of
-
-KILLS = 6 * REPEAT
-LINES = 50000  # of each file
+from support.process import Process, freeze
+from support.programs import DONE, NO, Program, check_lines, joined, lines_of
 
 
 @needs("leases")
@@ -49,21 +48,42 @@ class Spool(Files):
         self.assertEqual(lines_in(self.dirs[1]), [b"1", b"2", b"3"])
         self.assertEqual(self.left(), [])
 
+    def records_read(self, number):
+        return sum(stage["records_in"] for stage in self.nodes[number - 1].info()["stages"])
+
     def test_each_line_is_sent_once_whatever_is_killed(self):
-        chance = seeded()
-        self.sink(2, None, "--follow")
+        """The source is killed when none, a part or all of a file is committed, and before it has
+        removed that file. A frozen sink holds it back, because a file takes only milliseconds."""
+        def put_file(count):
+            more = [b"%01000d" % (len(lines) + n) for n in range(count)]
+            self.put(f"file{len(lines):09}", more)
+            lines.extend(more)
+
+        chance, lines = seeded(), []
+        sink = self.sink(2, None, "--follow")
         self.placed(2)
-        lines = []
-        for kill in range(KILLS):
-            more = [b"line %d of %d" % (n, kill) for n in range(LINES)]
-            self.put(f"file{kill}", more)
-            lines += more
-            source = self.send_from(1 + chance.randrange(3), "--follow")
-            time.sleep(chance.random())
+        deck = FaultDeck(chance, ["none", "a part", "all"])
+        for committed in deck:
+            number = chance.randint(1, 3)
+            source = self.send_from(number, "--follow")
+            put_file(10)
+            wait_until("the source has caught up", lambda: not self.left()
+                       and count_lines(self.dirs[1]) >= len(lines))
+            before, read = len(lines), self.records_read(number)
+            freeze(sink.process)
+            put_file(12000 if committed == "a part" else 10)
+            wait_until("the file is being sent", lambda: self.records_read(number) >= read + 10)
+            freeze(source.process)
+            if committed != "none":
+                sink.process.send_signal(signal.SIGCONT)
+                wait_until("lines are committed", lambda: count_lines(self.dirs[1]) > before)
             source.kill()
-        source = self.send_from(1)
-        self.assertEqual(source.wait(), DONE, source.said())
-        self.assertEqual(lines_in(self.dirs[1]), lines)
+            found = {before: "none", len(lines): "all"}.get(count_lines(self.dirs[1]), "a part")
+            deck.judge(found == committed and bool(self.left()))
+            sink.process.send_signal(signal.SIGCONT)
+        self.end_well(self.send_from(1))
+        wait_until("all lines are published", lambda: count_lines(self.dirs[1]) >= len(lines))
+        check_lines(lines_in(self.dirs[1]), lines)
         self.assertEqual(self.left(), [])
 
     def test_missing_directory_is_created_and_reported(self):

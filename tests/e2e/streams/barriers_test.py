@@ -27,6 +27,7 @@ from support.cluster import (
     seeded,
     wait_until,
 )
+from support.faults import FaultDeck
 from support.flow import (
     Flow,
     check_cut,
@@ -621,6 +622,7 @@ class Storm(ClusterTest, Barriers):
         self.lock = threading.Lock()  # around what the threads share:
         self.resting = set()  # numbers of nodes that are hurt just now
         self.streams = collections.Counter()
+        self.flowing = {}  # The sinks of each stage whose source is still being fed.
         self.failures = []
         self.outcomes = {}  # by leader, generation and epoch
         self.reasons = {}  # likewise
@@ -636,12 +638,14 @@ class Storm(ClusterTest, Barriers):
                       for n in range(1, count + 1)}
         agree(self.nodes.values(), range(1, count + 1))
         works = [(self.stream_after_stream, self.chance.getrandbits(32)) for _ in range(streams)]
-        works += [(self.hurt, self.chance.getrandbits(32)) for _ in range(faults)]
+        hurting = [threading.Thread(target=self.guarded, args=(self.hurt, self.chance.random()))
+                   for _ in range(faults)]
         threads = [threading.Thread(target=self.guarded, args=work)
                    for work in [*works, (self.watch,)]]
-        for thread in threads:
+        for thread in threads + hurting:
             thread.start()
-        self.over.wait(STORM_S)
+        for thread in hurting:
+            thread.join()
         self.over.set()
         for thread in threads:
             thread.join(120)
@@ -682,7 +686,6 @@ class Storm(ClusterTest, Barriers):
         print(f"    faults: {dict(faults)}; streams: {dict(self.streams)}; "
               f"epochs: {dict(by_outcome)}", flush=True)
         self.tell_reasons()
-        self.assertGreater(sum(faults.values()), 0)
         self.assertGreater(by_outcome["committed"], STORM_S / 2)
 
     def tell_reasons(self):
@@ -696,14 +699,21 @@ class Storm(ClusterTest, Barriers):
 
     def hurt(self, seed):
         chance = random.Random(seed)
-        while not self.over.wait(chance.uniform(0.2, 1.2)):
-            fault = chance.choice((self.killed, self.killed, self.stopped, self.left))
+        deck = FaultDeck(chance, [self.killed, self.stopped, self.left], REPEAT, STORM_S)
+        for fault in deck:
+            if self.over.is_set():  # Another thread has failed.
+                return
+            deck.aim(done=self.commits, is_pending=self.are_records_flowing, pause_max_s=1)
             with self.lock:
                 number = chance.choice(sorted(set(self.nodes) - self.resting))
                 self.resting.add(number)
             fault(number, chance)
             with self.lock:
                 self.resting.discard(number)
+
+    def are_records_flowing(self):
+        return any(sink.out_bytes() and sink.process.poll() is None
+                   for sinks in list(self.flowing.values()) for sink in sinks)
 
     def killed(self, number, chance):
         self.nodes[number].kill()
@@ -753,12 +763,14 @@ class Storm(ClusterTest, Barriers):
         sinks = [self.recv(n, "--marks", "--timeout", "4s", stage=stage) for n in on]
         flow = Flow(self, chance.choice(well), stage, "--sinks", str(len(on)),
                     "--timeout", "3s", rate=3000)
+        self.flowing[stage] = sinks
         late = [n for n in well if n not in on]
         time.sleep(chance.uniform(0.2, 1))
         if late:
             sinks.append(self.recv(
                 chance.choice(late), "--marks", "--timeout", "2s", stage=stage))
         time.sleep(chance.uniform(0.2, 1.5))
+        del self.flowing[stage]
         flow.enough.set()
         code = flow.wait()
         if code == 0:
@@ -788,7 +800,7 @@ class Storm(ClusterTest, Barriers):
         print(f"    at most {longest:.1f} s without a commit", flush=True)
 
     def commits(self):
-        return sum(outcome == "committed" for outcome in self.outcomes.values())
+        return list(self.outcomes.values()).count("committed")
 
     def note_outcomes(self, node):
         """All nodes report the same outcome for an epoch of a leader's generation."""

@@ -19,7 +19,6 @@ import time
 
 from support.cluster import (
     DEFAULT_PHI,
-    REPEAT,
     ClusterTest,
     check_growth,
     memory_kib,
@@ -27,7 +26,9 @@ from support.cluster import (
     wait_until,
     with_growing_timeout,
 )
+from support.faults import FaultDeck
 from support.frames import frame
+from support.growing import GrowingInput
 from support.process import Process, freeze
 from support.programs import (
     DONE,
@@ -650,18 +651,18 @@ class UnderLoad(ClusterTest, Stories):
 class Chance(Shared):
     """Random runs of a few sources and sinks, one of which may be ended."""
 
-    ROUNDS = 6 * REPEAT
-
     def test_whatever_ends_nothing_comes_twice_and_success_is_true(self):
         chance = seeded()
-        for i in range(self.ROUNDS):
-            self.one_round(chance, f"chance-{i}")
+        deck = FaultDeck(chance, ["none", "source", "sink", "interrupt"])
+        for i, fault in enumerate(deck):
+            self.one_round(chance, deck, fault, f"chance-{i}")
 
-    def one_round(self, chance, stage):
+    def one_round(self, chance, deck, fault, stage):
+        """The first source sends until the fault has struck, and the others have a fixed input."""
         on = chance.sample(self.nodes, chance.randint(1, 3))
         count = chance.randint(1, 3)
         lines = [[b"%d %d" % (s, i) for i in range(chance.choice((0, 10, 40000, 200000, 200000)))]
-                 for s in range(count)]
+                 for s in range(1, count)]
         sinks = {n.number: self.recv(n, "--sources", str(count), stage=stage) for n in on}
         sources = [
             self.source(chance.choice(self.nodes), "--sinks", str(len(on)),
@@ -669,16 +670,24 @@ class Chance(Shared):
             for _ in range(count)
         ]
         feeders = [threading.Thread(target=self.feed_slowly, args=(source.stdin, part))
-                   for source, part in zip(sources, lines)]
+                   for source, part in zip(sources[1:], lines)]
         for feeder in feeders:
             feeder.start()
-        time.sleep(chance.uniform(0.1, 0.6))
-        fault = chance.choice(("none", "none", "source", "sink", "interrupt"))
+        log = GrowingInput(lambda number: b"0 %d" % number, rate=50000)
+        log.feed(sources[0])
+
+        def received():
+            return [sink.out().count(b"0 ") for sink in sinks.values()]
+
+        deck.aim(done=lambda: min(received()), is_pending=lambda: sum(received()) < log.count())
         if fault == "sink":
-            chance.choice(list(sinks.values())).process.kill()
-        elif fault != "none":
-            chance.choice(sources).process.send_signal(
-                signal.SIGKILL if fault == "source" else signal.SIGINT)
+            chance.choice(list(sinks.values())).kill()
+        elif fault == "source":
+            sources[0].kill()
+        elif fault == "interrupt":
+            sources[0].process.send_signal(signal.SIGINT)
+            self.assertEqual(sources[0].wait(), -signal.SIGINT, sources[0].said())
+        lines.insert(0, log.close())
         if fault != "none":
             self.end_late(sources, sinks.values())
         codes = [source.wait() for source in sources]
@@ -720,8 +729,7 @@ class Chance(Shared):
             code = source.process.returncode
             if code == DONE:
                 self.assertEqual(together, len(part))
-            # One that is interrupted while it starts has nothing to report.
-            if code in (DONE, NO) or (code == -signal.SIGINT and source.out()):
+            if code in (DONE, NO, -signal.SIGINT):
                 for row in json.loads(source.out())["sinks"]:
                     self.assertLessEqual(row["confirmed"], len(of_source[int(row["node"])]))
         if fault == "none":

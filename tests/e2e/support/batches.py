@@ -3,13 +3,32 @@
 import contextlib
 import glob
 import os
+import sqlite3
 import sys
 
 from support import ROOT
-from support.cluster import wait_until
+from support.cluster import LIMIT_S, wait_until
 from support.pipes import OneNode
 
 EXAMPLE = os.path.join(ROOT, "docs", "examples", "totals.py")
+
+
+def query_live(path, statement):
+    """Queries the database of a running worker, which may not have created its tables yet."""
+    if not os.path.exists(path):
+        return []
+    with contextlib.closing(sqlite3.connect(path, timeout=LIMIT_S)) as db:
+        try:
+            return db.execute(statement).fetchall()
+        except sqlite3.OperationalError as error:
+            if "no such table" not in str(error):
+                raise
+            return []
+
+
+def total_cents(path):
+    """Adds up the results of the example."""
+    return sum(cents for _, cents in query_live(path, "SELECT * FROM totals"))
 
 
 class Pipe:

@@ -2,17 +2,18 @@
 
 import contextlib
 import os
+import pathlib
 import signal
 import time
 
-from support.cluster import REPEAT, ClusterTest, agree, seeded, wait_until
+from support.cluster import ClusterTest, agree, seeded, wait_until
+from support.faults import FaultDeck
 from support.flow import Flow
 from support.process import freeze
 from support.programs import DONE, Stories, joined
 from support.programs import FAST as QUICK
 
 FAST = {**QUICK, "checkpoint.align_timeout": "3s"}
-RANDOM_S = 10 * REPEAT
 
 
 def final_names(directory):
@@ -47,6 +48,13 @@ def lines_in(directory):
             raise AssertionError(f"{name} is empty or ends within a line")
         lines += text.split(b"\n")[:-1]
     return lines
+
+
+def count_lines(*directories):
+    """Counts the committed lines in directories that may not exist yet."""
+    return sum(pathlib.Path(directory, name).read_bytes().count(b"\n")
+               for directory in filter(os.path.isdir, directories)
+               for name in final_names(directory))
 
 
 class Files(ClusterTest, Stories):
@@ -108,24 +116,23 @@ class Files(ClusterTest, Stories):
         sinks = [self.sink(*sink) for sink in zip(places, dirs)]
         self.placed(*sorted(set(places)))
         flow = self.flow(3)
-        end = time.monotonic() + RANDOM_S
-        while time.monotonic() < end:
-            time.sleep(chance.random() * 1.5)
+        deck = FaultDeck(chance, ["sink", "pause", "node"])
+        for kind in deck:
             at = chance.randrange(len(sinks))
-            what = chance.choice(["kill", "kill", "stop", "node"])
-            print(f"    {what} {at + 1}", flush=True)
-            if what == "stop":
+            deck.aim(done=lambda: count_lines(dirs[at]),
+                     is_pending=lambda: unfinished_names(dirs[at]))
+            if kind == "pause":
                 freeze(sinks[at].process)
                 time.sleep(chance.random() * 5)
                 sinks[at].process.send_signal(signal.SIGCONT)
-                continue
-            ended = [at]
-            if what == "node":
+            elif kind == "sink":
+                sinks[at].kill()
+                sinks[at] = self.sink(places[at], dirs[at])
+            else:
                 self.nodes[places[at] - 1].restart()
-                ended = [i for i, place in enumerate(places) if place == places[at]]
-            for i in ended:
-                sinks[i].kill()
-                sinks[i] = self.sink(places[i], dirs[i])
+                for i in [i for i, place in enumerate(places) if place == places[at]]:
+                    sinks[i].end()
+                    sinks[i] = self.sink(places[i], dirs[i])
         agree(self.nodes, (1, 2, 3))
         for directory in dirs:
             self.commits_more(directory)

@@ -1,6 +1,7 @@
 """Programs at nodes, for end-to-end tests: `weft send` and `weft recv` as people
 run them, what they say of losses, and what stories about them have in common."""
 
+import collections
 import json
 import os
 import re
@@ -31,6 +32,14 @@ def words(count, keys=997):
 
 def joined(lines):
     return b"".join(line + b"\n" for line in lines)
+
+
+def check_lines(found, expected):
+    """Compares long lists, for whose difference assertEqual would need minutes."""
+    if found != expected:
+        found, expected = collections.Counter(found), collections.Counter(expected)
+        raise AssertionError(f"the lines or their order differ: {(expected - found).total()} are "
+                             f"missing, and {(found - expected).total()} are repeated or wrong")
 
 
 class Program:
