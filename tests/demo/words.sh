@@ -18,8 +18,8 @@ export LC_ALL=C # sort, uniq and tr must agree on what a byte is
 
 nodes=(a b c)
 declare -A name=([a]=alpha [b]=beta [c]=gamma) # as conf/ and compose.yaml say
-licences=(/usr/share/common-licenses/*)
-rounds=51 # the licences alone are over before anybody has seen them pass
+manual=("$(dirname "${BASH_SOURCE[0]}")"/../../docs/{learn,operate,reference}/*.md)
+rounds=20 # One copy of the manual would pass too quickly to be seen.
 declare -A id=([a]=1 [b]=2 [c]=3)
 other_port=7772
 has_examples=true # Whether the programs in C are available.
@@ -77,18 +77,19 @@ words_of() {
         tr -s '[:space:][:punct:][:cntrl:]' '\n' | sed '/^$/d'
 }
 
+# collect [FILE...]: makes the words of the files, or of Weft's manual, the text of the next steps.
 collect() {
     local round
     if (($#)); then
         words_of "$@" >"$work/text"
     else
-        words_of "${licences[@]}" >"$work/once"
+        words_of "${manual[@]}" >"$work/once"
         for ((round = 0; round < rounds; round++)); do
             cat "$work/once"
         done >"$work/text"
     fi
     [[ -s $work/text ]] || fail "there is no word in $*"
-    half=$((($(wc -l <"$work/text") + 1) / 2)) # one at least, to see it begin
+    half=$((($(wc -l <"$work/text") + 1) / 2)) # This is at least 1.
 }
 
 # Exit 1 is an answer as well: not ready yet.
@@ -245,23 +246,25 @@ read_so_far() {
         sed -n "s/.*\"name\":\"$stage\"[^}]*\"records_in\":\([0-9]*\).*/\1/p"
 }
 
-await_half() {
-    local deadline=$((SECONDS + 20))
-    until [[ $(read_so_far) == "$half" ]]; do
-        ((SECONDS < deadline)) || fail "node a does not read what it was given"
-        sleep 0.02
-    done
+has_read_all_given() {
+    [[ $(read_so_far) == "$given" ]]
 }
 
-# feed COMMAND...: one half of the text, what is to happen then, the other half.
-feed() {
-    local pipe
-    exec {pipe}>"$work/pipe"
-    head -n "$half" "$work/text" >&"$pipe" || fail "the source ended early"
-    await_half
-    "$@"
-    tail -n "+$((half + 1))" "$work/text" >&"$pipe" ||
+# give COUNT: writes further words to the source of `feed`, and waits until its node has them.
+give() {
+    sed -n "$((given + 1)),\$p; $((given + $1))q" "$work/text" >&"$pipe" ||
         fail "the source ended early"
+    given=$((given + $1))
+    eventually "alpha does not read what it was given" has_read_all_given
+}
+
+# feed COMMAND...: writes half of the text to the source, runs the command, and writes the rest.
+feed() {
+    local pipe given=0
+    exec {pipe}>"$work/pipe"
+    give "$half"
+    "$@"
+    tail -n "+$((given + 1))" "$work/text" >&"$pipe" || fail "the source ended early"
     exec {pipe}>&-
 }
 
@@ -289,6 +292,11 @@ checkpoint() {
     on b barrier >"$work/barrier" || fail "$(cat "$work/barrier")"
 }
 
+stop_gamma() {
+    terminate c
+    eventually "gamma has not handed over its keys" grep ' committed, ' "$work/c.marks"
+}
+
 # --- what has come of it ---
 
 # field NAME FILE: a number in a JSON object.
@@ -306,10 +314,11 @@ print_row() {
     printf '  %-12s %14s %14s %16s\n' "$@"
 }
 
-# Per node, and in all: that sum is also $all_before, $all_records, $all_words.
+# Prints the counts of each node, and leaves the number of records before the cut in $all_before.
 print_shares() {
-    local node words records before
-    all_words=0 all_records=0 all_before=0
+    local node words records before all_words all_records=0
+    all_words=$(awk '{ print $2 }' "$work"/[abc].counts | sort -u | wc -l)
+    all_before=0
     print_row node 'distinct words' records 'at checkpoint'
     for node in "${nodes[@]}"; do
         read -r words records < <(awk '{ sum += $1 }
@@ -317,7 +326,6 @@ print_shares() {
         before=$(before_cut "$node")
         print_row "${name[$node]}" "$(commas "$words")" \
             "$(commas "$records")" "$(commas "${before:--}")"
-        all_words=$((all_words + words))
         all_records=$((all_records + records))
         all_before=$((all_before + ${before:-0}))
     done
@@ -338,6 +346,18 @@ check_cut() {
 
 words_at_two() {
     awk '{ print $2 }' "$work"/[abc].counts | sort | uniq -d
+}
+
+check_handover() {
+    local records moved
+    records=$(awk '{ sum += $1 } END { printf "%d", sum }' "$work/c.counts")
+    moved=$(words_at_two | wc -l)
+    [[ $records != 0 && $records == "$(before_cut c)" ]] ||
+        fail "gamma's count of $(commas "$records") records did not stop at the checkpoint"
+    ((moved > 0)) || fail "no word moved from gamma to another node"
+    echo
+    echo "  $(commas "$moved") words moved to another node, so their two" \
+        "partial counts are added up."
 }
 
 # One machine counts the same text; the three must have found just that.
@@ -386,10 +406,14 @@ demo() {
     explain "The same job runs again, and gamma receives SIGTERM halfway through. It" \
         "finishes the records that it has, and hands its keys to alpha and beta at a" \
         "checkpoint. You should see gamma's count stop there, with no record lost."
-    run again terminate c
+    if (($#)); then
+        explain "From here on, Weft's manual comes before and after your text, so that every" \
+            "node has words on both sides of a fault."
+        mv "$work/text" "$work/given"
+        collect "${manual[@]}" "$work/given" "${manual[@]}"
+    fi
+    run again stop_gamma
     print_shares
-    echo
-    echo "  $(commas "$(words_at_two | wc -l)") words moved to another node, so their two" \
-        "partial counts are added up."
+    check_handover
     compare
 }
