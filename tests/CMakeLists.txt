@@ -1,4 +1,4 @@
-# One program of cmocka tests for each top-level folder, and one for simulated clusters.
+# One program of cmocka tests for each top-level folder, and two for simulated clusters.
 # The file unit/shuffle/link/pool_test.c is called shuffle_link_pool_test, as is its main() if it has one:
 #   shuffle_tests shuffle_link_pool_test
 # runs the tests that it defines with TEST (cmocka.h).
@@ -51,17 +51,36 @@ file(CONFIGURE OUTPUT ${CTEST_RESOURCE_SPEC_FILE} CONTENT [[{
     "local": [{"processors": [{"id": "all", "slots": @processors@}]}]
 }]])
 
-# computing_test(NAME SET COST PROGRAM ARGUMENT...)
+# A plain ctest runs only the quick tests, and `ctest -C full` selects among all of them.
+set(ONLY_IF_FULL CONFIGURATIONS full)
+
+# computing_test(NAME SET COST PROGRAM ARGUMENT...): such a test is quick if its set is `basic`.
 function(computing_test name set cost program)
-    add_test(NAME ${name}
+    if(set STREQUAL basic)
+        set(ONLY_IF_FULL)
+    endif()
+    add_test(NAME ${name} ${ONLY_IF_FULL}
         COMMAND ${CMAKE_CROSSCOMPILING_EMULATOR} ${${set}_build}/tests/${program} ${ARGN}
         WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
     label_test(${name} ${set} TARGETS ${program})
     set_tests_properties(${name} PROPERTIES COST ${cost} RESOURCE_GROUPS processors:1)
 endfunction()
 
-# `./dev check` runs the tests with the label `quick`, which are the unit tests and simulations
-# except for these. Each of them needs more than a few seconds, and is in the extended set.
+# sanitized_test(NAME COST PROGRAM ARGUMENT...): an extended test with a program of this build.
+function(sanitized_test name cost program)
+    set(extended_build ${PROJECT_BINARY_DIR})
+    computing_test(${name} extended ${cost} ${program} ${ARGN})
+endfunction()
+
+# The unit tests and simulations have the label `quick`, except for these two lists, which are in
+# the extended set. The medium tests need several seconds each, and keep their sanitizers. Only
+# simulations can be listed as slow.
+set(MEDIUM_TESTS checkpoint_outcome_test checkpoint_random_test cli_send_follow_follow_test
+    clients_exactly_once_files_commit_files_test commit_journal_test commit_paxos_test
+    commits_job_end_test commits_listed_jobs_test commits_named_sources_test
+    commits_slow_disks_test commits_whole_jobs_test commits_zones_test control_limits_test
+    files_spool_test monitor_sink_reports_test monitor_source_reports_test node_destinations_test
+    world_node_test)
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
     checkpoint_stories_test commits_idle_members_test commits_intervals_test commits_memory_test
     commits_name_table_test commits_partitions_test commits_links_test commits_progress_test
@@ -73,19 +92,28 @@ set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_te
     streams_random_test streams_records_test streams_session_stories_test
     streams_shared_plain_sinks_test world_faults_test)
 
+# weft_tests(PROGRAM [SLOW] ...): the program gets either the slow tests among SOURCES or the
+# others, so that each build compiles only the tests that it runs.
 function(weft_tests program)
-    cmake_parse_arguments(ARG "" "FOLDER;COST" "SOURCES;LIBRARIES" ${ARGN})
+    cmake_parse_arguments(ARG "SLOW" "FOLDER;COST" "SOURCES;LIBRARIES" ${ARGN})
     set(names)
+    add_executable(${program} tests.c)
     foreach(source ${ARG_SOURCES})
         file(RELATIVE_PATH name ${CMAKE_CURRENT_SOURCE_DIR}/${ARG_FOLDER} ${source})
         string(REGEX REPLACE "\\.c$" "" name ${name})
         string(REPLACE "/" "_" name ${name})
+        if((ARG_SLOW AND NOT name IN_LIST SLOW_TESTS) OR (NOT ARG_SLOW AND name IN_LIST SLOW_TESTS))
+            continue()
+        endif()
+        target_sources(${program} PRIVATE ${source})
         string(APPEND names "TEST_SOURCE(${name})\n")
         set_source_files_properties(${source} PROPERTIES
             COMPILE_DEFINITIONS "main=${name};TEST_FILE=\"${name}\""
             COMPILE_OPTIONS "-Wno-missing-prototypes;-Wno-unused-parameter")
         if(name IN_LIST SLOW_TESTS)
             computing_test(${name} extended ${ARG_COST} ${program} ${name})
+        elseif(name IN_LIST MEDIUM_TESTS)
+            sanitized_test(${name} ${ARG_COST} ${program} ${name})
         else()
             computing_test(${name} basic ${ARG_COST} ${program} ${name})
             set_property(TEST ${name} APPEND PROPERTY LABELS quick)
@@ -94,7 +122,6 @@ function(weft_tests program)
     endforeach()
     file(CONFIGURE OUTPUT ${program}.inc CONTENT "${names}")
 
-    add_executable(${program} ${ARG_SOURCES} tests.c)
     target_compile_definitions(${program} PRIVATE TESTS="${program}.inc")
     target_include_directories(${program} PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
     target_compile_options(${program} PRIVATE -O0)
@@ -113,10 +140,6 @@ target_link_libraries(clients_tests PRIVATE weft_clients_c_adaptors)
 target_link_libraries(control_tests PRIVATE weft_commit)
 target_link_libraries(cli_tests PRIVATE weft_node)
 target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/conf/manual/settings_text.c)
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
-weft_tests(sim_tests FOLDER sim COST 4000 SOURCES ${sources}
-    LIBRARIES weft_sim_adaptors weft_cli)
-target_sources(sim_tests PRIVATE sim/files/disk.c)
 
 # The simulated programs and the checks of exactly-once delivery, groups and peers, which weft-sim
 # uses too. They run after every simulated event, so they are worth optimizing.
@@ -126,11 +149,18 @@ list(FILTER sources EXCLUDE REGEX "_test\\.c$")
 add_library(sim_commits OBJECT ${sources})
 target_compile_options(sim_commits PRIVATE -O1)
 target_link_libraries(sim_commits PRIVATE test_flags weft_sim weft_cli)
-target_link_libraries(sim_tests PRIVATE sim_commits)
+
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
+set(simulations FOLDER sim COST 4000 SOURCES ${sources}
+    LIBRARIES sim_commits weft_sim_adaptors weft_cli)
+weft_tests(sim_tests ${simulations})
+weft_tests(slow_sim_tests SLOW ${simulations})
+target_sources(sim_tests PRIVATE sim/files/disk.c)
+target_sources(slow_sim_tests PRIVATE sim/files/disk.c)
 
 # The stories once more, with encrypted traffic.
 foreach(name gossip_stories_test checkpoint_stories_test)
-    computing_test(${name}_encrypted extended 4000 sim_tests ${name})
+    computing_test(${name}_encrypted extended 4000 slow_sim_tests ${name})
     set_tests_properties(${name}_encrypted PROPERTIES ENVIRONMENT WEFT_KEY=1)
 endforeach()
 
@@ -163,11 +193,7 @@ foreach(source ${fuzz_targets})
         set(all_of)
     endif()
     add_dependencies(fuzz ${name})
-    block()
-        set(extended_build ${PROJECT_BINARY_DIR}) # The saved inputs need sanitizers.
-        computing_test(${name} extended 3000 ${name} ${all_of}
-            ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${corpus})
-    endblock()
+    sanitized_test(${name} 3000 ${name} ${all_of} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${corpus})
 endforeach()
 
 foreach(name node_checkpoint node_core shuffle_cluster)
@@ -192,9 +218,10 @@ function(tap)
     endforeach()
 endfunction()
 
-tap(PROGRAMS sim_tests node_checkpoint_fuzz SOURCES sim/checkpoint/tap.c LIBRARY weft_node
+tap(PROGRAMS sim_tests slow_sim_tests node_checkpoint_fuzz
+    SOURCES sim/checkpoint/tap.c LIBRARY weft_node
     FUNCTIONS checkpoint_report_blockers checkpoint_report_cut checkpoint_next node_receive_control)
-tap(PROGRAMS sim_tests shuffle_cluster_fuzz
+tap(PROGRAMS sim_tests slow_sim_tests shuffle_cluster_fuzz
     SOURCES sim/streams/cluster.c sim/streams/script.c sim/streams/tap.c LIBRARY weft_shuffle
     FUNCTIONS shuffle_rotate_find_stale_stages shuffle_streams_attach
     shuffle_streams_on_client_frame
@@ -247,7 +274,7 @@ else()
 endif()
 
 # Without mandoc, this test reports that it was skipped, in the words that summary.awk counts.
-add_test(NAME manual_lint COMMAND sh -c [[
+add_test(NAME manual_lint ${ONLY_IF_FULL} COMMAND sh -c [[
     command -v mandoc >/dev/null && exec mandoc -T lint -W warning "$0"
     echo "skipped because the test needs the program mandoc"
     exit 77]] ${PROJECT_BINARY_DIR}/weft.1)

@@ -3,7 +3,8 @@
 
 # process_test(NAME SET SECONDS SCRIPT ARGUMENT...): a test that starts nodes.
 function(process_test name set seconds script)
-    add_test(NAME ${name} COMMAND ${python} -u ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${ARGN})
+    add_test(NAME ${name} ${ONLY_IF_FULL}
+        COMMAND ${python} -u ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${ARGN})
     math(EXPR cost "1000 + ${seconds}")
     set_tests_properties(${name} PROPERTIES COST ${cost} SKIP_RETURN_CODE 77
         ENVIRONMENT TESTED_BUILD=${${set}_build})
@@ -11,7 +12,7 @@ endfunction()
 
 # script_test(NAME SCRIPT ARGUMENT...): a quick test that needs nothing but Python.
 function(script_test name script)
-    add_test(NAME ${name}
+    add_test(NAME ${name} ${ONLY_IF_FULL}
         COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/${script} ${ARGN})
     label_test(${name} basic)
 endfunction()

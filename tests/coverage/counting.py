@@ -39,7 +39,8 @@ def run_tests(build: pathlib.Path, counts: pathlib.Path, arguments: list[str]) -
                    "COVERED_LINES": counts / "python"}
     with open(counts / "log", "wb") as log:
         return subprocess.run(
-            ["ctest", "--test-dir", build, "--timeout", "900", "--output-on-failure", *arguments],
+            ["ctest", "--test-dir", build, "-C", "full", "--timeout", "900", "--output-on-failure",
+             *arguments],
             env=environment, stdout=log, stderr=log, check=False).returncode == 0
 
 

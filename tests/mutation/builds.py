@@ -77,8 +77,9 @@ class Build:
                  for p in (src / "tests" / kind).rglob(names)}
         programs = [f"{folder.name}_tests" for folder in (src / "tests/unit").iterdir()
                     if folder.is_dir()]
-        must(["ninja", "-C", build, *programs, "sim_tests", "fuzz"])
-        listed = json.loads(must(["ctest", "--test-dir", build, "--show-only=json-v1"]))
+        must(["ninja", "-C", build, *programs, "sim_tests", "slow_sim_tests", "fuzz"])
+        listed = json.loads(
+            must(["ctest", "--test-dir", build, "-C", "full", "--show-only=json-v1"]))
         self.tests = {t["name"]: Test(t["name"], kinds[t["name"]], t["command"])
                       for t in listed["tests"] if t["name"] in kinds}
         compiled = json.loads((build / "compile_commands.json").read_text())
