@@ -56,6 +56,9 @@ class Wires(ClusterTest, Healing):
     def hits(self, proxies, what):
         return sum(proxy.forward.hits[what] + proxy.back.hits[what] for proxy in proxies.values())
 
+    def unconfirmed(self):
+        return sum(p["unconfirmed_records"] for p in self.a.info()["shuffle"]["peers"])
+
     def nobody_dies(self, rounds=RUNS):
         """Keys reach all nodes, and all nodes are live."""
         for _ in range(rounds):
@@ -111,10 +114,13 @@ class Connections(Wires):
         for i in range(RUNS):
             there = self.streaming(self.a, self.nodes, f"there{i}")
             back = self.streaming(self.c, self.nodes, f"back{i}")
+            self.all_ways(self.tcp, delay=0.05)  # Some records are then always in the proxies.
+            wait_until("records are in flight", self.unconfirmed)
             for _ in range(5):
                 wait_until("a connection is reset", lambda: any(
                     self.tcp[number].break_all() for number in self.chance.sample((1, 2, 3), 3)))
                 time.sleep(self.chance.uniform(0, 2 * INTERVAL_S))
+            self.all_ways(self.tcp, delay=0.0)
             self.all_is_right(self.nodes)
             there.check_whole()
             back.check_whole()
@@ -140,9 +146,6 @@ class SlowConnection(Wires):
         self.all_is_right(self.nodes)
         slow.check_whole()
         spared.check_whole()
-
-    def unconfirmed(self):
-        return sum(p["unconfirmed_records"] for p in self.a.info()["shuffle"]["peers"])
 
 
 class Datagrams(Wires):
