@@ -19,6 +19,18 @@
 
 #include <cmocka.h>
 
+/* cmocka 2 deprecates assert_in_range, but cmocka 1 lacks its successor. That successor also casts
+ * its arguments to a signed type, about which -Wconversion warns. */
+#ifdef assert_uint_in_range
+#undef assert_in_range
+#define assert_in_range(value, minimum, maximum)                                                   \
+    _assert_uint_in_range(                                                                         \
+            (uintmax_t)(value), (uintmax_t)(minimum), (uintmax_t)(maximum), __FILE__, __LINE__)
+#endif
+
+/* This macro of cmocka 2 would replace the functions of the same name in our tests. */
+#undef stop
+
 /* Defines a test, whose body has cmocka's parameter `void **state`. Either fixture
  * function may be NULL. The build defines TEST_FILE, the file's name in ctest. */
 #define TEST_WITH(name, set_up, tear_down)                                                         \
