@@ -283,17 +283,17 @@ int client_receive(struct client *c, struct error *err)
 
 int client_next_frame(struct client *c, struct frame *frame, struct error *err)
 {
-    struct bytes input = bytes_of(c->in.data + c->in.start, c->in.end - c->in.start);
+    size_t buffered = c->in.end - c->in.start;
     size_t size;
     enum frame_status status;
 
     if (c->is_out_of_memory) {
         return fail_out_of_memory(err);
     }
-    if (input.size == 0) {
+    if (buffered == 0) {
         return 0;
     }
-    status = frame_peek(input, frame, &size);
+    status = frame_peek(bytes_of(c->in.data + c->in.start, buffered), frame, &size);
     /* `size` includes the four bytes of the length field, which `frame_max` does not. */
     if (status == FRAME_EMPTY || size > 4 + c->frame_max) {
         return error_set(err, ERR_INVALID,

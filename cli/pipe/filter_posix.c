@@ -130,7 +130,8 @@ static int fill(struct run *r, struct error *err)
  * input, the pipe just stays full. */
 static int feed(struct run *r, struct error *err)
 {
-    ssize_t written = write(r->stdin_fd, r->input + r->start, r->end - r->start);
+    struct bytes rest = bytes_skip(bytes_of(r->input, r->end), r->start);
+    ssize_t written = write(r->stdin_fd, rest.data, rest.size);
 
     if (written < 0) {
         return errno == EAGAIN || errno == EINTR

@@ -52,7 +52,7 @@ static inline uint8_t *packer_u32(uint8_t *at, uint32_t value)
  * record may exceed PACKER_ROOM_BYTES. */
 static inline uint8_t *packer_reserve(struct packer *p, size_t head_bytes, size_t body_bytes)
 {
-    uint8_t *at = p->frame + p->size;
+    size_t offset = p->size;
     size_t size = head_bytes + body_bytes;
     size_t limit = p->records == p->first ? p->capacity : (size_t)PACKER_ROOM_BYTES;
 
@@ -61,7 +61,7 @@ static inline uint8_t *packer_reserve(struct packer *p, size_t head_bytes, size_
     }
     p->size += size;
     p->records++;
-    return at;
+    return p->frame + offset;
 }
 
 /* Adds a record in format 1, whose key is the whole record. Like the other functions that add a
