@@ -162,6 +162,7 @@ class Crashes(Recipe):
         node.restart()
         # The listener outlives its node, whereas the sink has to be started again.
         if node is self.places["weft recv"]:
+            self.running.pop("weft recv").end()
             self.start("weft recv", node)
         agree(self.nodes, (1, 2, 3))
 
