@@ -9,7 +9,7 @@ import subprocess
 import time
 
 from support import released
-from support.cluster import WEFT, seeded, wait_until
+from support.cluster import REPEAT, WEFT, seeded, wait_until
 from support.faults import FaultDeck
 from support.files import Files, count_lines, lines_in
 from support.machine import needs
@@ -62,7 +62,7 @@ class Spool(Files):
         chance, lines = seeded(), []
         sink = self.sink(2, None, "--follow")
         self.placed(2)
-        deck = FaultDeck(chance, ["none", "a part", "all"])
+        deck = FaultDeck(chance, ["none", "a part", "all"], rounds=1 + REPEAT)
         for committed in deck:
             number = chance.randint(1, 3)
             source = self.send_from(number, "--follow")
