@@ -430,6 +430,14 @@ static void commit_results(struct results *r, uint64_t number)
     assert(rename(path, r->path) == 0);
 }
 
+static int read_last_batch(void *context, uint64_t *after)
+{
+    const struct results *r = context;
+
+    *after = r->number;
+    return 0;
+}
+
 static void print_warning(void *context, const char *message)
 {
     (void)context;
@@ -450,6 +458,8 @@ static int run_batches(char **arguments)
     if (strchr(arguments[2], ',') != NULL) {
         const struct weft_job_options options = {.after = results.number,
                 .partitions = getenv("PARTITIONED") != NULL,
+                .read_after = read_last_batch,
+                .context = &results,
                 .warn = print_warning};
 
         batches = weft_batches_open_job(
