@@ -122,7 +122,7 @@ class KeysAndLostConnections(WithKeys, postgres_exact_test.Exactness):
 
 
 @needs(V0_6)
-class SwitchFromRelease6(WithKeys, postgres_exact_test.Exactness):
+class SwitchFromV0_6(WithKeys, postgres_exact_test.Exactness):
     """Workers of 0.6 create the tables, and are replaced one by one while the sources send."""
 
     usual_seconds = 40
@@ -186,7 +186,7 @@ class SwitchFromRelease6(WithKeys, postgres_exact_test.Exactness):
 class QueueMutations(unittest.TestCase):
     def test_each_mutation_still_applies_to_the_library(self):
         for test, mutations in ((KeysAndLostConnections, QUEUE_MUTATIONS),
-                                (SwitchFromRelease6, SWITCH_MUTATIONS)):
+                                (SwitchFromV0_6, SWITCH_MUTATIONS)):
             for name, mutation in mutations.items():
                 with self.subTest(name):
                     self.assertLessEqual(set(mutation.faults), set(test.faults))
