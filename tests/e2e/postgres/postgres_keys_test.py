@@ -365,7 +365,7 @@ class CompetingKeys(KeysTest):
 
 
 @needs(V0_6)
-class KeysAndRelease6(KeysTest):
+class KeysAndV0_6(KeysTest):
     def setUp(self):
         super().setUp()
         self.library = released_python(V0_6, self.path("released"))
