@@ -56,7 +56,8 @@ class WholeWay(Files):
             number = chance.choice({"filter": [1, 2], "program": [3], "node": [1, 2, 3]}[kind])
             if kind == "node":
                 source.restart_node(self.nodes[number - 1])
-                workers[number].end()
+            if kind == "node" and number != 3:
+                workers[number].end()  # Only the program must outlive its node.
             else:
                 workers[number].kill()
             workers[number] = self.start_worker(number)

@@ -41,7 +41,7 @@ class NamedSources(Files):
             if kind == "source":
                 source.kill()
             else:
-                deck.judge(source.process.poll() is None)
+                self.assertIsNone(source.process.poll(), source.said())
                 node.restart()
                 source.end()
                 agree(self.nodes, (1, 2, 3))
