@@ -56,6 +56,7 @@ class Prerequisites(unittest.TestCase):
             ("apt-get install libuv1-dev", ["--no-install", "build"], {}),
             ("needs CMake 3.25", ["build"], {"cmake": "3.9.6"}),
             ("only on Linux", ["build"], {"system": "Darwin"}),
+            ("./dev --list-packages build", ["build", "--list-packages"], {}),
             ("needs a command", ["--list-packages", "biuld"], {}),
         ]:
             with self.subTest(message):
