@@ -157,6 +157,11 @@ weft_tests(sim_tests ${simulations})
 weft_tests(slow_sim_tests SLOW ${simulations})
 target_sources(sim_tests PRIVATE sim/files/disk.c)
 target_sources(slow_sim_tests PRIVATE sim/files/disk.c)
+foreach(name ${SLOW_TESTS})
+    if(NOT TEST ${name})
+        message(FATAL_ERROR "SLOW_TESTS lists ${name}, which is not a simulation")
+    endif()
+endforeach()
 
 # The stories once more, with encrypted traffic.
 foreach(name gossip_stories_test checkpoint_stories_test)
