@@ -14,7 +14,7 @@
  * changes.
  *
  * Identity. A leader chooses an epoch above all that it knows, and each triple of leader,
- * generation and epoch has one outcome. These epochs are unrelated to those of commit/. The
+ * generation and epoch has one outcome. Exactly-once commits count their epochs separately. The
  * checkpoint id combines the low half of the epoch with a hash of the leader and its generation,
  * so two leaders that use the same epoch announce different ids. LaminarDB leaders reuse epochs
  * after a failure, so the version of their KV entry serves as the attempt number.
