@@ -98,14 +98,15 @@ static void wipe_request(const struct local_uv_client *client, size_t size)
     }
 }
 
-/* A member of a group ends with the process that opened it. Otherwise the child of a crashed member
- * would keep all other members waiting. */
-static void watch_new_member(struct local_uv_client *client)
+/* A peer or a member of a group ends with the process that opened it. Otherwise the child of a
+ * crashed program would keep the others waiting, and prevent a restart. */
+static void watch_process(struct local_uv_client *client)
 {
     struct local_uv *self = client->owner;
+    const struct local_client *c = &self->node->local.clients[client->number];
 
-    if (!client->is_member && self->node->local.clients[client->number].role == LOCAL_MEMBER) {
-        client->is_member = true;
+    if (!client->ends_with_process && (c->role == LOCAL_MEMBER || c->is_peer)) {
+        client->ends_with_process = true;
         client->exit_watch = exit_watch_start(self->loop, client->fd);
     }
 }
@@ -136,7 +137,7 @@ static bool read_client(struct local_uv_client *client)
     if (room == self->buffer) {
         wipe_request(client, (size_t)size);
     }
-    watch_new_member(client);
+    watch_process(client);
     self->options.on_turn(self->options.owner);
     return true;
 }

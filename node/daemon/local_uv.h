@@ -36,8 +36,8 @@ struct local_uv_client {
     struct local_uv_client *next_dirty;
     uint32_t number; /* The client's number in the node. */
     int fd;
-    bool is_member; /* The client has attached as a member of a group. */
-    struct exit_watch *exit_watch; /* Watches the process of a member. It may be NULL. */
+    bool ends_with_process; /* The client has attached as a peer or as a member of a group. */
+    struct exit_watch *exit_watch; /* Watches the process of such a client. It may be NULL. */
     bool reading;
     bool blocked; /* The socket buffer is full. */
     bool dirty; /* The client has output to write at the end of the turn. */

@@ -258,6 +258,7 @@ static bool assign_role(struct local_client *c, const struct frame *frame)
     }
     c->role = attach.role == SHUFFLE_ROLE_SOURCE ? LOCAL_SOURCE : LOCAL_SINK;
     c->is_laminar = attach.format == SHUFFLE_FORMAT_LAMINAR;
+    c->is_peer = attach.options.is_handle;
     return true;
 }
 

@@ -160,6 +160,7 @@ struct local_client {
     bool is_paused; /* The node has paused reading from this client. */
     bool waits_for_memory; /* There is no memory yet for its next long frame. */
     bool is_laminar; /* It is a LaminarDB source, whose long frames are not copied. */
+    bool is_peer; /* The source or sink belongs to the handle of a peer. */
     bool is_reading; /* The latest LOCAL_READ action enabled reading. */
     bool wants_write; /* Output was queued since the latest LOCAL_WRITE action. */
     bool wants_close;
