@@ -127,7 +127,22 @@ static void handle_pong(
 {
     (void)frame;
     link->ping_ms = 0;
+    if (shuffle_link_has_output(link)) {
+        link->progress_ms = pool->now_ms; /* The kernel is still sending from its full buffer. */
+    }
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
+}
+
+/* On a slow link, a PING can wait behind data for longer than `peer_timeout`. The accepting node
+ * therefore sends PONG unasked while the pieces of a frame keep arriving. */
+static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *link)
+{
+    if (link->outgoing || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
+        return;
+    }
+    if (pool->now_ms >= link->progress_ms + SHUFFLE_CONFIRM_MS && !shuffle_link_has_output(link)) {
+        (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, 0);
+    }
 }
 
 static void handle_close(
@@ -437,6 +452,7 @@ bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *a
         shuffle_link_update_reading(pool, link);
         if (shuffle_input_held_bytes(link) > 0) {
             shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_UNFINISHED_MAX_MS);
+            confirm_progress(pool, link);
         }
         break;
     case INBOX_LONG:

@@ -12,6 +12,7 @@ enum {
     SHUFFLE_CLOSE_MS = 1000,
     SHUFFLE_RECONNECT_MS = 1000, /* The interval between attempts to reach a peer that is needed. */
     SHUFFLE_PING_AFTER_MS = 2000, /* idle time before a keepalive PING */
+    SHUFFLE_CONFIRM_MS = 1000, /* The interval between PONGs while a frame is incomplete. */
     /* An incomplete frame must make progress in each period of this length: at
      * least 16 KiB, and at least a 64th of a longer frame. */
     SHUFFLE_UNFINISHED_MAX_MS = 10000,

@@ -453,6 +453,21 @@ POOL_TEST(the_connector_pings_when_it_only_listens)
     assert_int_equal(wire->pipe[0].size, heard + 13);
 }
 
+POOL_TEST(frame_that_arrives_slowly_is_confirmed_once_a_second)
+{
+    struct net *net = begin_9();
+    struct wire *wire = weft_connects(net);
+    size_t heard = wire->pipe[1].size;
+
+    peer_writes(net, wire, "00001000 32");
+    for (int i = 0; i < 6; i++) {
+        net_advance(net, 500);
+        peer_writes(net, wire, "00");
+    }
+    net_advance(net, 3000);
+    assert_int_equal(wire->pipe[1].size - heard, 3 * 13);
+}
+
 POOL_TEST(a_silent_accepted_link_with_a_stream_times_out)
 {
     struct net *net = begin_9();
