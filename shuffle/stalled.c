@@ -45,7 +45,10 @@ static void add_wait(const struct shuffle_streams *st, struct stage_reasons *fou
 /* True if the source is waiting for this stream, because the stream has no credit or is ending. */
 static bool is_awaited(const struct shuffle_outstream *out)
 {
-    return out->state != SHUFFLE_OUT_DONE &&
+    if (out->no_credit_ms != 0 && out->source->input.announced_bytes > 0) {
+        return true;
+    }
+    return out->state != SHUFFLE_OUT_DONE && out->acked_records < out->routed_records &&
            (out->full != NULL || out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING);
 }
 
@@ -56,8 +59,7 @@ static const struct shuffle_outstream *find_stalled_stream(
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
 
-        if (is_awaited(out) && out->acked_records < out->routed_records &&
-                is_stalled_since(st, out->progress_ms)) {
+        if (is_awaited(out) && is_stalled_since(st, out->progress_ms)) {
             return out;
         }
     }

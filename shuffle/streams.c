@@ -89,6 +89,7 @@ void shuffle_streams_init(
             .window_budget = {.max_bytes = SIZE_MAX},
             .commit_budget = {.max_bytes = options->budget->max_bytes},
             .record_budget = {.max_bytes = MAX(record_max(options), SHUFFLE_RECORD_COMMON_MAX)},
+            .credited_budget = {.max_bytes = (size_t)record_max(options) + BLOCK_CLASS_MAX_BYTES},
             .record_max = record_max(options),
 
             .at_most_once = &shuffle_at_most_once,
@@ -108,6 +109,7 @@ void shuffle_streams_init(
     shuffle_actions_init(&st->actions);
     block_pool_init(&st->windows, &st->window_budget, KEPT_BYTES);
     block_pool_init(&st->granted, &st->granted_budget, 0);
+    block_pool_init(&st->credited, &st->credited_budget, 0);
     st->scratch = xmalloc(SCRATCH_BYTES);
     st->inner = xmalloc(SCRATCH_BYTES);
 }
@@ -135,6 +137,7 @@ void shuffle_streams_close(struct shuffle_streams *st)
     shuffle_stage_close_all(st);
     block_pool_close(&st->windows);
     block_pool_close(&st->granted);
+    block_pool_close(&st->credited);
     shuffle_owner_tables_close(st->owner_tables);
     free(st->owner_tables);
     free(st->laminar);

@@ -41,7 +41,7 @@
  * Every source must be able to make progress, whatever the others hold. Five things may
  * therefore exceed the budget: the only frame of a source, the data of one read from a source,
  * the records of a lost sink while they are resent, some first windows
- * (shuffle/data_path/window.h), and one large record.
+ * (shuffle/data_path/window.h), and one large record in each direction.
  *
  * The node must free the blocks that it received in actions before it calls
  * `shuffle_streams_close`. There are at most `streams_max` incoming streams, 1,024 clients (a
@@ -149,6 +149,12 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_
  * `shuffle_streams_on_client_closed`. */
 bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         uint8_t tag, struct bytes payload, struct block *own);
+
+/* Reports that the next frame of a peer's source is a large record of `bytes`. Returns NULL if the
+ * record must stay in the socket for lack of credit; CLIENT_READ follows when it has credit.
+ * Otherwise returns a pool that may hold the record if the budget is exhausted. */
+struct block_pool *shuffle_streams_admit_record(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t client, size_t bytes);
 
 /* Reports that the client's socket has closed. Call it for every client that attached, even after
  * CLIENT_CLOSE. Unknown clients are ignored. */

@@ -249,6 +249,18 @@ bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms
     return is_ok;
 }
 
+struct block_pool *shuffle_streams_admit_record(
+        struct shuffle_streams *st, uint64_t now_ms, uint32_t client, size_t bytes)
+{
+    struct shuffle_source *source = shuffle_source_find(st, client);
+
+    st->now_ms = now_ms;
+    if (source != NULL && !shuffle_route_announce(st, source, bytes)) {
+        return NULL;
+    }
+    return &st->credited;
+}
+
 void shuffle_streams_on_client_closed(struct shuffle_streams *st, uint64_t now_ms, uint32_t client)
 {
     struct shuffle_source *source = shuffle_source_find(st, client);

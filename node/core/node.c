@@ -123,6 +123,13 @@ static bool has_backlog(const void *node, uint32_t program)
     return local_has_backlog(&n->local, node_client_of(program));
 }
 
+static struct block_pool *admit_record(void *node, uint32_t client, size_t bytes)
+{
+    struct node *n = node;
+
+    return shuffle_streams_admit_record(&n->streams, n->now_ms, node_program_of(client), bytes);
+}
+
 static void start_shuffle(struct node *n, uint64_t now_ms)
 {
     struct shuffle_pool_options pool = n->options.pool;
@@ -192,6 +199,8 @@ int node_init(
     node_values_init(n);
     code = node_commit_init(n, err);
     local_init(&n->local, &n->blocks, options->pool.max_frame_bytes);
+    n->local.admit_record = admit_record;
+    n->local.owner = n;
     publish_self(n);
     if (code == 0) {
         code = node_values_restore(n, err);

@@ -302,10 +302,21 @@ static bool reserve_long_frame(struct local *l, struct local_client *c)
 {
     bool is_record = (c->role == LOCAL_SOURCE || c->role == LOCAL_MEMBER) && !c->is_laminar &&
                      c->in.long_bytes <= RECORD_FRAME_BYTES;
+    struct block_pool *fallback = NULL;
 
     c->in.spare_bytes = is_record ? 0 : SHUFFLE_CLIENT_READ_MAX;
+    if (is_record) {
+        fallback = &l->long_blocks;
+    } else if (c->is_peer && l->admit_record != NULL) {
+        fallback = l->admit_record(l->owner, (uint32_t)(c - l->clients),
+                c->in.long_bytes - FRAME_HEADER_BYTES - SHUFFLE_DATA_HEAD_BYTES);
+        if (fallback == NULL) {
+            c->waits_for_memory = true;
+            return false;
+        }
+    }
     c->waits_for_memory = !inbox_reserve(&c->in, l->blocks) &&
-                          !(is_record && inbox_reserve(&c->in, &l->long_blocks));
+                          (fallback == NULL || !inbox_reserve(&c->in, fallback));
     return !c->waits_for_memory;
 }
 
@@ -496,7 +507,12 @@ void local_push_block(struct local *l, uint32_t client, struct block *block)
 
 void local_pause(struct local *l, uint32_t client, bool is_paused)
 {
-    touch_client(l, client)->is_paused = is_paused;
+    struct local_client *c = touch_client(l, client);
+
+    c->is_paused = is_paused;
+    if (c->is_peer && !is_paused) {
+        (void)local_retry_reservation(l, client); /* Its large record may have credit now. */
+    }
 }
 
 void local_disconnect(struct local *l, uint32_t client)

@@ -158,7 +158,7 @@ struct local_client {
     bool is_closing; /* The connection closes once all output is written. */
     bool has_oversized_frame; /* Its latest frame was too long, so its input is ignored. */
     bool is_paused; /* The node has paused reading from this client. */
-    bool waits_for_memory; /* There is no memory yet for its next long frame. */
+    bool waits_for_memory; /* There is no memory or no credit yet for its next long frame. */
     bool is_laminar; /* It is a LaminarDB source, whose long frames are not copied. */
     bool is_peer; /* The source or sink belongs to the handle of a peer. */
     bool is_reading; /* The latest LOCAL_READ action enabled reading. */
@@ -209,6 +209,10 @@ struct local {
     struct block_pool input_blocks; /* Holds incomplete frames, and is charged to `input`. */
     struct budget answers;
     struct block_pool long_blocks; /* Holds long answers, and is charged to `answers`. */
+    /* Asks whether a peer's large record of that size may be read. Returns NULL if it must wait, and
+     * otherwise a pool for the case that `blocks` is exhausted. The function may be NULL. */
+    struct block_pool *(*admit_record)(void *owner, uint32_t client, size_t bytes);
+    void *owner;
     size_t max_frame_bytes;
     uint64_t last_activity_seq;
     struct local_client *clients; /* Indexed by client number. */

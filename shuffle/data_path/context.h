@@ -121,6 +121,10 @@ struct shuffle_streams {
     /* Blocks for large incoming records, whose memory was reserved along with their credit. */
     struct block_pool granted;
     struct budget granted_budget;
+    /* A block for one large outgoing record that has credit. Without it, peers whose budgets are
+     * reserved for each other's records would wait forever. */
+    struct block_pool credited;
+    struct budget credited_budget;
     /* Reserves for when the shared budget is exhausted. See window.h. */
     struct budget commit_budget; /* for the first windows of urgent streams */
     struct budget record_budget; /* for one large record */

@@ -174,6 +174,9 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
         return false;
     }
     settle(in);
+    if (in->is_from_handle && intake.bytes > SHUFFLE_RECORD_COMMON_MAX) {
+        shuffle_instream_report(st, in, in->link); /* The sender can free its copy at once. */
+    }
     return !intake.records.failed && !intake.is_out_of_memory &&
            (intake.count == 1 || length <= SHUFFLE_DATA_FRAME_MAX);
 }
@@ -216,6 +219,9 @@ void shuffle_instream_report(
 
     if (in->sink != NULL && shuffle_sink_is_handle(in->sink)) {
         grant.flags |= SHUFFLE_GRANT_HANDLE;
+    }
+    if (in->is_from_handle) {
+        grant.stored = (uint32_t)(in->received_records - in->acked_records);
     }
     shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
 }

@@ -416,6 +416,14 @@ bool shuffle_outstream_acked(
     return true;
 }
 
+void shuffle_outstream_received(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records)
+{
+    if (!out->source->mode->retains_records) {
+        drop_kept(st, out, records);
+    }
+}
+
 /* Returns how much memory the kept blocks of all stages may use together. */
 static size_t kept_max(const struct shuffle_streams *st)
 {
@@ -481,6 +489,7 @@ void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_
     out->period_bytes = out->sent_bytes;
     if (out->may_return_credit && out->state == SHUFFLE_OUT_OPEN && unused > 2 * kept &&
             shuffle_outstream_waiting_bytes(out) < kept &&
+            out->source->input.announced_bytes == 0 &&
             st->now_ms >= out->opened_ms + SHUFFLE_WINDOW_PERIOD_MS) {
         out->returned_bytes += unused - kept;
         out->credit_limit -= unused - kept;
@@ -538,29 +547,39 @@ static void send_records(
     shuffle_streams_emit(st, &action);
 }
 
+static void begin_credit_wait(
+        struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
+{
+    ask_for_credit(st, out, bytes);
+    if (out->no_credit_ms == 0) {
+        out->no_credit_ms = st->now_ms + 1;
+    }
+}
+
+static void end_credit_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct shuffle_stage *stage = out->source->stage;
+    uint64_t for_ms = st->now_ms + 1 - out->no_credit_ms;
+
+    if (out->no_credit_ms != 0) {
+        stage->without_credit_ms += for_ms;
+        stage->longest_without_credit_ms = MAX(stage->longest_without_credit_ms, for_ms);
+        out->no_credit_ms = 0;
+    }
+}
+
 void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     struct block *block = out->full;
-    struct shuffle_stage *stage = out->source->stage;
 
     if (block == NULL) {
         return;
     }
     if (!may_send(st, out, block->size)) {
-        ask_for_credit(st, out, block->size);
-        if (out->no_credit_ms == 0) {
-            /* The wait for credit starts now. */
-            out->no_credit_ms = st->now_ms + 1;
-        }
+        begin_credit_wait(st, out, block->size);
         return;
     }
-    if (out->no_credit_ms != 0) {
-        uint64_t for_ms = st->now_ms + 1 - out->no_credit_ms;
-
-        stage->without_credit_ms += for_ms;
-        stage->longest_without_credit_ms = MAX(stage->longest_without_credit_ms, for_ms);
-        out->no_credit_ms = 0;
-    }
+    end_credit_wait(st, out);
     out->full = NULL;
     send_records(st, out, block);
 }
@@ -622,6 +641,20 @@ bool shuffle_outstream_make_room(
     out->end = out->at + capacity;
     out->filling_ms = st->now_ms;
     add_unsent(out);
+    return true;
+}
+
+bool shuffle_outstream_prepare_large(
+        struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
+{
+    if (!shuffle_outstream_finish_filling(st, out)) {
+        return false;
+    }
+    if (!has_credit(st, out, bytes)) {
+        begin_credit_wait(st, out, bytes);
+        return false;
+    }
+    end_credit_wait(st, out);
     return true;
 }
 

@@ -101,7 +101,7 @@ struct shuffle_outstream {
     struct block *kept; /* sent blocks that may have to be resent, the oldest first */
     struct block *last_kept;
     struct block *merged; /* the kept block into which later ones are merged next, or NULL */
-    uint64_t no_credit_ms; /* when `full` began to wait, plus 1; 0 if it is not waiting */
+    uint64_t no_credit_ms; /* when the wait for credit began, plus 1; 0 if there is none */
     uint64_t connect_deadline_ms;
     uint64_t retry_ms; /* when OPEN is repeated to a node that lacked memory, or 0 */
     uint64_t records_before_cut; /* the number of records before the running cut */
@@ -150,6 +150,11 @@ bool shuffle_outstream_make_room(
  * waiting for credit. */
 bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle_outstream *out);
 
+/* Sends the earlier records, and requests credit for a large record of `bytes`. Returns true if that
+ * record has credit. */
+bool shuffle_outstream_prepare_large(
+        struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes);
+
 /* Adds a large record, and takes over the block, which must contain nothing else.
  * `shuffle_outstream_finish_filling` must have succeeded first. */
 void shuffle_outstream_add_large(
@@ -158,6 +163,11 @@ void shuffle_outstream_add_large(
 /* Notes that the sink's node has acknowledged `records` records in total. Returns false if that is
  * more than were sent. */
 bool shuffle_outstream_acked(
+        struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records);
+
+/* Notes that the sink's node has stored `records` records in total. An at-most-once stream need not
+ * keep them any longer. */
+void shuffle_outstream_received(
         struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records);
 
 /* Raises the credit to the `limit` of a GRANT or OPENED. */

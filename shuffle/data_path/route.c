@@ -264,10 +264,27 @@ static void update_reading(struct shuffle_streams *st, struct shuffle_source *so
     bool on =
             expects_end || (expects_input && can_route(source) && !shuffle_route_is_stuck(source));
 
+    if (on && source->input.announced_bytes > 0) {
+        on = shuffle_outstream_prepare_large(st, source->streams[0], source->input.announced_bytes);
+    }
     if (on != source->input.is_reading) {
         source->input.is_reading = on;
         shuffle_notify_read(st, source->program.client, on);
     }
+}
+
+bool shuffle_route_announce(struct shuffle_streams *st, struct shuffle_source *source, size_t bytes)
+{
+    if (source->state != SHUFFLE_SOURCE_RUNNING || bytes > source->streams[0]->record_max) {
+        return true; /* No credit would come, so the record is read and then judged. */
+    }
+    shuffle_programs_wake_source(st, source);
+    source->input.announced_bytes = bytes;
+    update_reading(st, source);
+    if (source->input.is_reading && st->credited_budget.used_bytes > 0) {
+        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS); /* The node retries in its ticks. */
+    }
+    return source->input.is_reading;
 }
 
 /* Sends MARK DRAIN on all streams once the input has ended and everything is routed. An
@@ -455,7 +472,8 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source, str
         return false;
     }
     source->input.records += count;
-    if (before == NULL && *own != NULL && (*own)->pool == st->options.blocks) {
+    if (before == NULL && *own != NULL &&
+            ((*own)->pool == st->options.blocks || (*own)->pool == &st->credited)) {
         source->spill.block = *own;
         *own = NULL;
         block_skip(source->spill.block, source->spill.block->size - rest.size);
@@ -499,6 +517,7 @@ bool shuffle_route_data(struct shuffle_streams *st, struct shuffle_source *sourc
 {
     uint64_t before = source->input.records;
 
+    source->input.announced_bytes = 0;
     if (data->first != before || data->records.size == 0 || shuffle_source_has_read_all(source) ||
             !accept_records(st, source, data->records, own)) {
         return false;

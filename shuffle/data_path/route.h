@@ -69,3 +69,8 @@ void shuffle_route_replay(struct shuffle_source *source, struct block_list *reco
 
 /* Frees the spill, the records to resend, and the CSV header. */
 void shuffle_route_close(struct shuffle_source *source);
+
+/* Notes that a peer's next record is large. Returns false if it must not be read yet, because it
+ * would occupy memory while it waits for a slow receiver's credit. */
+bool shuffle_route_announce(
+        struct shuffle_streams *st, struct shuffle_source *source, size_t bytes);

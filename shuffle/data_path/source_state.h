@@ -45,6 +45,7 @@ struct shuffle_source_input {
     bool is_reading; /* the node has been told to read the client's socket */
     bool is_paused; /* a slow sink has asked the source to pause */
     bool has_more; /* the latest frame was full, so more records probably follow */
+    size_t announced_bytes; /* The size of a peer's large record that is not fully read, or 0. */
     uint8_t *header; /* the CSV header, or NULL */
     size_t header_bytes;
     /* A stream whose sink cannot accept the next record, which fails the source. Usually NULL. */

@@ -620,6 +620,7 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
     if (!shuffle_outstream_acked(st, out, grant->taken)) {
         return false;
     }
+    shuffle_outstream_received(st, out, grant->taken + grant->stored);
     shuffle_outstream_add_credit(out, grant->limit);
     out->may_return_credit = (grant->flags & SHUFFLE_GRANT_RETURNABLE) != 0;
     out->is_to_handle |= (grant->flags & SHUFFLE_GRANT_HANDLE) != 0;

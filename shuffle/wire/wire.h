@@ -297,6 +297,8 @@ struct shuffle_wire_grant {
     /* The commit interval that an exactly-once sink wants. 0 means SHUFFLE_DEFAULT_INTERVAL_MS. */
     uint32_t interval_ms;
     uint32_t flags; /* A set of enum shuffle_grant_flag. Releases up to 0.5 send none. */
+    /* Between the nodes of peers: how many records beyond `taken` the sink's node has received. */
+    uint32_t stored;
 };
 
 /* NEED asks for more credit: the next record can only be sent once the stream's limit reaches
