@@ -181,6 +181,12 @@ static void update_source(
     }
     if (st->now_ms >= source->stall.since_ms + SHUFFLE_STALLED_REPORT_MS ||
             shuffle_stage_storage_fault(st, source->stage) != NULL) {
+        if (source->is_handle) {
+            (void)shuffle_reason_set(&why, why.code, why.node, "%s",
+                    why.code == SHUFFLE_WAIT_SINK_UNREACHABLE
+                            ? "that node cannot be reached"
+                            : "its program has not received the earlier messages yet");
+        }
         shuffle_open_send_notify(st, source, &why);
         source->stall.is_reported = true;
     }

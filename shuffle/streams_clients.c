@@ -11,6 +11,7 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/commit_cut.h"
+#include "shuffle/peers/credit.h"
 #include "shuffle/peers/direct.h"
 #include "shuffle/peers/handle.h"
 #include "shuffle/sources_sinks/claims.h"
@@ -172,6 +173,9 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_
 static bool from_source(struct shuffle_streams *st, struct shuffle_source *source, uint8_t tag,
         const union shuffle_wire_frame *frame, struct block **own)
 {
+    if (source->idle_at_ms != 0 && shuffle_source_has_read_all(source)) {
+        return true; /* The frame has crossed the end that the node made for an idle handle. */
+    }
     switch (tag) {
     case SHUFFLE_TAG_DATA:
         if (source->is_handle && !shuffle_source_is_established(source)) {
@@ -200,6 +204,9 @@ static bool from_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
 
     switch (tag) {
     case SHUFFLE_TAG_GRANT:
+        if (shuffle_sink_is_handle(sink)) {
+            shuffle_sink_on_handle_flags(st, sink, frame->grant.flags);
+        }
         return shuffle_sink_granted(st, sink, &frame->grant);
     case SHUFFLE_TAG_DONE:
         return shuffle_sink_done(st, sink, &frame->done);
@@ -237,6 +244,9 @@ bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms
         is_ok = shuffle_route_header(st, program->source, payload);
     } else if (program != NULL && program->source != NULL && tag == SHUFFLE_TAG_POSITION) {
         is_ok = shuffle_named_position(program->source, payload);
+    } else if (program != NULL && program->sink != NULL && tag == SHUFFLE_TAG_CREDIT) {
+        shuffle_program_make_due(st, program);
+        is_ok = shuffle_credit_receive(program->sink, payload);
     } else if (program != NULL) {
         shuffle_program_make_due(st, program);
         is_ok = is_ok && from_program(st, program, tag, &frame, &own);

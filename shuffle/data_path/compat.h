@@ -44,6 +44,15 @@ static inline bool shuffle_compat_lacks_handles(const struct shuffle_member *nod
     return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_9;
 }
 
+/* True if the node is known to ignore that a peer is leaving, so that its handle would keep
+ * sending. */
+static inline bool shuffle_compat_ignores_leaving(const struct shuffle_streams *st, uint64_t node)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
+
+    return entry != NULL && entry->is_member && entry->facts.level == SHUFFLE_LEVEL_0_9;
+}
+
 /* Returns a live node that takes part in commits but cannot reopen a finished source name, or 0.
  * With such a node, the table of names could show a failed source as finished. */
 static inline uint64_t shuffle_compat_find_node_without_reruns(const struct shuffle_streams *st)

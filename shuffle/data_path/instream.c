@@ -218,7 +218,7 @@ void shuffle_instream_report(
             .interval_ms = in->sink != NULL ? in->sink->pace.interval_ms : 0};
 
     if (in->sink != NULL && shuffle_sink_is_handle(in->sink)) {
-        grant.flags |= SHUFFLE_GRANT_HANDLE;
+        grant.flags |= SHUFFLE_GRANT_HANDLE | (uint32_t)in->sink->departure;
     }
     if (in->is_from_handle) {
         grant.stored = (uint32_t)(in->received_records - in->acked_records);
@@ -237,10 +237,10 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
     shuffle_instream_report(st, in, in->link);
 }
 
-/* A stream that waits for its predecessors must not take the memory that they may need. */
+/* A stream that cannot be delivered must not take the memory that other streams may need. */
 static void extend_window(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    if (in->needed_limit != 0 && in->predecessors == 0) {
+    if (in->needed_limit != 0 && in->predecessors == 0 && !in->is_held) {
         shuffle_window_extend(st, in);
     }
 }

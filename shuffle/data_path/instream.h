@@ -38,6 +38,7 @@ struct shuffle_instream {
     uint8_t format;
     bool may_lack_keys; /* an earlier release may have removed the hashes */
     bool is_from_handle; /* The source belongs to the handle of a peer. */
+    bool is_held; /* The sender has used up its window in the handle (shuffle/peers/credit.h). */
     bool has_end; /* MARK DRAIN has arrived */
     bool got_data; /* records have arrived in this turn */
     bool is_grant_due;

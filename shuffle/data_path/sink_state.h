@@ -97,6 +97,13 @@ struct shuffle_sink_peers {
     uint64_t acked_records; /* What the client had acknowledged at that time. */
 };
 
+/* The delivered bytes of each sender for which a handle has not sent CREDIT yet. */
+struct shuffle_sink_accounts {
+    bool are_kept; /* False for an ordinary sink, and for a handle of release 0.9. */
+    struct shuffle_wire_credit *items; /* They are sorted by node, and none has 0 bytes. */
+    size_t count;
+};
+
 /* The sink's part in checkpoints and epochs. */
 struct shuffle_sink_cut {
     enum shuffle_sink_cut_state state;
@@ -146,6 +153,12 @@ struct shuffle_sink {
 
     /* Written by handle.c. */
     struct shuffle_sink_peers peers;
+
+    /* Written by credit.c. */
+    struct shuffle_sink_accounts accounts;
+
+    /* Written by leave.c. */
+    enum shuffle_departure departure;
 
     /* Written by cuts.c. */
     struct shuffle_sink_cut cut;

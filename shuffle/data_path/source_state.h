@@ -184,6 +184,11 @@ struct shuffle_source {
     /* Written by named_source.c. */
     struct shuffle_source_name name;
 
+    /* Written by leave.c. */
+    enum shuffle_departure departure; /* How the peer that receives the records is stopping. */
+    /* When the node may end the input of a handle that it has asked to finish. Otherwise 0. */
+    uint64_t idle_at_ms;
+
     /* Written by cuts.c. */
     struct shuffle_source_cut cut;
 
@@ -230,6 +235,12 @@ static inline bool shuffle_source_is_direct(const struct shuffle_source *source)
 static inline bool shuffle_source_is_uncut(const struct shuffle_source *source)
 {
     return source->is_handle || (source->streams_count > 0 && source->streams[0]->is_to_handle);
+}
+
+/* Returns what the messages for the source's program call a receiver of its records. */
+static inline const char *shuffle_source_receiver_noun(const struct shuffle_source *source)
+{
+    return source->is_handle ? "peer" : "sink";
 }
 
 /* True if no more records will be read from the client. */

@@ -81,8 +81,8 @@ bool shuffle_direct_why_refused(const struct shuffle_streams *st,
             shuffle_partitions_of(&st->partitions, stage) != NULL ||
             has_exactly_once_sink(st, source)) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_EXACTLY_ONCE, 0,
-                "stage %s is exactly-once, so a source cannot send to one node; " USE_PARTITIONS,
-                source->stage->name);
+                "stage %s is exactly-once, so a %s cannot send to one node; " USE_PARTITIONS,
+                source->stage->name, source->is_handle ? "peer" : "source");
     }
     if (node != NULL && source->is_handle && shuffle_compat_lacks_handles(node)) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_OLDER_NODE, id,
@@ -105,9 +105,8 @@ bool shuffle_direct_why_refused(const struct shuffle_streams *st,
     }
     if (node != NULL && node->live && node->active && !node->speaks_weft) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_NO_SUCH_NODE, id,
-                "member %" PRIu64 " is not a Weft node with a shuffle port, so it cannot have a "
-                "sink",
-                id);
+                "member %" PRIu64 " is not a Weft node with a shuffle port, so it cannot have a %s",
+                id, shuffle_source_receiver_noun(source));
     }
     return false;
 }
@@ -134,7 +133,6 @@ void shuffle_direct_describe_wait(
     if (st->now_ms < discovery_deadline_ms(st, source)) {
         shuffle_streams_arm(st, discovery_deadline_ms(st, source));
     }
-    (void)shuffle_reason_set(why, code, id,
-            "waiting for a sink of stage %s on node %" PRIu64 ": %s", source->stage->name, id,
-            cause);
+    (void)shuffle_reason_set(why, code, id, "waiting for a %s of stage %s on node %" PRIu64 ": %s",
+            shuffle_source_receiver_noun(source), source->stage->name, id, cause);
 }

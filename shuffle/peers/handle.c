@@ -65,24 +65,29 @@ uint64_t shuffle_handle_find_node(
 
 /* ---- the list of peers ---- */
 
-/* Writes the ids of this node and of the members that read the stage, in ascending order. */
-static void put_peers(struct writer *w, const struct shuffle_streams *st, struct bytes stage)
+/* Writes the sinks of the stage in ascending order of their nodes. The handle's own entry has no
+ * generation, because a handle survives when its node rejoins the cluster. */
+static void put_roster(
+        struct writer *w, const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
-    bool has_self = false;
+    const struct shuffle_sink_id self = {.node = st->options.id, .number = sink->number};
+    bool lacks_self = !shuffle_sink_is_ending(sink);
 
     for (size_t i = 0; i < st->members.count; i++) {
         const struct shuffle_member_entry *entry = &st->members.items[i];
+        const struct shuffle_sink_id other = {entry->facts.id, entry->facts.generation,
+                shuffle_members_find_sink(entry, bytes_text(sink->stage->name))};
 
-        if (!has_self && entry->facts.id > st->options.id) {
-            writer_u64le(w, st->options.id);
-            has_self = true;
+        if (lacks_self && other.node > self.node) {
+            shuffle_wire_put_sink(w, &self);
+            lacks_self = false;
         }
-        if (shuffle_members_find_sink(entry, stage) != 0) {
-            writer_u64le(w, entry->facts.id);
+        if (other.number != 0) {
+            shuffle_wire_put_sink(w, &other);
         }
     }
-    if (!has_self) {
-        writer_u64le(w, st->options.id);
+    if (lacks_self) {
+        shuffle_wire_put_sink(w, &self);
     }
 }
 
@@ -94,9 +99,23 @@ static bool is_reading(const struct shuffle_streams *st, const struct shuffle_si
            !st->options.has_backlog(st->options.owner, sink->program.client);
 }
 
-static void notify_peers(struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes nodes)
+static void send_list(struct shuffle_streams *st, uint32_t client, struct bytes roster)
 {
-    uint64_t hash = hash_xxh3(nodes);
+    const struct shuffle_wire_sinks sinks = {.packed = roster};
+    struct writer nodes = writer_of(xmalloc(roster.size + 1), roster.size);
+
+    for (size_t i = 0; i < shuffle_wire_sinks_count(&sinks); i++) {
+        writer_u64le(&nodes, shuffle_wire_sink_at(&sinks, i).node);
+    }
+    shuffle_notify(st, client, SHUFFLE_TAG_ROSTER, &(struct shuffle_wire_roster){roster});
+    shuffle_notify(st, client, SHUFFLE_TAG_PEERS,
+            &(struct shuffle_wire_peers){st->options.id, writer_bytes(&nodes)});
+    free(nodes.data);
+}
+
+static void notify_peers(struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes roster)
+{
+    uint64_t hash = hash_xxh3(roster);
 
     if (hash == sink->peers.hash) {
         return;
@@ -106,16 +125,15 @@ static void notify_peers(struct shuffle_streams *st, struct shuffle_sink *sink, 
         return;
     }
     sink->peers = (struct shuffle_sink_peers){hash, sink->output.acked_records};
-    shuffle_notify(st, sink->program.client, SHUFFLE_TAG_PEERS,
-            &(struct shuffle_wire_peers){st->options.id, nodes});
+    send_list(st, sink->program.client, roster);
 }
 
 void shuffle_handle_update_peers(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    size_t capacity = MIN(st->members.count + 1, SHUFFLE_SINKS_MAX) * sizeof(uint64_t);
+    size_t capacity = MIN(st->members.count + 1, SHUFFLE_SINKS_MAX) * SHUFFLE_SINK_BYTES;
     struct writer w = writer_of(xmalloc(capacity), capacity);
 
-    put_peers(&w, st, bytes_text(sink->stage->name));
+    put_roster(&w, st, sink);
     notify_peers(st, sink, bytes_of(w.data, w.size));
     free(w.data);
 }

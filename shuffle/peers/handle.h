@@ -9,6 +9,7 @@
  *  - The sink stays attached when its node rejoins the cluster, and only loses its streams.
  *  - The streams from the handles of one node are delivered one after another, in the order in
  *    which their sources attached (shuffle/data_path/sink_streams.h).
+ *  - Each sender has its own credit (credit.h), and the sink can leave without a loss (leave.h).
  *
  * Other nodes recognize the sink by its number (SHUFFLE_SINK_HANDLE), and a source by the placement
  * id in its OPEN (SHUFFLE_PLACEMENT_HANDLE). */
@@ -25,8 +26,8 @@ bool shuffle_handle_why_refused(const struct shuffle_streams *st,
 uint64_t shuffle_handle_find_node(
         const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Sends PEERS to a handle's sink if the list has changed. A client that is not reading is sent only
- * the latest list, once it reads again. */
+/* Sends ROSTER and PEERS to a handle's sink if the list has changed. A client that is not reading is
+ * sent only the latest list, once it reads again. */
 void shuffle_handle_update_peers(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Gives up the earlier streams that `in` waits for in vain. Call it when its first records

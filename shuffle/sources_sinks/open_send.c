@@ -172,9 +172,10 @@ static void notify_opening(struct shuffle_streams *st, struct shuffle_source *so
     }
     (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING,
             node == 0 && has_obstacle ? source->opening.obstacle_node : node,
-            "waiting for the sink%s of stage %s on %s to respond%s%s",
-            source->placement.sinks_count == 1 ? "" : "s", source->stage->name,
-            shuffle_nodes_text(&sinks, nodes), has_obstacle ? "; " : "", source->opening.obstacle);
+            "waiting for the %s%s of stage %s on %s to respond%s%s",
+            shuffle_source_receiver_noun(source), source->placement.sinks_count == 1 ? "" : "s",
+            source->stage->name, shuffle_nodes_text(&sinks, nodes), has_obstacle ? "; " : "",
+            source->opening.obstacle);
     shuffle_open_send_notify(st, source, &why);
 }
 
@@ -832,10 +833,10 @@ static void handle_refusal(struct shuffle_streams *st, struct shuffle_outstream 
         const struct shuffle_wire_opened *opened)
 {
     static const char *const why[] = {
-            [SHUFFLE_OPENED_NO_SINK] = "has no sink for the stage at the moment",
+            [SHUFFLE_OPENED_NO_SINK] = "does not read the stage at the moment",
             [SHUFFLE_OPENED_OTHER_PLACEMENT] = "is using a different set of sinks",
             [SHUFFLE_OPENED_FULL] =
-                    "is not ready for another source; if this lasts, it lacks memory",
+                    "is not ready for another stream; if this lasts, it lacks memory",
             [SHUFFLE_OPENED_FORMAT] = SHUFFLE_LEGACY_OTHER_FORMAT,
     };
     struct shuffle_source *source = out->source;

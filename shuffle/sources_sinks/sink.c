@@ -19,7 +19,9 @@
 #include "shuffle/data_path/sink_streams.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/data_path/window.h"
+#include "shuffle/peers/credit.h"
 #include "shuffle/peers/handle.h"
+#include "shuffle/peers/leave.h"
 #include "shuffle/sources_sinks/claims.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/workers.h"
@@ -237,6 +239,7 @@ void shuffle_sink_stream_added(struct shuffle_streams *st, struct shuffle_instre
 {
     struct shuffle_sink *sink = in->sink;
 
+    shuffle_credit_on_stream_added(in);
     if (sink->workers != NULL && sink->workers->needs_keys) {
         shuffle_window_keep_keys(in);
     }
@@ -275,9 +278,44 @@ static void end_streams(struct shuffle_streams *st, struct shuffle_sink *sink,
     }
 }
 
+static void begin_end(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    publish_sinks(st, sink);
+    sink->state = SHUFFLE_SINK_ENDING;
+}
+
+void shuffle_sink_on_handle_flags(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t flags)
+{
+    if ((flags & SHUFFLE_GRANT_PER_SENDER) != 0) {
+        shuffle_credit_enable(sink);
+    }
+    if ((flags & SHUFFLE_GRANT_LEAVING) != 0 && !shuffle_sink_is_ending(sink)) {
+        begin_end(st, sink);
+        shuffle_leave_announce(st, sink, SHUFFLE_DEPARTURE_LEAVE);
+        shuffle_handle_update_peers(st, sink);
+    }
+}
+
+/* A handle may send DONE at any time. It means that the program has read `records` records, and is
+ * closing normally. */
+static bool close_handle(struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t records)
+{
+    if (!shuffle_sink_on_ack(st, sink, records)) {
+        return false;
+    }
+    shuffle_leave_announce(st, sink, SHUFFLE_DEPARTURE_CLOSE);
+    shuffle_notify_close(st, sink->program.client);
+    shuffle_sink_abandon(st, sink);
+    return true;
+}
+
 bool shuffle_sink_done(
         struct shuffle_streams *st, struct shuffle_sink *sink, const struct shuffle_wire_done *done)
 {
+    if (shuffle_sink_is_handle(sink)) {
+        return close_handle(st, sink, done->taken);
+    }
     if (sink->state != SHUFFLE_SINK_END_SENT || done->taken != sink->output.delivered_records) {
         return false;
     }
@@ -310,8 +348,9 @@ static void fail_for_leaving(struct shuffle_streams *st, struct shuffle_sink *si
 {
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    (void)snprintf(text, sizeof(text), "node %llu is shutting down, which stops its sink of %s",
-            (unsigned long long)st->options.id, sink->stage->name);
+    (void)snprintf(text, sizeof(text), "node %llu is shutting down, which stops its %s of %s",
+            (unsigned long long)st->options.id, shuffle_sink_is_handle(sink) ? "peer" : "sink",
+            sink->stage->name);
     fail_sink(st, sink, SHUFFLE_FAIL_DRAINING, text);
 }
 
@@ -375,6 +414,9 @@ void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, b
                    sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
                    shuffle_sink_is_fully_committed(sink);
 
+    if (shuffle_sink_is_handle(sink) && sink->departure == SHUFFLE_DEPARTURE_NONE) {
+        shuffle_leave_announce(st, sink, SHUFFLE_DEPARTURE_NODE_STOP);
+    }
     if (is_grace_over || is_idle || may_release_partitions(sink)) {
         fail_for_leaving(st, sink);
     }
@@ -391,10 +433,16 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
     char count[FORMAT_TEXT_BYTES];
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    (void)snprintf(text, sizeof(text), "source %u of node %llu was lost after %s %s%s",
-            in->source.number, (unsigned long long)in->source.node,
-            format_count(in->received_records, count), shuffle_records_word(in->received_records),
-            why);
+    if (shuffle_sink_is_handle(sink)) {
+        (void)snprintf(text, sizeof(text),
+                "the program on node %llu exited without a flush, or its connection was lost",
+                (unsigned long long)in->source.node);
+    } else {
+        (void)snprintf(text, sizeof(text), "source %u of node %llu was lost after %s %s%s",
+                in->source.number, (unsigned long long)in->source.node,
+                format_count(in->received_records, count),
+                shuffle_records_word(in->received_records), why);
+    }
     /* A named source can be resumed, and a listed job has no unnamed source. */
     if (!shuffle_source_has_name(&in->source) && sink->stage->job.listed == NULL) {
         shuffle_job_on_loss_reported(
@@ -480,8 +528,10 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->state == SHUFFLE_SINK_RUNNING && shuffle_job_is_over(sink) &&
             shuffle_sink_is_fully_committed(sink)) {
-        publish_sinks(st, sink);
-        sink->state = SHUFFLE_SINK_ENDING;
+        begin_end(st, sink);
+    }
+    if (shuffle_sink_is_handle(sink) && sink->streams != NULL) {
+        return; /* A peer that leaves waits until its senders have finished. */
     }
     if (sink->state == SHUFFLE_SINK_ENDING && sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
             (shuffle_claims_of(sink) == NULL || sink->cut.echoes.count == 0) &&
@@ -540,6 +590,9 @@ void shuffle_sink_flush(struct shuffle_streams *st, struct shuffle_sink *sink)
             !leave_other_sources(st, sink)) {
         return;
     }
+    if (sink->departure == SHUFFLE_DEPARTURE_LEAVE) {
+        shuffle_leave_break_endless(st, sink);
+    }
     shuffle_shares_settle(st, sink);
     do {
         shuffle_sink_deliver(st, sink);
@@ -559,6 +612,7 @@ void shuffle_sink_close(struct shuffle_streams *st, struct shuffle_sink *sink)
     shuffle_workers_close(st, sink);
     shuffle_programs_remove_sink(st, sink);
     sink->stage->sink = NULL;
+    shuffle_credit_close(sink);
     free(sink->placement.packed);
     free(sink);
 }

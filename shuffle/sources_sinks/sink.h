@@ -29,6 +29,10 @@ bool shuffle_sink_on_echo(struct shuffle_streams *st, struct shuffle_sink *sink,
 bool shuffle_sink_done(struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_done *done);
 
+/* Handles the flags in the GRANT of a handle, which enable credit or begin a leave. */
+void shuffle_sink_on_handle_flags(
+        struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t flags);
+
 /* Handles a client that has left before the end of its run: sends FAIL 2 on every stream, and frees
  * the sink. */
 void shuffle_sink_abandon(struct shuffle_streams *st, struct shuffle_sink *sink);

@@ -8,6 +8,7 @@
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/sink_streams.h"
 #include "shuffle/data_path/window.h"
+#include "shuffle/peers/credit.h"
 #include "shuffle/peers/envelopes.h"
 #include "shuffle/sources_sinks/claims.h"
 #include "shuffle/sources_sinks/laminar.h"
@@ -205,6 +206,7 @@ static void hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
 
     shuffle_sink_add_delivery(sink, &delivery);
     count_delivered(st, sink, delivery.records, handed_bytes);
+    shuffle_credit_charge(sink, delivery.in->source.node, handed_bytes);
     if (handed_bytes == 0) {
         /* The block may hold only a header, which no worker acknowledges. */
         shuffle_shares_grant(st, sink);
@@ -252,6 +254,10 @@ static bool deliver(
 
     if (block == NULL || records_max == 0 || in->predecessors > 0 ||
             !shuffle_sink_can_deliver(sink, in) || !admit_header(st, in)) {
+        return false;
+    }
+    /* A large record that already has memory passes, because other senders may need that memory. */
+    if (in->is_held && in->extra_bytes == 0) {
         return false;
     }
     if (is_large(block) && sink->output.acked_records == sink->output.delivered_records) {

@@ -16,6 +16,7 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/peers/direct.h"
+#include "shuffle/peers/leave.h"
 #include "shuffle/sources_sinks/named_source.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/tables/actions.h"
@@ -159,7 +160,7 @@ static void end_source(
 
     notify_summary(st, source);
     if (failure == NULL) {
-        shuffle_notify_done(st, client, source->input.records);
+        shuffle_leave_notify_end(st, source);
     } else {
         fail_streams(st, source, failure);
         stage->source_failed_ms = st->now_ms;
@@ -250,8 +251,9 @@ static void fail_sink_left(struct shuffle_streams *st, struct shuffle_outstream 
     if (out->source->mode->sink_lost(st, out)) {
         return;
     }
-    (void)snprintf(reason, sizeof(reason), "the sink of %s on node %llu exited",
-            out->source->stage->name, (unsigned long long)out->sink.node);
+    (void)snprintf(reason, sizeof(reason), "the %s of %s on node %llu exited",
+            shuffle_source_receiver_noun(out->source), out->source->stage->name,
+            (unsigned long long)out->sink.node);
     fail_source(st, out->source, out, SHUFFLE_FAIL_SINK_LEFT, reason, out->routed_records);
 }
 
@@ -267,8 +269,9 @@ static void fail_node(struct shuffle_streams *st, struct shuffle_outstream *out,
     } else if (out->source->mode->sink_lost(st, out)) {
         return;
     }
-    (void)snprintf(reason, sizeof(reason), "node %llu, which has a sink of %s, %s",
-            (unsigned long long)out->sink.node, out->source->stage->name, how);
+    (void)snprintf(reason, sizeof(reason), "node %llu, which has a %s of %s, %s",
+            (unsigned long long)out->sink.node, shuffle_source_receiver_noun(out->source),
+            out->source->stage->name, how);
     fail_source(st, out->source, out, code, reason, out->routed_records);
 }
 
@@ -345,10 +348,7 @@ void shuffle_source_drain(
         fail_source(st, source, NULL, SHUFFLE_FAIL_DRAINING, reason, source->input.records);
         return;
     }
-    /* A REASON without a STATE invites the program to end its input. Clients of releases 0.1 to 0.5
-     * ignore it. */
-    shuffle_notify(st, source->program.client, SHUFFLE_TAG_REASON,
-            &(struct shuffle_wire_reason){.code = SHUFFLE_REFUSED_SHUTTING_DOWN});
+    shuffle_leave_ask_to_finish(st, source);
 }
 
 /* ---- links and members ---- */
@@ -547,6 +547,7 @@ bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_sourc
         end_source(st, source, NULL);
         return true;
     }
+    shuffle_leave_end_if_idle(st, source);
     if (shuffle_named_review(st, source)) {
         return true;
     }
@@ -624,6 +625,7 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
     shuffle_outstream_add_credit(out, grant->limit);
     out->may_return_credit = (grant->flags & SHUFFLE_GRANT_RETURNABLE) != 0;
     out->is_to_handle |= (grant->flags & SHUFFLE_GRANT_HANDLE) != 0;
+    shuffle_leave_on_grant(st, out->source, grant->flags);
     out->record_max = grant->record_max;
     out->interval_ms = grant->interval_ms;
     out->is_paused = grant->is_paused != 0;
@@ -635,6 +637,14 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
     return true;
 }
 
+static const char *given_up_text(const struct shuffle_source *source)
+{
+    if (source->is_handle) {
+        return "had already declared this program's stream lost";
+    }
+    return "had already declared this source lost";
+}
+
 /* Fails a source that a sink's node has given up, while the sink continues without it. */
 static void fail_given_up(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct bytes text)
@@ -642,7 +652,7 @@ static void fail_given_up(
     char reason[REASON_MAX + 1];
 
     if (!shuffle_legacy_strip_columns(&text)) {
-        fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST, "had already declared this source lost");
+        fail_node(st, out, SHUFFLE_FAIL_SOURCE_LOST, given_up_text(out->source));
         return;
     }
     if (text.size > REASON_MAX) {
@@ -661,11 +671,17 @@ bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream 
     if (!shuffle_source_is_established(out->source)) {
         shuffle_outstream_unlink(st, out);
         shuffle_open_send_withdraw(st, out->source, out->sink.node,
-                "node %llu no longer has a sink for the stage", (unsigned long long)out->sink.node);
+                "node %llu no longer has a %s for the stage", (unsigned long long)out->sink.node,
+                shuffle_source_receiver_noun(out->source));
         return true;
     }
     if (is_complete(out)) {
         (void)shuffle_source_finish_stream(st, out);
+        return true;
+    }
+    if (out->source->departure == SHUFFLE_DEPARTURE_CLOSE &&
+            out->acked_records == out->source->input.records) {
+        end_source(st, out->source, NULL);
         return true;
     }
     switch ((enum shuffle_fail_code)fail->code) {
@@ -677,7 +693,7 @@ bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream 
         break;
     case SHUFFLE_FAIL_NOT_STARTED:
     case SHUFFLE_FAIL_NODE_LOST:
-        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, "had already declared this source lost");
+        fail_node(st, out, SHUFFLE_FAIL_NODE_LOST, given_up_text(out->source));
         break;
     case SHUFFLE_FAIL_SOURCE_LOST:
         fail_given_up(st, out, fail->text);

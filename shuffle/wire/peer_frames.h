@@ -22,6 +22,8 @@
 
 enum {
     SHUFFLE_ENVELOPE_HEAD_BYTES = sizeof(SHUFFLE_ENVELOPE_PREFIX) + 1,
+    /* The node holds a sender back once it has delivered so many bytes without getting CREDIT. */
+    SHUFFLE_SENDER_WINDOW_BYTES = 1 << 20,
 };
 
 /* A receiver skips an envelope of any other kind. */
@@ -66,4 +68,15 @@ struct shuffle_wire_sender {
 struct shuffle_wire_peers {
     uint64_t self; /* The id of the handle's own node. */
     struct bytes nodes; /* The id of each node as a u64, in ascending order. */
+};
+
+/* ROSTER precedes each PEERS. It identifies the sink of each peer, which reveals restarts. */
+struct shuffle_wire_roster {
+    struct bytes sinks; /* The node, generation and number of each sink, in the order of PEERS. */
+};
+
+/* CREDIT returns a part of one sender's window to the node. */
+struct shuffle_wire_credit {
+    uint64_t node;
+    uint64_t bytes;
 };

@@ -27,6 +27,8 @@ enum shuffle_reason_code {
             10, /* A node of an earlier release lacks what the program needs. */
     SHUFFLE_REFUSED_NO_SUCH_NODE = 11, /* A direct source's node is not a Weft member. */
     SHUFFLE_REFUSED_EXACTLY_ONCE = 12, /* A direct source has a name or an exactly-once stage. */
+    /* The receiver has stopped cleanly, so the FAIL that follows loses no acknowledged message. */
+    SHUFFLE_REFUSED_PEER_CLOSED = 13,
 
     /* A program that cannot start. */
     SHUFFLE_WAIT_OTHER = 32, /* An earlier release has reported a wait without a code. */

@@ -59,6 +59,8 @@ enum shuffle_tag {
     SHUFFLE_TAG_MEET = 0x4C,
     SHUFFLE_TAG_SENDER = 0x4D,
     SHUFFLE_TAG_PEERS = 0x4E,
+    SHUFFLE_TAG_ROSTER = 0x4F,
+    SHUFFLE_TAG_CREDIT = 0x50,
     SHUFFLE_TAG_CLOSE = 0xFF,
 };
 
@@ -276,6 +278,20 @@ enum shuffle_grant_flag {
     SHUFFLE_GRANT_REPORTS_END = 8,
     /* Between nodes: the sink belongs to a handle, so the stream takes no part in checkpoints. */
     SHUFFLE_GRANT_HANDLE = 16,
+    /* From a handle's sink: it sends CREDIT, so each sender has a window of its own. */
+    SHUFFLE_GRANT_PER_SENDER = 32,
+    /* From a handle's sink, and between nodes: the peer is leaving, so its senders must finish. */
+    SHUFFLE_GRANT_LEAVING = 64,
+    /* Between nodes: the peer stops cleanly, although its program has not asked to leave. */
+    SHUFFLE_GRANT_CLOSING = 128,
+};
+
+/* How a peer stops, as the flags of a GRANT between nodes report it (shuffle/peers/leave.h). */
+enum shuffle_departure {
+    SHUFFLE_DEPARTURE_NONE = 0,
+    SHUFFLE_DEPARTURE_LEAVE = SHUFFLE_GRANT_LEAVING,
+    SHUFFLE_DEPARTURE_CLOSE = SHUFFLE_GRANT_CLOSING,
+    SHUFFLE_DEPARTURE_NODE_STOP = SHUFFLE_GRANT_LEAVING | SHUFFLE_GRANT_CLOSING,
 };
 
 /* GRANT acknowledges records and extends the flow-control credit of a stream. Its counts and

@@ -10,6 +10,7 @@ enum {
 union message {
     struct shuffle_wire_state state;
     struct shuffle_wire_reason reason;
+    struct shuffle_wire_roster roster;
     struct shuffle_wire_peers peers;
     struct shuffle_wire_sender sender;
     struct shuffle_wire_data data;
@@ -212,6 +213,8 @@ static void on_sink_fail(struct handle *h, const struct shuffle_wire_fail *fail)
 static bool on_sink_frame(struct handle *h, uint8_t tag, const union message *m)
 {
     switch (tag) {
+    case SHUFFLE_TAG_ROSTER:
+        return true;
     case SHUFFLE_TAG_PEERS:
         on_peers(h, &m->peers);
         return true;

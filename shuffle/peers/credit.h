@@ -1,0 +1,27 @@
+/* Per-sender flow control between a node and the handle of a peer.
+ *
+ * A handle acknowledges records as soon as it has read them, and queues them for its program. Each
+ * sender has a window of SHUFFLE_SENDER_WINDOW_BYTES in those queues, which the handle replenishes
+ * with CREDIT. The streams of a sender that has used up its window are *held*: their records stay
+ * in the node, whose own windows then stop the sender. The handle can therefore always read its
+ * socket, and no sender's backlog delays another sender or the list of peers.
+ *
+ * A window may be exceeded by one frame, or by a large record that already has its memory and by
+ * the records before it. */
+#pragma once
+
+#include "shuffle/data_path/sink_state.h"
+
+/* Starts keeping accounts, because the handle has promised to send CREDIT. */
+void shuffle_credit_enable(struct shuffle_sink *sink);
+
+void shuffle_credit_close(struct shuffle_sink *sink);
+
+/* Holds a new stream if its sender has used up its window. */
+void shuffle_credit_on_stream_added(struct shuffle_instream *in);
+
+/* Counts delivered bytes against their sender's window. */
+void shuffle_credit_charge(struct shuffle_sink *sink, uint64_t node, size_t bytes);
+
+/* Handles CREDIT. Returns false if it is malformed, or returns more than was delivered. */
+bool shuffle_credit_receive(struct shuffle_sink *sink, struct bytes payload);
