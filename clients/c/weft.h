@@ -89,13 +89,24 @@ struct weft_poll {
  * the ids of their nodes, and may start, stop and move at any time (docs/reference/peers.md).
  *
  * Messages from one peer to another arrive in order and at most once, and every gap is reported. A
- * handle receives only inside its calls. Every call that waits also receives, into an inbox of
- * 64 MiB. If the inbox is full and nothing moves for ten seconds, the call returns WEFT_AGAIN.
+ * handle receives only inside its calls, and a sender can be only a few MiB ahead of the program.
+ * So that peers can send to each other before they receive, a call that waits accepts more, into an
+ * inbox of 64 MiB. If the inbox is full and nothing moves for ten seconds, the call returns
+ * WEFT_AGAIN even without a timeout.
  *
  * An error concerns one call, and leaves the handle usable. A handle fails for good only if its own
- * node refuses it or stops, and weft_peers_recv and weft_peers_drain then return WEFT_ERROR.
+ * node refuses it or stops, and weft_peers_recv and weft_peers_drain then return WEFT_ERROR. After
+ * WEFT_ERROR, errno has the kind of the error:
  *
- * Any threads may call these functions at the same time, but only one of them may receive. */
+ *     ENOENT      The peer is absent, has left, or cannot be reached.
+ *     EIO         Messages may have been lost.
+ *     ESHUTDOWN   The local node is not running, is stopping, or has refused the handle.
+ *     EINVAL      An argument is invalid, or the call is not possible in this state.
+ *     ENOMEM      The process lacks memory or another resource.
+ *
+ * Any threads may call these functions at the same time, but only one of them may receive. Sends
+ * that wait for the same peer proceed in the order of their calls. A signal does not interrupt a
+ * call, and its handler must not make one. */
 struct weft_peers;
 
 /* The program chooses all three numbers, which Weft only delivers. */
@@ -109,7 +120,18 @@ enum weft_message_kind {
     WEFT_MESSAGE_RECORD = 1,
     WEFT_MESSAGE_BARRIER,
     WEFT_MESSAGE_LOST, /* Messages from the node `from` may be missing here. */
-    WEFT_MESSAGE_RESET /* The stream to the node `from` has broken. The next send reconnects. */
+    WEFT_MESSAGE_RESET, /* The stream to the node `from` has broken. The next send reconnects. */
+    WEFT_MESSAGE_JOINED, /* The node `from` has entered the list. This needs WEFT_PEERS_WATCH. */
+    WEFT_MESSAGE_LEFT /* The node `from` has left the list. Its last messages may still follow. */
+};
+
+enum weft_peers_option {
+    /* Returning a barrier pauses its sender until weft_peers_resume. Send your own barrier, receive
+     * until you have all barriers, take the snapshot, resume, and only then send again. */
+    WEFT_PEERS_ALIGN = 1,
+    /* JOINED and LEFT report each change of the list, beginning with the peers that are present.
+     * They overtake all other messages. After LEFT, a send to that peer fails at once. */
+    WEFT_PEERS_WATCH = 2
 };
 
 struct weft_message {
@@ -125,6 +147,10 @@ struct weft_message {
  * wait. */
 struct weft_peers *weft_peers_open(const char *path, const char *stage);
 
+/* Works like weft_peers_open, with a set of enum weft_peers_option. With any option, senders take
+ * turns, and the node must be of release 0.10 or later. */
+struct weft_peers *weft_peers_open_with(const char *path, const char *stage, unsigned options);
+
 /* Stores the id of the local node in `id`. */
 int weft_peers_id(struct weft_peers *peers, uint64_t *id);
 
@@ -133,6 +159,10 @@ int weft_peers_id(struct weft_peers *peers, uint64_t *id);
  * WEFT_ERROR, and `count` is the capacity that is needed. */
 int weft_peers_list(
         struct weft_peers *peers, size_t wait, uint64_t *nodes, size_t capacity, size_t *count);
+
+/* Returns the one of `nodes` that owns the key, or 0 if `count` is 0. The order of the nodes does
+ * not matter, and adding or removing a node moves only that node's keys. */
+uint64_t weft_peers_owner(const uint64_t *nodes, size_t count, const void *key, size_t size);
 
 /* Sends a copy of a record of up to 16 MiB to a node, which may be the local one. Unless the result
  * is WEFT_OK, nothing was sent. Small records are collected for up to 2 ms.
@@ -153,18 +183,34 @@ WEFT_MUST_CHECK int weft_peers_fan_out_barrier(struct weft_peers *peers, const u
 
 /* weft_peers_recv waits for the next message. weft_peers_drain never waits, and returns up to
  * `capacity` messages, or WEFT_OK with a `count` of 0. Messages stay valid until the next call of
- * either function. */
+ * either function. With WEFT_PEERS_ALIGN, only the last message of a drain can be other than a
+ * record. After weft_peers_leave, both return WEFT_END when the last message has been read. */
 int weft_peers_recv(struct weft_peers *peers, struct weft_message *message);
 int weft_peers_drain(
         struct weft_peers *peers, struct weft_message *messages, size_t capacity, size_t *count);
 
+/* Ends the pause of one sender, or of all if `node` is 0. Does not wait. A pause outlives its
+ * sender's restart, and also holds back LOST and RESET about that sender. */
+void weft_peers_resume(struct weft_peers *peers, uint64_t node);
+
+/* Removes this peer from the list, and asks its senders to finish. Does not wait for them, and the
+ * program can still send to others. Then receive until WEFT_END, flush, and close: every send that
+ * has succeeded is received, and nobody gets LOST or RESET. Receiving fails with EINVAL while only
+ * paused senders have messages left. The nodes must be of release 0.10 or later. */
+int weft_peers_leave(struct weft_peers *peers);
+
 /* Waits until all messages that were sent before this call have reached their receivers' handles.
- * Returns WEFT_ERROR if a message since the previous flush may have been lost. The next send to
- * each peer opens a new stream, so do not flush after every record. */
+ * Returns WEFT_ERROR if a message since the previous flush may have been lost. Each thread that has
+ * sent is told of that loss. The next send to each peer opens a new stream, so do not flush after
+ * every record.
+ *
+ * A call that is repeated after WEFT_AGAIN also waits for the messages that were sent in between.
+ * An event loop must therefore stop sending until its flush has ended. */
 WEFT_MUST_CHECK int weft_peers_flush(struct weft_peers *peers);
 
 /* Frees the handle, which no other thread may be using. Each peer that was sent a message since the
- * last flush receives WEFT_MESSAGE_LOST. */
+ * last flush receives WEFT_MESSAGE_LOST. The streams to this peer break too, unless the close
+ * directly follows a successful flush, and nothing is unread or on its way. */
 void weft_peers_close(struct weft_peers *peers);
 
 /* Returns the reason for the last WEFT_ERROR or WEFT_AGAIN, which is valid until the next call. A

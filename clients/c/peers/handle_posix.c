@@ -8,12 +8,13 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
+#include "api/socket_path_posix.h"
 #include "base/macros.h"
 #include "clients/c/find_socket_posix.h"
-#include "clients/c/stream_posix.h"
+#include "clients/c/thread_posix.h"
 
 enum {
-    EVENTS_MAX = 64,
     AT_ONCE_MS = 1, /* A time in the past. A time of 0 would disarm the timer. */
 };
 
@@ -24,7 +25,7 @@ static void set_timer(struct weft_peers *p)
     uint64_t due_ms = p->retry_ms;
     struct itimerspec when = {.it_value = {0, 0}};
 
-    if (p->sink.inbox.first != NULL || p->sink.inbox.state == PEER_INBOX_FAILED) {
+    if (peer_handle_is_readable(&p->core)) {
         due_ms = AT_ONCE_MS;
     }
     if (due_ms == p->timer_ms) {
@@ -37,15 +38,10 @@ static void set_timer(struct weft_peers *p)
     p->timer_ms = due_ms;
 }
 
-static uint64_t count_changes(const struct weft_peers *p)
-{
-    return p->sink.changes + p->sources.changes;
-}
-
 static inline void announce_changes(struct weft_peers *p)
 {
-    if (p->announced_changes != count_changes(p)) {
-        p->announced_changes = count_changes(p);
+    if (p->announced_changes != peer_handle_changes(&p->core)) {
+        p->announced_changes = peer_handle_changes(&p->core);
         p->retry_ms = AT_ONCE_MS;
         (void)sharing_wake_leader(&p->sharing);
     }
@@ -72,8 +68,9 @@ struct weft_poll weft_peers_poll(struct weft_peers *p)
     if (!handle_lock(p)) {
         return (struct weft_poll){.fd = -1};
     }
-    if (!p->has_loop && !add_to_loop(p, p->sockets.epoll_fd)) {
-        peer_inbox_fail(&p->sink.inbox, "cannot prepare the descriptor for an event loop");
+    if (!p->has_loop && !add_to_loop(p, p->sockets.fd)) {
+        peer_sink_fail(
+                &p->core.sink, PEER_NO_MEMORY, "cannot prepare the descriptor for an event loop");
     }
     p->has_loop = true;
     (void)handle_unlock(p, WEFT_OK);
@@ -87,17 +84,19 @@ static bool is_inherited(const struct weft_peers *p)
     if (p->is_own_process != NULL) {
         return !*p->is_own_process;
     }
-    return p->process != getpid();
+    return p->sockets.process != getpid();
 }
 
 bool handle_lock(struct weft_peers *p)
 {
     if (p == NULL) {
+        errno = ENOMEM;
         return false;
     }
     if (is_inherited(p)) {
         (void)error_set(&p->error, 0,
                 "this handle belongs to the process that opened it; open it after the fork");
+        errno = EINVAL;
         return false;
     }
     linger_lock(&p->linger);
@@ -106,11 +105,21 @@ bool handle_lock(struct weft_peers *p)
 
 int handle_unlock(struct weft_peers *p, int rc)
 {
-    if (p->sources.has_unsent && !p->linger.is_due) {
+    static const int kinds[] = {[-PEER_ABSENT] = ENOENT,
+            [-PEER_INVALID] = EINVAL,
+            [-PEER_NODE_DOWN] = ESHUTDOWN,
+            [-PEER_LOSS] = EIO,
+            [-PEER_NO_MEMORY] = ENOMEM};
+
+    if (p->core.sources.has_unsent && !p->linger.is_due) {
         linger_schedule(&p->linger);
     }
     announce_changes(p);
     linger_unlock(&p->linger);
+    if (rc < 0) {
+        errno = kinds[-rc];
+        return WEFT_ERROR;
+    }
     return rc;
 }
 
@@ -118,78 +127,82 @@ static bool write_lingering(void *owner)
 {
     struct weft_peers *p = owner;
 
-    peer_sources_write(&p->sources);
+    peer_sources_write(&p->core.sources);
     announce_changes(p);
-    return !p->sources.has_unsent;
+    return !p->core.sources.has_unsent;
 }
 
-/* --- waiting --- */
+/* --- sleeping --- */
 
-bool handle_advance(struct weft_peers *p)
+struct sleeper {
+    struct sharing *sharing;
+    bool is_sleeping;
+    pthread_cond_t *parked; /* The condition on which a parked call sleeps, or NULL. */
+};
+
+static void wake_call(void *sleeper)
 {
-    struct epoll_event events[EVENTS_MAX];
-    int count;
+    const struct sleeper *s = sleeper;
 
-    peer_sources_write(&p->sources);
-    count = epoll_wait(p->sockets.epoll_fd, events, EVENTS_MAX, 0);
-    for (int i = 0; i < count; i++) {
-        if (events[i].data.u64 == p->sink.socket.key) {
-            peer_sink_advance(&p->sink);
-        } else {
-            peer_sources_advance(&p->sources, events[i].data.u64);
-        }
+    if (s->parked != NULL) {
+        (void)pthread_cond_signal(s->parked);
+    } else if (s->is_sleeping) {
+        (void)sharing_wake_leader(s->sharing);
     }
-    return count > 0;
 }
 
-void handle_begin_wait(const struct weft_peers *p, struct handle_wait *wait)
+static void park(struct weft_peers *p, struct sleeper *s, uint64_t until_ms)
 {
-    *wait = (struct handle_wait){
-            .deadline_ms = stream_deadline_ms(p->timeout_ms), .retry_ms = UINT64_MAX};
+    pthread_cond_t condition;
+
+    thread_init_condition(&condition);
+    s->parked = &condition;
+    if (until_ms == UINT64_MAX) {
+        (void)pthread_cond_wait(&condition, &p->linger.mutex);
+    } else {
+        const struct timespec until = thread_deadline(client_remaining_ms(until_ms));
+
+        (void)pthread_cond_timedwait(&condition, &p->linger.mutex, &until);
+    }
+    s->parked = NULL;
+    (void)pthread_cond_destroy(&condition);
 }
 
-/* Writing the buffers may make room for the caller, which must then not sleep. */
-static void sleep_until(struct weft_peers *p, uint64_t until_ms)
+static void sleep_call(struct weft_peers *p, const struct peer_call *call)
 {
-    uint64_t changes = count_changes(p);
+    struct sleeper *s = call->outcome.sleeper;
 
-    peer_sources_write(&p->sources);
     announce_changes(p);
-    if (count_changes(p) == changes) {
-        (void)sharing_wait(&p->sharing, (struct weft_poll){p->sockets.epoll_fd, POLLIN}, until_ms);
+    s->is_sleeping = true;
+    if (call->is_parked) {
+        park(p, s, call->outcome.retry_ms);
+    } else {
+        (void)sharing_wait(
+                &p->sharing, (struct weft_poll){p->sockets.fd, POLLIN}, call->outcome.retry_ms);
     }
+    s->is_sleeping = false;
 }
 
-bool handle_wait(struct weft_peers *p, struct handle_wait *wait)
+int handle_run(struct weft_peers *p, struct peer_call *call)
 {
-    uint64_t now_ms = client_now_ms();
-    uint64_t stuck_ms = peer_inbox_stall_deadline_ms(
-            &p->sink.inbox, &wait->stall, now_ms, p->sources.sent_bytes);
+    struct sleeper sleeper = {.sharing = &p->sharing};
+    int rc;
 
-    if (wait->is_over || now_ms >= stuck_ms) {
-        if (peer_inbox_is_full(&p->sink.inbox)) {
-            (void)error_prefix(&wait->reason, 0,
-                    "%d MiB of messages are waiting for this program, so receive them first; ",
-                    PEER_INBOX_BYTES >> 20);
-        }
-        p->retry_ms = MIN(p->retry_ms, wait->retry_ms);
-        return false;
+    call->thread = handle_thread();
+    call->timeout_ms = p->timeout_ms;
+    call->outcome.wake = wake_call;
+    call->outcome.sleeper = &sleeper;
+    rc = peer_calls_begin(&p->core, call);
+    while (rc == PEER_CALL_SLEEPS) {
+        sleep_call(p, call);
+        rc = peer_calls_resume(&p->core, call);
     }
-    wait->is_over = now_ms >= wait->deadline_ms;
-    if (!wait->is_over) {
-        sleep_until(p, MIN(MIN(wait->deadline_ms, wait->retry_ms), stuck_ms));
-    }
-    wait->retry_ms = UINT64_MAX;
-    (void)handle_advance(p);
-    return true;
-}
-
-int handle_end_wait(struct weft_peers *p, const struct handle_wait *wait, int rc)
-{
+    call->outcome.sleeper = NULL;
     if (rc != WEFT_OK) {
-        p->error = wait->reason;
+        p->error = call->outcome.reason;
+        p->retry_ms = MIN(p->retry_ms, call->outcome.retry_ms);
     }
-    return handle_unlock(p, rc);
+    return rc;
 }
 
 /* --- life cycle --- */
@@ -211,70 +224,70 @@ static bool *map_fork_flag(void)
 
 static int prepare_waiting(struct weft_peers *p)
 {
-    p->sockets.epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    p->sockets.fd = epoll_create1(EPOLL_CLOEXEC);
     p->loop_fd = epoll_create1(EPOLL_CLOEXEC);
     p->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
-    if (p->sockets.epoll_fd < 0 || p->loop_fd < 0 || p->timer_fd < 0 ||
-            !add_to_loop(p, p->timer_fd) || !sharing_init(&p->sharing, &p->linger.mutex)) {
-        return error_set_system(&p->error, ERR_IO, errno, "cannot open the handle");
+    if (p->sockets.fd < 0 || p->loop_fd < 0 || p->timer_fd < 0 || !add_to_loop(p, p->timer_fd) ||
+            !sharing_init(&p->sharing, &p->linger.mutex)) {
+        return error_set_system(&p->error, PEER_NO_MEMORY, errno, "cannot open the handle");
     }
     if (!linger_start(&p->linger)) {
-        return error_set(&p->error, ERR_FULL, "cannot start the handle's thread");
+        return error_set(&p->error, PEER_NO_MEMORY, "cannot start the handle's thread");
     }
     return 0;
 }
 
-static int set_target(
-        struct peer_sockets *sockets, const char *path, const char *stage, struct error *err)
+static int set_path(struct weft_peers *p, const char *path)
 {
     char found[SOCKET_PATH_BYTES];
 
-    if (stage == NULL || !shuffle_wire_is_stage(bytes_text(stage))) {
-        return error_set(err, ERR_INVALID,
-                "the name of a stage must have 1 to %d characters from A-Z a-z 0-9 . _ -",
-                SHUFFLE_STAGE_MAX);
-    }
-    if (strcmp(stage, "laminar") == 0) {
-        return error_set(err, ERR_INVALID, "the stage laminar is reserved; choose another name");
-    }
-    memcpy(sockets->stage, stage, strlen(stage) + 1);
     if (path == NULL) {
-        if (find_socket(found, err) != 0) {
-            return ERR_NOT_FOUND;
+        if (find_socket(found, &p->error) != 0) {
+            return PEER_NODE_DOWN;
         }
         path = found;
     }
-    sockets->path = strdup(path);
-    if (sockets->path == NULL) {
-        return error_set(err, ERR_FULL, CLIENT_NO_MEMORY);
+    p->sockets.path = strdup(path);
+    if (p->sockets.path == NULL) {
+        return error_set(&p->error, PEER_NO_MEMORY, PEER_NO_MEMORY_TEXT);
     }
     return 0;
 }
 
-struct weft_peers *weft_peers_open(const char *path, const char *stage)
+struct weft_peers *weft_peers_open_with(const char *path, const char *stage, unsigned options)
 {
     struct weft_peers *p = calloc(1, sizeof(*p));
+    struct peer_io io;
+    int rc;
 
     if (p == NULL) {
         return NULL;
     }
-    p->process = getpid();
+    p->sockets.process = getpid();
     p->is_own_process = map_fork_flag();
     p->linger = (struct linger){.flush = write_lingering, .owner = p};
     p->timeout_ms = -1;
     p->retry_ms = UINT64_MAX;
     p->timer_ms = UINT64_MAX;
-    p->sink = (struct peer_sink){
-            .sockets = &p->sockets, .sources = &p->sources, .socket.client.fd = -1};
-    p->sources.sockets = &p->sockets;
-    p->sources.inbox = &p->sink.inbox;
-    if (prepare_waiting(p) != 0 || set_target(&p->sockets, path, stage, &p->error) != 0) {
-        peer_inbox_fail(&p->sink.inbox, p->error.text);
-    } else {
-        peer_sink_open(&p->sink);
+    io = peer_epoll_io(&p->sockets);
+    peer_handle_init(&p->core, &io, stage, options);
+    rc = prepare_waiting(p);
+    if (rc == 0) {
+        rc = set_path(p, path);
     }
-    p->error = p->sink.inbox.reason;
+    if (rc != 0) {
+        peer_sink_fail(&p->core.sink, rc, p->error.text);
+    }
+    if (p->core.sink.failure == 0) {
+        peer_sink_open(&p->core.sink);
+    }
+    p->error = p->core.sink.reason;
     return p;
+}
+
+struct weft_peers *weft_peers_open(const char *path, const char *stage)
+{
+    return weft_peers_open_with(path, stage, 0);
 }
 
 static void close_descriptor(int fd)
@@ -291,13 +304,13 @@ void weft_peers_close(struct weft_peers *p)
     }
     if (!is_inherited(p)) {
         linger_close(&p->linger);
+        peer_handle_prepare_close(&p->core);
     }
-    peer_sources_close(&p->sources, is_inherited(p));
-    peer_sink_close(&p->sink, is_inherited(p));
+    peer_handle_close(&p->core);
     sharing_close(&p->sharing, is_inherited(p));
     close_descriptor(p->timer_fd);
     close_descriptor(p->loop_fd);
-    close_descriptor(p->sockets.epoll_fd);
+    close_descriptor(p->sockets.fd);
     if (p->is_own_process != NULL) {
         (void)munmap(p->is_own_process, 1);
     }

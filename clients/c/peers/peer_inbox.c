@@ -1,142 +1,71 @@
 #include "clients/c/peers/peer_inbox.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
-#include "shuffle/wire/reason.h"
+#include "base/macros.h"
+#include "base/sort.h"
 #include "shuffle/wire/record.h"
+#include "shuffle/wire/wire.h"
 
-#define OLDER_NODE "runs a release before 0.9, which does not support peers; upgrade it"
+/* --- the table of queues --- */
 
-enum {
-    /* Chunks between these sizes are reused. Their capacity is a multiple of the smaller one. */
-    SPARE_MIN_BYTES = 16 << 10,
-    SPARE_MAX_BYTES = 2 << 20,
-};
-
-void peer_inbox_fail(struct peer_inbox *in, const char *reason)
+static int compare_queue(const void *node, const void *queue)
 {
-    if (in->state != PEER_INBOX_FAILED) {
-        in->state = PEER_INBOX_FAILED;
-        (void)error_set(&in->reason, 0, "%s", reason);
-    }
+    return sort_compare_id(node, *(struct peer_queue *const *)queue);
 }
 
-/* --- chunks --- */
-
-static struct peer_chunk *take_spare(struct peer_inbox *in, size_t capacity)
+static size_t position_of(const struct peer_inbox *in, uint64_t node)
 {
-    for (size_t i = 0; i < PEER_INBOX_SPARES; i++) {
-        struct peer_chunk *spare = in->spares[i];
-
-        if (spare != NULL && spare->capacity == capacity) {
-            in->spares[i] = NULL;
-            return spare;
-        }
-    }
-    return NULL;
+    return sort_position(&node, in->queues, in->count, sizeof(in->queues[0]), compare_queue);
 }
 
-struct peer_chunk *peer_inbox_new_chunk(struct peer_inbox *in, size_t size)
+struct peer_queue *peer_inbox_find(const struct peer_inbox *in, uint64_t node)
 {
-    struct peer_chunk *chunk = NULL;
-    size_t capacity = size;
+    size_t at = position_of(in, node);
 
-    if (size >= SPARE_MIN_BYTES) {
-        capacity = (size + SPARE_MIN_BYTES - 1) / SPARE_MIN_BYTES * SPARE_MIN_BYTES;
-        chunk = take_spare(in, capacity);
-    }
-    if (chunk == NULL) {
-        chunk = malloc(sizeof(*chunk) + capacity);
-    }
-    if (chunk == NULL) {
-        peer_inbox_fail(in, "out of memory");
+    if (at == in->count || in->queues[at]->node != node) {
         return NULL;
     }
-    *chunk = (struct peer_chunk){.size = size, .capacity = capacity};
-    return chunk;
+    return in->queues[at];
 }
 
-static struct peer_chunk *copy_to_chunk(struct peer_inbox *in, struct bytes content)
+static struct peer_queue *find_or_add(struct peer_inbox *in, uint64_t node)
 {
-    struct peer_chunk *chunk = peer_inbox_new_chunk(in, content.size);
+    struct peer_queue *q = peer_inbox_find(in, node);
+    struct peer_queue **queues;
+    size_t at;
 
-    if (chunk != NULL && content.size > 0) {
-        memcpy(chunk->data, content.data, content.size);
+    if (q != NULL) {
+        return q;
     }
-    return chunk;
-}
-
-void peer_inbox_release(struct peer_inbox *in)
-{
-    while (in->lent != NULL) {
-        struct peer_chunk *chunk = in->lent;
-
-        in->lent = chunk->next;
-        if (chunk->capacity < SPARE_MIN_BYTES || chunk->capacity > SPARE_MAX_BYTES) {
-            free(chunk);
-            continue;
-        }
-        free(in->spares[in->next_spare]);
-        in->spares[in->next_spare] = chunk;
-        in->next_spare = (in->next_spare + 1) % PEER_INBOX_SPARES;
+    queues = realloc(in->queues, (in->count + 1) * sizeof(queues[0]));
+    if (queues == NULL) {
+        return NULL;
     }
-}
-
-/* --- the queue --- */
-
-static void push(struct peer_inbox *in, struct peer_chunk *chunk)
-{
-    if (in->first == NULL) {
-        in->first = chunk;
-    } else {
-        in->last->next = chunk;
+    in->queues = queues;
+    q = calloc(1, sizeof(*q));
+    if (q == NULL) {
+        return NULL;
     }
-    in->last = chunk;
-    in->queued_bytes += sizeof(*chunk) + chunk->capacity;
+    q->node = node;
+    at = position_of(in, node);
+    memmove(&queues[at + 1], &queues[at], (in->count - at) * sizeof(queues[0]));
+    queues[at] = q;
+    in->count++;
+    return q;
 }
 
-static void lend_first(struct peer_inbox *in)
+void peer_inbox_remove(struct peer_inbox *in, size_t index)
 {
-    struct peer_chunk *chunk = in->first;
-
-    in->first = chunk->next;
-    in->queued_bytes -= sizeof(*chunk) + chunk->capacity;
-    chunk->next = in->lent;
-    in->lent = chunk;
+    assert(in->queues[index]->first == NULL);
+    free(in->queues[index]);
+    in->count--;
+    memmove(&in->queues[index], &in->queues[index + 1],
+            (in->count - index) * sizeof(in->queues[0]));
 }
 
-void peer_inbox_push_data(struct peer_inbox *in, struct peer_chunk *chunk)
-{
-    struct shuffle_wire_data data;
-    size_t count;
-
-    if (!shuffle_wire_decode(SHUFFLE_TAG_DATA, bytes_of(chunk->data, chunk->size), &data) ||
-            !shuffle_records_count(
-                    data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count) ||
-            count == 0) {
-        free(chunk);
-        peer_inbox_fail(in, "the node sent a truncated record");
-        return;
-    }
-    in->received_records += count;
-    in->received_bytes += data.records.size;
-    chunk->kind = WEFT_MESSAGE_RECORD;
-    chunk->sender = in->sender;
-    chunk->at = SHUFFLE_DATA_HEAD_BYTES;
-    push(in, chunk);
-}
-
-void peer_inbox_push_notice(
-        struct peer_inbox *in, enum weft_message_kind kind, uint64_t node, struct bytes reason)
-{
-    struct peer_chunk *chunk = copy_to_chunk(in, reason);
-
-    if (chunk != NULL) {
-        chunk->kind = kind;
-        chunk->sender.node = node;
-        push(in, chunk);
-    }
-}
+/* --- arrivals --- */
 
 /* Returns false for an envelope that this release does not understand. */
 static bool open_envelope(struct bytes envelope, struct weft_message *message)
@@ -164,6 +93,166 @@ static bool open_envelope(struct bytes envelope, struct weft_message *message)
     }
 }
 
+static size_t count_events(struct bytes data)
+{
+    struct shuffle_records records =
+            shuffle_records_of(data, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX);
+    struct shuffle_record record;
+    size_t count = 0;
+
+    while (shuffle_records_next_keyed(&records, &record)) {
+        struct weft_message message = {.kind = WEFT_MESSAGE_RECORD};
+
+        if (shuffle_is_envelope(record.body) && open_envelope(record.body, &message) &&
+                message.kind != WEFT_MESSAGE_RECORD) {
+            count++;
+        }
+    }
+    return count;
+}
+
+/* Returns false if the queue or the chunk could not be allocated. */
+static bool push(struct peer_inbox *in, struct peer_queue *q, struct peer_chunk *chunk)
+{
+    if (q == NULL || chunk == NULL || in->is_out_of_memory) {
+        free(chunk);
+        in->is_out_of_memory = true;
+        return false;
+    }
+    if (q->first == NULL) {
+        q->first = chunk;
+    } else {
+        q->last->next = chunk;
+    }
+    q->last = chunk;
+    chunk->arrival = ++in->clock;
+    in->queued_bytes += sizeof(*chunk) + chunk->capacity;
+    return true;
+}
+
+bool peer_inbox_push_data(
+        struct peer_inbox *in, struct shuffle_wire_sender sender, struct peer_chunk *chunk)
+{
+    struct peer_queue *q = find_or_add(in, sender.node);
+    struct shuffle_wire_data data;
+    size_t count;
+
+    if (!shuffle_wire_decode(SHUFFLE_TAG_DATA, bytes_of(chunk->data, chunk->size), &data) ||
+            !shuffle_records_count(
+                    data.records, SHUFFLE_FORMAT_WHOLE, SHUFFLE_RECORD_MAX, &count) ||
+            count == 0) {
+        free(chunk);
+        return false;
+    }
+    if (!push(in, q, chunk)) {
+        return true;
+    }
+    chunk->kind = WEFT_MESSAGE_RECORD;
+    chunk->sender = sender;
+    in->queued_frames++;
+    in->received_records += count;
+    in->received_bytes += data.records.size;
+    q->received_bytes += data.records.size;
+    if (peer_inbox_aligns(in) && sender.has_envelopes) {
+        q->events += count_events(data.records);
+    }
+    return true;
+}
+
+void peer_inbox_push_notice(
+        struct peer_inbox *in, enum weft_message_kind kind, uint64_t node, struct bytes reason)
+{
+    struct peer_chunk *chunk = peer_chunks_new(&in->chunks, reason.size, reason);
+    struct peer_queue *q = &in->changes;
+
+    if (kind == WEFT_MESSAGE_LOST || kind == WEFT_MESSAGE_RESET) {
+        q = find_or_add(in, node);
+    }
+    if (!push(in, q, chunk)) {
+        return;
+    }
+    chunk->kind = kind;
+    chunk->sender.node = node;
+    in->queued_notices++;
+    if (peer_inbox_aligns(in)) {
+        q->events++;
+    }
+}
+
+/* --- turns --- */
+
+static uint64_t waiting_since(const struct peer_queue *q)
+{
+    return MAX(q->first->arrival, q->turn);
+}
+
+/* Returns the queue that has waited longest for a turn, or NULL. */
+static struct peer_queue *find_next(const struct peer_inbox *in)
+{
+    struct peer_queue *next = NULL;
+
+    for (size_t i = 0; i < in->count; i++) {
+        struct peer_queue *q = in->queues[i];
+
+        if (q->first == NULL || q->is_paused) {
+            continue;
+        }
+        if (next == NULL || waiting_since(q) < waiting_since(next)) {
+            next = q;
+        }
+    }
+    return next;
+}
+
+bool peer_inbox_is_ready(const struct peer_inbox *in)
+{
+    return in->current != NULL || in->changes.first != NULL ||
+           (in->queued_bytes > 0 && find_next(in) != NULL);
+}
+
+static bool begin_turn(struct peer_inbox *in)
+{
+    struct peer_queue *q = find_next(in);
+
+    if (q == NULL) {
+        return false;
+    }
+    in->current = q;
+    in->turn_messages = 0;
+    if (in->options != 0) {
+        q->turn = ++in->clock;
+    }
+    if (q->first->kind == WEFT_MESSAGE_RECORD && q->first->at == 0) {
+        q->first->at = SHUFFLE_DATA_HEAD_BYTES;
+        q->taken_bytes += q->first->size - SHUFFLE_DATA_HEAD_BYTES;
+        in->taken_bytes += q->first->size - SHUFFLE_DATA_HEAD_BYTES;
+        in->owes_credit |= q->taken_bytes >= q->credited_bytes + PEER_CREDIT_STEP_BYTES;
+    }
+    return true;
+}
+
+static void end_turn(struct peer_inbox *in, const struct peer_queue *q)
+{
+    if (in->current == q) {
+        in->current = NULL;
+    }
+}
+
+static void retire_first(struct peer_inbox *in, struct peer_queue *q)
+{
+    struct peer_chunk *chunk = q->first;
+
+    q->first = chunk->next;
+    in->queued_bytes -= sizeof(*chunk) + chunk->capacity;
+    if (chunk->kind == WEFT_MESSAGE_RECORD) {
+        in->queued_frames--;
+    } else {
+        in->queued_notices--;
+    }
+    peer_chunks_retire(&in->chunks, chunk);
+    end_turn(in, q);
+}
+
 /* Returns the chunk's reason or its next record, whose length peer_inbox_push_data has checked. */
 static struct bytes read_body(struct peer_chunk *chunk)
 {
@@ -177,151 +266,80 @@ static struct bytes read_body(struct peer_chunk *chunk)
     return bytes_of(chunk->data + chunk->at - size, size);
 }
 
-bool peer_inbox_pop(struct peer_inbox *in, struct weft_message *message)
+/* Returns false if the next record was an envelope that has to be skipped. */
+static inline bool read_message(
+        struct peer_inbox *in, struct peer_queue *q, struct weft_message *message)
 {
-    while (in->first != NULL) {
-        struct peer_chunk *chunk = in->first;
-        struct bytes body = read_body(chunk);
+    struct peer_chunk *chunk = q->first;
+    struct bytes body = read_body(chunk);
 
-        if (chunk->at == chunk->size) {
-            lend_first(in);
-        }
-        *message = (struct weft_message){.kind = chunk->kind,
-                .from = chunk->sender.node,
-                .record = {(const char *)body.data, body.size}};
-        if (!chunk->sender.has_envelopes || !shuffle_is_envelope(body) ||
-                open_envelope(body, message)) {
-            return true;
-        }
+    if (chunk->at == chunk->size) {
+        retire_first(in, q);
     }
-    return false;
+    *message = (struct weft_message){.kind = chunk->kind,
+            .from = chunk->sender.node,
+            .record = {(const char *)body.data, body.size}};
+    if (chunk->sender.has_envelopes && shuffle_is_envelope(body) && !open_envelope(body, message)) {
+        return false;
+    }
+    if (message->kind != WEFT_MESSAGE_RECORD && peer_inbox_aligns(in)) {
+        q->events--;
+        q->is_paused = message->kind == WEFT_MESSAGE_BARRIER;
+        end_turn(in, q);
+    }
+    return true;
 }
 
-uint64_t peer_inbox_stall_deadline_ms(
-        const struct peer_inbox *in, struct peer_stall *stall, uint64_t now_ms, uint64_t sent_bytes)
+bool peer_inbox_pop(struct peer_inbox *in, struct weft_message *message)
 {
-    uint64_t progress = sent_bytes + in->received_bytes;
+    if (in->changes.first != NULL) {
+        return read_message(in, &in->changes, message);
+    }
+    do {
+        if (in->current == NULL && !begin_turn(in)) {
+            return false;
+        }
+    } while (!read_message(in, in->current, message));
+    if (in->options != 0 && ++in->turn_messages == PEER_TURN_MESSAGES) {
+        in->current = NULL;
+    }
+    return true;
+}
 
-    if (!peer_inbox_is_full(in)) {
-        return UINT64_MAX;
+bool peer_inbox_resume(struct peer_queue *q)
+{
+    bool was_paused = q->is_paused;
+
+    q->is_paused = false;
+    return was_paused;
+}
+
+uint64_t peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q, bool is_loan)
+{
+    uint64_t before = q->credited_bytes;
+    uint64_t total = is_loan ? q->received_bytes : q->taken_bytes;
+
+    in->owes_credit = false;
+    if (total >= before + PEER_CREDIT_STEP_BYTES) {
+        q->credited_bytes = total;
     }
-    if (stall->until_ms == 0 || stall->progress != progress) {
-        *stall = (struct peer_stall){now_ms + PEER_INBOX_STUCK_MS, progress};
+    return q->credited_bytes - before;
+}
+
+static void clear_queue(struct peer_inbox *in, struct peer_queue *q)
+{
+    while (q->first != NULL) {
+        retire_first(in, q);
     }
-    return stall->until_ms;
 }
 
 void peer_inbox_close(struct peer_inbox *in)
 {
-    while (in->first != NULL) {
-        lend_first(in);
+    clear_queue(in, &in->changes);
+    for (size_t i = 0; i < in->count; i++) {
+        clear_queue(in, in->queues[i]);
+        free(in->queues[i]);
     }
-    peer_inbox_release(in);
-    for (size_t i = 0; i < PEER_INBOX_SPARES; i++) {
-        free(in->spares[i]);
-    }
-    free(in->peers);
-}
-
-/* --- from the node --- */
-
-static void set_reason(struct peer_inbox *in, struct bytes text)
-{
-    (void)error_set(&in->reason, 0, "%.*s", (int)text.size, (const char *)text.data);
-}
-
-static void on_peers(struct peer_inbox *in, const struct shuffle_wire_peers *frame)
-{
-    struct reader r = reader_of(frame->nodes);
-    size_t count = frame->nodes.size / sizeof(uint64_t);
-    uint64_t *peers = realloc(in->peers, (count + 1) * sizeof(uint64_t));
-
-    if (peers == NULL) {
-        peer_inbox_fail(in, "out of memory");
-        return;
-    }
-    for (size_t i = 0; i < count; i++) {
-        peers[i] = reader_u64le(&r);
-    }
-    in->state = PEER_INBOX_ATTACHED;
-    in->self = frame->self;
-    in->peers = peers;
-    in->peers_count = count;
-}
-
-/* The handle has validated its ATTACH, so a node that calls it invalid does not know the option. */
-static bool is_older_node(const struct peer_inbox *in, const struct shuffle_wire_state *state)
-{
-    if (state->code == SHUFFLE_STATE_REFUSED) {
-        return in->reason_code == SHUFFLE_REFUSED_INVALID ||
-               in->reason_code == SHUFFLE_REASON_UNKNOWN;
-    }
-    return state->code == SHUFFLE_STATE_ATTACHED && in->state == PEER_INBOX_ATTACHING;
-}
-
-static void on_state(struct peer_inbox *in, const struct shuffle_wire_state *state)
-{
-    if (is_older_node(in, state)) {
-        peer_inbox_fail(in, "the local node " OLDER_NODE);
-        return;
-    }
-    set_reason(in, state->text);
-    if (state->code == SHUFFLE_STATE_REFUSED) {
-        in->state = PEER_INBOX_FAILED;
-    }
-}
-
-static void on_fail(struct peer_inbox *in, const struct shuffle_wire_fail *failure)
-{
-    if (failure->code == SHUFFLE_FAIL_SOURCE_LOST) {
-        peer_inbox_push_notice(in, WEFT_MESSAGE_LOST, in->sender.node, failure->text);
-        return;
-    }
-    set_reason(in, failure->text);
-    in->state = PEER_INBOX_FAILED;
-}
-
-static void on_data(struct peer_inbox *in, struct bytes payload)
-{
-    struct peer_chunk *chunk = copy_to_chunk(in, payload);
-
-    if (chunk != NULL) {
-        peer_inbox_push_data(in, chunk);
-    }
-}
-
-void peer_inbox_on_frame(struct peer_inbox *in, const struct frame *frame)
-{
-    struct shuffle_wire_sender sender;
-    struct shuffle_wire_peers peers;
-    struct shuffle_wire_reason reason;
-    struct shuffle_wire_state state;
-    struct shuffle_wire_fail failure;
-    uint8_t tag = frame->tag;
-
-    if (in->state == PEER_INBOX_FAILED) {
-        return;
-    }
-    if (tag == SHUFFLE_TAG_DATA) {
-        on_data(in, frame->payload);
-    } else if (tag == SHUFFLE_TAG_SENDER && shuffle_wire_decode(tag, frame->payload, &sender)) {
-        in->sender = sender;
-    } else if (tag == SHUFFLE_TAG_PEERS && shuffle_wire_decode(tag, frame->payload, &peers)) {
-        on_peers(in, &peers);
-    } else if (tag == SHUFFLE_TAG_REASON && shuffle_wire_decode(tag, frame->payload, &reason)) {
-        in->reason_code = reason.code;
-    } else if (tag == SHUFFLE_TAG_STATE && shuffle_wire_decode(tag, frame->payload, &state)) {
-        on_state(in, &state);
-    } else if (tag == SHUFFLE_TAG_FAIL && shuffle_wire_decode(tag, frame->payload, &failure)) {
-        on_fail(in, &failure);
-    }
-}
-
-void peer_inbox_on_disconnect(struct peer_inbox *in)
-{
-    if (in->state == PEER_INBOX_ATTACHING) {
-        peer_inbox_fail(in, "the local node closed the connection: it has stopped, or " OLDER_NODE);
-    } else {
-        peer_inbox_fail(in, "the local node has stopped; open a new handle when it is back");
-    }
+    free(in->queues);
+    peer_chunks_close(&in->chunks);
 }

@@ -1,99 +1,98 @@
-/* The receiving side of a handle: a queue of the messages that the program has not read, and the
- * state machine that fills it from the frames of the handle's sink.
+/* Fair queuing and barrier alignment: the messages that a peer's program has not read yet.
  *
- *   ATTACHING ──PEERS──► ATTACHED
- *       └── STATE 2 ─────────┴── FAIL, the node's end ──► FAILED
+ * Each sender has a queue of chunks, which also holds the notices LOST and RESET about it. Without
+ * options, chunks are read in the order of their arrival. With an option, the queues take turns, and
+ * a turn ends with its chunk or after PEER_TURN_MESSAGES. JOINED and LEFT precede everything else.
  *
- * The queue has a chunk for each DATA frame and each notice. The caller stops reading from the node
- * while the queue is full, so it exceeds its limit by at most one read or one large record.
+ * With WEFT_PEERS_ALIGN, a message that is not a record is called an *event*. An event ends the
+ * turn, and a barrier also pauses its queue.
  *
- * This core has no socket or clock. It fails if it runs out of memory. */
+ * Credit bounds the queues (shuffle/peers/credit.h). A chunk counts as taken once the program has
+ * its first message. _peer_inbox.py is the counterpart in Python. */
 #pragma once
 
-#include "base/error.h"
-#include "clients/c/weft.h"
-#include "base/frames/frame.h"
-#include "shuffle/wire/wire.h"
+#include "clients/c/peers/peer_chunks.h"
 
 enum {
     PEER_INBOX_BYTES = 64 << 20,
-    PEER_INBOX_STUCK_MS = 10000,
-    PEER_INBOX_SPARES = 8,
+    PEER_TURN_MESSAGES = 32,
+    PEER_CREDIT_STEP_BYTES = SHUFFLE_SENDER_WINDOW_BYTES / 4, /* Less is not worth a frame. */
 };
 
-struct peer_chunk {
-    struct peer_chunk *next;
-    /* WEFT_MESSAGE_RECORD if `data` is the payload of a DATA frame. Otherwise it is a reason. */
-    enum weft_message_kind kind;
-    struct shuffle_wire_sender sender;
-    size_t at; /* The offset of the next unread record. */
-    size_t size;
-    size_t capacity;
-    uint8_t data[];
-};
-
-enum peer_inbox_state {
-    PEER_INBOX_ATTACHING,
-    PEER_INBOX_ATTACHED,
-    PEER_INBOX_FAILED,
-};
-
-/* An inbox that is initialized with zeros is empty and attaching. */
-struct peer_inbox {
-    enum peer_inbox_state state;
-    uint8_t reason_code; /* The latest enum shuffle_reason_code. */
-    struct error reason; /* Why the sink is waiting or has failed. It may be empty until then. */
-    uint64_t self;
-    uint64_t *peers; /* The nodes in the latest PEERS. */
-    size_t peers_count;
-    struct shuffle_wire_sender sender;
-    uint64_t received_records; /* The totals that GRANT acknowledges. */
-    uint64_t received_bytes;
-
+struct peer_queue {
+    uint64_t node;
     struct peer_chunk *first;
     struct peer_chunk *last;
-    size_t queued_bytes;
-    struct peer_chunk *lent; /* Chunks that have been read, and that messages still point into. */
-    /* Chunks are reused, because malloc would return their pages to the system every time. */
-    struct peer_chunk *spares[PEER_INBOX_SPARES];
-    size_t next_spare;
+    uint64_t received_bytes;
+    uint64_t taken_bytes;
+    uint64_t credited_bytes; /* After a loan, this exceeds `taken_bytes`. */
+    uint64_t turn; /* When its latest turn began, by the logical clock. */
+    size_t events;
+    bool is_paused;
+};
+
+/* Initialize this with zeros, except for the options. */
+struct peer_inbox {
+    unsigned options;
+    struct peer_queue **queues; /* They are sorted by node. */
+    size_t count;
+    struct peer_queue changes; /* JOINED and LEFT. */
+    struct peer_queue *current; /* The queue whose turn it is, or NULL between turns. */
+    unsigned turn_messages;
+    uint64_t clock; /* Counts the arrivals of chunks, and the turns. */
+    struct peer_chunks chunks;
+
+    uint64_t received_records; /* The totals that GRANT acknowledges. */
+    uint64_t received_bytes;
+    uint64_t taken_bytes;
+    size_t queued_bytes; /* The memory of all queued chunks. */
+    size_t queued_frames;
+    size_t queued_notices;
+    bool owes_credit; /* A sender has earned credit since peer_inbox_take_credit last ran. */
+    bool is_out_of_memory; /* A message was dropped, so the handle must fail. */
 };
 
 void peer_inbox_close(struct peer_inbox *in);
 
-/* Fails the inbox, unless it has failed already. Its messages can still be read. */
-void peer_inbox_fail(struct peer_inbox *in, const char *reason);
+/* Returns the queue of a sender, or NULL. */
+struct peer_queue *peer_inbox_find(const struct peer_inbox *in, uint64_t node);
 
-/* These handle a frame from the node, and the end of the connection. */
-void peer_inbox_on_frame(struct peer_inbox *in, const struct frame *frame);
-void peer_inbox_on_disconnect(struct peer_inbox *in);
+/* Frees `queues[index]`, which must be empty. */
+void peer_inbox_remove(struct peer_inbox *in, size_t index);
 
-/* These two receive a DATA frame without copying it. The first returns a chunk for the payload, or
- * NULL. The caller fills the chunk and passes it to the second, or frees it. */
-struct peer_chunk *peer_inbox_new_chunk(struct peer_inbox *in, size_t size);
-void peer_inbox_push_data(struct peer_inbox *in, struct peer_chunk *chunk);
+/* Takes over a chunk with the payload of a DATA frame. Returns false if that is malformed. */
+bool peer_inbox_push_data(
+        struct peer_inbox *in, struct shuffle_wire_sender sender, struct peer_chunk *chunk);
 
-/* Queues a message of the kind LOST or RESET. */
 void peer_inbox_push_notice(
         struct peer_inbox *in, enum weft_message_kind kind, uint64_t node, struct bytes reason);
 
-/* Removes the next message, or returns false. Messages are valid until peer_inbox_release. */
+/* Removes the next message, or returns false. It is valid until peer_chunks_release. */
 bool peer_inbox_pop(struct peer_inbox *in, struct weft_message *message);
-void peer_inbox_release(struct peer_inbox *in);
+
+/* True if a queue that is not paused has a chunk. */
+bool peer_inbox_is_ready(const struct peer_inbox *in);
+
+/* Ends the queue's pause. Returns false if it had none. */
+bool peer_inbox_resume(struct peer_queue *q);
+
+/* Returns the credit that the caller must send for the queue, or 0. A *loan* also covers the
+ * messages that the program has not taken. */
+uint64_t peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q, bool is_loan);
+
+static inline bool peer_inbox_aligns(const struct peer_inbox *in)
+{
+    return (in->options & WEFT_PEERS_ALIGN) != 0;
+}
 
 static inline bool peer_inbox_is_full(const struct peer_inbox *in)
 {
     return in->queued_bytes >= PEER_INBOX_BYTES;
 }
 
-/* Deadlock detection for one waiting call, which initializes this struct with zeros. Peers that
- * only send would otherwise wait for each other forever once their inboxes are full. */
-struct peer_stall {
-    uint64_t until_ms;
-    uint64_t progress;
-};
-
-/* Returns the time at which the call gives up, or UINT64_MAX. `sent_bytes` counts everything that
- * the handle has written to its sources. */
-uint64_t peer_inbox_stall_deadline_ms(const struct peer_inbox *in, struct peer_stall *stall,
-        uint64_t now_ms, uint64_t sent_bytes);
+/* True if the sender is held back, or would be without its loans. */
+static inline bool peer_queue_is_full(const struct peer_queue *q)
+{
+    return q->received_bytes - q->credited_bytes >= SHUFFLE_SENDER_WINDOW_BYTES ||
+           q->received_bytes - q->taken_bytes >= SHUFFLE_SENDER_WINDOW_BYTES;
+}

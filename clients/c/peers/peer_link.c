@@ -67,8 +67,23 @@ void peer_link_finish(struct peer_link *link)
     link->state = PEER_LINK_FINISHING;
 }
 
+void peer_link_give_up(struct peer_link *link)
+{
+    assert(link->state == PEER_LINK_ATTACHING);
+    link->state = PEER_LINK_CLOSED;
+}
+
+static void end_outage(struct peer_link *link)
+{
+    link->absent_until_ms = 0;
+    link->is_renewed = false;
+}
+
 void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms)
 {
+    if (link->state == PEER_LINK_CLOSED) {
+        end_outage(link); /* No source is attached whose start could end it. */
+    }
     if (link->absent_until_ms != 0 && now_ms >= link->absent_until_ms && !link->is_renewed) {
         link->absent_until_ms = now_ms + PEER_LINK_ABSENT_MS;
         link->is_renewed = true;
@@ -78,7 +93,8 @@ void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms)
 /* --- from the node --- */
 
 /* Even if everything was acknowledged, a receiver that has gone may not have read its inbox. Its
- * successor therefore gets LOST after any stream that has carried a message. */
+ * successor therefore gets LOST after any stream that has carried a message, unless the receiver has
+ * stopped cleanly. */
 static enum peer_link_event on_failure(
         struct peer_link *link, struct bytes reason, uint64_t acked, uint64_t sent)
 {
@@ -95,6 +111,9 @@ static enum peer_link_event on_failure(
     if (sent == 0) {
         return PEER_LINK_ENDED;
     }
+    if (link->reason_code == SHUFFLE_REFUSED_PEER_CLOSED && acked == sent) {
+        return PEER_LINK_PEER_CLOSED;
+    }
     link->owes_lost = true;
     return acked < sent ? PEER_LINK_BROKE_WITH_LOSS : PEER_LINK_BROKE;
 }
@@ -108,9 +127,10 @@ enum peer_link_event peer_link_on_disconnect(
 static enum peer_link_event on_reason(struct peer_link *link, uint64_t now_ms, uint8_t code)
 {
     if (link->state == PEER_LINK_RUNNING && code == SHUFFLE_REFUSED_SHUTTING_DOWN) {
-        return PEER_LINK_NODE_LEAVES;
+        return PEER_LINK_MUST_FINISH;
     }
     if (link->state != PEER_LINK_ATTACHING) {
+        link->reason_code = code;
         return PEER_LINK_NO_EVENT;
     }
     if (is_absent(link)) {
@@ -135,8 +155,7 @@ static enum peer_link_event on_state(
     case SHUFFLE_STATE_ATTACHED:
         if (link->state == PEER_LINK_ATTACHING) {
             link->state = PEER_LINK_RUNNING;
-            link->absent_until_ms = 0;
-            link->is_renewed = false;
+            end_outage(link);
         }
         set_reason(link, bytes_text("its program has not received the earlier messages yet"));
         break;

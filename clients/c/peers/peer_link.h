@@ -7,8 +7,8 @@
  *     └─────────────────────────────────────────┴───────────────────┘
  *
  * An *outage* begins when the node reports that the peer is absent, and ends when a stream starts.
- * Sends wait only during its first PEER_LINK_ABSENT_MS. The source stays attached afterwards, so it
- * starts as soon as the peer appears.
+ * Sends wait only during its first PEER_LINK_ABSENT_MS. The source stays attached while sends
+ * keep trying, so it starts as soon as the peer appears.
  *
  * This core has no socket or clock, and does not allocate. Times are monotonic milliseconds. */
 #pragma once
@@ -48,11 +48,12 @@ enum peer_link_verdict {
     PEER_LINK_MAY_SEND,
 };
 
-/* What the caller must do after an input. After the last three, it closes the connection. */
+/* What the caller must do after an input. After the last four, it closes the connection. */
 enum peer_link_event {
     PEER_LINK_NO_EVENT,
-    PEER_LINK_NODE_LEAVES, /* The local node is shutting down, so finish the stream. */
+    PEER_LINK_MUST_FINISH, /* The peer is leaving, or one of the two nodes is shutting down. */
     PEER_LINK_ENDED,
+    PEER_LINK_PEER_CLOSED, /* There is no gap. Report RESET only in a handle without options. */
     PEER_LINK_BROKE, /* Report RESET. All messages had been acknowledged. */
     PEER_LINK_BROKE_WITH_LOSS, /* Report RESET, and fail the next flush. */
 };
@@ -67,6 +68,9 @@ uint64_t peer_link_deadline_ms(const struct peer_link *link);
 void peer_link_open(struct peer_link *link, uint64_t now_ms);
 void peer_link_announce_loss(struct peer_link *link);
 void peer_link_finish(struct peer_link *link);
+
+/* Records that the caller has closed a source that was still attaching. The outage continues. */
+void peer_link_give_up(struct peer_link *link);
 
 /* These handle a frame from the node, and the end of the connection. `sent` is the number of
  * records that the stream has been given. */

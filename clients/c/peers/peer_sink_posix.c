@@ -1,42 +1,106 @@
 #include "clients/c/peers/peer_sink_posix.h"
 
-#include <errno.h>
 #include <stdlib.h>
-#include <sys/epoll.h>
-#include <sys/socket.h>
+
+#include "shuffle/wire/reason.h"
+
+#define WITHOUT_PEERS "runs a release before 0.9, which does not support peers; upgrade it"
+#define WITHOUT_OPTIONS                                                                            \
+    "the local node runs release 0.9, whose peers cannot align, watch or leave; upgrade it"
 
 enum {
-    WINDOW_BYTES = 4 << 20, /* The credit beyond the acknowledged records. */
+    WINDOW_BYTES = 4 << 20, /* The node may send so much beyond the acknowledged records. */
+    READ_BYTES = 128 << 10,
+    NOTICES_MAX = 1 << 17, /* Notices need no credit, so reading stops when so many are queued. */
 };
 
-void peer_sink_watch(struct peer_sink *sink)
+void peer_sink_fail(struct peer_sink *sink, int failure, const char *reason)
 {
-    uint32_t events = 0;
-    struct error err;
-
-    if (!peer_inbox_is_full(&sink->inbox)) {
-        events |= EPOLLIN;
-    }
-    if (client_queued_bytes(&sink->socket.client) > 0) {
-        events |= EPOLLOUT;
-    }
-    if (sink->inbox.state != PEER_INBOX_FAILED &&
-            peer_socket_watch(&sink->socket, sink->sockets, events, &err) != 0) {
-        peer_inbox_fail(&sink->inbox, err.text);
-    }
-    if (sink->inbox.state == PEER_INBOX_FAILED && sink->socket.client.fd >= 0) {
-        peer_socket_close(&sink->socket, sink->sockets);
+    if (sink->failure == 0) {
+        sink->failure = error_set(&sink->reason, failure, "%s", reason);
         sink->changes++;
     }
 }
 
+static void require_memory(struct peer_sink *sink, bool has_memory)
+{
+    if (!has_memory) {
+        peer_sink_fail(sink, PEER_NO_MEMORY, PEER_NO_MEMORY_TEXT);
+    }
+}
+
+bool peer_sink_is_node_stopping(const struct peer_sink *sink)
+{
+    return sink->reason_code == SHUFFLE_REFUSED_SHUTTING_DOWN;
+}
+
+static bool may_read(const struct peer_sink *sink)
+{
+    if (sink->failure != 0) {
+        return false;
+    }
+    if (peer_sink_has_credit(sink)) {
+        return sink->inbox.queued_notices < NOTICES_MAX;
+    }
+    return !peer_inbox_is_full(&sink->inbox);
+}
+
+/* --- to the node --- */
+
 static void queue_grant(struct peer_sink *sink)
 {
-    sink->granted_records = sink->inbox.received_records;
-    peer_socket_queue(&sink->socket, SHUFFLE_TAG_GRANT,
-            &(struct shuffle_wire_grant){.taken = sink->granted_records,
-                    .limit = sink->inbox.received_bytes + WINDOW_BYTES,
-                    .record_max = SHUFFLE_RECORD_MAX});
+    struct shuffle_wire_grant grant = {.taken = sink->inbox.received_records,
+            .limit = sink->inbox.received_bytes + WINDOW_BYTES,
+            .record_max = SHUFFLE_RECORD_MAX,
+            .flags = SHUFFLE_GRANT_PER_SENDER};
+
+    if (sink->state == PEER_SINK_LEAVING) {
+        grant.flags |= SHUFFLE_GRANT_LEAVING;
+    }
+    sink->granted_records = grant.taken;
+    peer_socket_queue(&sink->socket, SHUFFLE_TAG_GRANT, &grant);
+}
+
+static void queue_credit(struct peer_sink *sink, uint64_t node, uint64_t bytes)
+{
+    if (bytes > 0 && peer_sink_has_credit(sink)) {
+        peer_socket_queue(
+                &sink->socket, SHUFFLE_TAG_CREDIT, &(struct shuffle_wire_credit){node, bytes});
+    }
+}
+
+void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q)
+{
+    queue_credit(sink, q->node, peer_inbox_take_credit(&sink->inbox, q, true));
+}
+
+/* A peer that stops lends to everyone, so that its senders can finish without waiting for it. */
+static void queue_due_credit(struct peer_sink *sink)
+{
+    struct peer_inbox *in = &sink->inbox;
+    bool lends = (sink->state == PEER_SINK_LEAVING || peer_sink_is_node_stopping(sink)) &&
+                 !peer_inbox_is_full(in);
+
+    if (!lends && !in->owes_credit) {
+        return;
+    }
+    for (size_t i = 0; i < in->count; i++) {
+        queue_credit(sink, in->queues[i]->node, peer_inbox_take_credit(in, in->queues[i], lends));
+    }
+}
+
+void peer_sink_write(struct peer_sink *sink)
+{
+    if (sink->inbox.received_records > sink->granted_records) {
+        queue_grant(sink);
+    }
+    queue_due_credit(sink);
+    (void)peer_socket_write(&sink->socket, bytes_of(NULL, 0));
+    peer_socket_watch(&sink->socket, may_read(sink));
+    require_memory(sink, !sink->inbox.is_out_of_memory && !sink->socket.is_out_of_memory);
+    if (sink->failure != 0) {
+        peer_socket_close(&sink->socket);
+    }
 }
 
 void peer_sink_open(struct peer_sink *sink)
@@ -45,106 +109,204 @@ void peer_sink_open(struct peer_sink *sink)
             .role = SHUFFLE_ROLE_SINK, .name = bytes_text(SHUFFLE_HANDLE_OPTION)};
     struct error err;
 
-    if (peer_socket_open(&sink->socket, sink->sockets, attach, &err) != 0) {
-        peer_inbox_fail(&sink->inbox, err.text);
+    if (peer_socket_open(&sink->socket, attach, &err) != WEFT_OK) {
+        peer_sink_fail(sink, PEER_NODE_DOWN, err.text);
         return;
     }
-    sink->socket.client.frame_max = 1 + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX;
     queue_grant(sink);
-    client_flush(&sink->socket.client);
-    peer_sink_watch(sink);
+    peer_sink_write(sink);
 }
 
-void peer_sink_close(struct peer_sink *sink, bool is_inherited)
+int peer_sink_leave(struct peer_sink *sink, struct error *err)
 {
-    if (!is_inherited) {
-        peer_socket_close(&sink->socket, sink->sockets);
+    if (!peer_sink_has_credit(sink)) {
+        return error_set(err, PEER_INVALID, WITHOUT_OPTIONS);
     }
-    client_close(&sink->socket.client);
+    if (sink->state == PEER_SINK_ATTACHED) {
+        sink->state = PEER_SINK_LEAVING;
+        queue_grant(sink);
+        peer_sink_write(sink);
+    }
+    return WEFT_OK;
+}
+
+/* The rest of a sender's credit is returned too, so that the node can close its account. */
+void peer_sink_sweep(struct peer_sink *sink)
+{
+    for (size_t i = sink->inbox.count; i > 0; i--) {
+        const struct peer_queue *q = sink->inbox.queues[i - 1];
+
+        if (q->first == NULL && !q->is_paused && !peer_roster_lists(&sink->roster, q->node)) {
+            queue_credit(sink, q->node, q->received_bytes - q->credited_bytes);
+            peer_inbox_remove(&sink->inbox, i - 1);
+        }
+    }
+    peer_sink_write(sink);
+}
+
+void peer_sink_report_done(struct peer_sink *sink)
+{
+    if (peer_sink_has_credit(sink)) {
+        peer_socket_queue(&sink->socket, SHUFFLE_TAG_DONE,
+                &(struct shuffle_wire_done){.taken = sink->inbox.received_records});
+        peer_sink_write(sink);
+    }
+}
+
+void peer_sink_close(struct peer_sink *sink)
+{
+    peer_socket_close(&sink->socket);
     peer_inbox_close(&sink->inbox);
+    peer_roster_close(&sink->roster);
     free(sink->large);
+}
+
+/* --- frames from the node --- */
+
+static void set_reason(struct peer_sink *sink, struct bytes text)
+{
+    (void)error_set(&sink->reason, 0, "%.*s", (int)text.size, (const char *)text.data);
+}
+
+static void on_data(struct peer_sink *sink, struct peer_chunk *chunk)
+{
+    require_memory(sink, chunk != NULL);
+    if (chunk != NULL && !peer_inbox_push_data(&sink->inbox, sink->sender, chunk)) {
+        peer_sink_fail(sink, PEER_NODE_DOWN, "the node sent a truncated record");
+    }
+    peer_roster_on_sign_of_life(&sink->roster, sink->sender.node);
+    peer_sources_on_sign_of_life(sink->sources, sink->sender.node);
+}
+
+static void on_peers(struct peer_sink *sink, const struct shuffle_wire_peers *peers)
+{
+    require_memory(sink, peer_roster_set_nodes(&sink->roster, peers));
+    if (sink->inbox.options != 0 && !peer_sink_has_credit(sink)) {
+        peer_sink_fail(sink, PEER_INVALID, WITHOUT_OPTIONS);
+    }
+    if (sink->state == PEER_SINK_ATTACHING) {
+        sink->state = PEER_SINK_ATTACHED;
+    }
+    for (size_t i = 0; i < sink->roster.count; i++) {
+        peer_sources_on_sign_of_life(sink->sources, sink->roster.nodes[i]);
+    }
+}
+
+/* The handle has validated its ATTACH, so a node that calls it invalid does not know peers. */
+static bool is_older_node(const struct peer_sink *sink, const struct shuffle_wire_state *state)
+{
+    if (state->code == SHUFFLE_STATE_REFUSED) {
+        return sink->reason_code == SHUFFLE_REFUSED_INVALID ||
+               sink->reason_code == SHUFFLE_REASON_UNKNOWN;
+    }
+    return state->code == SHUFFLE_STATE_ATTACHED && sink->state == PEER_SINK_ATTACHING;
+}
+
+static void on_state(struct peer_sink *sink, const struct shuffle_wire_state *state)
+{
+    if (is_older_node(sink, state)) {
+        peer_sink_fail(sink, PEER_NODE_DOWN, "the local node " WITHOUT_PEERS);
+        return;
+    }
+    set_reason(sink, state->text);
+    if (state->code == SHUFFLE_STATE_REFUSED) {
+        sink->failure = PEER_NODE_DOWN;
+    }
+}
+
+static void on_fail(struct peer_sink *sink, const struct shuffle_wire_fail *fail)
+{
+    if (fail->code == SHUFFLE_FAIL_SOURCE_LOST) {
+        peer_inbox_push_notice(&sink->inbox, WEFT_MESSAGE_LOST, sink->sender.node, fail->text);
+        return;
+    }
+    set_reason(sink, fail->text);
+    sink->failure = PEER_NODE_DOWN;
+}
+
+static void on_frame(struct peer_sink *sink, uint8_t tag, struct bytes payload)
+{
+    struct shuffle_wire_sender sender;
+    struct shuffle_wire_peers peers;
+    struct shuffle_wire_reason reason;
+    struct shuffle_wire_state state;
+    struct shuffle_wire_fail fail;
+
+    if (tag == SHUFFLE_TAG_DATA) {
+        on_data(sink, peer_chunks_new(&sink->inbox.chunks, payload.size, payload));
+    } else if (tag == SHUFFLE_TAG_SENDER && shuffle_wire_decode(tag, payload, &sender)) {
+        sink->sender = sender;
+    } else if (tag == SHUFFLE_TAG_ROSTER) {
+        require_memory(sink, peer_roster_set_sinks(&sink->roster, &sink->inbox, payload));
+    } else if (tag == SHUFFLE_TAG_PEERS && shuffle_wire_decode(tag, payload, &peers)) {
+        on_peers(sink, &peers);
+    } else if (tag == SHUFFLE_TAG_MARK && sink->state == PEER_SINK_LEAVING) {
+        sink->state = PEER_SINK_LEFT;
+    } else if (tag == SHUFFLE_TAG_REASON && shuffle_wire_decode(tag, payload, &reason)) {
+        sink->reason_code = reason.code;
+    } else if (tag == SHUFFLE_TAG_STATE && shuffle_wire_decode(tag, payload, &state)) {
+        on_state(sink, &state);
+    } else if (tag == SHUFFLE_TAG_FAIL && shuffle_wire_decode(tag, payload, &fail)) {
+        on_fail(sink, &fail);
+    }
+}
+
+static void on_disconnect(struct peer_sink *sink)
+{
+    const char *reason = "the local node has stopped; open a new handle when it is back";
+
+    if (sink->state == PEER_SINK_ATTACHING) {
+        reason = "the local node closed the connection: it has stopped, or " WITHOUT_PEERS;
+    }
+    require_memory(sink, !sink->socket.is_out_of_memory);
+    peer_sink_fail(sink, PEER_NODE_DOWN, reason);
 }
 
 /* --- reading --- */
 
-static void note_frame(struct peer_sink *sink, uint8_t tag)
-{
-    sink->changes++;
-    if (tag == SHUFFLE_TAG_DATA) {
-        peer_sources_on_sign_of_life(sink->sources, sink->inbox.sender.node);
-    } else if (tag == SHUFFLE_TAG_PEERS) {
-        for (size_t i = 0; i < sink->inbox.peers_count; i++) {
-            peer_sources_on_sign_of_life(sink->sources, sink->inbox.peers[i]);
-        }
-    }
-}
-
-/* If the receive buffer holds the beginning of a large DATA frame, moves it into a chunk. */
+/* If the input holds the beginning of a large DATA frame, moves it into a chunk. */
 static void begin_large(struct peer_sink *sink)
 {
-    struct client_buffer *buffer = &sink->socket.client.in;
-    struct bytes rest = bytes_of(buffer->data + buffer->start, buffer->end - buffer->start);
+    struct bytes rest = peer_socket_input(&sink->socket);
     struct frame frame = {.tag = 0};
     size_t frame_bytes;
 
     (void)frame_peek(rest, &frame, &frame_bytes);
-    if (frame.tag != SHUFFLE_TAG_DATA || frame_bytes <= CLIENT_READ_BYTES) {
+    if (frame.tag != SHUFFLE_TAG_DATA || frame_bytes <= READ_BYTES) {
         return;
     }
-    sink->large = peer_inbox_new_chunk(&sink->inbox, frame_bytes - FRAME_HEADER_BYTES);
-    if (sink->large != NULL) {
-        rest = bytes_skip(rest, FRAME_HEADER_BYTES);
-        memcpy(sink->large->data, rest.data, rest.size);
-        sink->large_read_bytes = rest.size;
-        buffer->start = 0;
-        buffer->end = 0;
-    }
+    rest = bytes_skip(rest, FRAME_HEADER_BYTES);
+    sink->large = peer_chunks_new(&sink->inbox.chunks, frame_bytes - FRAME_HEADER_BYTES, rest);
+    sink->large_read_bytes = rest.size;
+    require_memory(sink, sink->large != NULL);
+    peer_socket_clear_input(&sink->socket);
 }
 
 static void read_large(struct peer_sink *sink)
 {
     struct peer_chunk *chunk = sink->large;
-    ssize_t got = recv(sink->socket.client.fd, chunk->data + sink->large_read_bytes,
-            chunk->size - sink->large_read_bytes, 0);
 
-    if (got < 0 && (errno == EAGAIN || errno == EINTR)) {
-        return;
-    }
-    if (got <= 0) {
-        peer_inbox_on_disconnect(&sink->inbox);
-        return;
-    }
-    sink->large_read_bytes += (size_t)got;
+    sink->large_read_bytes += peer_socket_read_to(&sink->socket,
+            chunk->data + sink->large_read_bytes, chunk->size - sink->large_read_bytes);
     if (sink->large_read_bytes == chunk->size) {
         sink->large = NULL;
-        peer_inbox_push_data(&sink->inbox, chunk);
-        note_frame(sink, SHUFFLE_TAG_DATA);
+        sink->changes++;
+        on_data(sink, chunk);
     }
 }
 
 static void read_frames(struct peer_sink *sink)
 {
-    struct client *c = &sink->socket.client;
-    struct error err;
     struct frame frame;
-    int rc = client_receive(c, &err);
 
-    while (rc >= 0 && (rc = client_next_frame(c, &frame, &err)) == 1) {
-        peer_inbox_on_frame(&sink->inbox, &frame);
-        note_frame(sink, frame.tag);
+    peer_socket_read(&sink->socket, READ_BYTES);
+    while (sink->failure == 0 && peer_socket_next(&sink->socket, &frame)) {
+        sink->changes++;
+        on_frame(sink, frame.tag, frame.payload);
     }
-    if (rc < 0) {
-        peer_inbox_fail(&sink->inbox, err.text);
-    } else if (c->ended) {
-        peer_inbox_on_disconnect(&sink->inbox);
-    } else {
+    if (sink->failure == 0 && !sink->socket.has_ended) {
         begin_large(sink);
     }
-}
-
-static bool may_read(const struct peer_sink *sink)
-{
-    return sink->inbox.state != PEER_INBOX_FAILED && !peer_inbox_is_full(&sink->inbox);
 }
 
 void peer_sink_advance(struct peer_sink *sink)
@@ -155,9 +317,8 @@ void peer_sink_advance(struct peer_sink *sink)
     if (sink->large != NULL && may_read(sink)) {
         read_large(sink);
     }
-    if (sink->inbox.received_records > sink->granted_records) {
-        queue_grant(sink);
+    if (sink->socket.has_ended) {
+        on_disconnect(sink);
     }
-    client_flush(&sink->socket.client);
-    peer_sink_watch(sink);
+    peer_sink_write(sink);
 }

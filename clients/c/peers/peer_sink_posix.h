@@ -1,29 +1,70 @@
-/* The connection of a handle's sink: reads its frames into the inbox, and acknowledges the records
- * that have entered it. No function waits. */
+/* The receiving side of a handle: reads the frames of its sink into the inbox and the roster, and
+ * returns acknowledgements and credit.
+ *
+ *   ATTACHING ──PEERS──► ATTACHED ──leave──► LEAVING ──MARK DRAIN──► LEFT
+ *
+ * Independently of these states, the sink *fails* when its node refuses it or ends the connection.
+ * The messages in the inbox can still be read then.
+ *
+ * A node of release 0.9 knows no credit, so the sink stops reading while the inbox is full. */
 #pragma once
 
 #include "clients/c/peers/peer_sources_posix.h"
 
-/* Initialize this with zeros, except for the first two fields and the socket's descriptor. */
+enum peer_sink_state {
+    PEER_SINK_ATTACHING,
+    PEER_SINK_ATTACHED,
+    PEER_SINK_LEAVING,
+    PEER_SINK_LEFT,
+};
+
+/* Initialize this with zeros, except for the first two fields and the inbox's options. */
 struct peer_sink {
-    const struct peer_sockets *sockets;
     struct peer_sources *sources; /* The pool is told which peers are alive. */
     struct peer_socket socket;
     struct peer_inbox inbox;
+    struct peer_roster roster;
+    enum peer_sink_state state;
+    int failure; /* An enum peer_failure, or 0. */
+    uint8_t reason_code; /* The latest enum shuffle_reason_code. */
+    struct error reason; /* Why the sink is waiting or has failed. */
+    struct shuffle_wire_sender sender;
     struct peer_chunk *large; /* A large DATA frame that is being read in place, or NULL. */
     size_t large_read_bytes;
     uint64_t granted_records;
     uint64_t changes; /* Counts the frames that have arrived, and the end of the connection. */
 };
 
-/* Attaches the sink, or fails the inbox. */
+/* Attaches the sink, or fails it. */
 void peer_sink_open(struct peer_sink *sink);
 
-/* `is_inherited` is set in a forked child, which only frees its copies. */
-void peer_sink_close(struct peer_sink *sink, bool is_inherited);
+/* Tells the node that the program has read everything, and is about to close normally. */
+void peer_sink_report_done(struct peer_sink *sink);
 
-/* Reads once, unless the inbox is full, and sends the acknowledgement. */
+/* Frees the sink. Sends nothing. */
+void peer_sink_close(struct peer_sink *sink);
+
+/* Fails the sink, unless it has failed already. */
+void peer_sink_fail(struct peer_sink *sink, int failure, const char *reason);
+
+/* Reads once, and then works like peer_sink_write. */
 void peer_sink_advance(struct peer_sink *sink);
 
-/* Updates the events that epoll watches. Call this when a full inbox may have room again. */
-void peer_sink_watch(struct peer_sink *sink);
+/* Sends the acknowledgement and the credit that are due. */
+void peer_sink_write(struct peer_sink *sink);
+
+/* Queues a loan for one sender. peer_sink_write must follow. */
+void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q);
+
+/* Begins the leave of an attached sink. A second call does nothing. */
+int peer_sink_leave(struct peer_sink *sink, struct error *err);
+
+/* Frees the empty queues of the senders that are neither listed nor paused. */
+void peer_sink_sweep(struct peer_sink *sink);
+
+bool peer_sink_is_node_stopping(const struct peer_sink *sink);
+
+static inline bool peer_sink_has_credit(const struct peer_sink *sink)
+{
+    return sink->roster.sinks != NULL;
+}

@@ -1,69 +1,188 @@
 #include "clients/c/peers/peer_socket_posix.h"
 
-#include <errno.h>
-#include <sys/epoll.h>
-#include <unistd.h>
+#include <assert.h>
+#include <stdlib.h>
 
-#include "clients/c/stream_posix.h"
+#include "base/macros.h"
+#include "clients/c/weft.h"
+#include "shuffle/wire/record.h"
 
 enum {
-    PAYLOAD_BYTES = 256, /* Enough for the ATTACH, GRANT and MARK of a handle. */
+    PAYLOAD_BYTES = 256, /* Enough for any frame of a handle except DATA. */
+    KEPT_BUFFER_BYTES = 2 << 20, /* A larger buffer is freed when it is empty. */
+    FRAME_MAX_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX,
 };
 
-void peer_socket_queue(struct peer_socket *socket, uint8_t tag, const void *frame)
+/* The content moves to the front only if that gains a fair amount of room. A long backlog would
+ * otherwise be moved again for every record. */
+static uint8_t *make_room(struct peer_socket *s, struct peer_buffer *b, size_t size)
 {
-    uint8_t payload[PAYLOAD_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
+    size_t used = b->end - b->start;
+    size_t capacity = MAX(b->capacity, 1024);
 
-    shuffle_wire_encode(&w, tag, frame);
-    client_queue_payload(&socket->client, tag, &w);
+    if (b->start > used / 4 && (used == 0 || b->capacity - b->end < size)) {
+        memmove(b->data, b->data + b->start, used);
+        b->start = 0;
+        b->end = used;
+    }
+    while (capacity - b->end < size) {
+        capacity *= 2;
+    }
+    if (capacity > b->capacity) {
+        uint8_t *data = realloc(b->data, capacity);
+
+        if (data == NULL) {
+            s->is_out_of_memory = true;
+            s->has_ended = true;
+            return NULL;
+        }
+        b->data = data;
+        b->capacity = capacity;
+    }
+    return b->data + b->end;
 }
 
-/* A socket without events leaves the set, because epoll would still report its hang-up. */
-int peer_socket_watch(struct peer_socket *socket, const struct peer_sockets *all, uint32_t events,
-        struct error *err)
+struct peer_socket peer_socket_of(const struct peer_sockets *all, uint64_t key)
 {
-    struct epoll_event event = {.events = events, .data.u64 = socket->key};
-    int operation = EPOLL_CTL_MOD;
+    return (struct peer_socket){.all = all, .connection = {-1, key}};
+}
 
-    if (events == socket->events) {
+int peer_socket_open(struct peer_socket *s, struct shuffle_wire_attach attach, struct error *err)
+{
+    int rc = s->all->io.connect(s->all->io.owner, &s->connection, err);
+
+    if (rc == WEFT_OK) {
+        s->events = PEER_IO_READABLE;
+        attach.format = SHUFFLE_FORMAT_WHOLE;
+        attach.stage = bytes_text(s->all->stage);
+        peer_socket_queue(s, SHUFFLE_TAG_ATTACH, &attach);
+    }
+    return rc;
+}
+
+void peer_socket_close(struct peer_socket *s)
+{
+    if (peer_socket_is_open(s)) {
+        s->all->io.close(s->all->io.owner, &s->connection);
+    }
+    free(s->in.data);
+    free(s->out.data);
+    *s = peer_socket_of(s->all, s->connection.key);
+}
+
+/* --- output --- */
+
+uint8_t *peer_socket_reserve(struct peer_socket *s, size_t size)
+{
+    return make_room(s, &s->out, size);
+}
+
+void peer_socket_commit(struct peer_socket *s, size_t size)
+{
+    assert(size <= s->out.capacity - s->out.end);
+    s->out.end += size;
+}
+
+void peer_socket_queue(struct peer_socket *s, uint8_t tag, const void *frame)
+{
+    uint8_t *room = peer_socket_reserve(s, FRAME_HEADER_BYTES + PAYLOAD_BYTES);
+    struct writer w;
+
+    if (room == NULL) {
+        return;
+    }
+    w = writer_of(room + FRAME_HEADER_BYTES, PAYLOAD_BYTES);
+    shuffle_wire_encode(&w, tag, frame);
+    assert(!w.failed);
+    frame_put_header(room, tag, w.size);
+    peer_socket_commit(s, FRAME_HEADER_BYTES + w.size);
+}
+
+size_t peer_socket_write(struct peer_socket *s, struct bytes tail)
+{
+    const struct peer_io *io = &s->all->io;
+    size_t size = peer_socket_unsent_bytes(s);
+    ptrdiff_t written = -1;
+    size_t copied;
+
+    if (size == 0) {
         return 0;
     }
-    if (events == 0) {
-        operation = EPOLL_CTL_DEL;
-    } else if (socket->events == 0) {
-        operation = EPOLL_CTL_ADD;
+    if (peer_socket_is_open(s) && !s->is_out_of_memory) {
+        written = io->write(io->owner, &s->connection,
+                bytes_of(s->out.data + s->out.start, size - tail.size), tail);
     }
-    if (epoll_ctl(all->epoll_fd, operation, socket->client.fd, &event) != 0) {
-        return error_set_system(err, ERR_IO, errno, "cannot watch the connection to the node");
+    /* If the node no longer reads, the output is dropped. The next read finds out why. */
+    if (written >= 0) {
+        size = (size_t)written;
     }
-    socket->events = events;
-    return 0;
+    s->out.start += size;
+    copied = MIN(tail.size, peer_socket_unsent_bytes(s));
+    if (copied > 0) {
+        memcpy(s->out.data + s->out.end - copied, tail.data + tail.size - copied, copied);
+    }
+    if (peer_socket_unsent_bytes(s) == 0 && s->out.capacity > KEPT_BUFFER_BYTES) {
+        free(s->out.data);
+        s->out = (struct peer_buffer){.data = NULL};
+    }
+    return size;
 }
 
-int peer_socket_open(struct peer_socket *socket, const struct peer_sockets *all,
-        struct shuffle_wire_attach attach, struct error *err)
+/* A socket that lacks memory waits for room too, so that its owner gets an event and ends it. */
+void peer_socket_watch(struct peer_socket *s, bool wants_input)
 {
-    int rc = client_connect(&socket->client, all->path, err);
+    unsigned events = 0;
 
-    if (rc == CLIENT_BUSY) {
-        return error_set(err, rc, "the local node is not accepting connections at the moment");
+    if (wants_input) {
+        events |= PEER_IO_READABLE;
     }
-    if (rc == 0) {
-        rc = peer_socket_watch(socket, all, EPOLLIN, err);
+    if (peer_socket_unsent_bytes(s) > 0 || s->is_out_of_memory) {
+        events |= PEER_IO_WRITABLE;
     }
-    if (rc != 0) {
-        client_close(&socket->client);
-        return rc;
+    if (peer_socket_is_open(s) && events != s->events) {
+        s->events = events;
+        s->all->io.watch(s->all->io.owner, &s->connection, events);
     }
-    attach.format = WEFT_WHOLE;
-    attach.stage = bytes_text(all->stage);
-    peer_socket_queue(socket, SHUFFLE_TAG_ATTACH, &attach);
-    return 0;
 }
 
-void peer_socket_close(struct peer_socket *socket, const struct peer_sockets *all)
+/* --- input --- */
+
+size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size)
 {
-    (void)peer_socket_watch(socket, all, 0, NULL);
-    stream_disconnect(&socket->client, getpid());
+    ptrdiff_t got = s->all->io.read(s->all->io.owner, &s->connection, to, size);
+
+    s->has_ended |= got < 0;
+    return (size_t)MAX(got, 0);
+}
+
+void peer_socket_read(struct peer_socket *s, size_t size)
+{
+    uint8_t *room = make_room(s, &s->in, size);
+
+    if (room != NULL) {
+        s->in.end += peer_socket_read_to(s, room, s->in.capacity - s->in.end);
+    }
+}
+
+struct bytes peer_socket_input(const struct peer_socket *s)
+{
+    return bytes_skip(bytes_of(s->in.data, s->in.end), s->in.start);
+}
+
+void peer_socket_clear_input(struct peer_socket *s)
+{
+    s->in.start = s->in.end;
+}
+
+bool peer_socket_next(struct peer_socket *s, struct frame *frame)
+{
+    size_t size = 0;
+    enum frame_status status = frame_peek(peer_socket_input(s), frame, &size);
+
+    s->has_ended |= status == FRAME_EMPTY || size > FRAME_MAX_BYTES;
+    if (status != FRAME_WHOLE) {
+        return false;
+    }
+    s->in.start += size;
+    return true;
 }

@@ -1,34 +1,78 @@
-/* A connection of a handle to its node. All connections of a handle are in one epoll set, so that a
- * call or an event loop waits for a single descriptor. */
+/* A buffered connection from a handle to its node. If memory for a buffer runs out, nothing more is
+ * written, and the connection counts as ended. */
 #pragma once
 
-#include "api/client_posix.h"
-#include "api/socket_path_posix.h"
+#include "base/frames/frame.h"
+#include "clients/c/peers/peer_io.h"
 #include "shuffle/wire/wire.h"
 
 /* What the connections of a handle have in common. */
 struct peer_sockets {
-    char *path;
+    struct peer_io io;
     char stage[SHUFFLE_STAGE_MAX + 1];
-    int epoll_fd;
+};
+
+/* The bytes between `start` and `end` have not been consumed. */
+struct peer_buffer {
+    uint8_t *data;
+    size_t start;
+    size_t end;
+    size_t capacity;
 };
 
 struct peer_socket {
-    struct client client; /* Its descriptor is -1 while there is no connection. */
-    uint64_t key; /* Identifies the socket in epoll's events: a peer's id, or 0 for the sink. */
-    uint32_t events; /* The events that epoll watches. The socket is in the set unless this is 0. */
+    const struct peer_sockets *all;
+    struct peer_connection connection;
+    unsigned events; /* The events that are being watched. */
+    bool has_ended; /* The frames that were read before the end are still valid. */
+    bool is_out_of_memory;
+    struct peer_buffer in;
+    struct peer_buffer out;
 };
 
-/* Connects, queues ATTACH, and watches for input. Returns the same as client_connect. */
-int peer_socket_open(struct peer_socket *socket, const struct peer_sockets *all,
-        struct shuffle_wire_attach attach, struct error *err);
+/* Returns a socket without a connection. */
+struct peer_socket peer_socket_of(const struct peer_sockets *all, uint64_t key);
 
-/* Ends the connection, if there is one. A forked child must use client_close instead. */
-void peer_socket_close(struct peer_socket *socket, const struct peer_sockets *all);
+/* Connects and queues ATTACH. Returns the same as `connect` in struct peer_io. */
+int peer_socket_open(struct peer_socket *s, struct shuffle_wire_attach attach, struct error *err);
+
+/* Ends the connection, if there is one, and frees the buffers. */
+void peer_socket_close(struct peer_socket *s);
+
+static inline bool peer_socket_is_open(const struct peer_socket *s)
+{
+    return s->connection.fd >= 0;
+}
+
+static inline size_t peer_socket_unsent_bytes(const struct peer_socket *s)
+{
+    return s->out.end - s->out.start;
+}
+
+/* Returns room for `size` bytes at the end of the output, or NULL. The room is valid until the next
+ * call. peer_socket_commit appends its first `size` bytes to the output. */
+uint8_t *peer_socket_reserve(struct peer_socket *s, size_t size);
+void peer_socket_commit(struct peer_socket *s, size_t size);
 
 /* Encodes and queues a frame without records. */
-void peer_socket_queue(struct peer_socket *socket, uint8_t tag, const void *frame);
+void peer_socket_queue(struct peer_socket *s, uint8_t tag, const void *frame);
 
-/* Changes the events that epoll watches. Only a socket that is not in the set yet can fail. */
-int peer_socket_watch(struct peer_socket *socket, const struct peer_sockets *all, uint32_t events,
-        struct error *err);
+/* Writes as much output as the connection accepts, and returns the number of bytes. The last bytes
+ * of the output may still be in `tail`. Only the part of them that is not written is copied. */
+size_t peer_socket_write(struct peer_socket *s, struct bytes tail);
+
+/* Watches for room while there is output, and for input if `wants_input` is set. */
+void peer_socket_watch(struct peer_socket *s, bool wants_input);
+
+/* These read once, into the input buffer with room for at least `size` bytes, or into the caller's
+ * memory. The second returns the number of bytes. */
+void peer_socket_read(struct peer_socket *s, size_t size);
+size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size);
+
+/* Removes the next complete frame from the input, or returns false. The frame is valid until the
+ * next read. An invalid length ends the connection. */
+bool peer_socket_next(struct peer_socket *s, struct frame *frame);
+
+/* These return and discard the input that is left. */
+struct bytes peer_socket_input(const struct peer_socket *s);
+void peer_socket_clear_input(struct peer_socket *s);

@@ -4,25 +4,32 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/epoll.h>
-#include <sys/socket.h>
 
+#include "base/list.h"
 #include "base/macros.h"
+#include "shuffle/wire/reason.h"
 
 enum {
     QUEUE_BYTES = 256 << 10, /* A send waits while a peer's buffer holds so much. */
-    KEPT_BUFFER_BYTES = 2 << 20, /* A larger buffer is freed when it is empty. */
+    READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
+    UNUSED_MS = 5000, /* A source stops waiting for its peer when no send has tried for so long. */
+    OUTAGE_MEMORY_MS = 10 * 60 * 1000, /* Its outage is forgotten after this time. */
 };
 
-static bool is_connected(const struct peer_source *s)
+static uint64_t read_clock_ms(const struct peer_sources *pool)
 {
-    return s->socket.client.fd >= 0;
+    return pool->sockets->io.now_ms(pool->sockets->io.owner);
+}
+
+static bool is_buffer_full(const struct peer_source *s)
+{
+    return peer_socket_unsent_bytes(&s->socket) >= QUEUE_BYTES;
 }
 
 /* --- the table --- */
 
-/* Returns the index of the first peer whose id is at least `node`. */
+/* Returns the index of the first peer whose id is at least `node`. This runs for every record. */
 static size_t position_of(const struct peer_sources *pool, uint64_t node)
 {
     size_t low = 0;
@@ -31,7 +38,7 @@ static size_t position_of(const struct peer_sources *pool, uint64_t node)
     while (low < high) {
         size_t middle = (low + high) / 2;
 
-        if (pool->items[middle]->socket.key < node) {
+        if (pool->items[middle]->node < node) {
             low = middle + 1;
         } else {
             high = middle;
@@ -44,21 +51,29 @@ static struct peer_source *find(const struct peer_sources *pool, uint64_t node)
 {
     size_t at = position_of(pool, node);
 
-    if (at == pool->count || pool->items[at]->socket.key != node) {
+    if (at == pool->count || pool->items[at]->node != node) {
         return NULL;
     }
     return pool->items[at];
 }
 
+/* Frees a source. Returns false if it is in use. */
+static bool forget(struct peer_sources *pool, size_t i)
+{
+    if (peer_socket_is_open(&pool->items[i]->socket) || pool->items[i]->line != NULL) {
+        return false;
+    }
+    pool->has_forgotten_break |= pool->items[i]->link.owes_lost;
+    free(pool->items[i]);
+    pool->count--;
+    memmove(&pool->items[i], &pool->items[i + 1], (pool->count - i) * sizeof(pool->items[0]));
+    return true;
+}
+
 static bool forget_one(struct peer_sources *pool)
 {
     for (size_t i = 0; i < pool->count; i++) {
-        if (!is_connected(pool->items[i])) {
-            pool->has_forgotten_break |= pool->items[i]->link.owes_lost;
-            free(pool->items[i]);
-            pool->count--;
-            memmove(&pool->items[i], &pool->items[i + 1],
-                    (pool->count - i) * sizeof(pool->items[0]));
+        if (forget(pool, i)) {
             return true;
         }
     }
@@ -79,11 +94,12 @@ static struct peer_source *find_or_add(struct peer_sources *pool, uint64_t node,
     }
     s = malloc(sizeof(*s));
     if (s == NULL) {
-        (void)error_set(err, 0, CLIENT_NO_MEMORY);
+        (void)error_set(err, 0, PEER_NO_MEMORY_TEXT);
         return NULL;
     }
-    *s = (struct peer_source){
-            .socket = {.client.fd = -1, .key = node}, .link.owes_lost = pool->has_forgotten_break};
+    *s = (struct peer_source){.node = node,
+            .socket = peer_socket_of(pool->sockets, node),
+            .link.owes_lost = pool->has_forgotten_break};
     at = position_of(pool, node);
     memmove(&pool->items[at + 1], &pool->items[at], (pool->count - at) * sizeof(pool->items[0]));
     pool->items[at] = s;
@@ -91,39 +107,49 @@ static struct peer_source *find_or_add(struct peer_sources *pool, uint64_t node,
     return s;
 }
 
+bool peer_sources_is_backed_up(const struct peer_sources *pool, uint64_t node)
+{
+    const struct peer_source *s = find(pool, node);
+
+    return s != NULL && (s->link.state == PEER_LINK_FINISHING || is_buffer_full(s));
+}
+
+size_t peer_sources_unsent_bytes(const struct peer_sources *pool)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < pool->count; i++) {
+        bytes += peer_socket_unsent_bytes(&pool->items[i]->socket);
+    }
+    return bytes;
+}
+
 /* --- to the node --- */
 
 /* Without any capacity, the next record takes the slow path. */
 static void close_frame(struct peer_source *s)
 {
-    client_queue_reserved(&s->socket.client, packer_close(&s->packer));
+    peer_socket_commit(&s->socket, packer_close(&s->packer));
     s->packer.capacity = 0;
+}
+
+/* `tail` is the content of a large record that ends the open frame, and has not been copied. */
+static void write_with_tail(struct peer_sources *pool, struct peer_source *s, struct bytes tail)
+{
+    bool was_blocked = is_buffer_full(s) && (s->socket.events & PEER_IO_WRITABLE) != 0;
+
+    close_frame(s);
+    pool->written_bytes += peer_socket_write(&s->socket, tail);
+    pool->has_unsent |= peer_socket_unsent_bytes(&s->socket) > 0;
+    if (was_blocked && !is_buffer_full(s)) {
+        pool->changes++;
+    }
+    peer_socket_watch(&s->socket, true);
 }
 
 static void write_source(struct peer_sources *pool, struct peer_source *s)
 {
-    struct client *c = &s->socket.client;
-    size_t before;
-    size_t left;
-
-    close_frame(s);
-    before = client_queued_bytes(c);
-    if (!is_connected(s)) {
-        return;
-    }
-    client_flush(c);
-    left = client_queued_bytes(c);
-    pool->sent_bytes += before - left;
-    pool->has_unsent |= left > 0;
-    if (before >= QUEUE_BYTES && left < QUEUE_BYTES && (s->socket.events & EPOLLOUT) != 0) {
-        pool->changes++;
-    }
-    if (left == 0 && c->out.capacity > KEPT_BUFFER_BYTES) {
-        free(c->out.data);
-        c->out = (struct client_buffer){.data = NULL};
-    }
-    (void)peer_socket_watch(
-            &s->socket, pool->sockets, left > 0 ? EPOLLIN | EPOLLOUT : EPOLLIN, NULL);
+    write_with_tail(pool, s, bytes_of(NULL, 0));
 }
 
 void peer_sources_write(struct peer_sources *pool)
@@ -155,15 +181,14 @@ static void finish_source(struct peer_sources *pool, struct peer_source *s)
 static int open_source(struct peer_sources *pool, struct peer_source *s, struct error *err)
 {
     char name[1 + sizeof("18446744073709551615:" SHUFFLE_HANDLE_OPTION)];
-    int size = snprintf(
-            name, sizeof(name), "%c%" PRIu64 ":" SHUFFLE_HANDLE_OPTION, '\0', s->socket.key);
+    int size = snprintf(name, sizeof(name), "%c%" PRIu64 ":" SHUFFLE_HANDLE_OPTION, '\0', s->node);
     const struct shuffle_wire_attach attach = {
             .role = SHUFFLE_ROLE_SOURCE, .want = 1, .name = bytes_of(name, (size_t)size)};
-    int rc = peer_socket_open(&s->socket, pool->sockets, attach, err);
+    int rc = peer_socket_open(&s->socket, attach, err);
 
-    if (rc == 0) {
+    if (rc == WEFT_OK) {
         s->number = ++pool->last_number;
-        peer_link_open(&s->link, client_now_ms());
+        peer_link_open(&s->link, s->used_ms);
         write_source(pool, s);
     }
     return rc;
@@ -174,48 +199,61 @@ static int open_source(struct peer_sources *pool, struct peer_source *s, struct 
 static void perform(struct peer_sources *pool, struct peer_source *s, enum peer_link_event event)
 {
     const char *reason = s->link.reason.text;
+    bool is_reported = true;
 
     pool->changes++;
-    if (event == PEER_LINK_NO_EVENT) {
+    switch (event) {
+    case PEER_LINK_NO_EVENT:
         return;
-    }
-    if (event == PEER_LINK_NODE_LEAVES) {
+    case PEER_LINK_MUST_FINISH:
         finish_source(pool, s);
         return;
-    }
-    if (event != PEER_LINK_ENDED) {
-        peer_inbox_push_notice(pool->inbox, WEFT_MESSAGE_RESET, s->socket.key, bytes_text(reason));
-    }
-    if (event == PEER_LINK_BROKE_WITH_LOSS && pool->loss.text[0] == '\0') {
+    case PEER_LINK_ENDED:
+        is_reported = false;
+        break;
+    case PEER_LINK_PEER_CLOSED:
+        is_reported = pool->inbox->options == 0;
+        break;
+    case PEER_LINK_BROKE:
+        break;
+    case PEER_LINK_BROKE_WITH_LOSS:
+        pool->losses++;
         (void)error_set(&pool->loss, 0, "messages to node %" PRIu64 " may have been lost: %s",
-                s->socket.key, reason);
+                s->node, reason);
+        break;
     }
-    peer_socket_close(&s->socket, pool->sockets);
+    if (is_reported) {
+        peer_inbox_push_notice(pool->inbox, WEFT_MESSAGE_RESET, s->node, bytes_text(reason));
+    }
+    peer_socket_close(&s->socket);
     s->packer = (struct packer){.frame = NULL};
 }
 
-static void read_source(struct peer_sources *pool, struct peer_source *s)
+static void on_disconnect(struct peer_sources *pool, struct peer_source *s)
 {
-    struct client *c = &s->socket.client;
-    struct error err;
-    struct frame frame;
-    int rc;
+    const char *reason = "the local node closed the connection";
 
-    if (!is_connected(s)) {
+    if (s->socket.is_out_of_memory) {
+        reason = PEER_NO_MEMORY_TEXT;
+    }
+    perform(pool, s, peer_link_on_disconnect(&s->link, reason, s->packer.records));
+}
+
+static void serve_socket(struct peer_sources *pool, struct peer_source *s)
+{
+    struct frame frame;
+
+    if (!peer_socket_is_open(&s->socket)) {
         return;
     }
-    rc = client_receive(c, &err);
-    while (rc >= 0 && (rc = client_next_frame(c, &frame, &err)) == 1) {
-        perform(pool, s, peer_link_on_frame(&s->link, client_now_ms(), &frame, s->packer.records));
-        if (!is_connected(s)) {
-            return;
-        }
+    write_source(pool, s);
+    peer_socket_read(&s->socket, READ_BYTES);
+    while (peer_socket_next(&s->socket, &frame)) {
+        perform(pool, s,
+                peer_link_on_frame(&s->link, read_clock_ms(pool), &frame, s->packer.records));
     }
-    if (rc == 0 && c->ended) {
-        rc = error_set(&err, ERR_IO, "the local node closed the connection");
-    }
-    if (rc < 0) {
-        perform(pool, s, peer_link_on_disconnect(&s->link, err.text, s->packer.records));
+    if (s->socket.has_ended) {
+        on_disconnect(pool, s);
     }
 }
 
@@ -224,8 +262,7 @@ void peer_sources_advance(struct peer_sources *pool, uint64_t node)
     struct peer_source *s = find(pool, node);
 
     if (s != NULL) {
-        write_source(pool, s);
-        read_source(pool, s);
+        serve_socket(pool, s);
     }
 }
 
@@ -234,7 +271,16 @@ void peer_sources_on_sign_of_life(struct peer_sources *pool, uint64_t node)
     struct peer_source *s = find(pool, node);
 
     if (s != NULL && s->link.state != PEER_LINK_RUNNING) {
-        peer_link_on_sign_of_life(&s->link, client_now_ms());
+        peer_link_on_sign_of_life(&s->link, read_clock_ms(pool));
+    }
+}
+
+void peer_sources_on_resume(struct peer_sources *pool, uint64_t node)
+{
+    struct peer_source *s = find(pool, node);
+
+    if (s != NULL && s->open_barriers > 0) {
+        s->open_barriers--;
     }
 }
 
@@ -244,30 +290,12 @@ bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes 
 {
     struct peer_source *s = find(pool, node);
 
-    return s != NULL && s->packer.capacity > 0 && !shuffle_is_envelope(record) &&
-           packer_add_whole(&s->packer, record);
-}
-
-/* Completes a frame with one large record, whose content belongs at `to`. The content is written
- * from the program's memory, and only the part that the socket does not accept is copied. */
-static void write_large(
-        struct peer_sources *pool, struct peer_source *s, uint8_t *to, struct bytes content)
-{
-    struct client *c = &s->socket.client;
-    struct iovec parts[2];
-    ssize_t result;
-    size_t written;
-    size_t skipped;
-
-    close_frame(s);
-    parts[0] = (struct iovec){c->out.data + c->out.start, client_queued_bytes(c) - content.size};
-    parts[1] = (struct iovec){(void *)content.data, content.size};
-    result = sendmsg(c->fd, &(struct msghdr){.msg_iov = parts, .msg_iovlen = 2}, MSG_NOSIGNAL);
-    written = (size_t)MAX(result, 0);
-    skipped = written - MIN(written, parts[0].iov_len);
-    memcpy(to + skipped, content.data + skipped, content.size - skipped);
-    c->out.start += written;
-    pool->sent_bytes += written;
+    if (s == NULL || s->packer.capacity == 0 || s->line != NULL || shuffle_is_envelope(record) ||
+            !packer_add_whole(&s->packer, record)) {
+        return false;
+    }
+    pool->accepted_bytes += SHUFFLE_WHOLE_HEAD_BYTES + record.size;
+    return true;
 }
 
 static size_t envelope_bytes(enum shuffle_envelope_kind kind, struct bytes content)
@@ -289,7 +317,7 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
     struct writer w;
 
     close_frame(s);
-    memory = client_reserve(&s->socket.client, room);
+    memory = peer_socket_reserve(&s->socket, room);
     if (memory == NULL) {
         return false;
     }
@@ -300,88 +328,149 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
     if (envelope > 0) {
         shuffle_envelope_put_head(&w, kind);
     }
+    pool->accepted_bytes += head + content.size;
     if (room > PACKER_ROOM_BYTES) {
-        write_large(pool, s, w.data + w.size, content);
+        write_with_tail(pool, s, content);
     } else {
         writer_put(&w, content);
+        pool->has_unsent = true;
     }
-    pool->has_unsent = true;
     return true;
 }
 
-static int send_in_stream(struct peer_sources *pool, struct peer_source *s,
-        enum shuffle_envelope_kind kind, struct bytes content, struct error *err)
+static int send_in_stream(
+        struct peer_sources *pool, const struct peer_send *send, struct error *err)
 {
-    size_t size_max = s->link.record_max - SHUFFLE_WHOLE_HEAD_BYTES - envelope_bytes(kind, content);
+    struct peer_source *s = send->source;
+    size_t size_max = s->link.record_max - SHUFFLE_WHOLE_HEAD_BYTES -
+                      envelope_bytes(send->kind, send->content);
     const struct bytes gap = bytes_text("an earlier stream from that node has broken");
 
-    if (content.size > size_max) {
-        return error_set(err, WEFT_ERROR,
+    if (send->content.size > size_max) {
+        return error_set(err, PEER_INVALID,
                 "the record has %zu bytes, but shuffle.max_frame and shuffle.memory_budget of the "
                 "two nodes allow only %zu",
-                content.size, size_max);
+                send->content.size, size_max);
     }
-    if (client_queued_bytes(&s->socket.client) >= QUEUE_BYTES) {
+    if (is_buffer_full(s) && !send->may_overdraw) {
         return error_set(err, WEFT_AGAIN, "%s", s->link.reason.text);
     }
     if (s->link.owes_lost && pack(pool, s, SHUFFLE_ENVELOPE_LOST, gap)) {
         peer_link_announce_loss(&s->link);
     }
-    if (s->link.owes_lost || !pack(pool, s, kind, content)) {
-        perform(pool, s, peer_link_on_disconnect(&s->link, CLIENT_NO_MEMORY, s->packer.records));
-        return error_set(err, WEFT_ERROR, CLIENT_NO_MEMORY);
+    if (s->link.owes_lost || !pack(pool, s, send->kind, send->content)) {
+        on_disconnect(pool, s);
+        return error_set(err, PEER_NO_MEMORY, PEER_NO_MEMORY_TEXT);
     }
-    if (kind == SHUFFLE_ENVELOPE_BARRIER) {
+    if (send->kind == SHUFFLE_ENVELOPE_BARRIER) {
+        s->open_barriers++;
         write_source(pool, s);
     }
     return WEFT_OK;
 }
 
-/* The stream of an idle source may have broken long ago. The source is read before each new buffer,
+/* The stream of an idle source may have ended long ago. The source is read before each new buffer,
  * so that the message goes into a new stream instead of vanishing. */
 static void prepare_to_send(struct peer_sources *pool, struct peer_source *s)
 {
-    size_t queued;
-
+    s->used_ms = read_clock_ms(pool);
     close_frame(s);
-    queued = client_queued_bytes(&s->socket.client);
-    if (queued == 0 || queued >= QUEUE_BYTES) {
-        write_source(pool, s);
-        read_source(pool, s);
+    if (peer_socket_unsent_bytes(&s->socket) == 0 || is_buffer_full(s)) {
+        serve_socket(pool, s);
     }
 }
 
-int peer_sources_send(struct peer_sources *pool, uint64_t node, enum shuffle_envelope_kind kind,
-        struct bytes content, uint64_t *retry_ms, struct error *err)
+static int try_send(struct peer_sources *pool, const struct peer_send *send, struct error *err)
 {
-    struct peer_source *s = find_or_add(pool, node, err);
-    uint64_t now_ms = client_now_ms();
-    int rc = 0;
+    struct peer_source *s = send->source;
+    uint64_t *retry_ms = &send->outcome->retry_ms;
+    int rc = WEFT_OK;
 
-    if (s == NULL) {
-        return WEFT_ERROR;
-    }
     prepare_to_send(pool, s);
-    switch (peer_link_decide(&s->link, now_ms)) {
+    switch (peer_link_decide(&s->link, s->used_ms)) {
     case PEER_LINK_MAY_SEND:
-        return send_in_stream(pool, s, kind, content, err);
+        return send_in_stream(pool, send, err);
     case PEER_LINK_MUST_FAIL:
-        return error_set(err, WEFT_ERROR, "%s", s->link.reason.text);
+        rc = s->link.reason_code == SHUFFLE_REFUSED_SHUTTING_DOWN ? PEER_NODE_DOWN : PEER_ABSENT;
+        return error_set(err, rc, "%s", s->link.reason.text);
     case PEER_LINK_MUST_OPEN:
         rc = open_source(pool, s, err);
         break;
     case PEER_LINK_MUST_WAIT:
         break;
     }
-    if (rc == CLIENT_BUSY) {
-        *retry_ms = MIN(*retry_ms, now_ms + BUSY_RETRY_MS);
-        return WEFT_AGAIN;
-    }
-    if (rc != 0) {
-        return WEFT_ERROR;
+    if (rc != WEFT_OK) {
+        *retry_ms = MIN(*retry_ms, s->used_ms + BUSY_RETRY_MS);
+        return rc;
     }
     *retry_ms = MIN(*retry_ms, peer_link_deadline_ms(&s->link));
     return error_set(err, WEFT_AGAIN, "%s", s->link.reason.text);
+}
+
+/* --- the line --- */
+
+static void report(struct peer_send *send, int result, const char *reason)
+{
+    struct peer_outcome *outcome = send->outcome;
+
+    send->result = result;
+    if (reason != NULL && outcome->failure == 0) {
+        outcome->failure = MIN(result, 0);
+        (void)error_set(&outcome->reason, 0, "nothing was sent to node %" PRIu64 ": %s", send->node,
+                reason);
+    }
+}
+
+void peer_sources_conclude(struct peer_send *send, int result, const char *reason)
+{
+    struct peer_source *s = send->source;
+
+    report(send, result, reason);
+    if (s == NULL) {
+        return;
+    }
+    if (s->line == send && send->next != NULL) {
+        send->next->outcome->wake(send->next->outcome->sleeper);
+    }
+    LIST_UNLINK(peer_send, &s->line, send, next);
+    send->source = NULL;
+    send->outcome->wake(send->outcome->sleeper);
+}
+
+static void join_line(struct peer_source *s, struct peer_send *send)
+{
+    struct peer_send **end = &s->line;
+
+    while (*end != NULL) {
+        end = &(*end)->next;
+    }
+    *end = send;
+    send->source = s;
+}
+
+void peer_sources_send(struct peer_sources *pool, struct peer_send *send)
+{
+    struct error err;
+    struct peer_source *s = find_or_add(pool, send->node, &err);
+
+    if (s == NULL) {
+        report(send, PEER_NO_MEMORY, err.text);
+        return;
+    }
+    if (send->source == NULL) {
+        join_line(s, send);
+    }
+    while (s->line != NULL) {
+        int rc = try_send(pool, s->line, &err);
+
+        if (rc == WEFT_AGAIN) {
+            break;
+        }
+        peer_sources_conclude(s->line, rc, rc == WEFT_OK ? NULL : err.text);
+    }
+    if (send->source != NULL) {
+        report(send, WEFT_AGAIN, err.text);
+    }
 }
 
 /* --- the end --- */
@@ -399,30 +488,51 @@ int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct 
         if (s->link.state == PEER_LINK_RUNNING) {
             finish_source(pool, s);
         }
-        rc = error_set(err, WEFT_AGAIN, "waiting for node %" PRIu64 ": %s", s->socket.key,
-                s->link.reason.text);
-    }
-    if (rc == WEFT_OK && pool->loss.text[0] != '\0') {
-        rc = error_set(err, WEFT_ERROR, "%s", pool->loss.text);
-        pool->loss.text[0] = '\0';
+        rc = error_set(
+                err, WEFT_AGAIN, "waiting for node %" PRIu64 ": %s", s->node, s->link.reason.text);
     }
     return rc;
 }
 
-void peer_sources_close(struct peer_sources *pool, bool is_inherited)
+void peer_sources_sweep(struct peer_sources *pool, const struct peer_roster *roster)
+{
+    uint64_t now_ms = read_clock_ms(pool);
+
+    for (size_t i = pool->count; i > 0; i--) {
+        struct peer_source *s = pool->items[i - 1];
+        uint64_t unused_ms = now_ms - s->used_ms;
+
+        if (unused_ms < UNUSED_MS || s->line != NULL || peer_roster_lists(roster, s->node)) {
+            continue;
+        }
+        if (s->link.state == PEER_LINK_ATTACHING) {
+            send_end(pool, s);
+            peer_socket_close(&s->socket);
+            peer_link_give_up(&s->link);
+        }
+        if (!s->link.owes_lost && (s->link.absent_until_ms == 0 || unused_ms >= OUTAGE_MEMORY_MS)) {
+            (void)forget(pool, i - 1);
+        }
+    }
+}
+
+void peer_sources_prepare_close(struct peer_sources *pool)
 {
     for (size_t i = 0; i < pool->count; i++) {
         struct peer_source *s = pool->items[i];
 
-        if (!is_inherited && is_connected(s)) {
-            /* A source that has started after its send gave up must not count as lost. */
-            if (s->packer.records == 0 && s->link.state != PEER_LINK_FINISHING) {
-                send_end(pool, s);
-            }
-            write_source(pool, s);
-            peer_socket_close(&s->socket, pool->sockets);
+        /* A source that has started after its send gave up must not count as lost. */
+        if (s->packer.records == 0 && s->link.state != PEER_LINK_FINISHING) {
+            send_end(pool, s);
         }
-        client_close(&s->socket.client);
-        free(s);
+        write_source(pool, s);
+    }
+}
+
+void peer_sources_close(struct peer_sources *pool)
+{
+    for (size_t i = 0; i < pool->count; i++) {
+        peer_socket_close(&pool->items[i]->socket);
+        free(pool->items[i]);
     }
 }

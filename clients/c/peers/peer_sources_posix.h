@@ -1,12 +1,16 @@
 /* The sending side of a handle: a lazy pool with one source for each peer.
  *
  * Each source has its own connection and buffer, so a slow peer holds up no other. peer_link.h
- * makes the decisions, and this file performs them. No function waits. */
+ * makes the decisions, and this file performs them.
+ *
+ * Sends that have to wait stand in the *line* of their source, in the order of their calls. Whoever
+ * finds room performs all sends that fit, and wakes their callers. If each thread had to perform its
+ * own send, busy threads would take turns after every record, and the line would never end. */
 #pragma once
 
 #include "clients/c/packer.h"
-#include "clients/c/peers/peer_inbox.h"
 #include "clients/c/peers/peer_link.h"
+#include "clients/c/peers/peer_roster.h"
 #include "clients/c/peers/peer_socket_posix.h"
 
 enum {
@@ -14,46 +18,86 @@ enum {
     PEER_SOURCES_MAX = 4096,
 };
 
+/* What the sends of one call report to it. */
+struct peer_outcome {
+    void (*wake)(void *sleeper); /* Ends the sleep of the call, if it is sleeping. */
+    void *sleeper;
+    int failure; /* The first enum peer_failure, or 0. */
+    struct error reason; /* The reason for that failure, or else for the latest wait. */
+    uint64_t retry_ms; /* The call must try again at this time even without an event. */
+};
+
+/* The caller sets the first three fields, and initializes the others with zeros. */
+struct peer_send {
+    uint64_t node;
+    enum shuffle_envelope_kind kind;
+    struct bytes content;
+    struct peer_outcome *outcome;
+    bool may_overdraw; /* The send may exceed the limit of its buffer. */
+    int result;
+    struct peer_source *source; /* The source in whose line it stands, or NULL. */
+    struct peer_send *next;
+};
+
 struct peer_source {
+    uint64_t node;
     struct peer_socket socket;
-    struct peer_link link;
-    struct packer packer; /* Its open frame is at the end of the socket's queue. */
+    struct packer packer; /* Its open frame is at the end of the socket's output. */
+    struct peer_send *line;
     uint64_t number; /* Counts the connections of the pool. */
+    uint64_t used_ms; /* When a send last took the slow path. */
+    /* The barriers that were sent to the peer, less the times that the program has resumed it. */
+    uint64_t open_barriers;
+    struct peer_link link;
 };
 
 /* Initialize this with zeros, except for the first two fields. */
 struct peer_sources {
     const struct peer_sockets *sockets;
     struct peer_inbox *inbox; /* Receives the messages of the kind RESET. */
-    struct peer_source *items[PEER_SOURCES_MAX]; /* Sorted by the peers' ids. */
     size_t count;
     uint64_t last_number;
-    uint64_t sent_bytes;
+    uint64_t accepted_bytes; /* The total size of the messages whose sends have succeeded. */
+    uint64_t written_bytes;
     uint64_t changes; /* Counts the events after which a call that waits should try again. */
     bool has_unsent; /* A source may have bytes in its buffer. */
     bool has_forgotten_break; /* A forgotten peer was owed LOST, so every new peer is sent one. */
-    struct error loss; /* The first loss since the last flush, or an empty text. */
+    uint64_t losses; /* Counts the streams that have broken with unacknowledged messages. */
+    struct error loss; /* Describes the latest of them. */
+    struct peer_source *items[PEER_SOURCES_MAX]; /* Sorted by the peers' ids. */
 };
 
-/* `is_inherited` is set in a forked child, which only frees its copies. */
-void peer_sources_close(struct peer_sources *pool, bool is_inherited);
+/* The first writes what it can before the program exits. The second only frees the pool. */
+void peer_sources_prepare_close(struct peer_sources *pool);
+void peer_sources_close(struct peer_sources *pool);
 
 /* The fast path: adds a record that needs no escape to the peer's open frame, or returns false. */
 bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes record);
 
-/* Sends a record or a barrier, and returns an enum weft_result. After WEFT_AGAIN, try again when
- * `changes` has risen, or at `*retry_ms`, which this function may lower. */
-int peer_sources_send(struct peer_sources *pool, uint64_t node, enum shuffle_envelope_kind kind,
-        struct bytes content, uint64_t *retry_ms, struct error *err);
+/* Puts the send into its line, unless it is there, and performs the sends of that line as far as
+ * possible. While its result is WEFT_AGAIN, call this again when `changes` has risen. */
+void peer_sources_send(struct peer_sources *pool, struct peer_send *send);
+
+/* Ends a send with this result, and removes it from its line. `reason` may be NULL. */
+void peer_sources_conclude(struct peer_send *send, int result, const char *reason);
 
 /* Writes as much of all buffers as their sockets accept. */
 void peer_sources_write(struct peer_sources *pool);
 
-/* Reads and writes the socket of one peer, for which epoll has reported an event. */
+/* Reads and writes the socket of one peer, which has an event. */
 void peer_sources_advance(struct peer_sources *pool, uint64_t node);
 
 void peer_sources_on_sign_of_life(struct peer_sources *pool, uint64_t node);
+void peer_sources_on_resume(struct peer_sources *pool, uint64_t node);
+
+/* True if a send or flush would have to wait until that peer's program has received more. */
+bool peer_sources_is_backed_up(const struct peer_sources *pool, uint64_t node);
+
+size_t peer_sources_unsent_bytes(const struct peer_sources *pool);
 
 /* Finishes the streams that have messages and a number up to `last_number`. Returns WEFT_AGAIN
- * until they have ended, and then WEFT_ERROR if there is a loss to report. */
+ * until they have ended. */
 int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct error *err);
+
+/* Closes and frees the unused sources for peers that are not listed. */
+void peer_sources_sweep(struct peer_sources *pool, const struct peer_roster *roster);

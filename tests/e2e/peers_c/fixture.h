@@ -12,6 +12,7 @@ enum {
 
 static struct weft_peers *peer[4]; /* The index is the id of the node. */
 static char stage[32];
+static unsigned options; /* The options of the handles that are opened next. */
 
 #define assert_ok(node, call)                                                                      \
     do {                                                                                           \
@@ -26,7 +27,7 @@ static inline struct weft_peers *open_on(unsigned node)
     char variable[32];
 
     (void)snprintf(variable, sizeof(variable), "SOCKET_%u", node);
-    handle = weft_peers_open(getenv(variable), stage);
+    handle = weft_peers_open_with(getenv(variable), stage, options);
     weft_peers_set_timeout(handle, LIMIT_MS);
     return handle;
 }

@@ -136,7 +136,7 @@ TEST(leaving_node_finishes_the_stream_without_a_loss)
     struct peer_link link = running_link();
 
     assert_int_equal(peer_link_on_frame(&link, 0, reason_frame(SHUFFLE_REFUSED_SHUTTING_DOWN), 5),
-            PEER_LINK_NODE_LEAVES);
+            PEER_LINK_MUST_FINISH);
     peer_link_finish(&link);
     assert_int_equal(peer_link_decide(&link, 1000000), PEER_LINK_MUST_WAIT);
     assert_int_equal(

@@ -1,0 +1,339 @@
+#include "clients/c/peers/peer_calls.h"
+
+#include "base/macros.h"
+#include "clients/c/peers/peer_flow.h"
+
+/* --- attempts, which never wait --- */
+
+static int try_list(const struct peer_handle *h, size_t wanted, struct error *err)
+{
+    int rc = peer_handle_check(h, err);
+
+    if (rc == WEFT_OK && h->sink.roster.count < wanted) {
+        return error_set(err, WEFT_AGAIN, "waiting for %zu peers of stage %s, which has only %zu",
+                wanted, h->sockets.stage, h->sink.roster.count);
+    }
+    return rc;
+}
+
+static bool has_left(struct peer_handle *h, uint64_t node)
+{
+    if (node == h->sink.roster.self) {
+        return h->sink.state != PEER_SINK_ATTACHED;
+    }
+    if (peer_roster_has_departed(&h->sink.roster, node)) {
+        peer_handle_catch_up(h); /* A program that only sends must notice the peer's return. */
+    }
+    return peer_roster_has_departed(&h->sink.roster, node);
+}
+
+static int check_send(struct peer_handle *h, const struct peer_send *send, struct error *err)
+{
+    int rc = peer_handle_check(h, err);
+
+    if (send->node == 0) {
+        return error_set(err, PEER_INVALID, "the ids of nodes begin at 1");
+    }
+    if (send->content.size > SHUFFLE_BODY_MAX) {
+        return error_set(err, PEER_INVALID, "the record has %zu bytes, and the limit is %d MiB",
+                send->content.size, SHUFFLE_BODY_MAX >> 20);
+    }
+    if (send->content.data == NULL) {
+        return error_set(err, PEER_INVALID, "the record or barrier is NULL");
+    }
+    if (rc == WEFT_OK && peer_sink_is_node_stopping(&h->sink)) {
+        return error_set(err, PEER_NODE_DOWN, "the local node is shutting down");
+    }
+    if (rc == WEFT_OK && has_left(h, send->node)) {
+        return error_set(err, PEER_ABSENT, "that peer has left");
+    }
+    return rc;
+}
+
+static void try_send(struct peer_handle *h, struct peer_send *send)
+{
+    struct error err;
+    int rc = check_send(h, send, &err);
+
+    if (rc == WEFT_OK) {
+        peer_sources_send(&h->sources, send);
+    } else {
+        peer_sources_conclude(send, rc, err.text);
+    }
+}
+
+static int try_sends(struct peer_handle *h, struct peer_call *call, bool may_overdraw)
+{
+    int rc = WEFT_OK;
+
+    for (size_t i = 0; i < call->sends_count; i++) {
+        struct peer_send *send = &call->sends[i];
+
+        if (send->result == WEFT_AGAIN) {
+            send->may_overdraw = may_overdraw;
+            try_send(h, send);
+        }
+    }
+    call->is_parked = true;
+    for (size_t i = 0; i < call->sends_count; i++) {
+        const struct peer_send *send = &call->sends[i];
+
+        if (send->result == WEFT_AGAIN) {
+            rc = WEFT_AGAIN;
+            call->is_parked &= send->source != NULL && send->source->line != send;
+        }
+    }
+    return rc;
+}
+
+/* The sources report their own fate, so a flush can succeed while the node is shutting down. A
+ * handle that has never had a source has only its own state to report. */
+static int try_flush(struct peer_handle *h, const struct peer_call *call, struct error *err)
+{
+    int rc = peer_sources_finish(&h->sources, call->last_number, err);
+
+    if (call->last_number == 0 && h->sink.state != PEER_SINK_LEFT) {
+        rc = peer_handle_check(h, err);
+    }
+    if (rc != WEFT_OK) {
+        return rc;
+    }
+    return peer_handle_end_flush(h, call->thread, err);
+}
+
+static int attempt(struct peer_handle *h, struct peer_call *call)
+{
+    struct error *err = &call->outcome.reason;
+
+    call->outcome.retry_ms = UINT64_MAX;
+    switch (call->kind) {
+    case PEER_CALL_LIST:
+        return try_list(h, call->wanted, err);
+    case PEER_CALL_SEND:
+        return try_sends(h, call, false);
+    case PEER_CALL_FLUSH:
+        return try_flush(h, call, err);
+    case PEER_CALL_RECEIVE:
+        break;
+    }
+    if (peer_handle_pop(h, call->message)) {
+        return WEFT_OK;
+    }
+    return peer_handle_explain_empty(h, err);
+}
+
+/* --- the remedies of peer_flow.h --- */
+
+static void describe_queues(const struct peer_handle *h, struct peer_wait *wait)
+{
+    const struct peer_inbox *in = &h->sink.inbox;
+    const struct peer_roster *roster = &h->sink.roster;
+
+    wait->has_event = in->changes.events > 0;
+    for (size_t i = 0; i < in->count; i++) {
+        const struct peer_queue *q = in->queues[i];
+
+        if (q->is_paused) {
+            wait->holds_paused |= peer_queue_is_full(q);
+        } else {
+            wait->has_full_queue |= peer_queue_is_full(q);
+            wait->has_event |= q->events > 0;
+        }
+    }
+    wait->are_all_paused = true;
+    for (size_t i = 0; i < roster->count; i++) {
+        const struct peer_queue *q = peer_inbox_find(in, roster->nodes[i]);
+
+        wait->are_all_paused &= roster->nodes[i] == roster->self || (q != NULL && q->is_paused);
+    }
+}
+
+static void describe_sends(
+        const struct peer_handle *h, const struct peer_call *call, struct peer_wait *wait)
+{
+    wait->unsent_bytes = peer_sources_unsent_bytes(&h->sources);
+    for (size_t i = 0; i < call->sends_count; i++) {
+        const struct peer_source *s = call->sends[i].source;
+        const struct peer_queue *q = peer_inbox_find(&h->sink.inbox, call->sends[i].node);
+
+        if (s != NULL && q != NULL && q->received_bytes > 0) {
+            wait->awaits_sender = true;
+            wait->has_open_barrier |= s->open_barriers > 0;
+        }
+    }
+}
+
+/* Threads that merely take turns with the handle do not count as receiving for each other. */
+static bool note_receiver(struct peer_handle *h, const struct peer_call *call)
+{
+    bool has_overlapped = h->waiting_receives > 0 || h->receives != call->earlier_receives;
+    struct peer_thread *entry;
+
+    if (call->kind == PEER_CALL_LIST || call->kind == PEER_CALL_RECEIVE) {
+        return has_overlapped;
+    }
+    entry = peer_handle_note_sender(h, call->thread);
+    entry->has_receiver = (entry->has_receiver || has_overlapped) && h->receiver != call->thread;
+    return entry->has_receiver;
+}
+
+static struct peer_plan make_plan(struct peer_handle *h, struct peer_call *call, uint64_t now_ms)
+{
+    uint64_t moved_bytes = h->sources.written_bytes + h->sink.inbox.taken_bytes;
+    struct peer_wait wait;
+
+    if (h->blocked_ms == 0) {
+        h->blocked_ms = now_ms;
+        h->lent_ms = now_ms;
+    }
+    if (call->moved_ms == 0 || call->moved_bytes != moved_bytes) {
+        call->moved_ms = now_ms;
+        call->moved_bytes = moved_bytes;
+    }
+    wait = (struct peer_wait){.is_send = call->kind == PEER_CALL_SEND,
+            .is_flush = call->kind == PEER_CALL_FLUSH,
+            .may_sleep = call->timeout_ms != 0,
+            .has_receiver = note_receiver(h, call),
+            .blocked_ms = h->blocked_ms,
+            .lent_ms = h->lent_ms,
+            .moved_ms = call->moved_ms,
+            .surplus_bytes = peer_handle_surplus_bytes(h),
+            .burst_bytes = peer_handle_surplus_bytes(h) - h->earlier_surplus_bytes,
+            .queued_bytes = h->sink.inbox.queued_bytes};
+    if (peer_inbox_aligns(&h->sink.inbox)) {
+        describe_queues(h, &wait);
+        describe_sends(h, call, &wait);
+    }
+    return peer_flow_plan(&wait);
+}
+
+/* Makes the loans that are due, and returns the time of the next one. */
+static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64_t now_ms)
+{
+    uint64_t next_ms = UINT64_MAX;
+
+    for (size_t i = 0; i < h->sink.inbox.count; i++) {
+        struct peer_queue *q = h->sink.inbox.queues[i];
+        uint64_t due_ms = plan->loan_ms;
+
+        if (q->is_paused || !peer_queue_is_full(q)) {
+            continue;
+        }
+        if (peer_sources_is_backed_up(&h->sources, q->node)) {
+            due_ms = plan->mutual_loan_ms;
+        }
+        if (now_ms >= due_ms) {
+            peer_sink_lend(&h->sink, q);
+        } else {
+            next_ms = MIN(next_ms, due_ms);
+        }
+    }
+    if (now_ms >= plan->loan_ms) {
+        h->lent_ms = now_ms;
+    }
+    peer_sink_write(&h->sink);
+    return next_ms;
+}
+
+/* Returns PEER_CALL_SLEEPS, or the result of a call that has overdrawn or must give up. */
+static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_t now_ms)
+{
+    struct peer_plan plan = make_plan(h, call, now_ms);
+    uint64_t *retry_ms = &call->outcome.retry_ms;
+    uint64_t loan_ms;
+
+    if (now_ms < plan.overdraft_ms) {
+        *retry_ms = MIN(*retry_ms, plan.overdraft_ms);
+    } else if (try_sends(h, call, true) == WEFT_OK) {
+        return WEFT_OK;
+    }
+    loan_ms = lend(h, &plan, now_ms);
+    *retry_ms = MIN(*retry_ms, loan_ms);
+    if (now_ms >= MIN(call->deadline_ms, plan.give_up_ms)) {
+        return error_prefix(&call->outcome.reason, WEFT_AGAIN, "%s", plan.advice);
+    }
+    *retry_ms = MIN(*retry_ms, plan.give_up_ms);
+    return PEER_CALL_SLEEPS;
+}
+
+/* --- steps --- */
+
+static int decide(struct peer_handle *h, struct peer_call *call)
+{
+    int rc = attempt(h, call);
+    uint64_t now_ms;
+
+    if (rc != WEFT_AGAIN) {
+        return rc;
+    }
+    now_ms = peer_handle_now_ms(h);
+    if (call->kind != PEER_CALL_RECEIVE) {
+        return apply_remedies(h, call, now_ms);
+    }
+    return now_ms < call->deadline_ms ? PEER_CALL_SLEEPS : WEFT_AGAIN;
+}
+
+static int end_call(struct peer_handle *h, struct peer_call *call, int rc)
+{
+    for (size_t i = 0; i < call->sends_count; i++) {
+        if (call->sends[i].result == WEFT_AGAIN) {
+            peer_sources_conclude(&call->sends[i], WEFT_AGAIN, NULL);
+        }
+    }
+    if (call->kind == PEER_CALL_RECEIVE) {
+        h->waiting_receives--;
+    }
+    return call->outcome.failure != 0 ? call->outcome.failure : rc;
+}
+
+/* Writing the buffers may make room for the call, which must then not sleep. */
+static int step(struct peer_handle *h, struct peer_call *call)
+{
+    uint64_t changes;
+
+    do {
+        int rc;
+
+        changes = peer_handle_changes(h);
+        rc = decide(h, call);
+        if (rc != PEER_CALL_SLEEPS) {
+            return end_call(h, call, rc);
+        }
+        peer_sources_write(&h->sources);
+    } while (changes != peer_handle_changes(h));
+    call->outcome.retry_ms = MIN(call->outcome.retry_ms, call->deadline_ms);
+    return PEER_CALL_SLEEPS;
+}
+
+int peer_calls_resume(struct peer_handle *h, struct peer_call *call)
+{
+    (void)note_receiver(h, call);
+    (void)peer_handle_advance(h);
+    return step(h, call);
+}
+
+int peer_calls_begin(struct peer_handle *h, struct peer_call *call)
+{
+    int rc;
+
+    call->deadline_ms = UINT64_MAX;
+    if (call->timeout_ms >= 0) {
+        call->deadline_ms = peer_handle_now_ms(h) + (uint64_t)call->timeout_ms;
+    }
+    call->last_number = h->sources.last_number;
+    call->earlier_receives = h->receives;
+    for (size_t i = 0; i < call->sends_count; i++) {
+        call->sends[i].outcome = &call->outcome;
+        call->sends[i].result = WEFT_AGAIN;
+    }
+    if (call->kind == PEER_CALL_RECEIVE) {
+        h->waiting_receives++;
+    }
+    (void)note_receiver(h, call);
+    if (call->timeout_ms < 0 || call->timeout_ms > 1) {
+        return step(h, call);
+    }
+    /* A call that may have no time to sleep still serves the sockets once before it gives up. */
+    rc = attempt(h, call);
+    return rc == WEFT_AGAIN ? peer_calls_resume(h, call) : end_call(h, call, rc);
+}

@@ -1,0 +1,38 @@
+/* The memory of received messages. A *chunk* holds one DATA frame or one notice. */
+#pragma once
+
+#include "clients/c/weft.h"
+#include "shuffle/wire/peer_frames.h"
+
+enum {
+    PEER_CHUNKS_SPARES = 8,
+};
+
+struct peer_chunk {
+    struct peer_chunk *next;
+    /* WEFT_MESSAGE_RECORD if `data` is the payload of a DATA frame. Otherwise it is a reason. */
+    enum weft_message_kind kind;
+    struct shuffle_wire_sender sender;
+    uint64_t arrival; /* When the chunk was queued, by the inbox's logical clock. */
+    size_t at; /* The offset of the next unread record, or 0 if none has been read. */
+    size_t size;
+    size_t capacity;
+    uint8_t data[];
+};
+
+/* Initialize this with zeros. */
+struct peer_chunks {
+    struct peer_chunk *retired; /* These have been read, and messages still point into them. */
+    /* Chunks are reused, because malloc would return their pages to the system every time. */
+    struct peer_chunk *spares[PEER_CHUNKS_SPARES];
+    size_t next_spare;
+};
+
+void peer_chunks_close(struct peer_chunks *pool);
+
+/* Returns a chunk of `size` bytes that begins with a copy of `start`, or NULL. */
+struct peer_chunk *peer_chunks_new(struct peer_chunks *pool, size_t size, struct bytes start);
+
+/* Takes a chunk back. Its content stays valid until peer_chunks_release. */
+void peer_chunks_retire(struct peer_chunks *pool, struct peer_chunk *chunk);
+void peer_chunks_release(struct peer_chunks *pool);

@@ -1,0 +1,125 @@
+#include "clients/c/peers/peer_epoll_posix.h"
+
+#include <errno.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "api/client_posix.h"
+#include "base/macros.h"
+#include "clients/c/weft.h"
+
+enum {
+    EVENTS_MAX = 64,
+};
+
+static uint64_t read_clock_ms(void *owner)
+{
+    (void)owner;
+    return client_now_ms();
+}
+
+static int connect_socket(void *owner, struct peer_connection *c, struct error *err)
+{
+    const struct peer_epoll *set = owner;
+    struct epoll_event event = {.events = EPOLLIN, .data.u64 = c->key};
+    struct client client;
+    int rc = client_connect(&client, set->path, err);
+
+    if (rc == CLIENT_BUSY) {
+        return error_set(
+                err, WEFT_AGAIN, "the local node is not accepting connections at the moment");
+    }
+    if (rc != 0) {
+        return PEER_NODE_DOWN;
+    }
+    if (epoll_ctl(set->fd, EPOLL_CTL_ADD, client.fd, &event) != 0) {
+        rc = error_set_system(
+                err, PEER_NO_MEMORY, errno, "cannot watch the connection to the node");
+        client_close(&client);
+        return rc;
+    }
+    c->fd = client_release(&client);
+    return WEFT_OK;
+}
+
+/* A forked child shares the socket and the epoll set with its parent, and must change neither. */
+static void close_socket(void *owner, const struct peer_connection *c)
+{
+    const struct peer_epoll *set = owner;
+
+    if (set->process == getpid()) {
+        (void)epoll_ctl(set->fd, EPOLL_CTL_DEL, c->fd, NULL);
+        (void)shutdown(c->fd, SHUT_RDWR);
+    }
+    (void)close(c->fd);
+}
+
+static ptrdiff_t result_of(ssize_t size)
+{
+    if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
+        return 0;
+    }
+    return size > 0 ? size : -1;
+}
+
+static ptrdiff_t read_socket(void *owner, const struct peer_connection *c, uint8_t *to, size_t size)
+{
+    (void)owner;
+    return result_of(recv(c->fd, to, size, 0));
+}
+
+static ptrdiff_t write_socket(
+        void *owner, const struct peer_connection *c, struct bytes head, struct bytes body)
+{
+    struct iovec parts[] = {{(void *)head.data, head.size}, {(void *)body.data, body.size}};
+    ptrdiff_t size = result_of(
+            sendmsg(c->fd, &(struct msghdr){.msg_iov = parts, .msg_iovlen = 2}, MSG_NOSIGNAL));
+
+    (void)owner;
+    if (size < 0) {
+        (void)shutdown(c->fd, SHUT_WR); /* No later bytes may follow the ones that are dropped. */
+    }
+    return size;
+}
+
+static void watch_socket(void *owner, const struct peer_connection *c, unsigned events)
+{
+    const struct peer_epoll *set = owner;
+    struct epoll_event event = {.events = 0, .data.u64 = c->key};
+
+    if ((events & PEER_IO_READABLE) != 0) {
+        event.events |= EPOLLIN;
+    }
+    if ((events & PEER_IO_WRITABLE) != 0) {
+        event.events |= EPOLLOUT;
+    }
+    if (events == 0) {
+        event.events = EPOLLONESHOT; /* Otherwise epoll would report a hang-up again and again. */
+    }
+    (void)epoll_ctl(set->fd, EPOLL_CTL_MOD, c->fd, &event);
+}
+
+static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)
+{
+    const struct peer_epoll *set = owner;
+    struct epoll_event events[EVENTS_MAX];
+    int count = epoll_wait(set->fd, events, (int)MIN(capacity, EVENTS_MAX), 0);
+
+    for (int i = 0; i < count; i++) {
+        keys[i] = events[i].data.u64;
+    }
+    return (size_t)MAX(count, 0);
+}
+
+struct peer_io peer_epoll_io(struct peer_epoll *set)
+{
+    return (struct peer_io){.owner = set,
+            .now_ms = read_clock_ms,
+            .connect = connect_socket,
+            .close = close_socket,
+            .read = read_socket,
+            .write = write_socket,
+            .watch = watch_socket,
+            .poll = poll_sockets};
+}

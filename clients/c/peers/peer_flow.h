@@ -1,0 +1,51 @@
+/* Deadlock avoidance: what a call does while it waits, and its program therefore does not receive.
+ *
+ * Back-pressure stops a cycle of peers whose programs all send before they receive. There are three
+ * remedies, each of which is withheld for as long as the wait may be ordinary back-pressure:
+ *
+ *  - A *loan* gives a sender credit for messages that the program has not taken yet. A paused
+ *    sender gets none.
+ *  - An *overdraft* lets a send exceed its buffer. No loan helps if the receiver has paused this
+ *    handle until a barrier arrives that depends on this program, so the send must return.
+ *  - If neither is possible and nothing moves, the call gives up with WEFT_AGAIN.
+ *
+ * _peer_flow.py is the counterpart in Python. Times are monotonic milliseconds. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct peer_wait {
+    bool is_send;
+    bool is_flush;
+    bool may_sleep; /* The call's timeout is not 0. */
+    bool has_receiver; /* Another thread receives while this thread sends. */
+
+    uint64_t blocked_ms; /* When a call first had to wait since the program last received. */
+    uint64_t lent_ms; /* That time, or the latest time since then at which all got a loan. */
+    uint64_t moved_ms; /* When this call last saw that bytes were written or taken. */
+
+    int64_t surplus_bytes; /* How much more the program has sent than it has taken. */
+    int64_t burst_bytes; /* The growth of the surplus since the program last began to receive. */
+    uint64_t queued_bytes;
+
+    /* The other fields are set only with WEFT_PEERS_ALIGN. */
+    uint64_t unsent_bytes;
+    bool awaits_sender; /* The call sends to a peer that also sends to this handle. */
+    bool has_open_barrier; /* That peer was sent a barrier, and has not been resumed since. */
+    bool has_event; /* A barrier or notice is in a queue that is not paused. */
+    bool has_full_queue; /* A queue that is not paused is full. */
+    bool holds_paused; /* A paused queue is full. */
+    bool are_all_paused; /* All other peers in the list are paused. */
+};
+
+/* Each time is UINT64_MAX if the remedy does not apply. */
+struct peer_plan {
+    uint64_t loan_ms;
+    uint64_t mutual_loan_ms; /* The time for a full queue whose sender holds this handle back. */
+    uint64_t overdraft_ms;
+    uint64_t give_up_ms;
+    const char *advice; /* The beginning of the reason if the call gives up or times out. */
+};
+
+struct peer_plan peer_flow_plan(const struct peer_wait *wait);

@@ -1,0 +1,288 @@
+#include "clients/c/peers/peer_handle.h"
+
+#include "base/macros.h"
+
+enum {
+    EVENTS_MAX = 64,
+    CATCH_UP_READS = 64, /* So many reads get through the sink's window. */
+    SERVE_INTERVAL_MS = 4, /* How often the sockets are served while the inbox has a backlog. */
+    CLOCK_STRIDE = 16, /* A fast receiver reads the clock only once in so many calls. */
+    SWEEP_INTERVAL_MS = 1000,
+};
+
+/* --- life cycle --- */
+
+static int check_arguments(const char *stage, unsigned options, struct error *err)
+{
+    if (stage == NULL || !shuffle_wire_is_stage(bytes_text(stage))) {
+        return error_set(err, PEER_INVALID,
+                "the name of a stage must have 1 to %d characters from A-Z a-z 0-9 . _ -",
+                SHUFFLE_STAGE_MAX);
+    }
+    if (strcmp(stage, "laminar") == 0) {
+        return error_set(err, PEER_INVALID, "the stage laminar is reserved; choose another name");
+    }
+    if ((options & ~(unsigned)(WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH)) != 0) {
+        return error_set(err, PEER_INVALID,
+                "the options are %u, but only WEFT_PEERS_ALIGN and WEFT_PEERS_WATCH are known",
+                options);
+    }
+    return WEFT_OK;
+}
+
+void peer_handle_init(
+        struct peer_handle *h, const struct peer_io *io, const char *stage, unsigned options)
+{
+    struct error err;
+
+    h->sockets.io = *io;
+    h->sink.sources = &h->sources;
+    h->sink.socket = peer_socket_of(&h->sockets, 0);
+    h->sink.inbox.options = options;
+    h->sources.sockets = &h->sockets;
+    h->sources.inbox = &h->sink.inbox;
+    h->flushed_bytes = UINT64_MAX;
+    if (check_arguments(stage, options, &err) != WEFT_OK) {
+        peer_sink_fail(&h->sink, PEER_INVALID, err.text);
+    } else if (stage != NULL) {
+        memcpy(h->sockets.stage, stage, strlen(stage) + 1);
+    }
+}
+
+static uint64_t traffic_bytes(const struct peer_handle *h)
+{
+    return h->sources.accepted_bytes + h->sink.inbox.received_bytes;
+}
+
+/* Only a close directly after a flush is clean, because programs detect an abort by its gap. */
+void peer_handle_prepare_close(struct peer_handle *h)
+{
+    peer_sources_prepare_close(&h->sources);
+    if (h->flushed_bytes == traffic_bytes(h)) {
+        peer_sink_report_done(&h->sink);
+    }
+}
+
+void peer_handle_close(struct peer_handle *h)
+{
+    peer_sources_close(&h->sources);
+    peer_sink_close(&h->sink);
+}
+
+int peer_handle_check(const struct peer_handle *h, struct error *err)
+{
+    const struct peer_sink *sink = &h->sink;
+
+    if (sink->failure != 0) {
+        return error_set(err, sink->failure, "%s", sink->reason.text);
+    }
+    if (sink->state != PEER_SINK_ATTACHING) {
+        return WEFT_OK;
+    }
+    if (sink->reason.text[0] == '\0') {
+        return error_set(err, WEFT_AGAIN, "the local node has not answered yet");
+    }
+    return error_set(err, WEFT_AGAIN, "%s", sink->reason.text);
+}
+
+/* --- the sockets --- */
+
+uint64_t peer_handle_now_ms(const struct peer_handle *h)
+{
+    return h->sockets.io.now_ms(h->sockets.io.owner);
+}
+
+bool peer_handle_advance(struct peer_handle *h)
+{
+    uint64_t keys[EVENTS_MAX];
+    size_t count;
+
+    peer_sources_write(&h->sources);
+    count = h->sockets.io.poll(h->sockets.io.owner, keys, EVENTS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        if (keys[i] == 0) {
+            peer_sink_advance(&h->sink);
+        } else {
+            peer_sources_advance(&h->sources, keys[i]);
+        }
+    }
+    h->served_ms = peer_handle_now_ms(h);
+    if (h->served_ms >= h->swept_ms + SWEEP_INTERVAL_MS) {
+        h->swept_ms = h->served_ms;
+        peer_sources_sweep(&h->sources, &h->sink.roster);
+        peer_sink_sweep(&h->sink);
+    }
+    return count > 0;
+}
+
+void peer_handle_catch_up(struct peer_handle *h)
+{
+    for (int i = 0; i < CATCH_UP_READS; i++) {
+        if (!peer_handle_advance(h)) {
+            return;
+        }
+    }
+}
+
+/* --- sending --- */
+
+static struct peer_thread *entry_of(struct peer_handle *h, uintptr_t thread)
+{
+    struct peer_thread *added;
+
+    for (size_t i = 0; i < MIN(h->threads_added, PEER_THREADS_MAX); i++) {
+        if (h->threads[i].id == thread) {
+            return &h->threads[i];
+        }
+    }
+    added = &h->threads[h->threads_added++ % PEER_THREADS_MAX];
+    *added = (struct peer_thread){.id = thread, .known_losses = UINT64_MAX};
+    return added;
+}
+
+struct peer_thread *peer_handle_note_sender(struct peer_handle *h, uintptr_t thread)
+{
+    struct peer_thread *entry = entry_of(h, thread);
+
+    entry->known_losses = MIN(entry->known_losses, h->reported_losses);
+    h->latest_sender = thread;
+    return entry;
+}
+
+bool peer_handle_append(struct peer_handle *h, uintptr_t thread, uint64_t node, struct bytes record)
+{
+    if (thread != h->latest_sender) {
+        (void)peer_handle_note_sender(h, thread);
+    }
+    return h->sink.failure == 0 && record.data != NULL && record.size < PACKER_ROOM_BYTES &&
+           peer_sources_append(&h->sources, node, record);
+}
+
+int peer_handle_end_flush(struct peer_handle *h, uintptr_t thread, struct error *err)
+{
+    struct peer_thread *entry = peer_handle_note_sender(h, thread);
+    bool has_loss = h->sources.losses > entry->known_losses;
+
+    entry->known_losses = UINT64_MAX;
+    h->latest_sender = 0;
+    h->reported_losses = h->sources.losses;
+    if (has_loss) {
+        return error_set(err, PEER_LOSS, "%s", h->sources.loss.text);
+    }
+    if (h->sink.inbox.queued_frames == 0) {
+        h->flushed_bytes = traffic_bytes(h);
+    }
+    return WEFT_OK;
+}
+
+/* --- receiving --- */
+
+int64_t peer_handle_surplus_bytes(const struct peer_handle *h)
+{
+    return (int64_t)(h->sources.accepted_bytes - h->sink.inbox.taken_bytes) - h->ignored_bytes;
+}
+
+/* The sockets are served during a backlog too, so that other senders and the notices do not wait
+ * for it. Without credit, that would only fill the inbox. */
+static void serve_during_backlog(struct peer_handle *h)
+{
+    if (++h->quick_receives > CLOCK_STRIDE && h->quick_receives % CLOCK_STRIDE != 0) {
+        return;
+    }
+    if (peer_sink_has_credit(&h->sink) && h->sink.inbox.queued_bytes > 0 &&
+            peer_handle_now_ms(h) >= h->served_ms + SERVE_INTERVAL_MS) {
+        h->quick_receives = 0;
+        peer_handle_catch_up(h);
+    }
+}
+
+void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread)
+{
+    int64_t surplus = peer_handle_surplus_bytes(h);
+
+    h->earlier_surplus_bytes = MIN(MAX(surplus, 0), PEER_INBOX_BYTES);
+    h->ignored_bytes += surplus - h->earlier_surplus_bytes;
+    h->receiver = thread;
+    h->receives++;
+    h->blocked_ms = 0;
+    peer_chunks_release(&h->sink.inbox.chunks);
+    serve_during_backlog(h);
+}
+
+bool peer_handle_pop(struct peer_handle *h, struct weft_message *message)
+{
+    size_t queued_bytes = h->sink.inbox.queued_bytes;
+    bool is_found = peer_inbox_pop(&h->sink.inbox, message);
+
+    if (h->sink.inbox.owes_credit || h->sink.inbox.queued_bytes != queued_bytes) {
+        peer_sink_write(&h->sink);
+    }
+    return is_found;
+}
+
+/* True if a peer that leaves can get no further message unless its program resumes a sender. */
+static bool has_reached_end(const struct peer_handle *h)
+{
+    return h->sink.state == PEER_SINK_LEFT ||
+           (h->sink.state == PEER_SINK_LEAVING && peer_inbox_is_full(&h->sink.inbox));
+}
+
+int peer_handle_explain_empty(struct peer_handle *h, struct error *err)
+{
+    static const char paused[] = "only paused senders have messages left, so resume them";
+    bool has_paused = h->sink.inbox.queued_bytes > 0;
+    int rc;
+
+    h->has_reported_end = has_reached_end(h);
+    if (h->has_reported_end && has_paused) {
+        return error_set(err, PEER_INVALID, "%s", paused);
+    }
+    if (h->has_reported_end) {
+        return error_set(err, WEFT_END, "this peer has left");
+    }
+    rc = peer_handle_check(h, err);
+    if (rc == WEFT_OK) {
+        return error_set(err, WEFT_AGAIN, "no message has arrived yet");
+    }
+    return has_paused ? error_prefix(err, rc, "%s; ", paused) : rc;
+}
+
+size_t peer_handle_drain(struct peer_handle *h, struct weft_message *messages, size_t capacity)
+{
+    bool has_read = false;
+    size_t count = 0;
+
+    peer_sources_write(&h->sources);
+    for (;;) {
+        while (count < capacity && peer_handle_pop(h, &messages[count])) {
+            if (messages[count++].kind != WEFT_MESSAGE_RECORD &&
+                    peer_inbox_aligns(&h->sink.inbox)) {
+                return count;
+            }
+        }
+        if (has_read || peer_inbox_is_ready(&h->sink.inbox)) {
+            return count;
+        }
+        (void)peer_handle_advance(h);
+        has_read = true;
+    }
+}
+
+bool peer_handle_is_readable(const struct peer_handle *h)
+{
+    return peer_inbox_is_ready(&h->sink.inbox) || h->sink.failure != 0 ||
+           (has_reached_end(h) && !h->has_reported_end);
+}
+
+void peer_handle_resume(struct peer_handle *h, uint64_t node)
+{
+    for (size_t i = 0; i < h->sink.inbox.count; i++) {
+        struct peer_queue *q = h->sink.inbox.queues[i];
+
+        if ((node == 0 || q->node == node) && peer_inbox_resume(q)) {
+            peer_sources_on_resume(&h->sources, q->node);
+            h->has_reported_end = false;
+            h->sink.changes++;
+        }
+    }
+}

@@ -1,0 +1,107 @@
+/* The handle of a peer as a core: its sink and sources, and the calls that never wait.
+ * peer_calls.h has the calls that may wait. The owner provides the lock.
+ *
+ * A `thread` is any number except 0 that identifies the calling thread. */
+#pragma once
+
+#include "clients/c/peers/peer_sink_posix.h"
+
+enum {
+    PEER_THREADS_MAX = 1024, /* A further thread replaces the entry of another. */
+};
+
+/* What the handle knows about a thread that sends or flushes. */
+struct peer_thread {
+    uintptr_t id;
+    /* The losses that had been reported at the thread's first send since its previous flush. Any
+     * later loss fails its next flush. UINT64_MAX if there has been no such send. */
+    uint64_t known_losses;
+    bool has_receiver; /* Another thread has received during a call of this thread. */
+};
+
+struct peer_handle {
+    struct peer_sockets sockets;
+    struct peer_sink sink;
+    uint64_t served_ms; /* When the sockets were last served. */
+    uint64_t swept_ms;
+
+    uintptr_t receiver; /* The thread that has received last. */
+    uint64_t receives; /* Counts the calls that receive. */
+    unsigned quick_receives; /* Counts them since the sockets were last served for a backlog. */
+    size_t waiting_receives;
+    bool has_reported_end;
+
+    /* See struct peer_wait. The surplus is the accepted bytes, less the taken and these. */
+    int64_t ignored_bytes;
+    int64_t earlier_surplus_bytes;
+    uint64_t blocked_ms; /* 0 if no call has waited since the program last received. */
+    uint64_t lent_ms;
+
+    uint64_t reported_losses;
+    /* The bytes that had been accepted and received when the latest flush succeeded with nothing
+     * unread. Otherwise UINT64_MAX. */
+    uint64_t flushed_bytes;
+    uintptr_t latest_sender; /* This thread's entry needs no update for another send. */
+    size_t threads_added;
+    struct peer_sources sources;
+    struct peer_thread threads[PEER_THREADS_MAX];
+};
+
+/* Prepares a handle whose memory is zeroed. It has failed if an argument is invalid, and otherwise
+ * peer_sink_open attaches it. */
+void peer_handle_init(
+        struct peer_handle *h, const struct peer_io *io, const char *stage, unsigned options);
+
+/* The first writes the handle's last frames. The second only frees it, as a forked child must. */
+void peer_handle_prepare_close(struct peer_handle *h);
+void peer_handle_close(struct peer_handle *h);
+
+uint64_t peer_handle_now_ms(const struct peer_handle *h);
+
+/* Counts the events after which a call that waits should try again. */
+static inline uint64_t peer_handle_changes(const struct peer_handle *h)
+{
+    return h->sink.changes + h->sources.changes;
+}
+
+/* Writes the buffers, and serves each socket that is ready once. Returns whether any was ready. */
+bool peer_handle_advance(struct peer_handle *h);
+
+/* Serves the sockets until everything that the node has written so far has been read. */
+void peer_handle_catch_up(struct peer_handle *h);
+
+/* Returns WEFT_OK once the handle is attached, WEFT_AGAIN before that, or its failure. */
+int peer_handle_check(const struct peer_handle *h, struct error *err);
+
+int64_t peer_handle_surplus_bytes(const struct peer_handle *h);
+
+/* --- sending --- */
+
+/* Notes that the thread sends or flushes, and returns its entry. */
+struct peer_thread *peer_handle_note_sender(struct peer_handle *h, uintptr_t thread);
+
+/* The fast path of a send. Returns false if the record needs a call of peer_calls.h. */
+bool peer_handle_append(
+        struct peer_handle *h, uintptr_t thread, uint64_t node, struct bytes record);
+
+/* Returns the result of a flush whose streams have ended. */
+int peer_handle_end_flush(struct peer_handle *h, uintptr_t thread, struct error *err);
+
+/* --- receiving --- */
+
+/* Begins a call that receives, which invalidates the messages of the previous one. */
+void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread);
+
+/* Removes the next message. If there is none, peer_handle_explain_empty returns the reason:
+ * WEFT_AGAIN, WEFT_END or a failure. */
+bool peer_handle_pop(struct peer_handle *h, struct weft_message *message);
+int peer_handle_explain_empty(struct peer_handle *h, struct error *err);
+
+/* Removes up to `capacity` messages, and returns their number. */
+size_t peer_handle_drain(struct peer_handle *h, struct weft_message *messages, size_t capacity);
+
+/* True if an event loop should receive even though no socket is ready. */
+bool peer_handle_is_readable(const struct peer_handle *h);
+
+/* Resumes one sender, or all if `node` is 0. */
+void peer_handle_resume(struct peer_handle *h, uint64_t node);

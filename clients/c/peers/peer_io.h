@@ -1,0 +1,48 @@
+/* The system interface of a peer's handle, and the kinds of its failures.
+ *
+ * Everything in this folder except the adaptors is a core. A handle has many connections, and
+ * most of its decisions depend on what a read or write has just achieved. The cores therefore call
+ * this table instead of returning actions. peer_epoll_posix.c implements it with sockets, and the
+ * simulator with its own buffers and clock. No function of the table waits. */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/error.h"
+
+/* The cores return an enum weft_result, with one of these codes in place of WEFT_ERROR. */
+enum peer_failure {
+    PEER_ABSENT = -1,
+    PEER_INVALID = -2,
+    PEER_NODE_DOWN = -3,
+    PEER_LOSS = -4,
+    PEER_NO_MEMORY = -5,
+};
+
+#define PEER_NO_MEMORY_TEXT "out of memory"
+
+enum peer_io_event {
+    PEER_IO_READABLE = 1,
+    PEER_IO_WRITABLE = 2,
+};
+
+struct peer_connection {
+    int fd; /* -1 while there is no connection. */
+    uint64_t key; /* The id of the receiving peer, or 0 for the handle's sink. */
+};
+
+struct peer_io {
+    void *owner;
+    uint64_t (*now_ms)(void *owner); /* The time is monotonic, and above 0. */
+    /* Connects to the node, sets `fd`, and watches for input. Returns WEFT_OK, a failure, or
+     * WEFT_AGAIN if the node accepts no connection at the moment. */
+    int (*connect)(void *owner, struct peer_connection *c, struct error *err);
+    void (*close)(void *owner, const struct peer_connection *c);
+    /* These return the number of bytes, which may be 0, or -1 at the end of the connection. */
+    ptrdiff_t (*read)(void *owner, const struct peer_connection *c, uint8_t *to, size_t size);
+    ptrdiff_t (*write)(
+            void *owner, const struct peer_connection *c, struct bytes head, struct bytes body);
+    /* Replaces the connection's set of enum peer_io_event. */
+    void (*watch)(void *owner, const struct peer_connection *c, unsigned events);
+    /* Stores the keys of the connections that have such an event, and returns their number. */
+    size_t (*poll)(void *owner, uint64_t *keys, size_t capacity);
+};

@@ -1,0 +1,132 @@
+#include "clients/c/peers/peer_roster.h"
+
+#include <stdlib.h>
+
+#include "base/sort.h"
+#include "clients/c/packer.h"
+
+void peer_roster_close(struct peer_roster *r)
+{
+    free(r->nodes);
+    free(r->sinks);
+}
+
+static size_t find_departed(const struct peer_roster *r, uint64_t node)
+{
+    size_t at = 0;
+
+    while (at < r->departed_count && r->departed[at] != node) {
+        at++;
+    }
+    return at;
+}
+
+bool peer_roster_has_departed(const struct peer_roster *r, uint64_t node)
+{
+    return find_departed(r, node) < r->departed_count;
+}
+
+void peer_roster_on_sign_of_life(struct peer_roster *r, uint64_t node)
+{
+    size_t at = find_departed(r, node);
+
+    if (at < r->departed_count) {
+        r->departed_count--;
+        memmove(r->departed + at, r->departed + at + 1, (r->departed_count - at) * sizeof(node));
+    }
+}
+
+static void note_departure(struct peer_roster *r, uint64_t node)
+{
+    if (r->departed_count == PEER_DEPARTED_MAX) {
+        peer_roster_on_sign_of_life(r, r->departed[0]);
+    }
+    r->departed[r->departed_count++] = node;
+}
+
+/* Reports each sink that is in `these` but not in `others`. */
+static void report_changes(struct peer_roster *r, struct peer_inbox *in,
+        enum weft_message_kind kind, struct bytes these, struct bytes others)
+{
+    const struct shuffle_wire_sinks sinks = {.packed = these};
+
+    for (size_t i = 0; i < shuffle_wire_sinks_count(&sinks); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(&sinks, i);
+
+        if (shuffle_wire_has_sink(&(struct shuffle_wire_sinks){.packed = others}, &id)) {
+            continue;
+        }
+        peer_inbox_push_notice(in, kind, id.node, bytes_of(NULL, 0));
+        if (kind == WEFT_MESSAGE_LEFT) {
+            note_departure(r, id.node);
+        } else {
+            peer_roster_on_sign_of_life(r, id.node);
+        }
+    }
+}
+
+bool peer_roster_set_sinks(struct peer_roster *r, struct peer_inbox *in, struct bytes sinks)
+{
+    struct bytes before = bytes_of(r->sinks, r->sinks_bytes);
+    uint8_t *copy = malloc(sinks.size + 1);
+
+    if (copy == NULL) {
+        return false;
+    }
+    if ((in->options & WEFT_PEERS_WATCH) != 0) {
+        report_changes(r, in, WEFT_MESSAGE_LEFT, before, sinks);
+        report_changes(r, in, WEFT_MESSAGE_JOINED, sinks, before);
+    }
+    free(r->sinks);
+    r->sinks = memcpy(copy, sinks.data, sinks.size);
+    r->sinks_bytes = sinks.size;
+    return true;
+}
+
+bool peer_roster_set_nodes(struct peer_roster *r, const struct shuffle_wire_peers *peers)
+{
+    struct reader reader = reader_of(peers->nodes);
+    size_t count = peers->nodes.size / sizeof(uint64_t);
+    uint64_t *nodes = realloc(r->nodes, (count + 1) * sizeof(uint64_t));
+
+    if (nodes == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < count; i++) {
+        nodes[i] = reader_u64le(&reader);
+    }
+    r->self = peers->self;
+    r->nodes = nodes;
+    r->count = count;
+    return true;
+}
+
+bool peer_roster_lists(const struct peer_roster *r, uint64_t node)
+{
+    size_t at = sort_position(&node, r->nodes, r->count, sizeof(node), sort_compare_id);
+
+    return at < r->count && r->nodes[at] == node;
+}
+
+/* Rendezvous hashing, with the score of shuffle/tables/key_owners.c. The larger id wins a tie. */
+uint64_t weft_peers_owner(const uint64_t *nodes, size_t count, const void *key, size_t size)
+{
+    uint64_t hash = packer_hash(bytes_of(key, size));
+    uint64_t best = 0;
+    uint64_t owner = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        uint8_t pair[2 * sizeof(uint64_t)];
+        struct writer w = writer_of(pair, sizeof(pair));
+        uint64_t score;
+
+        writer_u64le(&w, hash);
+        writer_u64le(&w, nodes[i]);
+        score = packer_hash(writer_bytes(&w));
+        if (score > best || (score == best && nodes[i] > owner)) {
+            best = score;
+            owner = nodes[i];
+        }
+    }
+    return owner;
+}

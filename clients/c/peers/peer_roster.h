@@ -1,0 +1,33 @@
+/* Membership as a handle sees it: the list of peers, its changes, and the owners of keys. */
+#pragma once
+
+#include "clients/c/peers/peer_inbox.h"
+
+enum {
+    /* So many departures are remembered. A send after an older one waits for its peer again. */
+    PEER_DEPARTED_MAX = 256,
+};
+
+/* Initialize this with zeros. */
+struct peer_roster {
+    uint64_t self;
+    uint64_t *nodes; /* The nodes in the latest PEERS. */
+    size_t count;
+    uint8_t *sinks; /* The latest ROSTER, or NULL if the node runs release 0.9. */
+    size_t sinks_bytes;
+    /* The nodes that were reported as LEFT, and have shown no sign of life since. */
+    uint64_t departed[PEER_DEPARTED_MAX];
+    size_t departed_count;
+};
+
+void peer_roster_close(struct peer_roster *r);
+
+/* These handle ROSTER and PEERS, and return false if there is no memory. The first queues LEFT and
+ * JOINED if the inbox has the option WEFT_PEERS_WATCH. */
+bool peer_roster_set_sinks(struct peer_roster *r, struct peer_inbox *in, struct bytes sinks);
+bool peer_roster_set_nodes(struct peer_roster *r, const struct shuffle_wire_peers *peers);
+
+void peer_roster_on_sign_of_life(struct peer_roster *r, uint64_t node);
+
+bool peer_roster_lists(const struct peer_roster *r, uint64_t node);
+bool peer_roster_has_departed(const struct peer_roster *r, uint64_t node);

@@ -1,0 +1,414 @@
+#include "clients/c/peers/peer_handle.h"
+
+#include "shuffle/wire/record.h"
+#include "tests/unit/clients/peers/fake_node.h"
+#include "tests/unit/clients/peers/frames.h"
+
+#define BYTES(literal) bytes_of(literal, sizeof(literal) - 1)
+#define PREFIX "\377WEFT\376\000"
+#define BARRIER BYTES(PREFIX "\001\7\0\0\0\0\0\0\0\6\0\0\0\0\0\0\0\5\0\0\0\0\0\0\0")
+
+static struct fake_node node;
+static struct peer_handle h;
+static struct peer_call call; /* The latest call. */
+static uint8_t mebibyte[(1 << 20) - SHUFFLE_WHOLE_HEAD_BYTES];
+#define LARGE bytes_of(mebibyte, sizeof(mebibyte))
+
+static int close_handle(void **state)
+{
+    fake_node_close(&node, &h);
+    return 0;
+}
+
+#define HANDLE_TEST(name) TEST_WITH(name, NULL, close_handle)
+
+/* --- the node --- */
+
+static void feed(uint64_t key, const struct frame *frame)
+{
+    uint8_t header[FRAME_HEADER_BYTES];
+
+    frame_put_header(header, frame->tag, frame->payload.size);
+    fake_pipe_put(&node.connections[key].to_handle, bytes_of(header, sizeof(header)));
+    fake_pipe_put(&node.connections[key].to_handle, frame->payload);
+    peer_handle_catch_up(&h);
+}
+
+/* Lists the nodes 1 to `count`, the first of which is the local one. */
+static void list_peers(uint64_t count, bool has_roster)
+{
+    uint8_t memory[2][128];
+    struct writer roster = writer_of(memory[0], sizeof(memory[0]));
+    struct writer ids = writer_of(memory[1], sizeof(memory[1]));
+
+    for (uint64_t id = 1; id <= count; id++) {
+        writer_u64le(&ids, id);
+        writer_u64le(&roster, id);
+        writer_u64le(&roster, 1);
+        writer_u64le(&roster, 1);
+    }
+    if (has_roster) {
+        feed(0, &(struct frame){SHUFFLE_TAG_ROSTER, writer_bytes(&roster)});
+    }
+    feed(0, frame_of(SHUFFLE_TAG_PEERS, &(struct shuffle_wire_peers){1, writer_bytes(&ids)}));
+}
+
+static void attach(unsigned options)
+{
+    fake_node_open(&node, &h, options);
+    list_peers(3, true);
+    feed(0, state_frame(SHUFFLE_STATE_ATTACHED, ""));
+}
+
+/* Delivers a DATA frame that lacks its last `missing` bytes. */
+static void deliver_cut(struct shuffle_wire_sender sender, struct bytes record, size_t missing)
+{
+    size_t size = SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_WHOLE_HEAD_BYTES + record.size;
+    struct writer w = writer_of(malloc(size), size);
+
+    feed(0, frame_of(SHUFFLE_TAG_SENDER, &sender));
+    shuffle_wire_encode_data_head(&w, 0, h.sink.inbox.received_records);
+    shuffle_record_put_whole(&w, record);
+    feed(0, &(struct frame){SHUFFLE_TAG_DATA, bytes_of(w.data, size - missing)});
+    free(w.data);
+}
+
+static void deliver(uint64_t from, struct bytes record)
+{
+    deliver_cut((struct shuffle_wire_sender){from, true}, record, 0);
+}
+
+/* Returns how many frames with this tag the handle has written since the previous call. */
+static size_t count_written(uint64_t key, uint8_t tag)
+{
+    struct bytes rest = fake_pipe_take(&node.connections[key].to_node, SIZE_MAX);
+    struct frame frame;
+    size_t count = 0;
+    size_t size;
+
+    while (frame_peek(rest, &frame, &size) == FRAME_WHOLE) {
+        count += frame.tag == tag;
+        rest = bytes_skip(rest, size);
+    }
+    return count;
+}
+
+/* --- the program --- */
+
+static int run(struct peer_call next)
+{
+    call = next;
+    return fake_call(&h, &call);
+}
+
+static int receive(void)
+{
+    static struct weft_message message;
+
+    return run((struct peer_call){.kind = PEER_CALL_RECEIVE, .message = &message});
+}
+
+static void expect(enum weft_message_kind kind, uint64_t from, struct bytes record)
+{
+    assert_int_equal(receive(), WEFT_OK);
+    assert_int_equal(call.message->kind, kind);
+    assert_int_equal(call.message->from, from);
+    assert_true(
+            bytes_equal(bytes_of(call.message->record.data, call.message->record.size), record));
+}
+
+static int send_within(int timeout_ms, uint64_t to, struct bytes record)
+{
+    static struct peer_send send;
+
+    send = (struct peer_send){.node = to, .kind = SHUFFLE_ENVELOPE_RECORD, .content = record};
+    return run((struct peer_call){
+            .kind = PEER_CALL_SEND, .timeout_ms = timeout_ms, .sends = &send, .sends_count = 1});
+}
+
+static int flush(uintptr_t thread)
+{
+    return run((struct peer_call){.kind = PEER_CALL_FLUSH, .thread = thread});
+}
+
+static void start_stream(uint64_t to)
+{
+    assert_int_equal(send_within(0, to, BYTES("first")), WEFT_AGAIN);
+    feed(to, frame_of(SHUFFLE_TAG_GRANT, &(struct shuffle_wire_grant){.record_max = 2 << 20}));
+    feed(to, state_frame(SHUFFLE_STATE_ATTACHED, ""));
+    assert_int_equal(send_within(0, to, BYTES("first")), WEFT_OK);
+}
+
+static void back_up_stream(uint64_t to)
+{
+    start_stream(to);
+    node.connections[to].is_full = true;
+    assert_int_equal(send_within(0, to, LARGE), WEFT_OK);
+}
+
+/* Lets the latest call sleep until it gives up, and returns how long that took. */
+static uint64_t await_giving_up(void)
+{
+    uint64_t began_ms = node.now_ms;
+    int rc;
+
+    do {
+        assert_in_range(call.outcome.retry_ms, node.now_ms + 1, began_ms + 60000);
+        node.now_ms = call.outcome.retry_ms;
+        rc = peer_calls_resume(&h, &call);
+    } while (rc == PEER_CALL_SLEEPS);
+    assert_int_equal(rc, WEFT_AGAIN);
+    return node.now_ms - began_ms;
+}
+
+/* --- messages --- */
+
+HANDLE_TEST(envelopes_have_a_meaning_only_in_streams_from_a_handle)
+{
+    struct weft_barrier barrier;
+
+    attach(0);
+    deliver(2, BYTES(PREFIX "\000" PREFIX "\002"));
+    deliver(2, BYTES(PREFIX));
+    deliver(2, BYTES(PREFIX "\077of a later release"));
+    deliver(2, BYTES(PREFIX "\001truncated"));
+    deliver(2, BARRIER);
+    deliver(2, BYTES(PREFIX "\002gap"));
+    deliver_cut((struct shuffle_wire_sender){3, false}, BYTES(PREFIX "\002gap"), 0);
+
+    expect(WEFT_MESSAGE_RECORD, 2, BYTES(PREFIX "\002"));
+    expect(WEFT_MESSAGE_RECORD, 2, BYTES(PREFIX));
+    expect(WEFT_MESSAGE_BARRIER, 2, BYTES(""));
+    barrier = call.message->barrier;
+    assert_true(barrier.checkpoint == 7 && barrier.epoch == 6 && barrier.flags == 5);
+    expect(WEFT_MESSAGE_LOST, 2, BYTES("gap"));
+    expect(WEFT_MESSAGE_RECORD, 3, BYTES(PREFIX "\002gap"));
+    assert_int_equal(h.sink.inbox.received_records, 7);
+    assert_int_equal(h.sink.inbox.queued_bytes, 0);
+}
+
+HANDLE_TEST(pause_holds_back_notices_and_messages_outlast_a_failure)
+{
+    attach(WEFT_PEERS_ALIGN);
+    deliver(2, BARRIER);
+    deliver(2, BYTES("old"));
+    feed(0, fail_frame(1, SHUFFLE_FAIL_SOURCE_LOST, "killed"));
+    deliver(2, BYTES("new"));
+    deliver(3, BYTES("other"));
+    feed(0, fail_frame(2, SHUFFLE_FAIL_DRAINING, "leaving"));
+
+    expect(WEFT_MESSAGE_BARRIER, 2, BYTES(""));
+    expect(WEFT_MESSAGE_RECORD, 3, BYTES("other"));
+    assert_int_equal(receive(), PEER_NODE_DOWN);
+    assert_contains(call.outcome.reason.text, "resume them; leaving");
+    peer_handle_resume(&h, 2);
+    expect(WEFT_MESSAGE_RECORD, 2, BYTES("old"));
+    expect(WEFT_MESSAGE_LOST, 2, BYTES("killed"));
+    expect(WEFT_MESSAGE_RECORD, 2, BYTES("new"));
+    assert_true(peer_handle_is_readable(&h));
+}
+
+TEST(senders_take_turns_only_with_an_option)
+{
+    for (unsigned options = 0; options <= WEFT_PEERS_ALIGN; options++) {
+        struct weft_message m[4];
+
+        attach(options);
+        for (int i = 0; i < 3; i++) {
+            deliver(2, BYTES("busy"));
+        }
+        deliver(3, BYTES("quiet"));
+        assert_int_equal(peer_handle_drain(&h, m, 4), 4);
+        assert_int_equal(m[options == 0 ? 3 : 1].from, 3);
+        fake_node_close(&node, &h);
+    }
+}
+
+TEST(every_truncation_of_a_frame_fails_the_handle)
+{
+    for (size_t missing = 1; missing <= 20; missing++) {
+        attach(0);
+        deliver_cut((struct shuffle_wire_sender){2, true}, BYTES("loom"), missing);
+        assert_int_equal(receive(), PEER_NODE_DOWN);
+        fake_node_close(&node, &h);
+    }
+}
+
+HANDLE_TEST(left_overtakes_records_and_fails_sends_until_a_sign_of_life)
+{
+    attach(WEFT_PEERS_WATCH);
+    deliver(3, BYTES("last"));
+    list_peers(2, true);
+    for (uint64_t id = 1; id <= 3; id++) {
+        expect(WEFT_MESSAGE_JOINED, id, BYTES(""));
+    }
+    expect(WEFT_MESSAGE_LEFT, 3, BYTES(""));
+    expect(WEFT_MESSAGE_RECORD, 3, BYTES("last"));
+    assert_int_equal(send_within(-1, 3, BYTES("x")), PEER_ABSENT);
+    deliver(3, BYTES("back"));
+    assert_int_equal(send_within(0, 3, BYTES("x")), WEFT_AGAIN);
+}
+
+/* --- older nodes --- */
+
+TEST(node_that_sends_no_list_of_peers_must_be_upgraded)
+{
+    for (int code = SHUFFLE_STATE_ATTACHED; code <= SHUFFLE_STATE_REFUSED; code++) {
+        fake_node_open(&node, &h, 0);
+        feed(0, reason_frame(SHUFFLE_REFUSED_INVALID));
+        feed(0, state_frame((uint8_t)code, ""));
+        node.connections[0].has_ended = true;
+        assert_int_equal(receive(), PEER_NODE_DOWN);
+        assert_contains(call.outcome.reason.text, "upgrade");
+        fake_node_close(&node, &h);
+    }
+}
+
+HANDLE_TEST(node_without_a_roster_gets_no_credit_and_permits_no_option)
+{
+    fake_node_open(&node, &h, 0);
+    list_peers(3, false);
+    deliver(2, LARGE);
+    expect(WEFT_MESSAGE_RECORD, 2, LARGE);
+    assert_int_equal(count_written(0, SHUFFLE_TAG_CREDIT), 0);
+    assert_int_equal(peer_sink_leave(&h.sink, NULL), PEER_INVALID);
+    fake_node_close(&node, &h);
+
+    fake_node_open(&node, &h, WEFT_PEERS_WATCH);
+    list_peers(3, false);
+    assert_int_equal(receive(), PEER_INVALID);
+}
+
+/* --- calls that wait --- */
+
+HANDLE_TEST(credit_returns_when_the_program_takes_a_message)
+{
+    attach(0);
+    deliver(2, LARGE);
+    assert_int_equal(count_written(0, SHUFFLE_TAG_CREDIT), 0);
+    expect(WEFT_MESSAGE_RECORD, 2, LARGE);
+    assert_int_equal(count_written(0, SHUFFLE_TAG_CREDIT), 1);
+}
+
+HANDLE_TEST(send_gives_up_after_ten_seconds_with_a_full_inbox)
+{
+    attach(0);
+    back_up_stream(2);
+    for (int i = 0; i < 64; i++) {
+        deliver(3, LARGE);
+    }
+    assert_int_equal(send_within(-1, 2, BYTES("x")), PEER_CALL_SLEEPS);
+    assert_int_equal(await_giving_up(), 10000);
+    assert_contains(call.outcome.reason.text, "receive them first");
+}
+
+HANDLE_TEST(flush_that_may_wait_for_a_paused_sender_gives_up_and_lends_nothing)
+{
+    attach(WEFT_PEERS_ALIGN);
+    back_up_stream(2);
+    deliver(2, BARRIER);
+    deliver(2, LARGE);
+    expect(WEFT_MESSAGE_BARRIER, 2, BYTES(""));
+    assert_int_equal(
+            run((struct peer_call){.kind = PEER_CALL_FLUSH, .timeout_ms = -1}), PEER_CALL_SLEEPS);
+    assert_int_equal(await_giving_up(), 10000);
+    assert_contains(call.outcome.reason.text, "resume them first");
+    assert_int_equal(count_written(0, SHUFFLE_TAG_CREDIT), 0);
+}
+
+HANDLE_TEST(overdraft_after_a_barrier_ends_at_64_mib)
+{
+    struct peer_send barrier = {
+            .node = 2, .kind = SHUFFLE_ENVELOPE_BARRIER, .content = bytes_skip(BARRIER, 8)};
+
+    attach(WEFT_PEERS_ALIGN);
+    start_stream(2);
+    assert_int_equal(
+            run((struct peer_call){.kind = PEER_CALL_SEND, .sends = &barrier, .sends_count = 1}),
+            WEFT_OK);
+    node.connections[2].is_full = true;
+    deliver(2, BARRIER);
+    for (int i = 0; i < 64; i++) {
+        assert_int_equal(send_within(-1, 2, LARGE), WEFT_OK);
+    }
+    assert_int_equal(send_within(-1, 2, LARGE), PEER_CALL_SLEEPS);
+    assert_int_equal(await_giving_up(), 1000);
+    assert_contains(call.outcome.reason.text, "receive first");
+}
+
+HANDLE_TEST(sends_that_wait_proceed_in_the_order_of_their_calls)
+{
+    struct peer_send send = {.node = 2, .kind = SHUFFLE_ENVELOPE_RECORD, .content = BYTES("b")};
+    struct peer_call later = {.kind = PEER_CALL_SEND,
+            .thread = 2,
+            .timeout_ms = -1,
+            .sends = &send,
+            .sends_count = 1};
+    struct bytes written;
+
+    attach(0);
+    back_up_stream(2);
+    assert_int_equal(send_within(-1, 2, BYTES("a")), PEER_CALL_SLEEPS);
+    assert_int_equal(fake_call(&h, &later), PEER_CALL_SLEEPS);
+    assert_true(later.is_parked);
+    node.connections[2].is_full = false;
+    assert_int_equal(peer_calls_resume(&h, &later), WEFT_OK);
+    assert_int_equal(peer_calls_resume(&h, &call), WEFT_OK);
+    written = fake_pipe_take(&node.connections[2].to_node, SIZE_MAX);
+    assert_int_equal(written.data[written.size - 1], 'b');
+}
+
+HANDLE_TEST(each_thread_that_has_sent_learns_of_a_loss_once)
+{
+    attach(0);
+    start_stream(2);
+    assert_true(peer_handle_append(&h, 2, 2, BYTES("of the second thread")));
+    feed(2, fail_frame(0, SHUFFLE_FAIL_NODE_LOST, "gone"));
+    assert_int_equal(flush(1), PEER_LOSS);
+    assert_int_equal(flush(3), WEFT_OK);
+    assert_int_equal(flush(2), PEER_LOSS);
+    assert_int_equal(flush(2), WEFT_OK);
+}
+
+HANDLE_TEST(invalid_send_or_busy_node_leaves_the_handle_usable)
+{
+    attach(0);
+    assert_int_equal(send_within(0, 0, BYTES("x")), PEER_INVALID);
+    assert_int_equal(send_within(0, 2, bytes_of(NULL, 1)), PEER_INVALID);
+    assert_int_equal(send_within(0, 2, bytes_of("", SHUFFLE_BODY_MAX + 1)), PEER_INVALID);
+    node.connect_result = WEFT_AGAIN;
+    assert_int_equal(send_within(0, 2, BYTES("x")), WEFT_AGAIN);
+    node.connect_result = WEFT_OK;
+    start_stream(2);
+    assert_int_equal(send_within(0, 2, bytes_of(mebibyte, 3 << 20)), PEER_INVALID);
+}
+
+/* --- the end --- */
+
+HANDLE_TEST(queue_and_source_of_a_peer_that_has_gone_are_freed)
+{
+    attach(0);
+    deliver(3, BYTES("last"));
+    expect(WEFT_MESSAGE_RECORD, 3, BYTES("last"));
+    list_peers(2, true);
+    assert_int_equal(send_within(0, 3, BYTES("x")), WEFT_AGAIN);
+    assert_true(h.sources.count == 1 && h.sink.inbox.count == 1);
+    node.now_ms += 5000;
+    peer_handle_catch_up(&h);
+    assert_true(h.sources.count == 0 && h.sink.inbox.count == 0);
+    assert_int_equal(node.connections[3].events, 0);
+}
+
+TEST(close_is_clean_only_directly_after_a_flush)
+{
+    for (int has_unread = 0; has_unread <= 1; has_unread++) {
+        attach(0);
+        assert_int_equal(flush(1), WEFT_OK);
+        if (has_unread) {
+            deliver(2, BYTES("late"));
+        }
+        peer_handle_prepare_close(&h);
+        assert_int_equal(count_written(0, SHUFFLE_TAG_DONE), !has_unread);
+        fake_node_close(&node, &h);
+    }
+}
