@@ -4,7 +4,7 @@
  * A `thread` is any number except 0 that identifies the calling thread. */
 #pragma once
 
-#include "clients/c/peers/peer_sink_posix.h"
+#include "clients/c/peers/peer_sink.h"
 
 enum {
     PEER_THREADS_MAX = 1024, /* A further thread replaces the entry of another. */

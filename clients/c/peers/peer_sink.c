@@ -1,4 +1,4 @@
-#include "clients/c/peers/peer_sink_posix.h"
+#include "clients/c/peers/peer_sink.h"
 
 #include <stdlib.h>
 

@@ -9,7 +9,7 @@
  * A node of release 0.9 knows no credit, so the sink stops reading while the inbox is full. */
 #pragma once
 
-#include "clients/c/peers/peer_sources_posix.h"
+#include "clients/c/peers/peer_sources.h"
 
 enum peer_sink_state {
     PEER_SINK_ATTACHING,

@@ -11,7 +11,7 @@
 #include "clients/c/packer.h"
 #include "clients/c/peers/peer_link.h"
 #include "clients/c/peers/peer_roster.h"
-#include "clients/c/peers/peer_socket_posix.h"
+#include "clients/c/peers/peer_socket.h"
 
 enum {
     /* The most peers that a handle remembers. It then forgets a peer without a connection. */

@@ -1,4 +1,4 @@
-#include "clients/c/peers/peer_socket_posix.h"
+#include "clients/c/peers/peer_socket.h"
 
 #include <assert.h>
 #include <stdlib.h>

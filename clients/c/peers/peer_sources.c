@@ -1,4 +1,4 @@
-#include "clients/c/peers/peer_sources_posix.h"
+#include "clients/c/peers/peer_sources.h"
 
 #include <assert.h>
 #include <inttypes.h>
