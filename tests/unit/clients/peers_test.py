@@ -12,7 +12,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/py
 
 from weft import Barrier, Message
 from weft import _protocol as wire
-from weft._peer_protocol import PeerCore, encode_barrier, encode_record, to_u64
+from weft._peer_messages import encode_barrier, encode_record, to_u64
+from weft._peer_protocol import PeerCore
 
 PREFIX = bytes.fromhex("ff 57 45 46 54 fe 00")
 STARTED = wire.frame(wire.STATE, b"\0")
@@ -49,8 +50,8 @@ class CoreTest(unittest.TestCase):
                          wire.frame(wire.PEERS, struct.pack("<3Q", 1, 1, 2)) + STARTED)
 
     def messages(self):
-        self.core.fill(is_all=True)
-        return list(self.core.rest)
+        self.core.inbox.fill_for_drain()
+        return list(self.core.inbox.rest)
 
     def sending(self, node=2):
         stream = feed(self.core.open_stream(node, 0), STARTED)
@@ -65,11 +66,12 @@ class Inbox(CoreTest):
         for byte in (sender(2) + data(b"", encode_barrier(1, 2, 3), PREFIX + b"\2gap")
                      + sender(3) + failure(code=wire.SOURCE_LOST)):
             feed(self.core, bytes([byte]))
-        self.core.fill(is_all=False)
+        self.core.inbox.fill()
         self.assertEqual(self.messages(), [
             Message("record", 2, b""), Message("barrier", 2, b"", Barrier(1, 2, 3)),
             Message("lost", 2, b"gap"), Message("lost", 3, b"gone")])
-        self.assertTrue(self.core.output.endswith(wire.sink_grant(3, 55)))
+        self.core.flush()
+        self.assertTrue(self.core.output.endswith(wire.sink_grant(3, 55, flags=32)))
 
     def test_records_that_resemble_envelopes_are_unchanged(self):
         records = [PREFIX, PREFIX + b"\0", encode_barrier(1, 2, 3)]
@@ -79,16 +81,16 @@ class Inbox(CoreTest):
 
     def test_unknown_and_truncated_envelopes_are_skipped(self):
         feed(self.core, sender(2) + data(PREFIX + b"\7", PREFIX + b"\1short") + data(b"x"))
-        self.assertTrue(self.core.fill(is_all=False))
-        self.assertEqual(list(self.core.rest), [Message("record", 2, b"x")])
+        self.assertTrue(self.core.inbox.fill())
+        self.assertEqual(list(self.core.inbox.rest), [Message("record", 2, b"x")])
 
     def test_full_inbox_has_room_after_a_message_is_taken(self):
         for _ in range(64):
-            self.assertFalse(self.core.is_full)
+            self.assertFalse(self.core.inbox.is_full)
             feed(self.core, data(bytes(1 << 20)))
-        self.assertTrue(self.core.is_full)
-        self.core.fill(is_all=False)
-        self.assertFalse(self.core.is_full)
+        self.assertTrue(self.core.inbox.is_full)
+        self.core.inbox.fill()
+        self.assertFalse(self.core.inbox.is_full)
 
     def test_older_node_is_told_from_another_refusal(self):
         for answer in STARTED, reason(1):
@@ -116,7 +118,7 @@ class Streams(CoreTest):
         self.core.settle(feed(self.core.open_stream(2, 0), reason(10)))
         self.assertEqual(self.core.streams[2].refusal, "why")
         self.assertEqual(self.messages(), [Message("reset", 2, b"gone")])
-        self.assertEqual(self.core.losses, {2: "gone"})
+        self.assertEqual(self.core.losses, {2: (1, "gone")})
         feed(self.core, sender(1) + self.sending().output)
         self.assertEqual([message.kind for message in self.messages()], ["lost", "record"])
 

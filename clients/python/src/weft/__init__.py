@@ -46,7 +46,16 @@ from ._batches import Batches
 from ._client import Changes, Keys, Node, Sink, Source, connect
 from ._group import Group, GroupError
 from ._partition import partition_of
-from ._peer_protocol import Barrier, Message, PeerError
+from ._peer_messages import (
+    AbsentPeerError,
+    Barrier,
+    EndOfMessagesError,
+    LostMessagesError,
+    Message,
+    NodeStoppingError,
+    PausedSendersError,
+    PeerError,
+)
 from ._peers import Peers
 from ._producer import Producer
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
@@ -56,6 +65,8 @@ from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, We
 # written by `pip freeze` can never install that project by mistake.
 __version__ = "0.10.0+cluster"
 
-__all__ = ["Barrier", "Batch", "Batches", "Changes", "Group", "GroupError", "Keys", "LeftOutError",
-           "Mark", "Message", "NoNodeError", "Node", "Outcome", "PeerError", "Peers", "Producer",
-           "Sink", "Source", "StreamError", "WeftError", "connect", "partition_of"]
+__all__ = ["AbsentPeerError", "Barrier", "Batch", "Batches", "Changes", "EndOfMessagesError",
+           "Group", "GroupError", "Keys", "LeftOutError", "LostMessagesError", "Mark", "Message",
+           "NoNodeError", "Node", "NodeStoppingError", "Outcome", "PausedSendersError", "PeerError",
+           "Peers", "Producer", "Sink", "Source", "StreamError", "WeftError", "connect",
+           "partition_of"]

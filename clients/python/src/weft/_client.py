@@ -29,7 +29,8 @@ from ._batches import Batches, BatchReader
 from ._blocking import deadline_of, run, wait_for_input
 from ._group import Group
 from ._link import socket_path
-from ._peer_protocol import to_u64
+from ._peer_messages import NodeId, node_id
+from ._peer_protocol import PeerCore
 from ._peers import Peers
 from ._protocol import (
     KeyOf,
@@ -133,7 +134,7 @@ class Node:
                timeout: Optional[float] = None,
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
-               name: Optional[str] = None, to: Optional[int] = None) -> Source:
+               name: Optional[str] = None, to: Union[int, str, None] = None) -> Source:
         """Opens a [`Source`](#weftsource), which sends records to a stage.
 
             with node.source("orders") as source:
@@ -208,7 +209,8 @@ class Node:
                              commit_interval)
         return Batches(reader, timeout)
 
-    def peers(self, stage: str, timeout: Optional[float] = None) -> Peers:
+    def peers(self, stage: str, timeout: Optional[float] = None, *, align: bool = False,
+              watch: bool = False) -> Peers:
         """Opens [`Peers`](#weftpeers), which exchanges messages with the programs that have opened
         this stage on other nodes. It must be the only reader of the stage on its own node.
 
@@ -216,14 +218,16 @@ class Node:
                 peers.send_to(peers.id, "hello")
                 print(peers.recv())
 
-        `timeout` is the default time limit of the handle's calls."""
-        return Peers(self.path, stage, timeout, self.timeout)
+        `timeout` is the default time limit of the handle's calls. With `align`, each barrier
+        [pauses its sender](peers.md#aligning-barriers) until `resume()`. With `watch`, the messages
+        "joined" and "left" [report each change](peers.md#watching-the-list) of the list."""
+        return Peers(self.path, PeerCore(stage, align, watch), timeout, self.timeout)
 
-    def register_peer(self, node: SupportsIndex, address: str,
+    def register_peer(self, node: NodeId, address: str,
                       timeout: Optional[float] = None) -> None:
         """Makes the local node reach the member with this id at an [address](peers.md#addresses)
         such as "192.0.2.7:7742", until the local node stops or you register another address."""
-        self.call("register_peer", timeout, node=str(to_u64("node", node, 1)),
+        self.call("register_peer", timeout, node=str(node_id(node)),
                   address=check_text(address))
 
     def group(self, name: str, size: int = 0,

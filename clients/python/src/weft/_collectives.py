@@ -6,11 +6,11 @@ from __future__ import annotations
 import array
 import math
 import operator
-import re
 import struct
 import sys
 from typing import Any, Callable, NamedTuple, Sequence
 
+from ._buffers import view_of
 from ._steps import Steps
 
 BUFFER_BYTES = 1 << 30  # The size of the longest buffer.
@@ -47,21 +47,6 @@ class Call(NamedTuple):
             return "exchange()"
         operation = {code: name for name, code in _OPERATIONS.items()}.get(self.operation)
         return f"allreduce({operation} of {self.length} {_TYPE_NAMES.get(self.type)})"
-
-
-def view_of(value: Any, what: str) -> memoryview:
-    """Returns the bytes of a str or any buffer in row-major order, if possible without a copy."""
-    try:
-        view = memoryview(value.encode() if isinstance(value, str) else value)
-    except TypeError:
-        raise TypeError(f"{what} must be a str or a buffer, such as bytes or an array, not "
-                        f"{type(value).__name__}") from None
-    # The names of a structure's fields stand between colons.
-    if "O" in view.format and "O" in re.sub(":[^:]*:", "", view.format):
-        raise TypeError(f"{what} is an array of objects, which contains only their addresses")
-    if view.nbytes > BUFFER_BYTES:
-        raise ValueError(f"{what} has {view.nbytes:,} bytes; a group accepts at most 1 GiB")
-    return view.cast("B") if view.c_contiguous and view.nbytes else memoryview(view.tobytes())
 
 
 class Assembly:
@@ -155,7 +140,7 @@ class Allreduce:
         if value_type is None:
             raise TypeError("allreduce() needs values of int64, float32 or float64, not of the "
                             f"type '{getattr(values, 'dtype', self._code)}'; convert them first")
-        self._input = view_of(values, "the array")
+        self._input = view_of(values, "the array", BUFFER_BYTES)
         self.call = Call(ALLREDUCE, value_type, _OPERATIONS[op],
                          len(self._input) // values.itemsize)
 
@@ -165,7 +150,7 @@ class Allreduce:
             result = self._values[:]
         else:
             result = sys.modules["numpy"].empty(self._values.shape, self._code)
-        output = view_of(result, "the result")
+        output = view_of(result, "the result", BUFFER_BYTES)
         # An empty array has one segment too, because every call is a barrier.
         for start in range(0, len(output) or 1, SEGMENT_BYTES):
             segment = slice(start, start + SEGMENT_BYTES)

@@ -40,7 +40,8 @@ from typing import (
 
 from . import _collectives
 from ._blocking import deadline_of, run
-from ._collectives import EMPTY_PIECE, PIECE, PIECE_BYTES, Allreduce, Assembly, Call, view_of
+from ._buffers import check_size, view_of
+from ._collectives import BUFFER_BYTES, EMPTY_PIECE, PIECE, PIECE_BYTES, Allreduce, Assembly, Call
 from ._group_abort import send_abort
 from ._group_arguments import (
     SIZE_MAX,
@@ -112,15 +113,15 @@ def _reject_record(sender: int, record: bytes) -> None:
 
 
 def _copy(record: object) -> bytes:
-    return record.encode() if isinstance(record, str) else view_of(record, "a record").tobytes()
+    if isinstance(record, str) and len(record) <= RECORD_BYTES:
+        return record.encode()
+    return view_of(record, "a record", RECORD_BYTES).tobytes()
 
 
 def _encode(records: list[bytes]) -> list[bytes]:
     """Returns the records with their heads, in pieces that each fit into a buffer."""
     longest = max(map(len, records), default=0)
-    if longest > RECORD_BYTES:
-        raise ValueError(f"a record of {longest:,} bytes is too long; a group accepts at most "
-                         f"{RECORD_BYTES:,}")
+    check_size(longest, "a record", RECORD_BYTES)
     parts = records * 2
     parts[::2], parts[1::2] = map(_pack_u32, map(len, records)), records
     step = 2 * max(1, FILLED_BYTES // (_U32.size + longest))
@@ -407,7 +408,7 @@ class Group:
         if isinstance(buffers, (str, bytes, bytearray, Mapping, Set)):
             raise TypeError("exchange() needs a list with one buffer for each rank, not "
                             f"{type(buffers).__name__}")
-        views = [view_of(buffer, "each item of an exchange")
+        views = [view_of(buffer, "each item of an exchange", BUFFER_BYTES)
                  for buffer in itertools.islice(buffers, self.size + 1)]
         if len(views) != self.size:
             raise ValueError(f"exchange() needs exactly {self.size} buffers, one for each rank; "

@@ -1,124 +1,47 @@
 """The protocol of peers (docs/internals/local.md, "Peers"). This module has no socket or clock.
 
-Its counterparts in C are peer_inbox.h and peer_link.h. An exception from a signal handler may end
-any method, so each change is either harmless to repeat, or made in one step (see `_atomic`)."""
+Its counterparts in C are peer_link.h, peer_sink.h and peer_roster.h. An exception from a signal
+handler may end any method, so each change is either harmless to repeat, or made in one step (see
+`_atomic`)."""
 
 from __future__ import annotations
 
 import contextlib
 import math
-import operator
 import re
 import struct
 from collections import deque
 from functools import partial
-from typing import Any, Iterator, Literal, NamedTuple, Optional, SupportsIndex
+from typing import Optional
 
 from . import _protocol as wire
 from ._atomic import at_once
+from ._peer_inbox import CREDIT_STEP_BYTES, Changes, Inbox, Queue
+from ._peer_messages import LOST_ENVELOPE, EndOfMessagesError, Message, PausedSendersError
 from ._protocol import SourceStream, Stream, StreamError, WeftError
 
 ABSENT_S = 3  # How long sends wait for an absent peer in each outage.
 CONNECT_S = 30  # How long sends wait for a live peer that does not answer.
-INBOX_BYTES = 64 << 20
+UNUSED_S = 5  # A stream stops waiting for its peer when no send has tried for so long.
+OUTAGE_MEMORY_S = 600  # Its outage is forgotten after this time.
 STREAMS_MAX = 4096  # A handle that knows so many peers forgets one whose stream has ended.
+DEPARTED_MAX = 256  # So many departures are remembered.
+NOTICES_MAX = 1 << 17  # Notices need no credit, so reading stops when so many are queued.
 
-_CHUNK_BYTES = 128  # The memory that a chunk needs in addition to its payload.
-_PREFIX = b"\xffWEFT\xfe\x00"
-_ESCAPE, _BARRIER, _LOST = _PREFIX + b"\0", _PREFIX + b"\1", _PREFIX + b"\2"
-_NUMBERS = struct.Struct("<QQQ")
-_INVALID, _NO_SUCH_NODE, _NO_SINK, _TARGET_NODE = 1, 11, 34, 47  # These are reason codes.
+# These are reason codes, and flags of GRANT.
+_INVALID, _SHUTTING_DOWN, _NO_SUCH_NODE, _PEER_CLOSED, _NO_SINK, _TARGET_NODE = 1, 3, 11, 13, 34, 47
+_PER_SENDER, _LEAVING = 32, 64
 _OLDER_NODE = "runs a release before 0.9, which does not support peers; upgrade it"
-
-
-class PeerError(WeftError):
-    """A message could not be sent to some peers, or may not have reached them. The handle remains
-    usable.
-
-    - `failed` is a dict with the id of each such node, and the reason.
-    - `timed_out` lists the other nodes for which a fan-out was still waiting at its timeout."""
-
-    def __init__(self, text: str, failed: dict[int, str]) -> None:
-        super().__init__(text)
-        self.failed = failed
-        self.timed_out: list[int] = []
-
-
-class Barrier(NamedTuple):
-    """A named tuple of the numbers `checkpoint`, `epoch` and `flags` that a peer has fanned out."""
-
-    checkpoint: int
-    epoch: int
-    flags: int
-
-
-class Message(NamedTuple):
-    """A named tuple with a [message](peers.md#messages) that `Peers` has received.
-
-    - `kind` is "record", "barrier", "lost" or "reset".
-    - `sender` is the id of the other node.
-    - `record` is bytes. For "lost" and "reset", it is the reason in UTF-8.
-    - `barrier` is a [`Barrier`](#weftbarrier), or None for the other kinds."""
-
-    kind: Literal["record", "barrier", "lost", "reset"]
-    sender: int
-    record: bytes
-    barrier: Optional[Barrier] = None
-
-
-def to_u64(name: str, value: SupportsIndex, least: int = 0) -> int:
-    try:
-        number = operator.index(value)
-    except TypeError:
-        raise TypeError(f"{name} is {value!r}, and must be an integer") from None
-    if not least <= number < 1 << 64:
-        raise ValueError(f"{name} is {number}, and must be between {least} and 2**64 - 1")
-    return number
-
-
-def _copy_buffer(record: Any) -> bytes:
-    if isinstance(record, str):
-        return record.encode()
-    with contextlib.suppress(TypeError), memoryview(record) as view:
-        if view.format != "O":  # An array of objects contains only their addresses.
-            return view.tobytes()
-    raise TypeError(f"a record must be a str or a buffer of data, not {type(record).__name__}")
-
-
-def encode_record(record: object) -> bytes:
-    body = record if type(record) is bytes else _copy_buffer(record)
-    if len(body) > wire.RECORD_BYTES:
-        raise ValueError(f"the record has {len(body):,} bytes, and the limit is 16 MiB")
-    return _ESCAPE + body if body.startswith(_PREFIX) and body != _PREFIX else body
-
-
-def encode_barrier(*numbers: SupportsIndex) -> bytes:
-    return _BARRIER + _NUMBERS.pack(*map(to_u64, Barrier._fields, numbers))
-
-
-def _decode(chunk: Message, has_envelopes: bool) -> Iterator[Message]:
-    """Yields the messages of a chunk, and skips envelopes of unknown kinds."""
-    if chunk.kind != "record":
-        yield chunk
-        return
-    sender = chunk.sender
-    for body in wire.split_data(chunk.record):
-        if not (has_envelopes and body.startswith(_PREFIX)) or body == _PREFIX:
-            yield Message("record", sender, body)
-        elif body.startswith(_ESCAPE):
-            yield Message("record", sender, body[len(_ESCAPE):])
-        elif body.startswith(_LOST):
-            yield Message("lost", sender, body[len(_LOST):])
-        elif body.startswith(_BARRIER) and len(body) >= len(_BARRIER) + _NUMBERS.size:
-            barrier = Barrier(*_NUMBERS.unpack_from(body, len(_BARRIER)))
-            yield Message("barrier", sender, b"", barrier)
+_WITHOUT_OPTIONS = ("the local node runs release 0.9, whose peers cannot align, watch or leave; "
+                    "upgrade it")
+_ONLY_PAUSED = "only paused senders have messages left, so resume them"
 
 
 class PeerStream(SourceStream):
     """A stream to one peer. It inherits an unreported gap and an outage from its predecessor.
 
     An outage begins when the node reports that the peer is absent, and ends when a stream starts.
-    The source stays attached when sends stop waiting, so it starts as soon as the peer appears."""
+    The source stays attached while sends keep trying, so it starts as soon as the peer appears."""
 
     default_waits_for = "its program has not received the earlier messages yet"
 
@@ -130,6 +53,13 @@ class PeerStream(SourceStream):
         self.follows_gap: bool = previous is not None and previous.leaves_gap
         self.is_settled = False  # The handle has dealt with the end of this stream.
         self.refusal = ""  # Why the stream could not start, until a send has reported that.
+        # The barriers that were sent to the peer, less the times that the program has resumed it.
+        self.open_barriers: int = 0 if previous is None else previous.open_barriers
+        self.used_at = now  # When a send last took the slow path.
+        self.written_at = -math.inf  # When records were last written.
+        # Records that must follow the waiting calls up to a number, with that number.
+        self._deferred: deque[tuple[int, bytes]] = deque()
+        self._deferred_bytes = 0
         self._now = now
         self._connect_until = now + CONNECT_S
         self._absent_until: float = math.inf
@@ -140,7 +70,22 @@ class PeerStream(SourceStream):
     @property
     def leaves_gap(self) -> bool:
         """Even acknowledged messages are lost if their receiver exits without reading its inbox."""
-        return bool(self.reason) if self.count > 0 else self.follows_gap
+        if self.count == 0:
+            return self.follows_gap
+        is_clean = self._reason_code == _PEER_CLOSED and self.acknowledged() == self.count
+        return bool(self.reason) and not is_clean
+
+    @property
+    def has_open_frame(self) -> bool:
+        return bool(self._packed) or self.is_collecting or self.is_ending
+
+    @property
+    def has_deferred(self) -> bool:
+        return bool(self._deferred)
+
+    @property
+    def has_outage(self) -> bool:
+        return not self.is_attached and self._absent_until != math.inf
 
     @property
     def deadline(self) -> float:
@@ -155,6 +100,8 @@ class PeerStream(SourceStream):
     def note_sign_of_life(self, now: float) -> None:
         """The first request of a restarted peer can overtake the gossip about its sink. Sends
         therefore wait once more, so that the reply does not fail."""
+        if self.is_over and not self.refusal:  # No source is attached whose start ends the outage.
+            self._absent_until, self._is_renewed = math.inf, False
         if now >= self._absent_until and not self._is_renewed:
             self._absent_until, self._is_renewed = now + ABSENT_S, True
 
@@ -163,8 +110,42 @@ class PeerStream(SourceStream):
             raise ValueError(f"the record has {len(body):,} bytes, but shuffle.max_frame and "
                              f"shuffle.memory_budget of the nodes allow only {self.record_bytes:,}")
         if self.follows_gap and self.count == 0:
-            self.add(_LOST + b"an earlier stream from that node has broken")
+            self.add(LOST_ENVELOPE + b"an earlier stream from that node has broken")
         self.add(body)
+
+    def append(self, body: bytes) -> bool:
+        """Adds the record to the open frame. Returns False if it does not fit."""
+        size = self._packed_bytes + wire.LENGTH_BYTES + len(body)
+        if size > wire.FRAME_BYTES:
+            return False
+        self._packed_bytes = size
+        self._packed += len(body).to_bytes(wire.LENGTH_BYTES, "little"), body
+        return True
+
+    def defer(self, call_number: int, body: bytes) -> bool:
+        """Accepts a record that must follow the waiting calls. If its caller had to wait too, busy
+        callers would take turns after every record. Returns False if the record does not fit."""
+        size = (self._deferred_bytes if self._deferred else 0) + wire.LENGTH_BYTES + len(body)
+        if size > wire.FRAME_BYTES:
+            return False
+        self._deferred_bytes = size
+        self._deferred.append((call_number, body))
+        return True
+
+    def release(self, call_number: float = math.inf) -> None:
+        """Adds the deferred records that precede that call to the open frame."""
+        if not self._deferred:
+            return
+        bodies = [body for number, body in self._deferred if number < call_number]
+        parts = [part for body in bodies for part in (self._head(body), body)]
+        size = sum(map(len, parts))
+        self._packed_bytes += size
+        self._deferred_bytes -= size
+        at_once(partial(self._packed.extend, parts), *[partial(self._deferred.popleft)] * len(bodies))
+
+    def end(self) -> None:
+        self.release()
+        super().end()
 
     def receive(self, now: float, is_open: bool) -> None:
         self._now = now
@@ -190,37 +171,70 @@ class PeerStream(SourceStream):
 
 
 class PeerCore(Stream):
-    """A handle's sink, its inbox, and the latest stream to each peer.
-
-    The inbox is a queue of chunks. A chunk is a notice, or a message whose `record` is a whole DATA
-    frame, because small records need many times their size once they are decoded."""
+    """A handle's sink, its inbox, its list of peers, and the latest stream to each peer."""
 
     default_waits_for = "no message has arrived yet"
 
-    def __init__(self, stage: str) -> None:
+    def __init__(self, stage: str, align: bool = False, watch: bool = False) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", wire.check_text(stage)) or stage == "laminar":
             raise ValueError(f"the stage is {stage!r}, but its name must have 1 to 64 characters "
                              "from A-Z a-z 0-9 . _ - and must not be laminar")
         super().__init__(wire.SINK, stage, wire.WHOLE, 0, None, None, "peer")
-        self.output += wire.sink_grant(0, 0)
         self.input = bytearray()
+        self.inbox = Inbox(align, watch)
         self.id = 0
         self.peers: list[int] = []
+        self.departed: dict[int, None] = {}  # These have had "left", and no sign of life since.
         self.streams: dict[int, PeerStream] = {}
-        self.losses: dict[int, str] = {}  # The next flush reports these.
-        self.rest: Iterator[Message] = iter(())  # The decoded messages, which precede the chunks.
-        self._chunks: deque[tuple[Message, bool]] = deque()
-        self._queued_bytes = 0
+        self.loss_count = 0
+        self.losses: dict[int, tuple[int, str]] = {}  # The number and reason of a peer's last loss.
+        self.is_leaving = self.has_left = False
+        self._roster: Optional[list[tuple[int, ...]]] = None  # A node of release 0.9 sends none.
         self._sender, self._has_envelopes = 0, False
-        self._received = 0, 0  # The numbers of records and of bytes.
+        self._granted = -1, False  # The records and the flag for leaving in the latest GRANT.
         self._has_forgotten_gap = False
 
     def acknowledged(self) -> int:
-        return self._received[0]
+        return self.inbox.received[0]
 
     @property
-    def is_full(self) -> bool:
-        return self._queued_bytes >= INBOX_BYTES
+    def has_credit(self) -> bool:
+        return self._roster is not None
+
+    @property
+    def is_node_stopping(self) -> bool:
+        return self._reason_code == _SHUTTING_DOWN
+
+    @property
+    def may_read(self) -> bool:
+        if self._roster is None:
+            return not self.inbox.is_full
+        return self.inbox.queued_notices + len(self.inbox.changes) < NOTICES_MAX
+
+    def leave(self) -> None:
+        self.check()
+        if not self.has_credit:
+            raise WeftError(_WITHOUT_OPTIONS)
+        self.is_leaving = True
+
+    def check_empty_inbox(self) -> None:
+        """Raises an error if no further message can be received."""
+        has_paused = self.inbox.queued_bytes > 0
+        if self.has_left or (self.is_leaving and self.inbox.is_full):
+            if has_paused:
+                raise PausedSendersError(_ONLY_PAUSED, {})
+            raise EndOfMessagesError("this peer has left")
+        if self.reason and has_paused:
+            raise StreamError(f"{_ONLY_PAUSED}; {self.reason}", self.acknowledged())
+        self.check()
+
+    def resume(self, node: int) -> None:
+        for queue in self.inbox.queues.values():
+            if node in (0, queue.node) and self.inbox.resume(queue):
+                if stream := self.streams.get(queue.node):
+                    stream.open_barriers = max(stream.open_barriers - 1, 0)
+
+    # --- streams to peers ---
 
     def open_stream(self, node: int, now: float) -> PeerStream:
         previous = self.streams.get(node)
@@ -242,30 +256,74 @@ class PeerCore(Stream):
     def settle(self, stream: PeerStream) -> None:
         """Reports the end of a stream if it has broken, and frees its buffers."""
         changes = []
+        stream.release()
         if stream.reason and stream.count > 0 and not stream.is_settled:
-            changes = self._pushing(Message("reset", stream.node, stream.reason.encode()))
+            if stream.leaves_gap or not self.inbox.has_options:
+                notice = Message("reset", stream.node, stream.reason.encode())
+                changes = self.inbox.pushing_notice(notice)
             if stream.acknowledged() < stream.count:
-                self.losses.setdefault(stream.node, stream.reason)
+                if len(self.losses) >= STREAMS_MAX:
+                    del self.losses[min(self.losses, key=self.losses.__getitem__)]
+                self.loss_count += 1
+                self.losses[stream.node] = self.loss_count, stream.reason
         stream.flush()
         stream.output.clear()
         at_once(*changes, partial(setattr, stream, "is_settled", True))
 
-    def _pushing(self, chunk: Message) -> list[partial[Any]]:
-        size = self._queued_bytes + _CHUNK_BYTES + len(chunk.record)
-        return [partial(self._chunks.append, (chunk, self._has_envelopes)),
-                partial(setattr, self, "_queued_bytes", size)]
+    def sweep(self, now: float) -> list[PeerStream]:
+        """Frees what is left of peers that have gone. Returns the streams that wait in vain."""
+        for node in sorted(self.inbox.queues.keys() - self.peers):
+            queue = self.inbox.queues[node]
+            if not (queue.chunks or queue.is_stopped):
+                self._send_credit(queue, queue.received_bytes, 1)
+                del self.inbox.queues[node]
+        unused = [self.streams[node] for node in self.streams.keys() - self.peers
+                  if now >= self.streams[node].used_at + UNUSED_S]
+        for stream in unused:
+            is_remembered = stream.has_outage and now < stream.used_at + OUTAGE_MEMORY_S
+            if stream.is_settled and not (stream.leaves_gap or is_remembered):
+                del self.streams[stream.node]
+        return [stream for stream in unused if not (stream.is_settled or stream.is_attached)]
 
-    def fill(self, is_all: bool) -> bool:
-        """Decodes all chunks, or only enough for one message. Returns False if `rest` is empty."""
-        while self._chunks and (is_all or operator.length_hint(self.rest) == 0):
-            chunks = list(self._chunks) if is_all else [self._chunks[0]]
-            messages = [message for chunk in chunks for message in _decode(*chunk)]
-            size = sum(_CHUNK_BYTES + len(chunk.record) for chunk, _ in chunks)
-            at_once(partial(messages.__setitem__, slice(0), self.rest),
-                    partial(setattr, self, "rest", iter(messages)),
-                    partial(setattr, self, "_queued_bytes", self._queued_bytes - size),
-                    *[partial(self._chunks.popleft)] * len(chunks))
-        return operator.length_hint(self.rest) > 0
+    # --- to the node ---
+
+    def _send_credit(self, queue: Queue, total: int, least: int = CREDIT_STEP_BYTES) -> None:
+        if total < queue.credited_bytes + least:
+            return
+        credit = wire.frame(wire.CREDIT, struct.pack("<QQ", queue.node, total - queue.credited_bytes))
+        at_once(partial(self.output.extend, credit if self.has_credit else b""),
+                partial(setattr, queue, "credited_bytes", total))
+
+    def lend(self, queue: Queue) -> None:
+        self._send_credit(queue, queue.received_bytes)
+
+    @property
+    def must_flush(self) -> bool:
+        return (bool(self.output or self.inbox.owed)
+                or self._granted != (self.inbox.received[0], self.is_leaving))
+
+    def flush(self) -> None:
+        """Moves the acknowledgement and the credit that are due to `output`."""
+        inbox = self.inbox
+        granted = inbox.received[0], self.is_leaving
+        if granted != self._granted:
+            flags = _PER_SENDER | _LEAVING if granted[1] else _PER_SENDER
+            self.output += wire.sink_grant(*inbox.received, flags=flags)
+            self._granted = granted
+        # A peer that stops lends to everyone, so that its senders can finish without waiting.
+        if (self.is_leaving or self._reason_code == _SHUTTING_DOWN) and not inbox.is_full:
+            for queue in inbox.queues.values():
+                self.lend(queue)
+        for queue in inbox.owed:
+            self._send_credit(queue, queue.taken_bytes)
+        inbox.owed.clear()
+
+    def report_done(self) -> None:
+        """Tells the node that the program has read everything, and is about to close normally."""
+        if self.has_credit:
+            self.output += wire.sink_done(self.acknowledged())
+
+    # --- from the node ---
 
     def receive(self, now: float, is_open: bool) -> None:
         """Handles the complete frames in `input`."""
@@ -280,25 +338,26 @@ class PeerCore(Stream):
         elif not is_open:
             self.fail("the local node has stopped; open a new handle when it is back")
 
-    def _handle(self, tag: int, payload: bytes, now: float) -> list[partial[Any]]:
+    def _handle(self, tag: int, payload: bytes, now: float) -> Changes:
         """Returns the changes that must be made in the step that removes the frame."""
         if tag == wire.DATA:
-            self._note_signs_of_life([self._sender], now)
-            records, size = wire.measure_data(payload)
-            received = self._received[0] + records, self._received[1] + size
-            return [*self._pushing(Message("record", self._sender, payload)),
-                    partial(setattr, self, "_received", received),
-                    partial(self.output.extend, wire.sink_grant(*received))]
+            self._note_sign_of_life(self._sender, now)
+            return self.inbox.pushing_data(self._sender, self._has_envelopes, payload)
+        if tag == wire.SENDER:
+            self._sender, self._has_envelopes = struct.unpack_from("<Q?", payload)
+            return []
+        self.inbox.alerts += 1
+        if tag == wire.ROSTER:
+            return self._handle_roster(list(struct.iter_unpack("<QQQ", payload)))
         if tag == wire.FAIL:
             code, text = wire.decode_failure(payload)
             if code == wire.SOURCE_LOST:
-                return self._pushing(Message("lost", self._sender, text.encode()))
+                return self.inbox.pushing_notice(Message("lost", self._sender, text.encode()))
             self.fail(text)
-        elif tag == wire.SENDER:
-            self._sender, self._has_envelopes = struct.unpack_from("<Q?", payload)
         elif tag == wire.PEERS:
-            self.id, *self.peers = struct.unpack_from(f"<{len(payload) // 8}Q", payload)
-            self._note_signs_of_life(self.peers, now)
+            self._handle_peers(payload, now)
+        elif tag == wire.MARK:
+            self.has_left = self.is_leaving
         elif tag == wire.REASON:
             self._reason_code = payload[0]
         elif tag == wire.STATE and self._is_older_node(payload[0]):
@@ -308,12 +367,32 @@ class PeerCore(Stream):
                 self._handle_state(payload)
         return []
 
+    def _handle_roster(self, roster: list[tuple[int, ...]]) -> Changes:
+        before, changes = set(self._roster or ()), []
+        if self.inbox.watches:
+            changes = [Message("left", sink[0], b"") for sink in sorted(before.difference(roster))]
+            changes += [Message("joined", sink[0], b"") for sink in roster if sink not in before]
+        listed = {sink[0] for sink in roster}
+        departed = [*self.departed, *(change.sender for change in changes)]
+        self.departed = dict.fromkeys([n for n in departed if n not in listed][-DEPARTED_MAX:])
+        return [partial(self.inbox.changes.extend, changes),
+                partial(setattr, self, "_roster", roster)]
+
+    def _handle_peers(self, payload: bytes, now: float) -> None:
+        if self.inbox.has_options and not self.has_credit:
+            self.fail(_WITHOUT_OPTIONS)
+            return
+        self.id, *self.peers = struct.unpack_from(f"<{len(payload) // 8}Q", payload)
+        for node in self.peers:
+            self._note_sign_of_life(node, now)
+
     def _is_older_node(self, state: int) -> bool:
         """The handle's ATTACH is valid, so a node that calls it invalid does not know peers."""
         if state == wire.REFUSED:
             return self._reason_code in (None, _INVALID)
         return state == wire.ATTACHED and self.id == 0
 
-    def _note_signs_of_life(self, nodes: list[int], now: float) -> None:
-        for node in self.streams.keys() & nodes:
-            self.streams[node].note_sign_of_life(now)
+    def _note_sign_of_life(self, node: int, now: float) -> None:
+        self.departed.pop(node, None)
+        if (stream := self.streams.get(node)) and not stream.is_attached:
+            stream.note_sign_of_life(now)

@@ -1,80 +1,56 @@
-"""The sockets of a peer's handle, and the calls that the blocking and the asyncio client share.
+"""The calls of a peer that the blocking and the asyncio client share.
 
-A call is a generator that never blocks, and yields a `Wait` if it cannot finish. `step` resumes it
-under the handle's lock after serving all sockets, which is why every call that waits also receives.
-The client waits for the epoll set without the lock. Any call may consume the event that another one
-waits for, so each change also wakes all `waiters`."""
+A call that may wait is a generator that never blocks, and yields a `Wait` if it cannot finish. `step`
+resumes it under the handle's lock after serving all sockets, which is why every call that waits also
+receives. The client sleeps without the lock, until the epoll set is readable or the call is woken."""
 
 from __future__ import annotations
 
-import math
-import queue
+import atexit
 import select
 import threading
 import time
+import warnings
 import weakref
-from collections.abc import Callable, Generator, Iterable
-from typing import NamedTuple, Optional, SupportsIndex, TypeVar, Union
+from typing import Callable, Optional, SupportsIndex, TypeVar
 
-from ._blocking import deadline_of
-from ._link import Link, connect, left_to_parent
-from ._peer_protocol import INBOX_BYTES, PeerCore, PeerError, PeerStream, to_u64
-from ._protocol import FRAME_BYTES, WeftError
+from ._link import left_to_parent
+from ._peer_messages import AbsentPeerError, LostMessagesError, NodeStoppingError, to_u64
+from ._peer_protocol import UNUSED_S, PeerCore, PeerStream
+from ._peer_sockets import READS_MAX, PeerSockets
+from ._peer_waits import Call, Caller, PeerWaits, Wait, Waits
+from ._protocol import FRAME_BYTES, LENGTH_BYTES, WeftError
 from ._steps import LINGER_S, PAUSE_S, QUEUE_BYTES
-from ._threads import Lock, Wakeup
+from ._threads import Lock
 
-STUCK_S = 10  # With a full inbox, a call gives up after this time without progress.
-READS_MAX = 64  # So many reads get through the sink's window.
+SERVE_S = 0.004  # How often the sockets are served while the inbox has a backlog.
 
 _Result = TypeVar("_Result")
-_Stream = Union[PeerCore, PeerStream]
-
-
-class Wait(NamedTuple):
-    reason: str
-    until: float = math.inf  # The call must be resumed at this time even without an event.
-
-
-Waits = Generator[Wait, None, None]
-
-
-class Call:
-    def __init__(self, waits: Waits, timeout: Optional[float], wake: Callable[[], None],
-                 timeout_error: type[TimeoutError] = TimeoutError) -> None:
-        self.waits = waits
-        self.began = time.monotonic()
-        self.deadline = deadline_of(timeout)
-        self.wake = wake
-        self.timeout_error = timeout_error
+_BUSY = "the local node is not accepting connections"
+_IN_LINE = Wait("earlier sends to that peer are still waiting")
 
 
 class PeerSteps:
-    def __init__(self, path: str, stage: str) -> None:
+    def __init__(self, handle: object, path: str, core: PeerCore) -> None:
+        """`handle` is the object that the program holds."""
         if not hasattr(select, "epoll"):
             raise WeftError("peers need select.epoll(), which gevent and eventlet remove; use "
                             "threads or asyncio instead")
-        self.core = PeerCore(stage)
-        self.epoll = select.epoll()
-        self.waiters: set[Callable[[], None]] = set()
+        self.core = core
+        self.inbox = core.inbox
         self.is_closed = self.is_inherited = False
-        self._path = path
+        self.fresh_until = 0.0  # Until this time, the client may take messages from `inbox.rest`.
         self._lock = Lock()
-        self._links: dict[_Stream, Link] = {}
-        self._by_descriptor: dict[int, _Stream] = {}
-        self._events: dict[_Stream, int] = {}
-        # A stream leaves these sets only after its work is done, so an interruption loses nothing.
-        self._ready: set[_Stream] = set()
-        self._unsent: set[_Stream] = set()
-        self._progress_at = 0.0
-        self._must_write: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._waits = PeerWaits(path, core)
+        self._sockets = self._waits.sockets
+        self.descriptor = self._sockets.epoll.fileno()
+        self._slept_at = 0.0
+        self._reported_losses = 0
+        self._flushed_bytes: Optional[int] = None  # See struct peer_handle in peer_handle.h.
         left_to_parent.add(self)
-        weakref.finalize(self, self._must_write.put, None)
-        threading.Thread(target=_write_often, args=(weakref.ref(self), self._must_write),
-                         name="weft", daemon=True).start()
-
-    def leave_to_parent(self) -> None:
-        self.is_inherited = True
-        self.core.rest = iter(())
+        threading.Thread(target=self._write_often, name="weft", daemon=True).start()
+        weakref.finalize(handle, self._drop).atexit = False
+        atexit.register(self._finish_at_exit)
 
     def _locked(self, function: Callable[..., _Result], argument: object) -> _Result:
         left_to_parent.detect_fork()
@@ -82,286 +58,369 @@ class PeerSteps:
             raise WeftError("this handle belongs to the process that opened it; open it after the "
                             "fork")
         if self._lock.is_owned:
-            raise WeftError("a signal handler may only close a handle that it has interrupted")
+            raise WeftError("a signal handler may call only leave() and close() of a handle that "
+                            "it has interrupted")
         try:
             return self._lock.call(function, argument)
         finally:
             if self.is_closed:
                 self.close()
 
+    def _check_open(self) -> None:
+        if self.is_closed:
+            raise WeftError("the handle is closed")
+
+    def _write_often(self) -> None:
+        """Runs in a background thread, and writes the buffers while the program does other work."""
+        while not self.is_closed:
+            self._sockets.must_write.get()
+            time.sleep(LINGER_S)
+            self._lock.call(PeerSockets.write_all, self._sockets)
+        self.close()  # The garbage collector may have closed the handle during the last write.
+
+    # --- the end of the handle ---
+
+    def leave_to_parent(self) -> None:
+        self.is_inherited = True
+        self.inbox.rest = iter(())
+
     def close(self) -> None:
         """If a signal handler calls this during another call, that call completes the work."""
         left_to_parent.detect_fork()
         self.is_closed = True
+        atexit.unregister(self._finish_at_exit)
         if not self.is_inherited and not self._lock.is_owned:
             self._lock.call(PeerSteps._disconnect, self)
 
+    def _traffic_bytes(self) -> int:
+        return self._waits.accepted_bytes + self.inbox.received[1]
+
     def _disconnect(self) -> None:
-        self.core.rest = iter(())
-        for stream in list(self._links):
-            if isinstance(stream, PeerStream) and stream.count == 0:
-                stream.end()  # A source that started after its send gave up must not count as lost.
-            self._write(stream)
-            self._drop(stream)
-        self._must_write.put(None)
-        self.wake()
+        self.inbox.rest = iter(())
+        if self._flushed_bytes == self._traffic_bytes():
+            self._flushed_bytes = None
+            self.core.report_done()
+        self._sockets.close()
+        self._waits.wake_all()
 
-    def wake(self) -> None:
-        for waiter in list(self.waiters):
-            waiter()
-
-    # --- sockets ---
-
-    def _connect(self, stream: _Stream) -> bool:
-        """Returns False if the node is not accepting connections at the moment."""
-        if stream not in self._links and not stream.is_over:
-            link = connect(self._path, stream.output)
-            if link is None:
-                return False
-            self._ready.add(stream)
-            self._by_descriptor[link.fileno()] = stream
-            self._links[stream] = link
-            self._write(stream)
-        return True
-
-    def _watch(self, stream: _Stream, events: int) -> None:
-        if self._events.get(stream) == events:
-            return
-        self._events.pop(stream, None)
+    def abort(self, error: BaseException) -> None:
+        """Closes the handle at the end of a `with` block that has raised an exception."""
         try:
-            # Without any events, epoll would still report a hang-up again and again.
-            self.epoll.modify(self._links[stream], events or select.EPOLLONESHOT)
-        except FileNotFoundError:
-            self.epoll.register(self._links[stream], events)
-        self._events[stream] = events
+            if isinstance(error, SystemExit) and not error.code:
+                self._warn_if_unflushed()
+            else:
+                self._flushed_bytes = None
+        finally:
+            self.close()
 
-    def _drop(self, stream: _Stream) -> None:
-        if stream in self._links:
-            self._watch(stream, 0)  # The socket stays in the set while a child process has a copy.
-            link = self._links.pop(stream)
-            del self._events[stream], self._by_descriptor[link.fileno()]
-            link.close()
+    def _warn_if_unflushed(self) -> None:
+        left_to_parent.detect_fork()
+        nodes = [stream.node for stream in self._open_streams()]
+        nodes += self._losses_after(self._reported_losses).keys() - nodes
+        if nodes and not (self.is_closed or self.is_inherited):
+            # Python hides a ResourceWarning by default.
+            warnings.warn(f"a peer of stage {self.core.stage} ended without a flush, so its last "
+                          f"messages to {_name(nodes)} may have been dropped; call flush() first",
+                          RuntimeWarning, stacklevel=1)
 
-    def _may_read(self, stream: _Stream) -> bool:
-        return stream is not self.core or not self.core.is_full
+    def _drop(self) -> None:
+        try:
+            self._warn_if_unflushed()
+        finally:
+            self.close()
 
-    def _write(self, stream: _Stream) -> None:
-        link = self._links.get(stream)
-        if link is not None:
-            if isinstance(stream, PeerStream) and stream in self._unsent:
-                stream.flush()
-            before = len(stream.output)
-            link.send()
-            if len(stream.output) < before:
-                self._progress_at = time.monotonic()
-            if len(stream.output) < QUEUE_BYTES <= before:
-                self.wake()
-            events = select.EPOLLIN if self._may_read(stream) else 0
-            self._watch(stream, events | select.EPOLLOUT if link.can_send else events)
-        if link is not None and link.can_send:
-            self._write_soon(stream)
-        else:
-            self._unsent.discard(stream)
-
-    def _write_soon(self, stream: _Stream) -> None:
-        self._unsent.add(stream)
-        if self._must_write.empty():
-            self._must_write.put(None)
-
-    def _write_all(self) -> None:
-        for stream in list(self._unsent):
-            self._write(stream)
-
-    def _serve(self, stream: _Stream) -> None:
-        self._ready.add(stream)
-        if stream in self._links and self._may_read(stream):
-            is_open = self._links[stream].receive_into(stream.input)
-            stream.receive(time.monotonic(), is_open is not False)
-            if is_open is not None:
-                self.wake()
-        self._write(stream)
-        if stream.is_over:
-            self._drop(stream)
-            if isinstance(stream, PeerStream):
-                self.core.settle(stream)
-        self._ready.discard(stream)
-
-    def _advance(self, rounds: int) -> None:
-        """Writes the buffers, and serves each socket that is ready up to `rounds` times."""
-        self._write_all()
-        for _ in range(rounds):
-            self._ready.update([self._by_descriptor[descriptor]
-                                for descriptor, _ in self.epoll.poll(0)
-                                if descriptor in self._by_descriptor])
-            if not self._ready:
-                return
-            for stream in list(self._ready):
-                self._serve(stream)
+    def _finish_at_exit(self) -> None:
+        """The handle stays open, because other threads and exit handlers may still use it."""
+        self._warn_if_unflushed()
+        if not self.is_inherited:
+            self._lock.call(PeerSockets.write_all, self._sockets)
 
     # --- running a call ---
+
+    def begin(self, call: Call) -> None:
+        """Gives the call its place among the others, which its first step would otherwise do."""
+        self._locked(self._begin, call)
+
+    def _begin(self, call: Call) -> None:
+        self._waits.add(call)
+        if call.kind in ("send", "flush") and call.caller.known_losses is None:
+            call.caller.known_losses = self._reported_losses
+
+    def cancel(self, call: Call) -> None:
+        """Ends a call after an exception."""
+        if call.number and not self.is_inherited:
+            self._lock.call(self._waits.remove, call)
+        call.waits.close()
+
+    def serve(self) -> None:
+        """Serves the sockets for the calls that sleep, and wakes those that are concerned."""
+        self._locked(self._sockets.advance, 1)
 
     def step(self, call: Call) -> Optional[float]:
         """Returns None if the call has finished, and otherwise how many seconds it may sleep."""
         return self._locked(self._step, call)
 
     def _step(self, call: Call) -> Optional[float]:
-        self.waiters.discard(call.wake)
-        if self.is_closed:
-            raise WeftError("the handle is closed")
-        # The sockets are read only if necessary, so that a slow program holds back its senders.
-        if next(call.waits, None) is None:
+        waits = self._waits
+        waits.sleeping.discard(call)
+        self._check_open()
+        if not call.number:
+            self._begin(call)
+        waits.note_overlap(call)
+        # The sockets are read only if necessary, because a node of release 0.9 knows no credit.
+        if (wait := next(call.waits, None)) and not call.is_parked:
+            self._sockets.advance()
+            waits.sleeping.add(call)  # The attempt itself may consume an event that concerns it.
+            wait = next(call.waits, None)
+        now = time.monotonic()
+        if wait and call.kind != "receive" and not call.is_parked:
+            wait = self._apply_remedies(call, wait, now)
+        if wait is None:
+            waits.remove(call)
             return None
-        self._advance(1)
-        if (wait := next(call.waits, None)) is None:
-            return None
-        now, deadline, advice = time.monotonic(), call.deadline, ""
-        if self.core.is_full:
-            deadline = min(deadline, max(call.began, self._progress_at) + STUCK_S)
-            advice = (f"{INBOX_BYTES >> 20} MiB of messages are waiting for this program, so "
-                      "receive them first; ")
-        if now >= deadline:
-            call.waits.throw(call.timeout_error(f"timed out: {advice}{wait.reason}"))
-        self.waiters.add(call.wake)
-        return max(0, min(deadline - now, wait.until - now, Wakeup.SLEEP_MAX_S))
+        if now >= call.deadline:
+            call.waits.throw(call.timeout_error(f"timed out: {wait.reason}"))
+        self._slept_at = now
+        return max(0, min(call.deadline, wait.until) - now)
 
-    # --- the calls ---
+    def _apply_remedies(self, call: Call, wait: Wait, now: float) -> Optional[Wait]:
+        plan = self._waits.plan(call, now)
+        until = min(wait.until, plan.give_up_at)
+        if now < plan.overdraft_at:
+            until = min(until, plan.overdraft_at)
+        else:
+            call.may_overdraw = True
+            if next(call.waits, None) is None:
+                return None
+            call.may_overdraw = False
+        if now >= plan.give_up_at:
+            call.deadline = now
+        return Wait(plan.advice + wait.reason, min(until, self._waits.lend(plan, now)))
+
+    # --- membership ---
 
     def open(self) -> Waits:
-        while not self._connect(self.core):
-            yield Wait("the local node is not accepting connections", time.monotonic() + PAUSE_S)
         while self.core.id == 0:
             self.core.check()
-            yield Wait(self.core.waits_for)
+            if self._sockets.connect(self.core):
+                yield Wait(self.core.waits_for)
+            else:
+                yield Wait(_BUSY, time.monotonic() + PAUSE_S)
 
     def await_peers(self, wanted: SupportsIndex, found: list[int]) -> Waits:
         count, core = to_u64("wait", wanted), self.core
         yield from self.open()
-        self._advance(READS_MAX)
+        self._sockets.advance(READS_MAX)
         while len(core.peers) < count and not core.reason:
             yield Wait(f"waiting for {count} peers of stage {core.stage}, which has only "
                        f"{len(core.peers)}")
         core.check()
         found += core.peers
 
-    def append(self, node: int, body: bytes) -> bool:
+    def leave(self) -> None:
+        """If a signal handler calls this during another call, the handle's thread does the work."""
+        self._check_open()
+        self.core.leave()
+        self._sockets.must_write.put(None)
+        if not self._lock.is_owned:
+            self._locked(PeerSockets.write_all, self._sockets)
+
+    # --- sending ---
+
+    def append(self, caller: Caller, node: int, body: bytes) -> bool:
         """The fast path of a send: adds the record to an open frame, or returns False."""
+        if caller.known_losses is None:
+            caller.known_losses = self._reported_losses
         return self._locked(self._append, (node, body))
 
     def _append(self, message: tuple[int, bytes]) -> bool:
-        stream = self.core.streams.get(message[0])
+        (node, body), waits = message, self._waits
+        stream = self.core.streams.get(node)
         if stream is None or not stream.is_collecting or stream.is_ending or self.is_closed:
             return False
-        self._add(stream, message[1])
-        return True
+        if node in waits.lines:
+            is_added = not waits.flushing and stream.defer(waits.last_number, body)
+        else:
+            is_added = stream.append(body)
+        if is_added:
+            waits.accepted_bytes += LENGTH_BYTES + len(body)
+        return is_added
 
-    def _add(self, stream: PeerStream, body: bytes) -> None:
-        self._write_soon(stream)
-        framed = stream.sent
+    def _add(self, stream: PeerStream, body: bytes, is_barrier: bool) -> None:
+        """The handle's thread cannot run while the program computes with the interpreter's lock, so
+        the first record on an idle stream does not wait for it."""
+        now = stream.used_at
+        is_idle = stream.written_at < max(now - LINGER_S, self._slept_at)
+        self._sockets.write_soon(stream)
         stream.add_message(body)
-        if stream.sent > framed or len(body) >= FRAME_BYTES // 2:
-            self._write(stream)
+        self._waits.accepted_bytes += LENGTH_BYTES + len(body)
+        stream.open_barriers += is_barrier
+        stream.written_at = now
+        if is_idle or is_barrier or len(body) >= FRAME_BYTES // 2:
+            self._sockets.write(stream)
 
-    def _try_send(self, node: int, body: bytes, failed: dict[int, str]) -> Optional[Wait]:
+    def _find_obstacle(self, node: int) -> str:
+        core = self.core
+        if node in core.departed:
+            self._sockets.advance(READS_MAX)  # A program that only sends must notice a return.
+        if core.is_node_stopping:
+            return "the local node is shutting down"
+        if node in core.departed or (node == core.id and core.is_leaving):
+            return "that peer has left"
+        if stream := core.streams.get(node):
+            self._sockets.serve(stream)  # An idle stream may have ended, and the message vanish.
+            refusal, stream.refusal = stream.refusal, ""
+            return refusal
+        return ""
+
+    def _try_send(self, call: Call, node: int, body: bytes, is_barrier: bool,
+                  failed: dict[int, str]) -> Optional[Wait]:
+        if not self._waits.is_first(call, node):
+            return _IN_LINE
+        if obstacle := self._find_obstacle(node):
+            failed[node] = obstacle
+            return None
         now, stream = time.monotonic(), self.core.streams.get(node)
-        if stream is not None:
-            self._serve(stream)  # An idle stream may have broken, and the message would vanish.
-            if stream.refusal:
-                failed[node], stream.refusal = stream.refusal, ""
-                return None
         if stream is None or stream.is_over:
             stream = self.core.open_stream(node, now)
-        if now >= stream.deadline and stream in self._links:
+        stream.used_at = now
+        if now >= stream.deadline and stream in self._sockets.links:
             failed[node] = stream.waits_for
             return None
-        if not self._connect(stream):
-            return Wait("the local node is not accepting connections", now + PAUSE_S)
-        if not stream.is_attached or stream.is_ending or len(stream.output) >= QUEUE_BYTES:
-            return Wait(stream.waits_for, stream.deadline)
-        self._add(stream, body)
+        if not self._sockets.connect(stream):
+            return Wait(_BUSY, now + PAUSE_S)
+        if not stream.is_attached:
+            return Wait(stream.waits_for, min(stream.deadline, now + UNUSED_S / 2))
+        if stream.is_ending or (len(stream.output) >= QUEUE_BYTES and not call.may_overdraw):
+            return Wait(stream.waits_for)
+        self._add(stream, body, is_barrier)
         return None
 
-    def send(self, nodes: list[int], body: bytes, is_barrier: bool = False) -> Waits:
+    def send(self, call: Call, nodes: list[int], body: bytes, is_barrier: bool = False) -> Waits:
         """Sends the message to each node as soon as that node's stream has room."""
+        call.nodes = nodes
+        return self._send(call, body, is_barrier)
+
+    def _send(self, call: Call, body: bytes, is_barrier: bool) -> Waits:
         failed: dict[int, str] = {}
         try:
             yield from self.open()
-            while nodes:
+            while call.nodes:
                 self.core.check()
-                waits = {node: wait for node in nodes
-                         if (wait := self._try_send(node, body, failed))}
-                if is_barrier:
-                    for node in (self.core.streams.keys() & nodes) - waits.keys():
-                        self._write(self.core.streams[node])
-                nodes = list(waits)
+                waits = {}
+                for node in call.nodes:
+                    if wait := self._try_send(call, node, body, is_barrier, failed):
+                        waits[node] = wait
+                    else:
+                        self._waits.leave_line(call, node)
+                call.nodes = nodes = list(waits)
                 if nodes:
+                    call.is_parked = all(wait is _IN_LINE for wait in waits.values())
                     yield Wait(f"nothing was sent to {_name(nodes)}: {waits[nodes[0]].reason}",
                                min(wait.until for wait in waits.values()))
         except TimeoutError as timeout:
             if not failed:
-                vars(timeout).update(failed=failed, timed_out=nodes)
+                vars(timeout).update(failed=failed, timed_out=call.nodes)
                 raise
         if failed:
-            error = PeerError(f"nothing was sent to {_name([*failed, *nodes])}: "
-                              f"{next(iter(failed.values()))}", failed)
-            error.timed_out = nodes
-            raise error
+            self._raise_failure(failed, call.nodes)
 
-    def flush(self) -> Waits:
-        streams = [stream for stream in self.core.streams.values()
-                   if stream.count > 0 and not stream.is_settled]
+    def _raise_failure(self, failed: dict[int, str], timed_out: list[int]) -> None:
+        node, reason = next(iter(failed.items()))
+        stream = self.core.streams.get(node)
+        is_refused = stream is not None and stream.is_refused and stream.is_node_stopping
+        kind = NodeStoppingError if is_refused or self.core.is_node_stopping else AbsentPeerError
+        error = kind(f"nothing was sent to {_name([*failed, *timed_out])}: {reason}", failed)
+        error.timed_out = timed_out
+        raise error
+
+    def _open_streams(self) -> list[PeerStream]:
+        return [stream for stream in list(self.core.streams.values())
+                if stream.count > 0 and not stream.is_settled]
+
+    def _losses_after(self, known: int) -> dict[int, str]:
+        return {node: reason for node, (number, reason) in list(self.core.losses.items())
+                if number > known}
+
+    def _await_earlier_sends(self, call: Call) -> Waits:
+        while call.nodes:
+            for node in [node for node in call.nodes if self._waits.is_first(call, node)]:
+                self._waits.leave_line(call, node)
+                call.nodes.remove(node)
+            if call.nodes:
+                yield Wait(f"waiting for node {call.nodes[0]}: {_IN_LINE.reason}")
+
+    def flush(self, call: Call) -> Waits:
+        yield from self._await_earlier_sends(call)
+        streams = self._open_streams()
         for stream in streams:
-            self._write_soon(stream)
+            self._sockets.write_soon(stream)
             stream.end()
+            self._sockets.write(stream)
+        self._waits.flushing.discard(call)
         for stream in streams:
+            call.nodes = [stream.node]
             while not stream.is_settled:
                 yield Wait(f"waiting for node {stream.node}: {stream.waits_for}")
-        losses, self.core.losses = self.core.losses, {}
+        losses = self._losses_after(call.caller.known_losses or 0)
+        call.caller.known_losses, self._reported_losses = None, self.core.loss_count
         if losses:
-            raise PeerError(f"messages to {_name(list(losses))} may have been lost: "
-                            f"{next(iter(losses.values()))}", losses)
+            raise LostMessagesError(f"messages to {_name(list(losses))} may have been lost: "
+                                    f"{next(iter(losses.values()))}", losses)
+        if not self.inbox.has_unread_data():
+            self._flushed_bytes = self._traffic_bytes()
 
-    def _fill(self, is_all: bool) -> bool:
-        if self.core.is_full:
-            self._write_soon(self.core)  # This resumes reading once there is room.
-        if self.core.fill(is_all):
-            return True
-        self.core.check()
-        return False
+    # --- receiving ---
+
+    def _take(self, fill: Callable[[], int]) -> int:
+        """Moves messages to the inbox's `rest`, and returns their credit."""
+        if self.inbox.is_full or not self.core.may_read:
+            self._sockets.write_soon(self.core)  # This resumes reading once there is room.
+        count = fill()
+        if self.inbox.owed:
+            self._sockets.write(self.core)
+        if not count:
+            self.core.check_empty_inbox()
+        return count
+
+    def fill(self, caller: Caller) -> bool:
+        """Begins a receive. Returns False if it needs `receive`, because no message is queued."""
+        return self._locked(self._fill, caller)
+
+    def _fill(self, caller: Caller) -> bool:
+        self._check_open()
+        self._waits.note_receive(caller)
+        now = time.monotonic()
+        # Other senders and the notices must not wait for a backlog.
+        if now >= self._sockets.served_at + SERVE_S and self.core.has_credit:
+            self._sockets.advance(READS_MAX)
+        self.fresh_until = now + SERVE_S
+        return bool(self._take(self.inbox.fill))
 
     def receive(self) -> Waits:
-        """Waits until the core's `rest` has a message."""
+        """Waits until the inbox's `rest` has a message."""
         yield from self.open()
-        while not self._fill(is_all=False):
+        while not self._take(self.inbox.fill):
             yield Wait(self.core.default_waits_for)
 
-    def drain(self) -> None:
-        """Moves all messages that have arrived to the core's `rest`."""
-        self._locked(PeerSteps._drain, self)
+    def drain(self, caller: Caller) -> int:
+        """Returns how many messages the client must take from the inbox's `rest`."""
+        return self._locked(self._drain, caller)
 
-    def _drain(self) -> None:
-        if self.is_closed:
-            raise WeftError("the handle is closed")
-        self._connect(self.core)
-        self._advance(READS_MAX)
-        self._fill(is_all=True)
+    def _drain(self, caller: Caller) -> int:
+        self._check_open()
+        self._waits.note_receive(caller)
+        self._sockets.connect(self.core)
+        self._sockets.advance(READS_MAX)
+        return self._take(self.inbox.fill_for_drain)
 
+    def resume(self, node: int) -> None:
+        self._locked(self._resume, node)
 
-def node_ids(nodes: Iterable[SupportsIndex]) -> list[int]:
-    return list(dict.fromkeys(to_u64("node", node, 1) for node in nodes))
+    def _resume(self, node: int) -> None:
+        self._waits.wake_all()
+        self.core.resume(node)
 
 
 def _name(nodes: list[int]) -> str:
     return ("node " if len(nodes) == 1 else "nodes ") + ", ".join(map(str, nodes))
-
-
-def _write_often(steps_of: Callable[[], Optional[PeerSteps]],
-                 must_write: queue.SimpleQueue[None]) -> None:
-    """Runs in a background thread, and writes the buffers while the program does something else."""
-    while True:
-        must_write.get()
-        time.sleep(LINGER_S)
-        steps = steps_of()
-        if steps is None or steps.is_closed:
-            return
-        steps._lock.call(PeerSteps._write_all, steps)
-        del steps

@@ -4,15 +4,35 @@ from __future__ import annotations
 
 import builtins
 import contextlib
+import itertools
 import math
 import select
 import socket
+import threading
 import weakref
-from typing import Iterable, Optional, SupportsIndex
+from time import monotonic
+from typing import Iterable, Optional, SupportsIndex, Union
 
-from ._peer_protocol import Message, encode_barrier, encode_record, to_u64
-from ._peer_steps import Call, PeerSteps, Waits, node_ids
+from ._peer_messages import (
+    EndOfMessagesError,
+    Message,
+    NodeId,
+    encode_barrier,
+    encode_record,
+    node_id,
+    node_ids,
+    owner_of,
+)
+from ._peer_protocol import PeerCore
+from ._peer_steps import PeerSteps
+from ._peer_waits import Call, Caller, Kind, Waits
 from ._protocol import WeftError
+from ._threads import Wakeup
+
+
+class _Thread(threading.local):
+    def __init__(self) -> None:
+        self.caller = Caller()
 
 
 class _Sleeper:
@@ -23,6 +43,8 @@ class _Sleeper:
         for end in self._reader, self._writer:
             end.setblocking(False)
             weakref.finalize(self, end.close).atexit = False
+        self._parked_poll = select.poll()
+        self._parked_poll.register(self._reader, select.POLLIN)
         self._poll = select.poll()
         self._poll.register(descriptor, select.POLLIN)
         self._poll.register(self._reader, select.POLLIN)
@@ -31,46 +53,59 @@ class _Sleeper:
         with contextlib.suppress(BlockingIOError):
             self._writer.send(b"!")
 
-    def sleep(self, seconds: float) -> None:
-        if self._reader.fileno() in dict(self._poll.poll(math.ceil(seconds * 1000))):
+    def sleep(self, seconds: float, is_parked: bool) -> None:
+        poll = self._parked_poll if is_parked else self._poll
+        timeout_ms = math.ceil(min(seconds, Wakeup.SLEEP_MAX_S) * 1000)
+        if self._reader.fileno() in dict(poll.poll(timeout_ms)):
             self._reader.recv(4096)
 
 
 class Peers:
     """The handle of a [peer](peers.md). `node.peers()` returns it. Iterating over it yields each
-    [`Message`](#weftmessage) until the handle is closed. The end of a `with` block calls `flush()`
-    unless the block has raised an exception, and then closes the handle.
+    [`Message`](#weftmessage) until the handle has left or is closed. The end of a `with` block
+    calls `flush()` unless the block has raised an exception, and then closes the handle. A program
+    that ends with unflushed messages, without `close()` or through `sys.exit(0)`, gets a warning.
 
-    The attribute `timeout` limits each call that has no timeout of its own. The handle remains
-    usable after a [`PeerError`](#weftpeererror), a `TimeoutError` or a `KeyboardInterrupt`. Any
-    other `WeftError` means that the handle is closed, or that its own node has stopped.
+    The attribute `timeout` limits each call that has no timeout of its own. Even without one, a
+    send or flush raises `TimeoutError` if the inbox is full and nothing has moved for ten seconds,
+    and in the other cases in which [it might wait forever](peers.md#sending-before-receiving).
 
-    Any threads may send while one receives. A signal handler may call only `close()`. A send that a
-    signal has interrupted has either sent its whole record or nothing. A forked child cannot use
-    its parent's handle, and does not disturb it."""
+    The handle remains usable after a [`PeerError`](#weftpeererror), a `TimeoutError` or a
+    `KeyboardInterrupt`. Any other `WeftError` means that the handle has left or is closed, or that
+    its own node has stopped. The id of a node is an integer, or a string of digits.
 
-    def __init__(self, path: str, stage: str, timeout: Optional[float],
+    Any threads may send while one receives. A signal handler may call only `leave()` and `close()`.
+    A send that a signal has interrupted has either sent its whole record or nothing. A forked child
+    cannot use its parent's handle, and does not disturb it."""
+
+    def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
                  open_timeout: float) -> None:
         self.timeout = timeout
-        self._steps = PeerSteps(path, stage)
+        self._steps = PeerSteps(self, path, core)
+        self._thread = _Thread()
         self._sleepers: builtins.list[_Sleeper] = []  # No call is using these.
         try:
-            self._run(self._steps.open(), open_timeout)
+            self._run(self._call("list", open_timeout), self._steps.open())
         except BaseException:
             self.close()
             raise
 
-    def _run(self, waits: Waits, timeout: Optional[float]) -> None:
+    def _call(self, kind: Kind, timeout: Optional[float]) -> Call:
+        return Call(kind, self._thread.caller, self.timeout if timeout is None else timeout)
+
+    def _run(self, call: Call, waits: Waits) -> None:
         try:
             sleeper = self._sleepers.pop()
         except IndexError:
-            sleeper = _Sleeper(self._steps.epoll.fileno())
-        call = Call(waits, self.timeout if timeout is None else timeout, sleeper.wake)
+            sleeper = _Sleeper(self._steps.descriptor)
+        call.waits, call.wake = waits, sleeper.wake
         try:
             while (seconds := self._steps.step(call)) is not None:
-                sleeper.sleep(seconds)
+                sleeper.sleep(seconds, call.is_parked)
+        except BaseException:
+            self._steps.cancel(call)
+            raise
         finally:
-            self._steps.waiters.discard(call.wake)
             self._sleepers.append(sleeper)
 
     @property
@@ -82,20 +117,27 @@ class Peers:
         """Returns the ids of the live nodes that read the stage, including the local node, in
         ascending order. Waits until there are at least `wait` of them."""
         found: builtins.list[int] = []
-        self._run(self._steps.await_peers(wait, found), timeout)
+        self._run(self._call("list", timeout), self._steps.await_peers(wait, found))
         return found
 
-    def send_to(self, node: SupportsIndex, record: object, timeout: Optional[float] = None) -> None:
+    @staticmethod
+    def owner(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
+        """Returns the one of `nodes` that [owns the key](peers.md#owners-of-keys)."""
+        return owner_of(nodes, key)
+
+    def send_to(self, node: NodeId, record: object, timeout: Optional[float] = None) -> None:
         """Queues a copy of the record for the peer on that node. The record is a str, which is
-        encoded as UTF-8, or any buffer of up to 16 MiB, such as bytes or a NumPy array.
+        encoded as UTF-8, or any buffer of up to 16 MiB, such as bytes or a NumPy array. Masked
+        arrays and arrays of objects are refused.
 
-        Raises `PeerError` if the peer [is absent](peers.md#when-a-call-waits). A call that fails or
-        times out has sent nothing."""
-        to, body = to_u64("node", node, 1), encode_record(record)
-        if not self._steps.append(to, body):
-            self._run(self._steps.send([to], body), timeout)
+        Raises `AbsentPeerError` if the peer [is absent](peers.md#when-a-call-waits). A call that
+        fails or times out has sent nothing."""
+        to, body = node_id(node), encode_record(record)
+        if not self._steps.append(self._thread.caller, to, body):
+            call = self._call("send", timeout)
+            self._run(call, self._steps.send(call, [to], body))
 
-    def fan_out_barrier(self, nodes: Iterable[SupportsIndex], checkpoint: SupportsIndex,
+    def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,
                         epoch: SupportsIndex = 0, flags: SupportsIndex = 0,
                         timeout: Optional[float] = None) -> None:
         """Sends a barrier with these three numbers to each node, after its earlier records.
@@ -103,25 +145,48 @@ class Peers:
         The call tries every node. It then raises `PeerError` if any has failed, or else
         `TimeoutError` if any has timed out. Both errors have the attributes `failed` and
         `timed_out`. Repeat the call only for those nodes, or the others get the barrier twice."""
-        body = encode_barrier(checkpoint, epoch, flags)
-        self._run(self._steps.send(node_ids(nodes), body, is_barrier=True), timeout)
+        call, body = self._call("send", timeout), encode_barrier(checkpoint, epoch, flags)
+        self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
+
+    def _fill(self, timeout: Optional[float]) -> None:
+        if not self._steps.fill(self._thread.caller):
+            self._run(self._call("receive", timeout), self._steps.receive())
 
     def recv(self, timeout: Optional[float] = None) -> Message:
         """Waits for the next [`Message`](#weftmessage)."""
+        if monotonic() >= self._steps.fresh_until:
+            self._fill(timeout)
         while True:
-            for message in self._steps.core.rest:
+            for message in self._steps.inbox.rest:
                 return message
-            self._run(self._steps.receive(), timeout)
+            self._fill(timeout)
 
     def drain(self) -> builtins.list[Message]:
-        """Returns the messages that have arrived, without waiting."""
-        self._steps.drain()
-        return [*self._steps.core.rest]
+        """Returns the messages that have arrived, without waiting. With `align`, the list ends
+        after the first message that is not a record."""
+        count = self._steps.drain(self._thread.caller)
+        return [*itertools.islice(self._steps.inbox.rest, count)]
+
+    def resume(self, node: Optional[NodeId] = None) -> None:
+        """Ends the [pause](peers.md#aligning-barriers) of one sender, or by default of all."""
+        self._steps.resume(0 if node is None else node_id(node, 0))
+
+    def leave(self) -> None:
+        """Begins a [planned stop](peers.md#leaving), and does not wait for it. Keep receiving until
+        the iteration ends, or until `recv()` or `drain()` raises `EndOfMessagesError`.
+
+            with node.peers("mesh") as peers:
+                signal.signal(signal.SIGTERM, lambda *_: peers.leave())
+                for message in peers:
+                    print(message)"""
+        self._steps.leave()
 
     def flush(self, timeout: Optional[float] = None) -> None:
         """Waits until everything that was sent has reached the receivers' handles. Raises
-        `PeerError` if a stream has broken with unacknowledged messages since the last flush."""
-        self._run(self._steps.flush(), timeout)
+        `LostMessagesError` if a stream has broken with unacknowledged messages since the last
+        flush. Each thread or task that has sent is told of that loss."""
+        call = self._call("flush", timeout)
+        self._run(call, self._steps.flush(call))
 
     def close(self) -> None:
         """Closes the handle without waiting. Call `flush()` first, or the receivers get "lost"."""
@@ -131,22 +196,28 @@ class Peers:
         return self
 
     def __next__(self) -> Message:
+        is_fresh = monotonic() < self._steps.fresh_until
         while True:
-            for message in self._steps.core.rest:
-                return message
+            if is_fresh:
+                for message in self._steps.inbox.rest:
+                    return message
             try:
-                self._run(self._steps.receive(), None)
-            except WeftError:
-                if self._steps.is_closed:
+                self._fill(None)
+            except WeftError as error:
+                if self._steps.is_closed or isinstance(error, EndOfMessagesError):
                     raise StopIteration from None
                 raise
+            is_fresh = True
 
     def __enter__(self) -> Peers:
         return self
 
     def __exit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
         try:
-            if error is None and not (self._steps.is_closed or self._steps.is_inherited):
+            if error is not None:
+                self._steps.abort(error)
+            elif not (self._steps.is_closed or self._steps.is_inherited):
+                self._thread.caller = Caller()  # A loss that any thread has handled is no error.
                 self.flush()
         finally:
             self.close()

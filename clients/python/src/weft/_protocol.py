@@ -32,6 +32,7 @@ _Event = TypeVar("_Event")
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
 WORKER, POSITION, REASON, SOURCES, SENDER, PEERS = 0x46, 0x47, 0x48, 0x49, 0x4D, 0x4E
+ROSTER, CREDIT = 0x4F, 0x50
 ATTACHED, WAITING, REFUSED = 0, 1, 2
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK, PARTITION_SINK = 1, 2, 3, 4, 5
 FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
@@ -48,6 +49,7 @@ FRAME_BYTES = 60 * 1024  # The size limit of a DATA frame that holds several rec
 RECORD_BYTES = 16 * 1024 * 1024  # The size of the longest record, without its head.
 SAFE_RECORD_BYTES = 256 * 1024  # Every sink accepts a record of this size, including its head.
 LENGTH_BYTES = 4  # The size of the head of a record in the format WHOLE.
+DATA_HEAD_BYTES = 12  # The part of the payload of a DATA frame that precedes its records.
 POSITION_BYTES = 64  # The size of the longest position of a named source.
 WINDOW_BYTES = 4 * 1024 * 1024  # How many unacknowledged bytes the node may send to a sink.
 
@@ -339,19 +341,16 @@ def split_data(payload: bytes) -> list[bytes]:
     return records
 
 
-def measure_data(payload: bytes) -> tuple[int, int]:
-    """Returns the number of records in such a frame, and their size including their heads."""
-    count, at, end, unpack = 0, _DATA.size, len(payload), _LENGTH.unpack_from
-    while at < end:
-        at += 4 + unpack(payload, at)[0]
-        count += 1
-    return count, end - _DATA.size
-
-
-def sink_grant(records: int, size: int, interval_ms: int = 0) -> bytes:
+def sink_grant(records: int, size: int, interval_ms: int = 0, flags: int = 0) -> bytes:
     """Returns the GRANT that acknowledges these totals of records and bytes."""
     grant = _GRANT.pack(0, records, size + WINDOW_BYTES, 0, RECORD_BYTES + _KEYED.size)
+    if flags:
+        return frame(GRANT, grant + _LENGTH.pack(interval_ms) + _LENGTH.pack(flags))
     return frame(GRANT, grant + (_LENGTH.pack(interval_ms) if interval_ms else b""))
+
+
+def sink_done(records: int) -> bytes:
+    return frame(DONE, _DATA.pack(0, records))
 
 
 def granted_record_bytes(payload: bytes) -> int:
@@ -380,7 +379,9 @@ class SourceStream(Stream):
     def __init__(self, stage: str, key: Optional[KeyOf], sinks: int,
                  on_mark: Optional[Callable[[Mark], None]],
                  on_outcome: Optional[Callable[[Outcome], None]],
-                 name: Optional[str] = None, to: Optional[int] = None) -> None:
+                 name: Optional[str] = None, to: Union[int, str, None] = None) -> None:
+        if isinstance(to, str) and to.isascii() and to.isdigit():
+            to = int(to)  # Requests such as members() return ids as strings.
         suffix = "" if to is None else f"\0{check_number('to', to, 1)}"
         super().__init__(SOURCE, stage, WHOLE if key is None else HASHED, sinks,
                          on_mark, on_outcome, ("" if name is None else check_text(name)) + suffix)
@@ -805,7 +806,7 @@ class SinkStream(Stream):
             self._report_outcome(payload)
         elif tag == MARK and _MARK.unpack_from(payload)[4] & DRAIN:
             self._grant()
-            self.output += frame(DONE, _DATA.pack(0, self._records))
+            self.output += sink_done(self._records)
             self.is_over = True
         elif tag == MARK:
             self._report_mark(payload)

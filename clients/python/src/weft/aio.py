@@ -17,8 +17,9 @@ return a source, a sink, batches or changes are not coroutines. These are the ot
 - Read a source's `committed`, `position` and `skip` inside `async with`.
 - `send_many()` also accepts an asynchronous iterable, and `after` may be a coroutine function.
 - `Changes` has `aclose()` instead of `close()`.
-- Use `async with node.peers(stage) as peers`, and await all of its methods. A cancelled
-  `fan_out_barrier()` may have reached some of its nodes, so prefer its `timeout`.
+- Use `async with node.peers(stage) as peers`, and await all of its methods except `owner()`.
+  Sends to one peer keep the order in which their tasks began them. A cancelled `fan_out_barrier()`
+  may have reached some of its nodes, so prefer its `timeout`.
 - There are no groups.
 
 Cancelling a call or a source's `async with` block has the same effect as a [timeout](#timeouts).
@@ -34,6 +35,7 @@ import asyncio
 import builtins
 import contextlib
 import inspect
+import itertools
 import math
 import os
 import sys
@@ -55,14 +57,25 @@ from typing import (
     Union,
 )
 
-from . import _peer_steps, _steps
+from . import _peer_waits, _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._arguments import INTERVAL_S, MAX_BYTES
 from ._batch import Batch
 from ._batches import BatchReader
 from ._blocking import deadline_of
 from ._link import Link, socket_path
-from ._peer_protocol import Message, encode_barrier, encode_record, to_u64
+from ._peer_messages import (
+    EndOfMessagesError,
+    Message,
+    NodeId,
+    encode_barrier,
+    encode_record,
+    node_id,
+    node_ids,
+    owner_of,
+)
+from ._peer_protocol import PeerCore
+from ._peer_steps import PeerSteps
 from ._producer import Call, SenderPerProcess
 from ._protocol import (
     KeyOf,
@@ -224,7 +237,7 @@ class Node:
                on_mark: Optional[Callable[[Mark], None]] = None,
                on_outcome: Optional[Callable[[Outcome], None]] = None,
                timeout: Optional[float] = None, name: Optional[str] = None,
-               to: Optional[int] = None) -> Source:
+               to: Union[int, str, None] = None) -> Source:
         """The asyncio version of [`weft.Node.source`](#weftnodesource)."""
         return Source(self.path, SourceStream(stage, key, sinks, on_mark, on_outcome, name, to),
                       timeout)
@@ -248,14 +261,15 @@ class Node:
                              commit_interval)
         return Batches(reader, timeout)
 
-    def peers(self, stage: str, timeout: Optional[float] = None) -> Peers:
+    def peers(self, stage: str, timeout: Optional[float] = None, *, align: bool = False,
+              watch: bool = False) -> Peers:
         """The asyncio version of [`weft.Node.peers`](#weftnodepeers)."""
-        return Peers(self.path, stage, timeout, self.timeout)
+        return Peers(self.path, PeerCore(stage, align, watch), timeout, self.timeout)
 
-    async def register_peer(self, node: SupportsIndex, address: str,
+    async def register_peer(self, node: NodeId, address: str,
                             timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Node.register_peer`](#weftnoderegister_peer)."""
-        await self.call("register_peer", timeout, node=str(to_u64("node", node, 1)),
+        await self.call("register_peer", timeout, node=str(node_id(node)),
                         address=check_text(address))
 
     def committing_sink(self, stage: str, on_mark: Callable[[Mark], None],
@@ -671,33 +685,44 @@ class _RecordLists(AsyncIterator[list[bytes]]):
 class Peers:
     """The asyncio version of [`weft.Peers`](#weftpeers). The tasks of one loop may share it."""
 
-    def __init__(self, path: str, stage: str, timeout: Optional[float],
+    def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
                  open_timeout: float) -> None:
         self.timeout = timeout
         self._open_timeout = open_timeout
-        self._steps = _peer_steps.PeerSteps(path, stage)
+        self._steps = PeerSteps(self, path, core)
         self._sleeping: set[asyncio.Event] = set()
+        self._callers: weakref.WeakKeyDictionary[object, _peer_waits.Caller]
+        self._callers = weakref.WeakKeyDictionary()
 
-    async def _run(self, waits: _peer_steps.Waits, timeout: Optional[float]) -> None:
-        await asyncio.sleep(0)  # Let other tasks run after each frame.
+    def _caller(self) -> _peer_waits.Caller:
+        task = asyncio.current_task()
+        return self._callers.get(task) or self._callers.setdefault(task, _peer_waits.Caller())
+
+    def _call(self, kind: _peer_waits.Kind, timeout: Optional[float]) -> _peer_waits.Call:
+        return _peer_waits.Call(kind, self._caller(), self.timeout if timeout is None else timeout)
+
+    async def _run(self, call: _peer_waits.Call, waits: _peer_waits.Waits) -> None:
         loop, steps, changed = asyncio.get_running_loop(), self._steps, asyncio.Event()
-        call = _peer_steps.Call(waits, self.timeout if timeout is None else timeout,
-                                _setter_for_threads(changed), _TimeoutError)
+        thread, set_from_thread = threading.get_ident(), _setter_for_threads(changed)
+        call.wake = lambda: changed.set() if threading.get_ident() == thread else set_from_thread()
+        call.waits, call.timeout_error = waits, _TimeoutError
         try:
+            if call.kind != "receive":
+                steps.begin(call)
+                await asyncio.sleep(0)  # Let other tasks run after each frame.
             while (seconds := steps.step(call)) is not None:
-                changed.clear()
+                if not self._sleeping:
+                    loop.add_reader(steps.descriptor, steps.serve)
                 self._sleeping.add(changed)
-                loop.add_reader(steps.epoll.fileno(), self._wake)
                 await _wait_for_event(changed, seconds)
+                changed.clear()
+        except BaseException:
+            steps.cancel(call)
+            raise
         finally:
-            steps.waiters.discard(call.wake)
             if self._sleeping == {changed} and not steps.is_inherited:
-                loop.remove_reader(steps.epoll.fileno())
+                loop.remove_reader(steps.descriptor)
             self._sleeping.discard(changed)
-
-    def _wake(self) -> None:
-        for changed in self._sleeping:
-            changed.set()
 
     @property
     def id(self) -> int:
@@ -710,39 +735,61 @@ class Peers:
                    timeout: Optional[float] = None) -> builtins.list[int]:
         """The asyncio version of [`weft.Peers.list`](#weftpeerslist)."""
         found: builtins.list[int] = []
-        await self._run(self._steps.await_peers(wait, found), timeout)
+        await self._run(self._call("list", timeout), self._steps.await_peers(wait, found))
         return found
 
-    async def send_to(self, node: SupportsIndex, record: object,
-                      timeout: Optional[float] = None) -> None:
-        """The asyncio version of [`weft.Peers.send_to`](#weftpeerssend_to)."""
-        to, body = to_u64("node", node, 1), encode_record(record)
-        if not self._steps.append(to, body):
-            await self._run(self._steps.send([to], body), timeout)
+    @staticmethod
+    def owner(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
+        """The asyncio version of [`weft.Peers.owner`](#weftpeersowner). It is not a coroutine."""
+        return owner_of(nodes, key)
 
-    async def fan_out_barrier(self, nodes: Iterable[SupportsIndex], checkpoint: SupportsIndex,
+    async def send_to(self, node: NodeId, record: object, timeout: Optional[float] = None) -> None:
+        """The asyncio version of [`weft.Peers.send_to`](#weftpeerssend_to)."""
+        to, body = node_id(node), encode_record(record)
+        if not self._steps.append(self._caller(), to, body):
+            call = self._call("send", timeout)
+            await self._run(call, self._steps.send(call, [to], body))
+
+    async def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,
                               epoch: SupportsIndex = 0, flags: SupportsIndex = 0,
                               timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.fan_out_barrier`](#weftpeersfan_out_barrier)."""
-        ids, body = _peer_steps.node_ids(nodes), encode_barrier(checkpoint, epoch, flags)
-        await self._run(self._steps.send(ids, body, is_barrier=True), timeout)
+        call, body = self._call("send", timeout), encode_barrier(checkpoint, epoch, flags)
+        await self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
+
+    async def _fill(self, timeout: Optional[float]) -> None:
+        await asyncio.sleep(0)  # Let other tasks run after each turn of a sender.
+        if not self._steps.fill(self._caller()):
+            await self._run(self._call("receive", timeout), self._steps.receive())
 
     async def recv(self, timeout: Optional[float] = None) -> Message:
         """The asyncio version of [`weft.Peers.recv`](#weftpeersrecv)."""
+        if time.monotonic() >= self._steps.fresh_until:
+            await self._fill(timeout)
         while True:
-            for message in self._steps.core.rest:
+            for message in self._steps.inbox.rest:
                 return message
-            await self._run(self._steps.receive(), timeout)
+            await self._fill(timeout)
 
     async def drain(self) -> builtins.list[Message]:
         """The asyncio version of [`weft.Peers.drain`](#weftpeersdrain)."""
         await asyncio.sleep(0)  # A loop that only drains must let other tasks run.
-        self._steps.drain()
-        return [*self._steps.core.rest]
+        count = self._steps.drain(self._caller())
+        return [*itertools.islice(self._steps.inbox.rest, count)]
+
+    async def resume(self, node: Optional[NodeId] = None) -> None:
+        """The asyncio version of [`weft.Peers.resume`](#weftpeersresume)."""
+        self._steps.resume(0 if node is None else node_id(node, 0))
+
+    async def leave(self) -> None:
+        """The asyncio version of [`weft.Peers.leave`](#weftpeersleave)."""
+        await self._run(self._call("list", None), self._steps.open())
+        self._steps.leave()
 
     async def flush(self, timeout: Optional[float] = None) -> None:
         """The asyncio version of [`weft.Peers.flush`](#weftpeersflush)."""
-        await self._run(self._steps.flush(), timeout)
+        call = self._call("flush", timeout)
+        await self._run(call, self._steps.flush(call))
 
     async def close(self) -> None:
         """The asyncio version of [`weft.Peers.close`](#weftpeersclose)."""
@@ -754,14 +801,14 @@ class Peers:
     async def __anext__(self) -> Message:
         try:
             return await self.recv()
-        except WeftError:
-            if self._steps.is_closed:
+        except WeftError as error:
+            if self._steps.is_closed or isinstance(error, EndOfMessagesError):
                 raise StopAsyncIteration from None
             raise
 
     async def __aenter__(self) -> Peers:
         try:
-            await self._run(self._steps.open(), self._open_timeout)
+            await self._run(self._call("list", self._open_timeout), self._steps.open())
         except BaseException:
             self._steps.close()
             raise
@@ -769,7 +816,10 @@ class Peers:
 
     async def __aexit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
         try:
-            if error is None and not (self._steps.is_closed or self._steps.is_inherited):
+            if error is not None:
+                self._steps.abort(error)
+            elif not (self._steps.is_closed or self._steps.is_inherited):
+                self._callers.clear()  # A loss that any task has handled is no error.
                 await self.flush()
         finally:
             self._steps.close()

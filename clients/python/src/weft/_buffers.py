@@ -1,0 +1,54 @@
+"""Converts the strings, buffers and arrays that programs pass to peers and groups into bytes."""
+
+from __future__ import annotations
+
+import re
+import sys
+from typing import Any
+
+
+def _refuse_objects(what: str) -> TypeError:
+    return TypeError(f"{what} is an array of objects, which contains only their addresses; convert "
+                     "them to a type of fixed width")
+
+
+def _plain_array(numpy: Any, array: Any, what: str) -> Any:
+    """Returns a view of a NumPy array that the buffer protocol can export, as it cannot export
+    timestamps."""
+    masked = sys.modules.get("numpy.ma")
+    if masked and isinstance(array, masked.MaskedArray):
+        raise TypeError(f"{what} is a masked array, whose mask would be lost; pass its filled()")
+    if array.dtype.hasobject:
+        raise _refuse_objects(what)
+    if array.dtype.kind in "mMV" and array.dtype.itemsize:
+        return numpy.asarray(array).view(f"S{array.dtype.itemsize}")
+    return array
+
+
+def view_of(value: Any, what: str, limit: int) -> memoryview:
+    """Returns the bytes of a str or any buffer in row-major order, if possible without a copy.
+    Nothing that exceeds `limit` bytes is copied. `what` names the value in errors."""
+    numpy = sys.modules.get("numpy")  # A program that has such an array has imported it.
+    if isinstance(value, str):
+        check_size(len(value), what, limit)
+        value = value.encode()
+    elif numpy and isinstance(value, numpy.ndarray):
+        value = _plain_array(numpy, value, what)
+    try:
+        view = memoryview(value)
+    except TypeError:
+        raise TypeError(f"{what} must be a str or a buffer, such as bytes or an array, not "
+                        f"{type(value).__name__}") from None
+    # The view is released even after an error, so that the program can close or resize its buffer.
+    with view:
+        # The names of a structure's fields stand between colons.
+        if "O" in view.format and "O" in re.sub(":[^:]*:", "", view.format):
+            raise _refuse_objects(what)
+        check_size(view.nbytes, what, limit)
+        return view.cast("B") if view.c_contiguous and view.nbytes else memoryview(view.tobytes())
+
+
+def check_size(size: int, what: str, limit: int) -> None:
+    if size > limit:
+        most = f"{limit >> 30} GiB" if limit >> 30 else f"{limit >> 20} MiB"
+        raise ValueError(f"{what} is too long: it has {size:,} bytes, and the limit is {most}")

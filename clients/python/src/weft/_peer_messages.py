@@ -1,0 +1,143 @@
+"""The messages and errors of peers, their encoding, and the checks of a program's arguments."""
+
+from __future__ import annotations
+
+import operator
+import struct
+from typing import Iterable, Literal, NamedTuple, Optional, SupportsIndex, Union
+
+from . import _protocol as wire
+from ._buffers import check_size, view_of
+from ._protocol import WeftError
+from ._xxh3 import fastest_xxh3
+
+NodeId = Union[SupportsIndex, str]  # Requests such as members() return ids as decimal strings.
+
+_PREFIX = b"\xffWEFT\xfe\x00"
+_ESCAPE, _BARRIER, LOST_ENVELOPE = _PREFIX + b"\0", _PREFIX + b"\1", _PREFIX + b"\2"
+_NUMBERS = struct.Struct("<QQQ")
+_PAIR = struct.Struct("<QQ")
+
+
+class PeerError(WeftError):
+    """A message could not be sent to some peers, or may not have reached them. The handle remains
+    usable. Each kind of failure has a subclass.
+
+    - `failed` is a dict with the id of each such node, and the reason.
+    - `timed_out` lists the other nodes for which a fan-out was still waiting at its timeout."""
+
+    def __init__(self, text: str, failed: dict[int, str]) -> None:
+        super().__init__(text)
+        self.failed = failed
+        self.timed_out: list[int] = []
+
+
+class AbsentPeerError(PeerError):
+    """A `PeerError` for a peer that is unknown, has left, or cannot be reached."""
+
+
+class LostMessagesError(PeerError):
+    """A `PeerError` from `flush()`, which reports that messages may have been lost."""
+
+
+class NodeStoppingError(PeerError):
+    """A `PeerError` for a send that the local node has refused because it is shutting down."""
+
+
+class PausedSendersError(PeerError):
+    """A `PeerError` which reports that only paused senders have messages left after `leave()`."""
+
+
+class EndOfMessagesError(WeftError, EOFError):
+    """`recv()` and `drain()` raise this when the last message after `leave()` has been read."""
+
+
+class Barrier(NamedTuple):
+    """A named tuple of the numbers `checkpoint`, `epoch` and `flags` that a peer has fanned out."""
+
+    checkpoint: int
+    epoch: int
+    flags: int
+
+
+class Message(NamedTuple):
+    """A named tuple with a [message](peers.md#messages) that `Peers` has received.
+
+    - `kind` is "record", "barrier", "lost", "reset", "joined" or "left".
+    - `sender` is the id of the other node.
+    - `record` is bytes. For "lost" and "reset", it is the reason in UTF-8.
+    - `barrier` is a [`Barrier`](#weftbarrier), or None for the other kinds."""
+
+    kind: Literal["record", "barrier", "lost", "reset", "joined", "left"]
+    sender: int
+    record: bytes
+    barrier: Optional[Barrier] = None
+
+
+def to_u64(name: str, value: SupportsIndex, least: int = 0) -> int:
+    try:
+        number = operator.index(value)
+    except TypeError:
+        raise TypeError(f"{name} is {value!r}, and must be an integer") from None
+    if not least <= number < 1 << 64:
+        raise ValueError(f"{name} is {number}, and must be between {least} and 2**64 - 1")
+    return number
+
+
+def node_id(node: NodeId, least: int = 1) -> int:
+    if not isinstance(node, str):
+        return to_u64("node", node, least)
+    if not (node.isascii() and node.isdigit()):
+        raise TypeError(f"node is {node!r}, and must be the numeric id of a node")
+    return to_u64("node", int(node), least)
+
+
+def node_ids(nodes: Iterable[NodeId]) -> list[int]:
+    if isinstance(nodes, str):
+        raise TypeError(f"nodes is {nodes!r}, and must be a list of ids")
+    return list(dict.fromkeys(map(node_id, nodes)))
+
+
+def owner_of(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
+    """Rendezvous hashing, exactly as in weft_peers_owner. The larger id wins a tie."""
+    ids, key_hash, xxh3 = node_ids(nodes), wire.hash_key(key), fastest_xxh3()
+    if not ids:
+        raise ValueError("nodes is empty, so no node can own the key")
+    return max([(xxh3(_PAIR.pack(key_hash, node)), node) for node in ids])[1]
+
+
+def encode_record(record: object) -> bytes:
+    if type(record) is bytes:
+        body = record
+    elif type(record) is bytearray and len(record) <= wire.RECORD_BYTES:
+        body = bytes(record)
+    elif type(record) is str and len(record) <= wire.RECORD_BYTES:
+        body = record.encode()
+    else:
+        body = view_of(record, "the record", wire.RECORD_BYTES).tobytes()
+    check_size(len(body), "the record", wire.RECORD_BYTES)
+    return _ESCAPE + body if body.startswith(_PREFIX) and body != _PREFIX else body
+
+
+def encode_barrier(*numbers: SupportsIndex) -> bytes:
+    return _BARRIER + _NUMBERS.pack(*map(to_u64, Barrier._fields, numbers))
+
+
+def decode(records: list[bytes], sender: int, has_envelopes: bool) -> tuple[list[Message], int]:
+    """Returns the messages in a frame's records, and the index after the last message that is not
+    a record. Envelopes of unknown kinds are skipped."""
+    messages, events_end = [], 0
+    for body in records:
+        if not (has_envelopes and body.startswith(_PREFIX)) or body == _PREFIX:
+            # This is twice as fast as the constructor of a named tuple.
+            messages.append(tuple.__new__(Message, ("record", sender, body, None)))
+        elif body.startswith(_ESCAPE):
+            messages.append(Message("record", sender, body[len(_ESCAPE):]))
+        elif body.startswith(LOST_ENVELOPE):
+            messages.append(Message("lost", sender, body[len(LOST_ENVELOPE):]))
+            events_end = len(messages)
+        elif body.startswith(_BARRIER) and len(body) >= len(_BARRIER) + _NUMBERS.size:
+            barrier = Barrier(*_NUMBERS.unpack_from(body, len(_BARRIER)))
+            messages.append(Message("barrier", sender, b"", barrier))
+            events_end = len(messages)
+    return messages, events_end

@@ -1,0 +1,159 @@
+"""The sockets of a peer's handle, which share one epoll set. The caller holds the handle's lock."""
+
+from __future__ import annotations
+
+import queue
+import select
+import time
+from typing import Callable, Union
+
+from ._link import Link, connect
+from ._peer_protocol import PeerCore, PeerStream
+from ._steps import QUEUE_BYTES
+
+READS_MAX = 64  # So many reads get through the sink's window.
+SWEEP_S = 1
+
+AnyStream = Union[PeerCore, PeerStream]
+
+
+class PeerSockets:
+    """`on_change` is called for a stream that has had input, or has room again. `must_write` gets
+    an item when a delayed write is due."""
+
+    def __init__(self, path: str, core: PeerCore, on_change: Callable[[AnyStream], None]) -> None:
+        self.epoll = select.epoll()
+        self.must_write: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self.links: dict[AnyStream, Link] = {}
+        self.written_bytes = 0  # This counts only the streams to peers.
+        self.served_at = 0.0
+        self._path = path
+        self._core = core
+        self._on_change = on_change
+        self._by_descriptor: dict[int, AnyStream] = {}
+        self._events: dict[AnyStream, int] = {}
+        # A stream leaves these sets only after its work is done, so an interruption loses nothing.
+        self._ready: set[AnyStream] = set()
+        self._unsent: set[AnyStream] = set()
+        self._swept_at = 0.0
+
+    def connect(self, stream: AnyStream) -> bool:
+        """Returns False if the node is not accepting connections at the moment."""
+        if stream not in self.links and not stream.is_over:
+            link = connect(self._path, stream.output)
+            if link is None:
+                return False
+            link.enlarge_send_buffer()
+            self._ready.add(stream)
+            self._by_descriptor[link.fileno()] = stream
+            self.links[stream] = link
+            self.write(stream)
+        return True
+
+    def close(self) -> None:
+        for stream in reversed(list(self.links)):
+            if isinstance(stream, PeerStream):
+                stream.release()
+                if stream.count == 0:
+                    stream.end()  # It may have started after its send gave up, and is no loss.
+            self.write(stream)
+            self._drop(stream)
+        self._on_change = lambda _: None  # A cycle of references would keep the epoll set open.
+        self.must_write.put(None)
+
+    def _watch(self, stream: AnyStream, events: int) -> None:
+        if self._events.get(stream) == events:
+            return
+        self._events.pop(stream, None)
+        try:
+            # Without any events, epoll would still report a hang-up again and again.
+            self.epoll.modify(self.links[stream], events or select.EPOLLONESHOT)
+        except FileNotFoundError:
+            self.epoll.register(self.links[stream], events)
+        self._events[stream] = events
+
+    def _drop(self, stream: AnyStream) -> None:
+        if stream in self.links:
+            self._watch(stream, 0)  # The socket stays in the set while a child process has a copy.
+            link = self.links.pop(stream)
+            del self._events[stream], self._by_descriptor[link.fileno()]
+            link.close()
+
+    def _may_read(self, stream: AnyStream) -> bool:
+        return stream is not self._core or self._core.may_read
+
+    def write(self, stream: AnyStream) -> None:
+        link = self.links.get(stream)
+        if link is None:
+            self._unsent.discard(stream)
+            return
+        self._unsent.add(stream)
+        if isinstance(stream, PeerCore) or stream.has_open_frame:
+            stream.flush()
+        before = len(stream.output)
+        link.send()
+        if stream is not self._core:
+            self.written_bytes += before - len(stream.output)
+        if len(stream.output) < QUEUE_BYTES <= before:
+            self._on_change(stream)
+        events = select.EPOLLIN if self._may_read(stream) else 0
+        if link.can_send:
+            self._watch(stream, events | select.EPOLLOUT)
+            self.write_soon(stream)
+        else:
+            self._watch(stream, events)
+            self._unsent.discard(stream)
+
+    def write_soon(self, stream: AnyStream) -> None:
+        self._unsent.add(stream)
+        if self.must_write.empty():
+            self.must_write.put(None)
+
+    def write_all(self) -> None:
+        if self._core.must_flush:
+            self._unsent.add(self._core)
+        for stream in list(self._unsent):
+            self.write(stream)
+
+    def serve(self, stream: AnyStream) -> None:
+        """Reads and writes one socket."""
+        is_open = None
+        has_news = stream in self._ready
+        self._ready.add(stream)
+        if stream in self.links and self._may_read(stream):
+            is_open = self.links[stream].receive_into(stream.input)
+            if stream.input or is_open is False:
+                stream.receive(time.monotonic(), is_open is not False)
+        self.write(stream)
+        if stream.is_over:
+            self._drop(stream)
+            if isinstance(stream, PeerStream):
+                self._core.settle(stream)
+        if has_news or is_open is not None:
+            self._on_change(stream)
+        self._ready.discard(stream)
+
+    def advance(self, rounds: int = 1) -> None:
+        """Writes the buffers, and serves each socket that is ready up to `rounds` times."""
+        self.write_all()
+        for _ in range(rounds):
+            self._ready.update([self._by_descriptor[descriptor]
+                                for descriptor, _ in self.epoll.poll(0, 64)
+                                if descriptor in self._by_descriptor])
+            if not self._ready:
+                break
+            for stream in list(self._ready):
+                self.serve(stream)
+        self.served_at = time.monotonic()
+        if self.served_at >= self._swept_at + SWEEP_S:
+            self._swept_at = self.served_at
+            self._sweep()
+
+    def _sweep(self) -> None:
+        self._unsent.add(self._core)
+        for stream in self._core.sweep(self.served_at):
+            self._ready.add(stream)
+            stream.end()
+            stream.is_over = True
+            self.serve(stream)
+        self.write(self._core)

@@ -1,0 +1,201 @@
+"""The calls of a peer that are in progress: their order, who is woken, and the remedies for a wait.
+
+Sends to one peer stand in a line, in the order of their calls. Each call performs its own send,
+because a task that is cancelled must have sent nothing. The caller holds the handle's lock."""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from typing import Callable, Generator, Literal, NamedTuple, Optional
+
+from ._blocking import deadline_of
+from ._peer_flow import Facts, Plan, make_plan
+from ._peer_inbox import INBOX_BYTES
+from ._peer_protocol import PeerCore, PeerStream
+from ._peer_sockets import AnyStream, PeerSockets
+from ._steps import QUEUE_BYTES
+
+Kind = Literal["list", "send", "flush", "receive"]
+
+
+class Wait(NamedTuple):
+    reason: str
+    until: float = math.inf  # The call must be resumed at this time even without an event.
+
+
+Waits = Generator[Wait, None, None]
+
+
+class Caller:
+    """What a handle knows about one thread or task. See struct peer_thread in peer_handle.h."""
+
+    known_losses: Optional[int] = None
+    has_receiver = False
+    call: Optional[Call] = None  # Its send or flush that has not been ended.
+
+
+class Call:
+    waits: Waits
+    wake: Callable[[], None]  # The client sets this before the call begins.
+    timeout_error: type[TimeoutError] = TimeoutError
+    number = 0
+    is_parked = False  # It stands behind other calls in all its lines, and ignores the sockets.
+    may_overdraw = False
+    earlier_receives = 0
+    moved = -1, 0.0  # The bytes that had been written and taken, and when that last changed.
+
+    def __init__(self, kind: Kind, caller: Caller, timeout: Optional[float]) -> None:
+        self.kind = kind
+        self.caller = caller
+        self.may_sleep = timeout is None or timeout > 0
+        self.deadline = deadline_of(timeout)
+        self.nodes: list[int] = []  # The peers for which it waits.
+
+
+class PeerWaits:
+    def __init__(self, path: str, core: PeerCore) -> None:
+        self.core = core
+        self.sockets = PeerSockets(path, core, self._on_change)
+        self.lines: dict[int, OrderedDict[Call, None]] = {}
+        self.sleeping: set[Call] = set()  # Parked calls are only in their lines.
+        self.flushing: set[Call] = set()
+        self.last_number = 0
+        self.accepted_bytes = 0
+        self._receiving: set[Call] = set()
+        self._receiver: Optional[Caller] = None
+        self._receives = 0
+        self._alerts = 0
+        self._ignored_bytes = self._earlier_surplus = 0
+        self._blocked_at: Optional[float] = None
+        self._lent_at = 0.0
+
+    # --- order ---
+
+    def add(self, call: Call) -> None:
+        self.last_number = call.number = self.last_number + 1
+        call.earlier_receives = self._receives
+        if call.kind == "receive":
+            self._receiving.add(call)
+        elif call.kind != "list":
+            # A second signal may have prevented the removal of the previous call.
+            if call.caller.call is not None:
+                self.remove(call.caller.call)
+            call.caller.call = call
+        if call.kind == "flush":
+            self.flushing.add(call)
+            call.nodes = list(self.lines)
+        for node in call.nodes:
+            self.is_first(call, node)
+
+    def is_first(self, call: Call, node: int) -> bool:
+        """Puts the call into the line unless it is there, and returns whether it may proceed."""
+        line = self.lines.setdefault(node, OrderedDict())
+        line[call] = None
+        return next(iter(line)) is call
+
+    def leave_line(self, call: Call, node: int) -> None:
+        line = self.lines.get(node)
+        if line is None:
+            return
+        line.pop(call, None)
+        first = next(iter(line), None)
+        if (stream := self.core.streams.get(node)) and stream.has_deferred:
+            self.sockets.write_soon(stream)
+            stream.release(math.inf if first is None else first.number)
+        if first is None:
+            del self.lines[node]
+        else:
+            first.wake()
+
+    def remove(self, call: Call) -> None:
+        for node in call.nodes:
+            self.leave_line(call, node)
+        for calls in self.sleeping, self.flushing, self._receiving:
+            calls.discard(call)
+        if call.caller.call is call:
+            call.caller.call = None
+
+    # --- waking ---
+
+    def wake_all(self) -> None:
+        for call in self.sleeping:
+            call.wake()
+
+    def _on_change(self, stream: AnyStream) -> None:
+        if self._alerts != self.core.inbox.alerts or self.core.is_over:
+            self.wake_all()
+            self._alerts = self.core.inbox.alerts
+            return
+        if stream is self.core or stream.is_over:
+            for call in self._receiving & self.sleeping:
+                call.wake()
+        if isinstance(stream, PeerStream):
+            for call in self.sleeping:
+                if stream.node in call.nodes:
+                    call.wake()
+
+    # --- the remedies of _peer_flow.py ---
+
+    def _surplus_bytes(self) -> int:
+        return self.accepted_bytes - self.core.inbox.taken_bytes - self._ignored_bytes
+
+    def note_receive(self, caller: Caller) -> None:
+        surplus = self._surplus_bytes()
+        self._earlier_surplus = min(max(surplus, 0), INBOX_BYTES)
+        self._ignored_bytes += surplus - self._earlier_surplus
+        self._receiver, self._blocked_at = caller, None
+        self._receives += 1
+
+    def note_overlap(self, call: Call) -> None:
+        """Callers that merely take turns with the handle do not receive for each other."""
+        if self._receiver is call.caller:
+            call.caller.has_receiver = False
+        elif self._receiving or self._receives != call.earlier_receives:
+            call.caller.has_receiver = True
+
+    def _add_alignment(self, call: Call, facts: Facts) -> Facts:
+        core, inbox = self.core, self.core.inbox
+        paused = {node for node, queue in inbox.queues.items() if inbox.is_paused(queue)}
+        full = {node for node, queue in inbox.queues.items() if queue.is_full}
+        awaited = [core.streams[node] for node in core.streams.keys() & call.nodes
+                   if facts.is_send and node in inbox.queues and inbox.queues[node].received_bytes]
+        return facts._replace(
+            unsent_bytes=sum(len(stream.output) for stream in core.streams.values()),
+            awaits_sender=bool(awaited),
+            has_open_barrier=any(stream.open_barriers for stream in awaited),
+            has_event=inbox.has_event(), has_full_queue=bool(full - paused),
+            holds_paused=bool(full & paused), are_all_paused={*core.peers} <= {core.id, *paused})
+
+    def plan(self, call: Call, now: float) -> Plan:
+        inbox, surplus = self.core.inbox, self._surplus_bytes()
+        if self._blocked_at is None:
+            self._lent_at = self._blocked_at = now
+        if call.moved[0] != (moved := self.sockets.written_bytes + inbox.taken_bytes):
+            call.moved = moved, now
+        facts = Facts(call.kind == "send", call.kind == "flush", call.may_sleep,
+                      call.caller.has_receiver, self._blocked_at, self._lent_at, call.moved[1],
+                      surplus, surplus - self._earlier_surplus, inbox.queued_bytes)
+        return make_plan(self._add_alignment(call, facts) if inbox.aligns else facts)
+
+    def _is_backed_up(self, node: int) -> bool:
+        stream = self.core.streams.get(node)
+        return stream is not None and not stream.is_over and (
+            stream.is_ending or len(stream.output) >= QUEUE_BYTES)
+
+    def lend(self, plan: Plan, now: float) -> float:
+        """Makes the loans that are due, and returns the time of the next one."""
+        next_at = math.inf
+        for node, queue in self.core.inbox.queues.items():
+            if not queue.is_full or self.core.inbox.is_paused(queue):
+                continue
+            due_at = plan.mutual_loan_at if self._is_backed_up(node) else plan.loan_at
+            if now >= due_at:
+                self.core.lend(queue)
+            else:
+                next_at = min(next_at, due_at)
+        if now >= plan.loan_at:
+            self._lent_at = now
+        if self.core.output:
+            self.sockets.write(self.core)
+        return next_at
