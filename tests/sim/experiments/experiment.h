@@ -25,7 +25,8 @@
  * without loss, P13 a new leader after a failure, P14 each record in one committed file,
  * P15 the same while nodes are added, removed, replaced or emptied, P17 all records of a key in
  * the directory of its fixed partition, P18 the records of a group between the right barriers,
- * P27 the messages of peers in order, with every gap reported. */
+ * P27 the messages of peers in order, with every gap reported, P28 peers that align barriers
+ * and leave without a hang or a loss. */
 #pragma once
 
 #include "tests/sim/harness.h"
@@ -76,7 +77,7 @@ extern const struct experiment record_experiments[]; /* P6, P11 */
 extern const struct experiment checkpoint_experiments[]; /* P8, P9, P13 */
 extern const struct experiment commit_experiments[]; /* P14, P15, P17 */
 extern const struct experiment group_experiments[]; /* P18 */
-extern const struct experiment peer_experiments[]; /* P27 */
+extern const struct experiment peer_experiments[]; /* P27, P28 */
 extern const struct experiment packet_experiments[]; /* no IP fragments */
 extern const struct experiment traffic_experiments[];
 

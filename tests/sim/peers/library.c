@@ -1,0 +1,162 @@
+#include "tests/sim/peers/library.h"
+
+#include "base/macros.h"
+
+static uint64_t read_clock_ms(void *owner)
+{
+    const struct library *l = owner;
+
+    return l->w->now_us / 1000;
+}
+
+static int connect_socket(void *owner, struct peer_connection *c, struct error *err)
+{
+    struct library *l = owner;
+
+    if (world_is_down(l->w, l->node)) {
+        return error_set(err, PEER_NODE_DOWN, "no node answers");
+    }
+    c->fd = 0;
+    l->connections[c->key] = world_add_program(l->w, WORLD_CALLER, l->node, HANDLES_STAGE);
+    l->connections[c->key]->hangs = true; /* The simulator's own program must not read. */
+    l->events[c->key] = PEER_IO_READABLE;
+    return WEFT_OK;
+}
+
+static void close_socket(void *owner, const struct peer_connection *c)
+{
+    struct library *l = owner;
+
+    world_exit_program(l->w, l->connections[c->key], WORLD_DONE, bytes_text(""));
+    l->connections[c->key] = NULL;
+}
+
+static bool has_ended(const struct world_program *socket)
+{
+    return socket->is_cut_off || world_has_ended(socket);
+}
+
+static ptrdiff_t read_socket(void *owner, const struct peer_connection *c, uint8_t *to, size_t size)
+{
+    struct library *l = owner;
+    struct world_program *socket = l->connections[c->key];
+
+    size = MIN(size, socket->from_node.size);
+    if (size == 0) {
+        return has_ended(socket) ? -1 : 0;
+    }
+    memcpy(to, world_bytes_view(&socket->from_node).data, size);
+    world_bytes_drop(&socket->from_node, size);
+    world_wake(l->w, world_node_at(l->w, l->node));
+    return (ptrdiff_t)size;
+}
+
+static size_t put_bytes(struct world_program *socket, struct bytes bytes)
+{
+    bytes.size = MIN(bytes.size, WORLD_LOCAL_BYTES - socket->to_node.size);
+    if (bytes.size > 0) {
+        world_bytes_add(&socket->to_node, bytes);
+    }
+    return bytes.size;
+}
+
+static ptrdiff_t write_socket(
+        void *owner, const struct peer_connection *c, struct bytes head, struct bytes body)
+{
+    struct library *l = owner;
+    struct world_program *socket = l->connections[c->key];
+    size_t size;
+
+    if (has_ended(socket)) {
+        return -1;
+    }
+    size = put_bytes(socket, head);
+    size += put_bytes(socket, body);
+    if (size > 0) {
+        world_wake(l->w, world_node_at(l->w, l->node));
+    }
+    return (ptrdiff_t)size;
+}
+
+static void watch_socket(void *owner, const struct peer_connection *c, unsigned events)
+{
+    struct library *l = owner;
+
+    l->events[c->key] = events;
+}
+
+static bool is_ready(const struct world_program *socket, unsigned events)
+{
+    return has_ended(socket) || ((events & PEER_IO_READABLE) != 0 && socket->from_node.size > 0) ||
+           ((events & PEER_IO_WRITABLE) != 0 && socket->to_node.size < WORLD_LOCAL_BYTES);
+}
+
+static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)
+{
+    const struct library *l = owner;
+    size_t count = 0;
+
+    for (uint64_t key = 0; key <= HANDLES_NODES_MAX && count < capacity; key++) {
+        if (l->connections[key] != NULL && is_ready(l->connections[key], l->events[key])) {
+            keys[count++] = key;
+        }
+    }
+    return count;
+}
+
+/* A program has one thread, so no other call can be sleeping. */
+static void wake_nobody(void *sleeper)
+{
+    (void)sleeper;
+}
+
+struct library *library_open(struct world *w, uint64_t node, unsigned options)
+{
+    struct library *l = xcalloc(1, sizeof(*l));
+    const struct peer_io io = {l, read_clock_ms, connect_socket, close_socket, read_socket,
+            write_socket, watch_socket, poll_sockets};
+
+    l->w = w;
+    l->node = node;
+    peer_handle_init(&l->handle, &io, HANDLES_STAGE, options);
+    peer_sink_open(&l->handle.sink);
+    return l;
+}
+
+void library_close(struct library *l, bool is_crash)
+{
+    if (!is_crash) {
+        peer_handle_prepare_close(&l->handle);
+    }
+    peer_handle_close(&l->handle);
+    free(l);
+}
+
+static int note_result(struct library *l, int rc)
+{
+    l->is_sleeping = rc == PEER_CALL_SLEEPS;
+    l->changes = peer_handle_changes(&l->handle);
+    return rc;
+}
+
+int library_begin(struct library *l, const struct peer_call *call)
+{
+    l->call = *call;
+    l->call.thread = 1;
+    l->call.outcome.wake = wake_nobody;
+    if (call->kind == PEER_CALL_RECEIVE) {
+        peer_handle_begin_receive(&l->handle, l->call.thread);
+    }
+    return note_result(l, peer_calls_begin(&l->handle, &l->call));
+}
+
+int library_continue(struct library *l)
+{
+    uint64_t key;
+
+    if (poll_sockets(l, &key, 1) == 0 && l->changes == peer_handle_changes(&l->handle) &&
+            read_clock_ms(l) < l->call.outcome.retry_ms) {
+        return PEER_CALL_SLEEPS;
+    }
+    return note_result(l, peer_calls_resume(&l->handle, &l->call));
+}

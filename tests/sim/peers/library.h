@@ -1,0 +1,27 @@
+/* The cores of the C library (clients/c/peers) at a simulated node. This file replaces only their
+ * adaptors. A call that sleeps is resumed only for the reasons that would wake a real thread. */
+#pragma once
+
+#include "clients/c/peers/peer_calls.h"
+#include "tests/sim/peers/handles.h"
+
+struct library {
+    struct world *w;
+    uint64_t node;
+    /* These are indexed by the key of a connection. */
+    struct world_program *connections[HANDLES_NODES_MAX + 1];
+    unsigned events[HANDLES_NODES_MAX + 1];
+    struct peer_call call;
+    bool is_sleeping;
+    uint64_t changes; /* The handle's count when the call began to sleep. */
+    struct peer_handle handle;
+};
+
+struct library *library_open(struct world *w, uint64_t node, unsigned options);
+
+/* Frees the handle. Unless `is_crash` is set, it first writes its last frames. */
+void library_close(struct library *l, bool is_crash);
+
+/* These return PEER_CALL_SLEEPS or the result of the call. */
+int library_begin(struct library *l, const struct peer_call *call);
+int library_continue(struct library *l);

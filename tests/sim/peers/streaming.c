@@ -1,0 +1,235 @@
+#include "tests/sim/peers/streaming.h"
+
+#include "base/macros.h"
+
+enum {
+    STRIDE_MS = 25,
+    LONG_FAULT_MS = 16000, /* This is long enough for a stream to be given up. */
+    SHORT_FAULT_MS = 1500,
+};
+
+const char *const streaming_event_names[STREAMING_EVENTS] = {
+        [STREAMING_LEAVE] = "leaves",
+        [STREAMING_RECONNECT] = "resets of connections",
+        [STREAMING_CRASH] = "crashes of a program",
+        [STREAMING_KILL] = "killed nodes",
+        [STREAMING_STOP] = "clean stops of a node",
+        [STREAMING_SPLIT] = "splits of the network",
+        [STREAMING_RECORDS] = "records received",
+        [STREAMING_CUTS] = "cuts aligned",
+        [STREAMING_LOSSES] = "notices of a gap",
+        [STREAMING_LOANS] = "records taken during a loan",
+        [STREAMING_OVERDRAFTS] = "overdrafts",
+};
+
+struct world_options streaming_choose(struct streaming *t, struct prng *chance, size_t nodes_max)
+{
+    static const size_t sizes[] = {30 << 10, 60 << 10, 120 << 10, 300 << 10};
+    size_t nodes = 2 + (size_t)prng_below(chance, nodes_max - 1);
+    struct world_options options = {.nodes = nodes, .node_template = &t->settings};
+
+    assert(nodes_max <= HANDLES_NODES_MAX);
+    *t = (struct streaming){.settings = *harness_settings(500, NULL)};
+    t->slow_node = 1 + prng_below(chance, nodes);
+    t->all.shape = (enum streamer_shape)prng_below(chance, STREAMER_SHAPES);
+    t->all.has_faults = prng_below(chance, 2) == 0;
+    t->all.record_bytes = sizes[prng_below(chance, COUNT_OF(sizes))];
+    options.link.delay_us = 200 + prng_below(chance, 3000);
+    options.link.jitter_us = prng_below(chance, 3000);
+    options.buffer_bytes = (size_t)256 << 10;
+    return options;
+}
+
+static uint64_t below(const struct streaming *t, uint64_t limit)
+{
+    return prng_below(world_rng(t->all.w), limit);
+}
+
+static uint64_t nodes_of(const struct streaming *t)
+{
+    return t->all.w->options.nodes;
+}
+
+static void take_stride(struct streaming *t)
+{
+    for (uint64_t node = 1; node <= nodes_of(t); node++) {
+        if (t->all.programs[node].library != NULL) {
+            streamer_step(&t->all, node, node == t->slow_node ? 2 : 5);
+        } else if (!t->is_ending && !world_is_down(t->all.w, node) && node != t->stopping_node) {
+            streamer_start(&t->all, node);
+        }
+    }
+    world_run(t->all.w, STRIDE_MS);
+}
+
+static void pass_time(struct streaming *t, uint64_t ms)
+{
+    for (uint64_t passed = 0; passed <= ms; passed += STRIDE_MS) {
+        take_stride(t);
+    }
+}
+
+/* Returns how long it took until the condition held. */
+static uint64_t await(struct streaming *t, bool (*holds)(const struct streaming *, uint64_t),
+        uint64_t node, const char *otherwise)
+{
+    uint64_t ms = 0;
+
+    for (; !holds(t, node); ms += STRIDE_MS) {
+        const struct library *l = t->all.programs[node].library;
+
+        if (ms > STREAMING_LIMIT_MS) {
+            world_fail(t->all.w, node, "%s in shape %d: %s", otherwise, t->all.shape,
+                    l == NULL ? "no program runs" : l->call.outcome.reason.text);
+        }
+        take_stride(t);
+    }
+    return ms;
+}
+
+static bool has_traffic(const struct streaming *t, uint64_t node)
+{
+    for (uint64_t other = 1; other <= nodes_of(t); other++) {
+        const struct library *l = t->all.programs[other].library;
+
+        if (l == NULL) {
+            continue;
+        }
+        for (size_t i = 0; i < l->handle.sources.count; i++) {
+            const struct peer_source *s = l->handle.sources.items[i];
+
+            if ((other == node) != (s->node == node) && s->packer.records > 0 &&
+                    t->all.sent[other][s->node] > t->all.received[other][s->node]) {
+                return t->all.programs[node].library != NULL;
+            }
+        }
+    }
+    return false;
+}
+
+static bool has_stopped(const struct streaming *t, uint64_t node)
+{
+    return world_is_down(t->all.w, node);
+}
+
+static bool has_progressed(const struct streaming *t, uint64_t node)
+{
+    const struct streamer *s = &t->all.programs[node];
+
+    return !s->must_leave && s->progress >= (t->all.shape < STREAMER_RING ? 2 : 20);
+}
+
+static bool is_complete(const struct streaming *t, uint64_t node)
+{
+    const struct streamer *s = &t->all.programs[node];
+
+    return s->library != NULL && !s->must_leave &&
+           s->library->handle.sink.roster.count == nodes_of(t);
+}
+
+static bool has_exited(const struct streaming *t, uint64_t node)
+{
+    return t->all.programs[node].library == NULL;
+}
+
+static void begin_event(struct streaming *t, enum streaming_event event, uint64_t node)
+{
+    struct world *w = t->all.w;
+
+    t->counts[event]++;
+    world_trace(w, node, "streaming: %s", streaming_event_names[event]);
+    switch (event) {
+    case STREAMING_LEAVE:
+        t->all.programs[node].must_leave = true;
+        break;
+    case STREAMING_RECONNECT:
+        world_break(w, node, node % nodes_of(t) + 1);
+        break;
+    case STREAMING_CRASH:
+        streamer_stop(&t->all, node, true);
+        world_run(w, STRIDE_MS);
+        break;
+    case STREAMING_KILL:
+        world_apply(w, node, WORLD_KILL);
+        break;
+    case STREAMING_STOP:
+        t->stopping_node = node;
+        world_apply(w, node, WORLD_STOP);
+        (void)await(t, has_stopped, node, "does not stop");
+        break;
+    default:
+        world_isolate(w, node);
+        pass_time(t, below(t, 3) == 0 ? LONG_FAULT_MS : SHORT_FAULT_MS);
+        break;
+    }
+}
+
+/* Each event begins while messages from or to its node are on their way. A third of the events
+ * strike during a leave. */
+static void cause_event(struct streaming *t)
+{
+    uint64_t kinds = 1 + (t->all.has_faults ? STREAMING_SPLIT : STREAMING_RECONNECT);
+    uint64_t node = 1 + below(t, nodes_of(t));
+
+    (void)await(t, has_traffic, node, "has no traffic");
+    if (below(t, 3) == 0) {
+        begin_event(t, STREAMING_LEAVE, node);
+        pass_time(t, below(t, 100));
+    }
+    begin_event(t, (enum streaming_event)below(t, kinds), node);
+    pass_time(t, below(t, SHORT_FAULT_MS));
+    world_rejoin(t->all.w, node);
+    if (world_is_down(t->all.w, node)) {
+        streamer_stop(&t->all, node, true);
+        t->stopping_node = 0;
+        world_restart(t->all.w, node, true);
+    }
+}
+
+static void check_progress(struct streaming *t)
+{
+    for (uint64_t node = 1; node <= nodes_of(t); node++) {
+        t->recovery_ms += await(t, is_complete, node, "does not list all peers");
+    }
+    for (uint64_t node = 1; node <= nodes_of(t); node++) {
+        t->all.programs[node].progress = 0;
+    }
+    for (uint64_t node = 1; node <= nodes_of(t); node++) {
+        t->recovery_ms += await(t, has_progressed, node, "has a peer that hangs");
+    }
+}
+
+static void check_end(struct streaming *t)
+{
+    t->is_ending = true;
+    for (uint64_t node = 1; node <= nodes_of(t); node++) {
+        t->all.programs[node].must_leave = true;
+    }
+    for (uint64_t node = 1; node <= nodes_of(t); node++) {
+        (void)await(t, has_exited, node, "has a peer that cannot leave");
+    }
+    if (!t->all.has_faults && memcmp(t->all.sent, t->all.received, sizeof(t->all.sent)) != 0) {
+        world_fail(t->all.w, 0, "messages were lost without a fault");
+    }
+}
+
+void streaming_run(struct streaming *t, struct world *w, size_t events)
+{
+    t->all.w = w;
+    world_run_intervals(w, 1);
+    if (!world_within(w, world_agrees, 0, STREAMING_LIMIT_MS)) {
+        world_fail(w, 0, "the cluster does not form");
+    }
+    pass_time(t, SHORT_FAULT_MS);
+    for (size_t i = 0; i < events; i++) {
+        cause_event(t);
+    }
+    check_progress(t);
+    check_end(t);
+    t->counts[STREAMING_RECORDS] = t->all.records;
+    t->counts[STREAMING_CUTS] = t->all.cuts;
+    t->counts[STREAMING_LOSSES] = t->all.losses;
+    t->counts[STREAMING_LOANS] = t->all.loans;
+    t->counts[STREAMING_OVERDRAFTS] = t->all.overdrafts;
+    world_free(w);
+}
