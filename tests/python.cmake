@@ -35,12 +35,13 @@ if(TARGET weft)
             list(APPEND programs ${program})
         endforeach()
         add_executable(peers_c tests.c)
-        foreach(name calls limits)
+        foreach(name calls limits options)
             target_sources(peers_c PRIVATE e2e/peers_c/${name}.c)
             set_source_files_properties(e2e/peers_c/${name}.c PROPERTIES
                 COMPILE_DEFINITIONS TEST_FILE="${name}" COMPILE_OPTIONS -Wno-unused-parameter)
         endforeach()
-        file(CONFIGURE OUTPUT peers_c.inc CONTENT "TEST_SOURCE(calls)\nTEST_SOURCE(limits)\n")
+        file(CONFIGURE OUTPUT peers_c.inc
+            CONTENT "TEST_SOURCE(calls)\nTEST_SOURCE(limits)\nTEST_SOURCE(options)\n")
         target_compile_definitions(peers_c PRIVATE TESTS="peers_c.inc")
         add_executable(rare_calls tests.c e2e/rare_calls.c)
         file(CONFIGURE OUTPUT rare_calls.inc CONTENT "TEST_SOURCE(rare_calls)\n")
@@ -88,6 +89,13 @@ script_test(clients_batch_python unit/clients/batch_test.py)
 
 # The core of a Python peer must keep the order of messages, and report every gap.
 script_test(clients_peers_python unit/clients/peers_test.py)
+
+# The handles of peers in C and in Python must take the same steps.
+add_executable(peers_replay unit/clients/peers/replay.c)
+target_link_libraries(peers_replay PRIVATE test_flags weft_clients_c)
+target_link_options(peers_replay PRIVATE ${WEFT_LINK_PARTS})
+script_test(clients_peers_replay unit/clients/peers/replay_test.py $<TARGET_FILE:peers_replay>)
+label_test(clients_peers_replay basic TARGETS peers_replay)
 
 # A PostgreSQL worker with a key must pick the right kinds of keys at the right times.
 script_test(clients_pick_policy_python unit/clients/pick_policy_test.py)

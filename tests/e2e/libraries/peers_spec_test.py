@@ -20,3 +20,6 @@ class PeersInC(SharedClusterTest):
 
     def test_limits(self):
         self.run_file("limits")
+
+    def test_options(self):
+        self.run_file("options")

@@ -70,7 +70,13 @@ class Arrow(Shared, Handles):
             batch = pyarrow.record_batch({"id": numpy.arange(rows), "word": words(rows)})
             one.send_to(numpy.uint64(2), batch.serialize())
             self.assertEqual(pyarrow.ipc.read_record_batch(two.recv().record, batch.schema), batch)
-        self.assertRaises(TypeError, one.send_to, 2, numpy.array([{}]))
+        for wrong in numpy.array([{}]), numpy.zeros(1, "i4,O"), numpy.ma.array([1], mask=[True]):
+            self.assertRaises(TypeError, one.send_to, 2, wrong)
+        # A copy of this array would not fit into any memory.
+        self.assertRaises(ValueError, one.send_to, 2, numpy.broadcast_to(0, (1 << 50,)))
+        times = numpy.arange(6).astype("datetime64[s]")[::2]
+        one.send_to(2, times)
+        self.assertEqual(records(two, 1), [times.tobytes()])
         matrix = numpy.arange(6.0).reshape(2, 3).T
         one.send_to(2, matrix)
         one.fan_out_barrier(numpy.array([2]), numpy.int32(5))
@@ -139,29 +145,35 @@ class ThirtyNodes(ClusterTest, Handles):
     is_release_check = True
     usual_seconds = 30
 
-    def test_all_send_to_all_within_the_default_budget(self):
+    def test_aligned_peers_that_send_ahead_stay_within_the_default_budget(self):
         allow_files(self, 4096)
         nodes = self.cluster.start(30, **{"gossip.interval": "500ms"})
-        ids, rounds = range(1, 31), 8
+        ids, rounds = range(1, 31), 3
+
+        def send_round(peers, number):
+            for node in [*ids] * 8:
+                peers.send_to(node, bytes([peers.id, node, number]) * 15000)
+            peers.fan_out_barrier(ids, number)
 
         def exchange(peers):
+            send_round(peers, 0)
             for number in range(rounds):
-                for node in ids:
-                    peers.send_to(node, bytes([peers.id, node, number]) * 15000)
-            peers.fan_out_barrier(ids, rounds)
-            counts = dict.fromkeys(ids, 0)
-            while counts:
-                kind, node, record, _ = peers.recv()
-                if kind == "barrier":
-                    self.assertEqual(counts.pop(node), rounds)
-                else:
-                    self.assertTrue(record == bytes([node, peers.id, counts[node]]) * 15000,
-                                    record[:200])
-                    counts[node] += 1
+                if number + 1 < rounds:
+                    send_round(peers, number + 1)
+                counts = dict.fromkeys(ids, 0)
+                while counts:
+                    kind, node, record, _ = peers.recv()
+                    if kind == "barrier":
+                        self.assertEqual(counts.pop(node), 8)
+                    else:
+                        self.assertTrue(record == bytes([node, peers.id, number]) * 15000,
+                                        record[:200])
+                        counts[node] += 1
+                peers.resume()
             peers.flush()
 
         with ThreadPoolExecutor(len(nodes)) as pool:
-            list(pool.map(exchange, self.open_all(nodes)))
+            list(pool.map(exchange, self.open_all(nodes, align=True)))
         largest_kib = max(node.memory_kib() for node in nodes)
         print(f"    the largest node: {largest_kib} KiB")
         check_growth(largest_kib, 128 << 10, "a node")
