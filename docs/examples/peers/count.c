@@ -17,7 +17,9 @@ enum {
     PEERS_MAX = 100,
     WORDS_PER_ROUND = 1000,
     ROUND_MS = 1000,
-    SEND_TIMEOUT_MS = 250
+    SEND_TIMEOUT_MS = 250,
+    START_TIMEOUT_MS = 30000,
+    STOP_TIMEOUT_MS = 5000
 };
 
 /* What has arrived from one sender between two of its barriers. */
@@ -64,17 +66,6 @@ static void list_peers(struct counter *counter)
             weft_peers_list(counter->peers, 1, counter->nodes, PEERS_MAX, &counter->node_count));
 }
 
-/* Returns the node that counts a word. All peers with the same list choose the same node. */
-static uint64_t owner_of(const struct counter *counter, const char *word)
-{
-    uint32_t hash = 2166136261U; /* FNV-1a */
-
-    for (const char *c = word; *c != '\0'; c++) {
-        hash = (hash ^ (unsigned char)*c) * 16777619U;
-    }
-    return counter->nodes[hash % counter->node_count];
-}
-
 /* Sends a node its share of the words, which stand in for real input. */
 static bool send_words(const struct counter *counter, uint64_t node)
 {
@@ -82,7 +73,7 @@ static bool send_words(const struct counter *counter, uint64_t node)
         char word[32];
 
         snprintf(word, sizeof(word), "word-%d", i);
-        if (owner_of(counter, word) != node) {
+        if (weft_peers_owner(counter->nodes, counter->node_count, word, strlen(word)) != node) {
             continue;
         }
         if (weft_peers_send_to(counter->peers, node, word, strlen(word)) != WEFT_OK) {
@@ -159,10 +150,16 @@ static void count_message(struct counter *counter, const struct weft_message *me
         fprintf(stderr, "count: the stream to node %" PRIu64 " has broken: %.*s\n", message->from,
                 (int)message->record.size, message->record.data);
         break;
+    case WEFT_MESSAGE_JOINED:
+        fprintf(stderr, "count: node %" PRIu64 " has joined\n", message->from);
+        break;
+    case WEFT_MESSAGE_LEFT:
+        fprintf(stderr, "count: node %" PRIu64 " has left\n", message->from);
+        break;
     }
 }
 
-/* --- aligning barriers --- */
+/* --- rounds --- */
 
 /* A round is complete if its barrier has arrived from every peer, with no gap before it. */
 static void print_round(struct counter *counter)
@@ -238,26 +235,54 @@ static void on_signal(int number)
     is_stopping = 1;
 }
 
+/* A node in another container may start later than this program. */
+static void wait_for_node(void)
+{
+    struct weft_node *node = weft_node_open(NULL);
+
+    weft_node_set_timeout(node, START_TIMEOUT_MS);
+    if (weft_node_wait(node) != WEFT_OK) {
+        fprintf(stderr, "count: %s\n", weft_node_error(node));
+        exit(EXIT_FAILURE);
+    }
+    weft_node_close(node);
+}
+
+/* Leaves the list of peers, and receives the words that are still on their way. */
+static void leave(struct counter *counter)
+{
+    struct weft_message message;
+    int result;
+
+    weft_peers_set_timeout(counter->peers, STOP_TIMEOUT_MS);
+    require_ok(counter, weft_peers_leave(counter->peers));
+    while ((result = weft_peers_recv(counter->peers, &message)) != WEFT_END) {
+        require_ok(counter, result);
+        count_message(counter, &message);
+    }
+    /* The flush also fails if a peer was lost earlier, which is no failure of this program. */
+    if (weft_peers_flush(counter->peers) != WEFT_OK) {
+        print_error(counter);
+    }
+}
+
 int main(void)
 {
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
     struct counter counter = {.round = 1};
 
+    wait_for_node();
     if (sigaction(SIGINT, &action, NULL) != 0 || sigaction(SIGTERM, &action, NULL) != 0) {
         perror("count: cannot handle signals");
         return EXIT_FAILURE;
     }
-    counter.peers = weft_peers_open(NULL, "count");
+    counter.peers = weft_peers_open_with(NULL, "count", WEFT_PEERS_WATCH);
     while (!is_stopping) {
         list_peers(&counter);
         send_round(&counter);
         counter.round = receive_round(&counter);
     }
-    /* The flush also fails if a peer was lost earlier, which is no failure of this program. */
-    weft_peers_set_timeout(counter.peers, ROUND_MS);
-    if (weft_peers_flush(counter.peers) != WEFT_OK) {
-        print_error(&counter);
-    }
+    leave(&counter);
     weft_peers_close(counter.peers);
     return EXIT_SUCCESS;
 }
