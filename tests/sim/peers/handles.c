@@ -248,6 +248,10 @@ static bool on_outlet_frame(struct outlet *o, uint8_t tag, const union message *
 {
     expect(o->sender, tag != SHUFFLE_TAG_MARK && tag != SHUFFLE_TAG_OUTCOME,
             "has a source that hears of a checkpoint");
+    /* The libraries send nothing more after this reason. The node must end the idle stream. */
+    if (tag == SHUFFLE_TAG_REASON && m->reason.code == SHUFFLE_REFUSED_SHUTTING_DOWN) {
+        o->is_finishing = true;
+    }
     if (tag == SHUFFLE_TAG_DONE) {
         expect(o->sender, m->done.taken == o->wire_records && o->received == o->sent,
                 "is told that missing messages have arrived");
