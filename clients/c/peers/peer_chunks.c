@@ -5,7 +5,8 @@
 enum {
     /* Chunks between these sizes are reused. Their capacity is a multiple of the smaller one. */
     SPARE_MIN_BYTES = 16 << 10,
-    SPARE_MAX_BYTES = 2 << 20,
+    SPARE_MAX_BYTES = 5 << 20,
+    ALL_SPARES_BYTES = 16 << 20,
 };
 
 static struct peer_chunk *take_spare(struct peer_chunks *pool, size_t capacity)
@@ -15,6 +16,7 @@ static struct peer_chunk *take_spare(struct peer_chunks *pool, size_t capacity)
 
         if (spare != NULL && spare->capacity == capacity) {
             pool->spares[i] = NULL;
+            pool->spare_bytes -= capacity;
             return spare;
         }
     }
@@ -31,7 +33,7 @@ struct peer_chunk *peer_chunks_new(struct peer_chunks *pool, size_t size, struct
         chunk = take_spare(pool, capacity);
     }
     if (chunk == NULL) {
-        chunk = malloc(sizeof(*chunk) + capacity);
+        chunk = malloc(sizeof(*chunk) + capacity + PEER_CHUNK_SLACK_BYTES);
     }
     if (chunk == NULL) {
         return NULL;
@@ -49,6 +51,23 @@ void peer_chunks_retire(struct peer_chunks *pool, struct peer_chunk *chunk)
     pool->retired = chunk;
 }
 
+/* The oldest spares make room for the chunk. */
+static void keep_spare(struct peer_chunks *pool, struct peer_chunk *chunk)
+{
+    struct peer_chunk **slot;
+
+    pool->spare_bytes += chunk->capacity;
+    do {
+        slot = &pool->spares[pool->next_spare++ % PEER_CHUNKS_SPARES];
+        if (*slot != NULL) {
+            pool->spare_bytes -= (*slot)->capacity;
+            free(*slot);
+            *slot = NULL;
+        }
+    } while (pool->spare_bytes > ALL_SPARES_BYTES);
+    *slot = chunk;
+}
+
 void peer_chunks_release(struct peer_chunks *pool)
 {
     while (pool->retired != NULL) {
@@ -59,9 +78,7 @@ void peer_chunks_release(struct peer_chunks *pool)
             free(chunk);
             continue;
         }
-        free(pool->spares[pool->next_spare]);
-        pool->spares[pool->next_spare] = chunk;
-        pool->next_spare = (pool->next_spare + 1) % PEER_CHUNKS_SPARES;
+        keep_spare(pool, chunk);
     }
 }
 

@@ -5,7 +5,9 @@
 #include "shuffle/wire/peer_frames.h"
 
 enum {
-    PEER_CHUNKS_SPARES = 8,
+    PEER_CHUNKS_SPARES = 32,
+    /* A chunk is followed by so much room, into which the headers of the next frames can be read. */
+    PEER_CHUNK_SLACK_BYTES = 64,
 };
 
 struct peer_chunk {
@@ -26,6 +28,7 @@ struct peer_chunks {
     /* Chunks are reused, because malloc would return their pages to the system every time. */
     struct peer_chunk *spares[PEER_CHUNKS_SPARES];
     size_t next_spare;
+    size_t spare_bytes;
 };
 
 void peer_chunks_close(struct peer_chunks *pool);

@@ -11,6 +11,8 @@
 enum {
     WINDOW_BYTES = 4 << 20, /* The node may send so much beyond the acknowledged records. */
     READ_BYTES = 128 << 10,
+    LARGE_BYTES = 16 << 10, /* A larger frame is read directly into its chunk. */
+    TURN_BYTES = 256 << 10,
     NOTICES_MAX = 1 << 17, /* Notices need no credit, so reading stops when so many are queued. */
 };
 
@@ -272,7 +274,7 @@ static void begin_large(struct peer_sink *sink)
     size_t frame_bytes;
 
     (void)frame_peek(rest, &frame, &frame_bytes);
-    if (frame.tag != SHUFFLE_TAG_DATA || frame_bytes <= READ_BYTES) {
+    if (frame.tag != SHUFFLE_TAG_DATA || frame_bytes <= LARGE_BYTES) {
         return;
     }
     rest = bytes_skip(rest, FRAME_HEADER_BYTES);
@@ -282,24 +284,10 @@ static void begin_large(struct peer_sink *sink)
     peer_socket_clear_input(&sink->socket);
 }
 
-static void read_large(struct peer_sink *sink)
-{
-    struct peer_chunk *chunk = sink->large;
-
-    sink->large_read_bytes += peer_socket_read_to(&sink->socket,
-            chunk->data + sink->large_read_bytes, chunk->size - sink->large_read_bytes);
-    if (sink->large_read_bytes == chunk->size) {
-        sink->large = NULL;
-        sink->changes++;
-        on_data(sink, chunk);
-    }
-}
-
-static void read_frames(struct peer_sink *sink)
+static void handle_input(struct peer_sink *sink)
 {
     struct frame frame;
 
-    peer_socket_read(&sink->socket, READ_BYTES);
     while (sink->failure == 0 && peer_socket_next(&sink->socket, &frame)) {
         sink->changes++;
         on_frame(sink, frame.tag, frame.payload);
@@ -309,13 +297,36 @@ static void read_frames(struct peer_sink *sink)
     }
 }
 
+/* Returns true if the frame is complete. */
+static bool read_large(struct peer_sink *sink)
+{
+    struct peer_chunk *chunk = sink->large;
+
+    sink->large_read_bytes +=
+            peer_socket_read_to(&sink->socket, chunk->data + sink->large_read_bytes,
+                    chunk->size - sink->large_read_bytes, PEER_CHUNK_SLACK_BYTES);
+    if (sink->large_read_bytes < chunk->size) {
+        return false;
+    }
+    sink->large = NULL;
+    sink->changes++;
+    on_data(sink, chunk);
+    handle_input(sink);
+    return true;
+}
+
 void peer_sink_advance(struct peer_sink *sink)
 {
+    uint64_t enough_bytes = sink->inbox.received_bytes + TURN_BYTES;
+
     if (sink->large == NULL && may_read(sink)) {
-        read_frames(sink);
+        peer_socket_read(&sink->socket, READ_BYTES);
+        handle_input(sink);
     }
-    if (sink->large != NULL && may_read(sink)) {
-        read_large(sink);
+    while (sink->large != NULL && may_read(sink)) {
+        if (!read_large(sink) || sink->inbox.received_bytes >= enough_bytes) {
+            break;
+        }
     }
     if (sink->socket.has_ended) {
         on_disconnect(sink);

@@ -47,7 +47,7 @@ void peer_sink_close(struct peer_sink *sink);
 /* Fails the sink, unless it has failed already. */
 void peer_sink_fail(struct peer_sink *sink, int failure, const char *reason);
 
-/* Reads once, and then works like peer_sink_write. */
+/* Reads a few frames, and then works like peer_sink_write. */
 void peer_sink_advance(struct peer_sink *sink);
 
 /* Sends the acknowledgement and the credit that are due. */

@@ -147,12 +147,21 @@ void peer_socket_watch(struct peer_socket *s, bool wants_input)
 
 /* --- input --- */
 
-size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size)
+size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size, size_t slack)
 {
-    ptrdiff_t got = s->all->io.read(s->all->io.owner, &s->connection, to, size);
+    ptrdiff_t got = s->all->io.read(s->all->io.owner, &s->connection, to, size + slack);
+    uint8_t *room;
 
     s->has_ended |= got < 0;
-    return (size_t)MAX(got, 0);
+    if (got <= (ptrdiff_t)size) {
+        return (size_t)MAX(got, 0);
+    }
+    room = make_room(s, &s->in, slack);
+    if (room != NULL) {
+        memcpy(room, to + size, (size_t)got - size);
+        s->in.end += (size_t)got - size;
+    }
+    return size;
 }
 
 void peer_socket_read(struct peer_socket *s, size_t size)
@@ -160,7 +169,7 @@ void peer_socket_read(struct peer_socket *s, size_t size)
     uint8_t *room = make_room(s, &s->in, size);
 
     if (room != NULL) {
-        s->in.end += peer_socket_read_to(s, room, s->in.capacity - s->in.end);
+        s->in.end += peer_socket_read_to(s, room, s->in.capacity - s->in.end, 0);
     }
 }
 

@@ -65,9 +65,10 @@ size_t peer_socket_write(struct peer_socket *s, struct bytes tail);
 void peer_socket_watch(struct peer_socket *s, bool wants_input);
 
 /* These read once, into the input buffer with room for at least `size` bytes, or into the caller's
- * memory. The second returns the number of bytes. */
+ * memory. The second returns the number of bytes. It also uses `slack` bytes after that memory, and
+ * moves what arrives there to the input buffer. */
 void peer_socket_read(struct peer_socket *s, size_t size);
-size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size);
+size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size, size_t slack);
 
 /* Removes the next complete frame from the input, or returns false. The frame is valid until the
  * next read. An invalid length ends the connection. */
