@@ -200,8 +200,8 @@ static void receive_fail(struct shuffle_streams *st, struct shuffle_instream *in
 
 /* Handles a frame for one of our sinks. Frames for a stream that has ended are late, and are
  * ignored. */
-static bool receive_for_sink(
-        struct shuffle_streams *st, uint32_t link, uint64_t peer, uint8_t tag, struct bytes payload)
+static bool receive_for_sink(struct shuffle_streams *st, uint32_t link, uint64_t peer, uint8_t tag,
+        struct bytes payload, struct block **own)
 {
     union shuffle_wire_frame frame;
     struct shuffle_instream *in;
@@ -219,7 +219,7 @@ static bool receive_for_sink(
     case SHUFFLE_TAG_OPEN:
         return in == NULL && shuffle_open_accept_receive(st, link, peer, &frame.open, payload);
     case SHUFFLE_TAG_DATA:
-        return in == NULL || shuffle_instream_data(st, in, &frame.data);
+        return in == NULL || shuffle_instream_data(st, in, &frame.data, own);
     case SHUFFLE_TAG_NEED:
         return in == NULL || shuffle_instream_need(st, in, &frame.need);
     case SHUFFLE_TAG_MARK:
@@ -268,7 +268,7 @@ static bool receive_for_source(
 }
 
 bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, uint8_t tag, struct bytes payload)
+        uint64_t peer, uint8_t tag, struct bytes payload, struct block **own)
 {
     struct shuffle_member_entry *entry = shuffle_members_find(&st->members, peer);
 
@@ -276,8 +276,9 @@ bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32
     if (entry != NULL) {
         entry->received_ms = now_ms;
     }
-    return entry != NULL && entry->link == link ? receive_for_source(st, link, tag, payload)
-                                                : receive_for_sink(st, link, peer, tag, payload);
+    return entry != NULL && entry->link == link
+                   ? receive_for_source(st, link, tag, payload)
+                   : receive_for_sink(st, link, peer, tag, payload, own);
 }
 
 /* Handles a frame or block from this node to itself. */
@@ -302,7 +303,8 @@ static void deliver_to_self(struct shuffle_streams *st, const struct shuffle_str
     assert(payload.size <= st->scratch_capacity);
     memcpy(st->inner, action->payload.data, action->payload.size);
     if (action->link == SHUFFLE_LINK_SELF) {
-        is_ok = receive_for_sink(st, SHUFFLE_LINK_SELF_BACK, st->options.id, action->tag, payload);
+        is_ok = receive_for_sink(
+                st, SHUFFLE_LINK_SELF_BACK, st->options.id, action->tag, payload, NULL);
     } else {
         is_ok = receive_for_source(st, SHUFFLE_LINK_SELF, action->tag, payload);
     }

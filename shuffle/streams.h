@@ -110,9 +110,12 @@ void shuffle_streams_on_unreachable(
         struct shuffle_streams *st, uint64_t now_ms, uint64_t peer, const char *text);
 
 /* Handles a frame with a tag from 30 to 37 from a Weft peer. Returns false if the frame is
- * malformed or violates the protocol, in which case the caller must close the link. */
+ * malformed or violates the protocol, in which case the caller must close the link.
+ *
+ * `own` may point to the block that contains the frame. It is set to NULL if the streams keep that
+ * block instead of a copy. */
 bool shuffle_streams_receive(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, uint8_t tag, struct bytes payload);
+        uint64_t peer, uint8_t tag, struct bytes payload, struct block **own);
 
 /* Reports that our link to a LaminarDB peer has ended, or could not be established. */
 void shuffle_streams_on_laminar_lost(struct shuffle_streams *st, uint64_t now_ms, uint64_t peer,

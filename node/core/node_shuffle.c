@@ -46,8 +46,11 @@ static void on_peer_frame(struct node *n, const struct shuffle_pool_action *acti
         is_valid = shuffle_groups_receive(
                 &n->groups, n->now_ms, action->peer, action->tag, action->payload);
     } else {
-        is_valid = shuffle_streams_receive(
-                &n->streams, n->now_ms, action->link, action->peer, action->tag, action->payload);
+        struct block *own = shuffle_pool_take(&n->pool);
+
+        is_valid = shuffle_streams_receive(&n->streams, n->now_ms, action->link, action->peer,
+                action->tag, action->payload, &own);
+        block_free(own);
     }
     if (!is_valid) {
         shuffle_pool_reject(&n->pool, n->now_ms, action->link);

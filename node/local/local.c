@@ -304,7 +304,7 @@ static bool reserve_long_frame(struct local *l, struct local_client *c)
                      c->in.long_bytes <= RECORD_FRAME_BYTES;
     struct block_pool *fallback = NULL;
 
-    c->in.spare_bytes = is_record ? 0 : SHUFFLE_CLIENT_READ_MAX;
+    c->in.spare_bytes = is_record || c->is_peer ? 0 : SHUFFLE_CLIENT_READ_MAX;
     if (is_record) {
         fallback = &l->long_blocks;
     } else if (c->is_peer && l->admit_record != NULL) {

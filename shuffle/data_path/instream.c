@@ -151,7 +151,7 @@ static bool fits_credit(const struct shuffle_instream *in, size_t bytes)
 }
 
 bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
-        const struct shuffle_wire_data *data)
+        const struct shuffle_wire_data *data, struct block **own)
 {
     struct shuffle_window_intake intake;
     size_t length = data->records.size + SHUFFLE_DATA_HEAD_BYTES + 1;
@@ -163,7 +163,7 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
     if (in->received_records == 0) {
         in->sink->mode->first_records(st, in);
     }
-    shuffle_window_copy(st, in, data->records, &intake);
+    shuffle_window_store(st, in, data->records, own, &intake);
     /* The records before a malformed one are accepted. */
     in->received_records += intake.count;
     in->received_bytes += intake.bytes;
@@ -189,7 +189,7 @@ void shuffle_instream_block(
     bool is_ok;
 
     if (in->format != shuffle_window_format(in) || block->owners > 1) {
-        is_ok = shuffle_instream_data(st, in, &data);
+        is_ok = shuffle_instream_data(st, in, &data, NULL);
         assert(is_ok);
         block_free(block);
         return;

@@ -123,10 +123,10 @@ struct shuffle_instream *shuffle_instream_of_source(
 struct shuffle_instream *shuffle_instream_next(
         const struct shuffle_streams *st, const struct shuffle_instream *after);
 
-/* Copies the records into the window. Returns false if they are out of sequence, exceed the credit,
+/* Stores the records as shuffle_window_store does. Returns false if they are out of sequence, exceed the credit,
  * or are malformed. */
 bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
-        const struct shuffle_wire_data *data);
+        const struct shuffle_wire_data *data, struct block **own);
 
 /* Adds a block of records from a local source to the window, and takes over the block. */
 void shuffle_instream_block(

@@ -658,13 +658,12 @@ bool shuffle_outstream_prepare_large(
     return true;
 }
 
-void shuffle_outstream_add_large(
+void shuffle_outstream_add_block(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
 {
     assert(out->filling == NULL && out->full == NULL);
-    block->records = 1;
     out->full = block;
-    out->routed_records++;
+    out->routed_records += block->records;
     out->routed_bytes += block->size;
     add_unsent(out);
     shuffle_outstream_pump(st, out);

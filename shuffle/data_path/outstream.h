@@ -155,9 +155,9 @@ bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle
 bool shuffle_outstream_prepare_large(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes);
 
-/* Adds a large record, and takes over the block, which must contain nothing else.
+/* Takes over a block that contains the records of one frame, and has their count in `records`.
  * `shuffle_outstream_finish_filling` must have succeeded first. */
-void shuffle_outstream_add_large(
+void shuffle_outstream_add_block(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block);
 
 /* Notes that the sink's node has acknowledged `records` records in total. Returns false if that is

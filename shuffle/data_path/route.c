@@ -351,9 +351,10 @@ static void move_large(struct shuffle_streams *st, struct shuffle_source *source
 
     block->size = (size_t)(end - start);
     block_skip(block, (size_t)(record->whole.data - start) - hash_bytes(out));
+    block->records = 1;
     source->stage->records_in++;
     source->stage->bytes_in += record->whole.size;
-    shuffle_outstream_add_large(st, out, block);
+    shuffle_outstream_add_block(st, out, block);
 }
 
 /* Routes a large record at the head of the spill. Returns false if there is none, or if its stream
@@ -490,6 +491,29 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source, str
     return true;
 }
 
+/* A peer's frame has one receiver, so its block is sent as it is. Returns false if the records have
+ * to be copied, or to wait. */
+static bool forward_block(struct shuffle_streams *st, struct shuffle_source *source,
+        struct bytes bytes, struct block *block)
+{
+    size_t count;
+
+    if (block == NULL || block->pool != st->options.blocks || !source->is_handle ||
+            !can_route(source) ||
+            !shuffle_records_count(bytes, source->format, source->streams[0]->record_max, &count) ||
+            (count > 1 && bytes.size > SHUFFLE_PACK_BYTES) ||
+            !shuffle_outstream_finish_filling(st, source->streams[0])) {
+        return false;
+    }
+    block_skip(block, block->size - bytes.size);
+    block->records = (uint32_t)count;
+    source->input.records += count;
+    source->stage->records_in += count;
+    source->stage->bytes_in += bytes.size;
+    shuffle_outstream_add_block(st, source->streams[0], block);
+    return true;
+}
+
 /* Routes the records of a frame or adds them to the spill, and counts them as read. Returns false
  * if a record is malformed. */
 static bool accept_records(struct shuffle_streams *st, struct shuffle_source *source,
@@ -498,6 +522,10 @@ static bool accept_records(struct shuffle_streams *st, struct shuffle_source *so
     struct shuffle_records records = records_of(source, bytes);
     uint64_t before = source->stage->records_in;
 
+    if (forward_block(st, source, bytes, *own)) {
+        *own = NULL;
+        return true;
+    }
     if (can_route(source)) {
         route(st, source, &records);
         source->input.records += source->stage->records_in - before;

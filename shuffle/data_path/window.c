@@ -285,15 +285,39 @@ static size_t largest_record(const struct shuffle_streams *st, const struct shuf
     return large == 0 ? SHUFFLE_RECORD_COMMON_MAX : large;
 }
 
-void shuffle_window_copy(struct shuffle_streams *st, struct shuffle_instream *in,
-        struct bytes records, struct shuffle_window_intake *intake)
+/* Takes over the block of a frame. Returns false if its records have to be copied. A block of a
+ * reserve must return to its pool, and a sparse one would exceed the window's reservation. */
+static bool adopt(struct shuffle_streams *st, struct shuffle_instream *in, struct bytes records,
+        struct block *block, struct shuffle_window_intake *intake)
+{
+    size_t count;
+
+    if (block == NULL || block->pool != st->options.blocks || block->capacity > 2 * records.size ||
+            !shuffle_records_count(records, in->format, largest_record(st, in->sink), &count) ||
+            (count > 1 && records.size > SHUFFLE_PACK_BYTES)) {
+        return false;
+    }
+    block_skip(block, block->size - records.size);
+    block_charge(block, &st->window_budget);
+    block->records = (uint32_t)count;
+    add_block(in, block);
+    in->waiting_bytes += records.size;
+    intake->count = count;
+    intake->bytes = records.size;
+    return true;
+}
+
+void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct bytes records, struct block **own, struct shuffle_window_intake *intake)
 {
     *intake = (struct shuffle_window_intake){
             .records = shuffle_records_of(records, in->format, largest_record(st, in->sink))};
-    if (in->format == shuffle_window_format(in)) {
-        copy_as_is(st, in, intake);
-    } else {
+    if (in->format != shuffle_window_format(in)) {
         copy_without_keys(st, in, intake);
+    } else if (own != NULL && adopt(st, in, records, *own, intake)) {
+        *own = NULL;
+    } else {
+        copy_as_is(st, in, intake);
     }
 }
 

@@ -20,7 +20,7 @@
  * is granted when the budget has room. Even without room, one such record at a time may pass.
  * The memory is returned when the sink has acknowledged the record.
  *
- * Records are copied once, many at a time, from the buffer that they were read into. For a sink
+ * A frame that has a block of its own stays there. Other records are copied once, many at a time, from the buffer that they were read into. For a sink
  * of format 1 the copy drops the keys, unless they are needed to divide the records between
  * workers. */
 #pragma once
@@ -69,9 +69,10 @@ struct shuffle_window_intake {
     bool is_out_of_memory;
 };
 
-/* Copies records into the window, and stops at the first malformed one. */
-void shuffle_window_copy(struct shuffle_streams *st, struct shuffle_instream *in,
-        struct bytes records, struct shuffle_window_intake *intake);
+/* Adds records to the window, and stops at the first malformed one. If `own` points to a block that
+ * ends with these records, the window may take it over, and then sets the pointer to NULL. */
+void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct bytes records, struct block **own, struct shuffle_window_intake *intake);
 
 /* From now on the window keeps records as the source has sent them, with their keys. */
 void shuffle_window_keep_keys(struct shuffle_instream *in);

@@ -51,7 +51,7 @@ struct node {
 static void take_frame(struct node *node, const struct shuffle_pool_action *action)
 {
     bool is_fine = shuffle_streams_receive(&node->streams, uv_now(&loop), action->link,
-            action->peer, action->tag, action->payload);
+            action->peer, action->tag, action->payload, NULL);
 
     assert(is_fine);
     (void)is_fine;

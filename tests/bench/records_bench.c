@@ -72,7 +72,7 @@ static void carry(struct bench *b, size_t from, const struct shuffle_streams_act
     uint8_t tag = a->block != NULL ? SHUFFLE_TAG_DATA : a->tag;
     struct bytes payload = a->block != NULL ? data_payload(a->block) : a->payload;
     bool is_fine = shuffle_streams_receive(
-            &b->nodes[to].st, 1, a->link, b->nodes[from].st.options.id, tag, payload);
+            &b->nodes[to].st, 1, a->link, b->nodes[from].st.options.id, tag, payload, NULL);
 
     assert(is_fine);
     (void)is_fine;

@@ -116,7 +116,7 @@ static bool receive(struct fixture *f, uint32_t link, struct bytes frame)
     if (frame.data[0] == SHUFFLE_TAG_OPEN) {
         payload = with_placement_id(payload, &w);
     }
-    return shuffle_streams_receive(&f->st, f->now_ms, link, PEER, frame.data[0], payload);
+    return shuffle_streams_receive(&f->st, f->now_ms, link, PEER, frame.data[0], payload, NULL);
 }
 
 static void from_peer(struct fixture *f, uint32_t link, struct bytes frame)

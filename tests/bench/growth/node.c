@@ -57,7 +57,7 @@ void growth_node_receive(
 
     shuffle_wire_encode(&w, tag, frame);
     assert(!w.failed);
-    is_fine = shuffle_streams_receive(&n->st, 1, link, peer, tag, writer_bytes(&w));
+    is_fine = shuffle_streams_receive(&n->st, 1, link, peer, tag, writer_bytes(&w), NULL);
     assert(is_fine);
     (void)is_fine;
 }

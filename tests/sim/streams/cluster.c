@@ -173,8 +173,8 @@ uint32_t cluster_link(uint64_t from, uint64_t to)
 bool cluster_forge(uint64_t from, uint64_t to, uint8_t tag, struct bytes payload)
 {
     world->has_forger = true;
-    return shuffle_streams_receive(
-            cluster_streams(to), cluster_now_ms(to), cluster_link(from, to), from, tag, payload);
+    return shuffle_streams_receive(cluster_streams(to), cluster_now_ms(to), cluster_link(from, to),
+            from, tag, payload, NULL);
 }
 
 /* --- checkpoints --- */

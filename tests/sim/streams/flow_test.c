@@ -332,7 +332,7 @@ CLUSTER_TEST(a_peer_that_exceeds_its_credit_is_disconnected, 2)
             cluster_forge(1, 2, SHUFFLE_TAG_GRANT, bytes_of(of_stream_1, SHUFFLE_GRANT_BYTES)));
     assert_false(shuffle_streams_receive(cluster_streams(1), cluster_now_ms(1),
             shuffle_pool_link_to(&cluster_core(1)->pool, 2), 2, SHUFFLE_TAG_DATA,
-            bytes_of(of_stream_1, 16)));
+            bytes_of(of_stream_1, 16), NULL));
     /* A frame of an unknown stream is late, not an error. */
     assert_true(forge_data(77, 0, 0));
     shuffle_streams_check(cluster_streams(2));

@@ -192,11 +192,11 @@ static void earn(uint64_t node, uint32_t stream, uint64_t limit)
 }
 
 WRAP(bool, shuffle_streams_receive, struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
-        uint64_t peer, uint8_t tag, struct bytes payload)
+        uint64_t peer, uint8_t tag, struct bytes payload, struct block **own)
 {
     struct shuffle_wire_opened opened;
     struct shuffle_wire_grant grant;
-    bool is_accepted = __real_shuffle_streams_receive(st, now_ms, link, peer, tag, payload);
+    bool is_accepted = __real_shuffle_streams_receive(st, now_ms, link, peer, tag, payload, own);
 
     if (world == NULL || world->has_forger) {
         return is_accepted;

@@ -136,7 +136,7 @@ static void attach(struct fixture *f, uint32_t client, uint8_t role)
  * intact. */
 static bool receive(struct fixture *f, uint32_t link, uint8_t tag, struct bytes payload)
 {
-    bool is_allowed = shuffle_streams_receive(&f->st, f->now_ms, link, PEER, tag, payload);
+    bool is_allowed = shuffle_streams_receive(&f->st, f->now_ms, link, PEER, tag, payload, NULL);
 
     turn(f);
     return is_allowed;
@@ -913,7 +913,7 @@ static void send_random(struct fixture *f, uint64_t *seed)
         payload[i] = (uint8_t)(draw(seed, 4) == 0 ? draw(seed, 256) : draw(seed, 3));
     }
     (void)shuffle_streams_receive(&f->st, f->now_ms, draw(seed, 2) == 0 ? IN : OUT, PEER,
-            tags[draw(seed, sizeof(tags))], bytes_of(payload, size));
+            tags[draw(seed, sizeof(tags))], bytes_of(payload, size), NULL);
 }
 
 /* Small numbers, so that most frames concern an existing stream. */

@@ -76,7 +76,7 @@ static size_t announce_members(struct fixture *f, bool has_peer)
 
 static void receive(struct fixture *f, uint8_t tag, struct bytes payload)
 {
-    assert_true(shuffle_streams_receive(&f->st, f->now_ms, LINK, PEER, tag, payload));
+    assert_true(shuffle_streams_receive(&f->st, f->now_ms, LINK, PEER, tag, payload, NULL));
     settle(f);
 }
 

@@ -372,7 +372,7 @@ static uint8_t open_from_peer(struct fixture *f, const struct shuffle_wire_sinks
     shuffle_wire_encode(&w, SHUFFLE_TAG_OPEN, &open);
     f->opened_code = UINT8_MAX;
     assert_true(shuffle_streams_receive(
-            &f->st, f->now_ms, LINK, PEER, SHUFFLE_TAG_OPEN, writer_bytes(&w)));
+            &f->st, f->now_ms, LINK, PEER, SHUFFLE_TAG_OPEN, writer_bytes(&w), NULL));
     settle(f);
     return f->opened_code;
 }
@@ -384,7 +384,7 @@ static uint64_t send_from_peer(struct fixture *f, uint32_t partition)
     uint64_t count = write_keys(f, &w, SHUFFLE_FORMAT_WHOLE, partition);
 
     assert_true(shuffle_streams_receive(
-            &f->st, f->now_ms, LINK, PEER, SHUFFLE_TAG_DATA, writer_bytes(&w)));
+            &f->st, f->now_ms, LINK, PEER, SHUFFLE_TAG_DATA, writer_bytes(&w), NULL));
     settle(f);
     return count;
 }
