@@ -28,7 +28,7 @@
 #include "base/bytes.h"
 
 enum {
-    CONF_SETTINGS = 47, /* The number of rows in conf_table. */
+    CONF_SETTINGS = 48, /* The number of rows in conf_table. */
     /* Buffer sizes, including the NUL. The first four are small enough to fit on a line of the
      * file. */
     CONF_NAME_BYTES = 129,
@@ -151,6 +151,7 @@ struct conf {
         uint64_t vnodes;
         uint64_t max_frame_bytes;
         uint64_t window_bytes;
+        enum conf_yesno shared_memory;
         uint64_t memory_budget_bytes;
         uint64_t connect_timeout_ms;
         uint64_t peer_timeout_ms;

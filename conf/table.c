@@ -87,6 +87,8 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The maximum amount of data that can be in transit from one source to one sink. If the sink stops reading, the source waits at this limit."},
     {"shuffle", "memory_budget", CONF_SIZE, AT(shuffle.memory_budget_bytes), 17 * MIB, 1024 * GIB, "128MiB", "",
      "The total memory for records in transit. It must be at least max_frame plus 16MiB. Each stream from a source to a sink on this node reserves at least 0.6MiB while it is busy, and a single record can use at most an eighth of the budget."},
+    {"shuffle", "shared_memory", CONF_YESNO, AT(shuffle.shared_memory), 0, 0, "yes", "",
+     "Whether busy peers exchange their messages with this node through shared memory, which needs less processor time than the local socket. That memory counts towards memory_budget, and takes at most a quarter of it."},
     {"shuffle", "connect_timeout", CONF_DURATION, AT(shuffle.connect_timeout_ms), 100, 5 * MINUTE, "3s", "",
      "The time limit for each step of connecting to another node: learning its address, opening the connection, and completing the handshake."},
     {"shuffle", "peer_timeout", CONF_DURATION, AT(shuffle.peer_timeout_ms), 3 * SECOND, HOUR, "30s", "",

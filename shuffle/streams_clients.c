@@ -265,7 +265,7 @@ struct block_pool *shuffle_streams_admit_record(
     struct shuffle_source *source = shuffle_source_find(st, client);
 
     st->now_ms = now_ms;
-    if (source != NULL && !shuffle_route_announce(st, source, bytes)) {
+    if (source == NULL || !shuffle_route_announce(st, source, bytes)) {
         return NULL;
     }
     return &st->credited;

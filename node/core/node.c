@@ -25,6 +25,7 @@
 #include "node/core/requests/remote.h"
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
+#include "node/local/area_transfer.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
@@ -512,6 +513,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     node_check_keys(n);
     node_check_values(n);
     local_tick(&n->local, now_ms);
+    area_transfer_tick(&n->local, now_ms);
     node_check_members(n);
     node_answer_members(n); /* A member's suspension may have ended. */
     node_retry_clients(n);

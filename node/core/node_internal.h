@@ -178,6 +178,9 @@ void node_remove_client(struct node *n, uint32_t client);
 /* Resumes reading from clients that were waiting for memory. */
 void node_retry_clients(struct node *n);
 
+/* Pauses or resumes reading from a client, whose frames in shared memory are then handled. */
+void node_pause_client(struct node *n, uint32_t client, bool is_paused);
+
 /* --- node_rejoin.c: new generations --- */
 
 /* Acts on another member's claim on this node's id: exits, warns, or takes a higher generation. */

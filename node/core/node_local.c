@@ -9,6 +9,7 @@
 #include "node/admission/job_turns.h"
 #include "node/core/requests/answer.h"
 #include "node/core/requests/request.h"
+#include "node/local/area_transfer.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/data_path/send.h"
 
@@ -136,10 +137,12 @@ static void handle_client_frame(
 static void handle_client_frames(struct node *n, uint32_t client)
 {
     struct frame frame;
+    struct block *block;
     enum local_input input;
 
-    while ((input = local_next_frame(&n->local, client, &frame)) == LOCAL_FRAME) {
-        handle_client_frame(n, client, &frame, local_take_frame_block(&n->local, client));
+    while ((input = area_transfer_next_frame(&n->local, n->now_ms, client, &frame, &block)) ==
+            LOCAL_FRAME) {
+        handle_client_frame(n, client, &frame, block);
     }
     if (input == LOCAL_TOO_LONG &&
             !shuffle_streams_client_too_long(&n->streams, n->now_ms, node_program_of(client))) {
@@ -214,10 +217,18 @@ void node_attach_waiting(struct node *n)
     }
 }
 
+void node_pause_client(struct node *n, uint32_t client, bool is_paused)
+{
+    local_pause(&n->local, client, is_paused);
+    if (!is_paused && area_is_waiting(n->local.clients[client].area)) {
+        handle_client_frames(n, client);
+    }
+}
+
 void node_retry_clients(struct node *n)
 {
     for (uint32_t i = 0; i < n->local.clients_count; i++) {
-        if (local_retry_reservation(&n->local, i)) {
+        if (local_retry_reservation(&n->local, i) || area_is_waiting(n->local.clients[i].area)) {
             handle_client_frames(n, i);
         }
     }

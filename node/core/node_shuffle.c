@@ -13,6 +13,7 @@
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/requests/answer.h"
 #include "node/core/state/output.h"
+#include "node/local/area_transfer.h"
 #include "node/monitor/answers/report_json.h"
 #include "node/monitor/health/health.h"
 #include "shuffle/link/info.h"
@@ -376,10 +377,11 @@ void node_perform_streams_action(struct node *n, const struct shuffle_streams_ac
         send_to_program(n, action);
         break;
     case SHUFFLE_STREAMS_CLIENT_BLOCK:
-        local_push_block(&n->local, node_client_of(action->client), action->block);
+        area_transfer_push_block(
+                &n->local, n->now_ms, node_client_of(action->client), action->block);
         break;
     case SHUFFLE_STREAMS_CLIENT_READ:
-        local_pause(&n->local, node_client_of(action->client), !action->should_read);
+        node_pause_client(n, node_client_of(action->client), !action->should_read);
         break;
     case SHUFFLE_STREAMS_CLIENT_SUMMARY:
         answer_summary(n, action);

@@ -17,6 +17,7 @@
 #include "api/socket_path_posix.h"
 #include "node/core/node.h"
 #include "node/daemon/exit_watch_uv.h"
+#include "node/daemon/shared_memory_posix.h"
 
 enum {
     PIECES_MAX = 64,
@@ -71,6 +72,7 @@ static void remove_dirty(struct local_uv_client *client)
 static void close_client(struct local_uv_client *client)
 {
     remove_dirty(client);
+    shared_memory_close(&client->area_fd);
     exit_watch_close(client->exit_watch);
     client->owner->clients[client->number] = NULL;
     uv_close((uv_handle_t *)&client->poll, on_client_closed);
@@ -186,7 +188,7 @@ static void write_client(struct local_uv_client *client)
                 .msg_iov = iov,
                 .msg_iovlen = (uint16_t)count,
         };
-        ssize_t size = sendmsg(client->fd, &message, MSG_NOSIGNAL);
+        ssize_t size = shared_memory_send(client->fd, &message, &client->area_fd);
 
         if (size < 0 && errno != EAGAIN && errno != EINTR) {
             drain_input(client);
@@ -222,6 +224,16 @@ static void on_client_event(uv_poll_t *poll, int status, int events)
     } else if ((events & UV_DISCONNECT) != 0 && !is_closing(client)) {
         report_gone(client);
     }
+}
+
+static uint8_t *map_area(void *owner, uint32_t number, size_t bytes)
+{
+    struct local_uv_client *client = ((struct local_uv *)owner)->clients[number];
+
+    if (client == NULL || client->area_fd >= 0) {
+        return NULL;
+    }
+    return shared_memory_map(bytes, &client->area_fd);
 }
 
 /* --- the listener --- */
@@ -265,6 +277,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     client->poll.data = client;
     client->owner = self;
     client->fd = fd;
+    client->area_fd = -1;
     client->reading = true;
     number = node_client_accepted(self->node, uv_now(self->loop));
     assert(number >= 0); /* The listener has checked has_room. */
@@ -438,6 +451,10 @@ int local_uv_init(struct local_uv *self, uv_loop_t *loop, struct node *node,
     self->loop = loop;
     self->node = node;
     self->options = *options;
+    if (options->shares_memory) {
+        node->local.areas.provider = (struct area_provider){
+                self, map_area, shared_memory_release_pages, shared_memory_unmap};
+    }
     self->listener.owner = self;
     self->listener.on_accepted = on_accepted;
     self->listener.has_room = has_room;

@@ -36,6 +36,7 @@ struct local_uv_client {
     struct local_uv_client *next_dirty;
     uint32_t number; /* The client's number in the node. */
     int fd;
+    int area_fd; /* The shared memory that the next write passes to the client, or -1. */
     bool ends_with_process; /* The client has attached as a peer or as a member of a group. */
     struct exit_watch *exit_watch; /* Watches the process of such a client. It may be NULL. */
     bool reading;
@@ -46,6 +47,7 @@ struct local_uv_client {
 struct local_uv_options {
     const char *path; /* The path is copied. */
     gid_t group; /* A group whose programs may connect too, or SOCKET_GROUP_NONE. */
+    bool shares_memory;
     void *owner;
     void (*on_turn)(void *owner); /* Called after events were passed to the node. */
     /* Called with a reason when the socket's path is lost, and with NULL when it has been bound

@@ -212,6 +212,7 @@ static int start_local(struct process *p, struct error *err)
             .owner = p,
             .on_turn = process_on_input,
             .on_path = process_on_path,
+            .shares_memory = p->conf->shuffle.shared_memory == CONF_YES,
     };
     int code = local_uv_init(&p->local_uv, &p->loop, &p->node, &options, err);
 

@@ -23,6 +23,7 @@ void local_init(struct local *l, struct block_pool *blocks, size_t max_frame_byt
             .reserve = {.max_bytes = LOCAL_RESERVE_BYTES},
             .input = {.max_bytes = LOCAL_INPUT_BYTES},
             .answers = {.max_bytes = LOCAL_ANSWERS_BYTES},
+            .areas = {.budget = blocks->budget, .spare_bytes = max_frame_bytes},
             .max_frame_bytes = max_frame_bytes};
     for (size_t i = 0; i < LOCAL_LISTS; i++) {
         l->lists[i] = (struct local_list){LOCAL_NO_CLIENT, LOCAL_NO_CLIENT};
@@ -201,6 +202,8 @@ void local_remove(struct local *l, uint32_t client)
     inbox_close(&c->in);
     outbox_close(&c->out);
     block_free(c->stash);
+    area_free(&l->areas, c->area);
+    c->area = NULL;
     c->role = LOCAL_FREE;
     l->used_count--;
 }
@@ -286,6 +289,9 @@ static bool accept_frame(const struct local *l, struct local_client *c, struct f
 {
     if (frame->payload.size > shuffle_wire_local_payload_max(frame->tag, l->max_frame_bytes)) {
         return false;
+    }
+    if (frame->tag >= SHUFFLE_TAG_AREA && frame->tag <= SHUFFLE_TAG_FREE) {
+        return c->is_peer;
     }
     return c->role == LOCAL_NEW ? assign_role(c, frame) : role_allows(c->role, frame->tag);
 }
@@ -606,7 +612,7 @@ static bool next_action_of(struct local *l, uint32_t i, struct local_action *act
 {
     struct local_client *c = &l->clients[i];
     bool read = !c->is_paused && !c->waits_for_memory && !c->has_oversized_frame &&
-                !c->is_closing && !has_unread_answers(c);
+                !c->is_closing && !has_unread_answers(c) && !area_is_waiting(c->area);
 
     action->client = i;
     if (c->wants_close) {

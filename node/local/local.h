@@ -49,6 +49,7 @@
 #include "base/frames/inbox.h"
 #include "base/frames/outbox.h"
 #include "commit/commit.h"
+#include "node/local/area.h"
 #include "shuffle/wire/wire.h"
 
 enum {
@@ -171,6 +172,7 @@ struct local_client {
     uint64_t checked_activity_seq; /* The value of `activity_seq` at `since_ms`. */
     struct inbox in;
     struct outbox out;
+    struct area *area; /* NULL unless the client has asked for shared memory. */
     /* The frames that arrived before the client could attach, or NULL. */
     struct block *stash;
     struct local_program program;
@@ -213,6 +215,7 @@ struct local {
      * otherwise a pool for the case that `blocks` is exhausted. The function may be NULL. */
     struct block_pool *(*admit_record)(void *owner, uint32_t client, size_t bytes);
     void *owner;
+    struct areas areas;
     size_t max_frame_bytes;
     uint64_t last_activity_seq;
     struct local_client *clients; /* Indexed by client number. */

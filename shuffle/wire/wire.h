@@ -19,6 +19,7 @@
 #include "base/bytes.h"
 #include "base/reader.h"
 #include "base/writer.h"
+#include "shuffle/wire/area_frames.h"
 #include "shuffle/wire/group_frames.h"
 #include "shuffle/wire/peer_frames.h"
 #include "shuffle/wire/sink_options.h"
@@ -61,6 +62,9 @@ enum shuffle_tag {
     SHUFFLE_TAG_PEERS = 0x4E,
     SHUFFLE_TAG_ROSTER = 0x4F,
     SHUFFLE_TAG_CREDIT = 0x50,
+    SHUFFLE_TAG_AREA = 0x51,
+    SHUFFLE_TAG_SHARED = 0x52,
+    SHUFFLE_TAG_FREE = 0x53,
     SHUFFLE_TAG_CLOSE = 0xFF,
 };
 

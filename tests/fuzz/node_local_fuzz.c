@@ -34,6 +34,9 @@ struct fuzz {
 
 static bool may_say(enum local_role role, uint8_t tag)
 {
+    if (tag >= SHUFFLE_TAG_AREA && tag <= SHUFFLE_TAG_FREE) {
+        return role == LOCAL_SOURCE || role == LOCAL_SINK;
+    }
     switch (role) {
     case LOCAL_CALLER:
         return tag == SHUFFLE_TAG_CALL;
