@@ -38,9 +38,21 @@ struct peer_chunk *peer_chunks_new(struct peer_chunks *pool, size_t size, struct
     if (chunk == NULL) {
         return NULL;
     }
-    *chunk = (struct peer_chunk){.size = size, .capacity = capacity};
+    *chunk =
+            (struct peer_chunk){.size = size, .capacity = capacity, .data = (uint8_t *)(chunk + 1)};
     if (start.size > 0) {
         memcpy(chunk->data, start.data, start.size);
+    }
+    return chunk;
+}
+
+struct peer_chunk *peer_chunks_wrap(struct peer_area *area, uint8_t *data, size_t size)
+{
+    struct peer_chunk *chunk = malloc(sizeof(*chunk));
+
+    if (chunk != NULL) {
+        *chunk = (struct peer_chunk){.size = size, .capacity = size, .area = area};
+        chunk->data = data;
     }
     return chunk;
 }
@@ -74,7 +86,11 @@ void peer_chunks_release(struct peer_chunks *pool)
         struct peer_chunk *chunk = pool->retired;
 
         pool->retired = chunk->next;
-        if (chunk->capacity < SPARE_MIN_BYTES || chunk->capacity > SPARE_MAX_BYTES) {
+        if (chunk->area != NULL) {
+            peer_area_release(chunk->area, chunk->data);
+        }
+        if (chunk->area != NULL || chunk->capacity < SPARE_MIN_BYTES ||
+                chunk->capacity > SPARE_MAX_BYTES) {
             free(chunk);
             continue;
         }

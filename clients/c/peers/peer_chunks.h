@@ -1,6 +1,7 @@
 /* The memory of received messages. A *chunk* holds one DATA frame or one notice. */
 #pragma once
 
+#include "clients/c/peers/peer_area.h"
 #include "clients/c/weft.h"
 #include "shuffle/wire/peer_frames.h"
 
@@ -19,7 +20,8 @@ struct peer_chunk {
     size_t at; /* The offset of the next unread record, or 0 if none has been read. */
     size_t size;
     size_t capacity;
-    uint8_t data[];
+    uint8_t *data;
+    struct peer_area *area; /* The shared memory that contains `data`. If NULL, `data` follows. */
 };
 
 /* Initialize this with zeros. */
@@ -35,6 +37,9 @@ void peer_chunks_close(struct peer_chunks *pool);
 
 /* Returns a chunk of `size` bytes that begins with a copy of `start`, or NULL. */
 struct peer_chunk *peer_chunks_new(struct peer_chunks *pool, size_t size, struct bytes start);
+
+/* Returns a chunk for memory from peer_area_hold, or NULL. */
+struct peer_chunk *peer_chunks_wrap(struct peer_area *area, uint8_t *data, size_t size);
 
 /* Takes a chunk back. Its content stays valid until peer_chunks_release. */
 void peer_chunks_retire(struct peer_chunks *pool, struct peer_chunk *chunk);

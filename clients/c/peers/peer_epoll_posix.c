@@ -7,6 +7,7 @@
 
 #include "api/client_posix.h"
 #include "base/macros.h"
+#include "clients/c/peers/peer_mapping_posix.h"
 #include "clients/c/weft.h"
 
 enum {
@@ -53,6 +54,9 @@ static void close_socket(void *owner, const struct peer_connection *c)
         (void)shutdown(c->fd, SHUT_RDWR);
     }
     (void)close(c->fd);
+    if (c->area_fd >= 0) {
+        (void)close(c->area_fd);
+    }
 }
 
 static ptrdiff_t result_of(ssize_t size)
@@ -63,10 +67,51 @@ static ptrdiff_t result_of(ssize_t size)
     return size > 0 ? size : -1;
 }
 
-static ptrdiff_t read_socket(void *owner, const struct peer_connection *c, uint8_t *to, size_t size)
+/* The descriptor of an area arrives with the node's offer, or with earlier bytes. */
+static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to, size_t size)
 {
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
+    struct iovec part = {.iov_len = size};
+    struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
+    const struct cmsghdr *header;
+    ptrdiff_t got;
+
     (void)owner;
-    return result_of(recv(c->fd, to, size, 0));
+    part.iov_base = to;
+    if (c->area_fd < 0) {
+        message.msg_control = control;
+        message.msg_controllen = CMSG_LEN(sizeof(int));
+    }
+    got = result_of(recvmsg(c->fd, &message, MSG_CMSG_CLOEXEC));
+    header = CMSG_FIRSTHDR(&message);
+    if (got > 0 && header != NULL && header->cmsg_type == SCM_RIGHTS &&
+            header->cmsg_len == CMSG_LEN(sizeof(int))) {
+        memcpy(&c->area_fd, CMSG_DATA(header), sizeof(int));
+    }
+    return got;
+}
+
+static uint8_t *map_area(void *owner, struct peer_connection *c, size_t bytes)
+{
+    uint8_t *memory;
+
+    (void)owner;
+    if (c->area_fd < 0) {
+        return NULL;
+    }
+    memory = peer_mapping_open(c->area_fd, bytes, c->key == 0);
+    (void)close(c->area_fd);
+    c->area_fd = -1;
+    return memory;
+}
+
+static void unmap_area(void *owner, uint8_t *memory, size_t bytes)
+{
+    const struct peer_epoll *set = owner;
+
+    if (set->process == getpid()) {
+        peer_mapping_close(memory, bytes);
+    }
 }
 
 static ptrdiff_t write_socket(
@@ -121,5 +166,7 @@ struct peer_io peer_epoll_io(struct peer_epoll *set)
             .read = read_socket,
             .write = write_socket,
             .watch = watch_socket,
-            .poll = poll_sockets};
+            .poll = poll_sockets,
+            .map = map_area,
+            .unmap = unmap_area};
 }

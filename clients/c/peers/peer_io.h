@@ -28,6 +28,7 @@ enum peer_io_event {
 struct peer_connection {
     int fd; /* -1 while there is no connection. */
     uint64_t key; /* The id of the receiving peer, or 0 for the handle's sink. */
+    int area_fd; /* The descriptor that the node has passed, or -1. Only the table uses this field. */
 };
 
 struct peer_io {
@@ -38,11 +39,14 @@ struct peer_io {
     int (*connect)(void *owner, struct peer_connection *c, struct error *err);
     void (*close)(void *owner, const struct peer_connection *c);
     /* These return the number of bytes, which may be 0, or -1 at the end of the connection. */
-    ptrdiff_t (*read)(void *owner, const struct peer_connection *c, uint8_t *to, size_t size);
+    ptrdiff_t (*read)(void *owner, struct peer_connection *c, uint8_t *to, size_t size);
     ptrdiff_t (*write)(
             void *owner, const struct peer_connection *c, struct bytes head, struct bytes body);
     /* Replaces the connection's set of enum peer_io_event. */
     void (*watch)(void *owner, const struct peer_connection *c, unsigned events);
     /* Stores the keys of the connections that have such an event, and returns their number. */
     size_t (*poll)(void *owner, uint64_t *keys, size_t capacity);
+    /* Maps the shared memory that the node has offered on the connection, or returns NULL. */
+    uint8_t *(*map)(void *owner, struct peer_connection *c, size_t bytes);
+    void (*unmap)(void *owner, uint8_t *memory, size_t bytes);
 };

@@ -97,6 +97,9 @@ void peer_sink_write(struct peer_sink *sink)
         queue_grant(sink);
     }
     queue_due_credit(sink);
+    if (peer_socket_unsent_bytes(&sink->socket) > 0) {
+        peer_area_queue_free(&sink->area); /* FREE alone is not worth a write. */
+    }
     (void)peer_socket_write(&sink->socket, bytes_of(NULL, 0));
     peer_socket_watch(&sink->socket, may_read(sink));
     require_memory(sink, !sink->inbox.is_out_of_memory && !sink->socket.is_out_of_memory);
@@ -157,8 +160,9 @@ void peer_sink_report_done(struct peer_sink *sink)
 
 void peer_sink_close(struct peer_sink *sink)
 {
-    peer_socket_close(&sink->socket);
     peer_inbox_close(&sink->inbox);
+    peer_area_close(&sink->area);
+    peer_socket_close(&sink->socket);
     peer_roster_close(&sink->roster);
     free(sink->large);
 }
@@ -173,11 +177,26 @@ static void set_reason(struct peer_sink *sink, struct bytes text)
 static void on_data(struct peer_sink *sink, struct peer_chunk *chunk)
 {
     require_memory(sink, chunk != NULL);
+    if (chunk != NULL && peer_sink_has_credit(sink)) {
+        peer_area_request(&sink->area, chunk->size);
+    }
     if (chunk != NULL && !peer_inbox_push_data(&sink->inbox, sink->sender, chunk)) {
         peer_sink_fail(sink, PEER_NODE_DOWN, "the node sent a truncated record");
     }
     peer_roster_on_sign_of_life(&sink->roster, sink->sender.node);
     peer_sources_on_sign_of_life(sink->sources, sink->sender.node);
+}
+
+static void on_shared(struct peer_sink *sink, struct bytes payload)
+{
+    size_t size;
+    uint8_t *data = peer_area_hold(&sink->area, payload, &size);
+
+    if (data == NULL) {
+        peer_sink_fail(sink, PEER_NODE_DOWN, "the node sent a record outside the shared memory");
+        return;
+    }
+    on_data(sink, peer_chunks_wrap(&sink->area, data, size));
 }
 
 static void on_peers(struct peer_sink *sink, const struct shuffle_wire_peers *peers)
@@ -236,9 +255,14 @@ static void on_frame(struct peer_sink *sink, uint8_t tag, struct bytes payload)
 
     if (tag == SHUFFLE_TAG_DATA) {
         on_data(sink, peer_chunks_new(&sink->inbox.chunks, payload.size, payload));
+    } else if (tag == SHUFFLE_TAG_SHARED) {
+        on_shared(sink, payload);
+    } else if (tag == SHUFFLE_TAG_AREA) {
+        peer_area_on_frame(&sink->area, &(struct frame){tag, payload});
     } else if (tag == SHUFFLE_TAG_SENDER && shuffle_wire_decode(tag, payload, &sender)) {
         sink->sender = sender;
     } else if (tag == SHUFFLE_TAG_ROSTER) {
+        sink->sources->may_share = true;
         require_memory(sink, peer_roster_set_sinks(&sink->roster, &sink->inbox, payload));
     } else if (tag == SHUFFLE_TAG_PEERS && shuffle_wire_decode(tag, payload, &peers)) {
         on_peers(sink, &peers);

@@ -44,7 +44,7 @@ static uint8_t *make_room(struct peer_socket *s, struct peer_buffer *b, size_t s
 
 struct peer_socket peer_socket_of(const struct peer_sockets *all, uint64_t key)
 {
-    return (struct peer_socket){.all = all, .connection = {-1, key}};
+    return (struct peer_socket){.all = all, .connection = {-1, key, -1}};
 }
 
 int peer_socket_open(struct peer_socket *s, struct shuffle_wire_attach attach, struct error *err)

@@ -11,6 +11,7 @@
 
 enum {
     QUEUE_BYTES = 256 << 10, /* A send waits while a peer's buffer holds so much. */
+    SHARED_QUEUE_BYTES = 768 << 10, /* The same for an area, which also replaces the socket. */
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
     UNUSED_MS = 5000, /* A source stops waiting for its peer when no send has tried for so long. */
@@ -24,7 +25,8 @@ static uint64_t read_clock_ms(const struct peer_sources *pool)
 
 static bool is_buffer_full(const struct peer_source *s)
 {
-    return peer_socket_unsent_bytes(&s->socket) >= QUEUE_BYTES;
+    return peer_socket_unsent_bytes(&s->socket) >= QUEUE_BYTES ||
+           s->area.sent.used_bytes >= SHARED_QUEUE_BYTES;
 }
 
 /* --- the table --- */
@@ -99,6 +101,7 @@ static struct peer_source *find_or_add(struct peer_sources *pool, uint64_t node,
     }
     *s = (struct peer_source){.node = node,
             .socket = peer_socket_of(pool->sockets, node),
+            .area.socket = &s->socket,
             .link.owes_lost = pool->has_forgotten_break};
     at = position_of(pool, node);
     memmove(&pool->items[at + 1], &pool->items[at], (pool->count - at) * sizeof(pool->items[0]));
@@ -129,7 +132,10 @@ size_t peer_sources_unsent_bytes(const struct peer_sources *pool)
 /* Without any capacity, the next record takes the slow path. */
 static void close_frame(struct peer_source *s)
 {
-    peer_socket_commit(&s->socket, packer_close(&s->packer));
+    size_t size = packer_close(&s->packer);
+
+    peer_area_commit(&s->area, size);
+    s->unwritten_bytes += size;
     s->packer.capacity = 0;
 }
 
@@ -140,6 +146,10 @@ static void write_with_tail(struct peer_sources *pool, struct peer_source *s, st
 
     close_frame(s);
     pool->written_bytes += peer_socket_write(&s->socket, tail);
+    if (pool->may_share && s->link.state == PEER_LINK_RUNNING) {
+        peer_area_request(&s->area, s->unwritten_bytes);
+    }
+    s->unwritten_bytes = 0;
     pool->has_unsent |= peer_socket_unsent_bytes(&s->socket) > 0;
     if (was_blocked && !is_buffer_full(s)) {
         pool->changes++;
@@ -226,6 +236,7 @@ static void perform(struct peer_sources *pool, struct peer_source *s, enum peer_
         peer_inbox_push_notice(pool->inbox, WEFT_MESSAGE_RESET, s->node, bytes_text(reason));
     }
     peer_socket_close(&s->socket);
+    peer_area_close(&s->area);
     s->packer = (struct packer){.frame = NULL};
 }
 
@@ -249,6 +260,8 @@ static void serve_socket(struct peer_sources *pool, struct peer_source *s)
     write_source(pool, s);
     peer_socket_read(&s->socket, READ_BYTES);
     while (peer_socket_next(&s->socket, &frame)) {
+        peer_area_on_frame(&s->area, &frame);
+        pool->has_unsent |= peer_socket_unsent_bytes(&s->socket) > 0;
         perform(pool, s,
                 peer_link_on_frame(&s->link, read_clock_ms(pool), &frame, s->packer.records));
     }
@@ -317,7 +330,7 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
     struct writer w;
 
     close_frame(s);
-    memory = peer_socket_reserve(&s->socket, room);
+    memory = peer_area_reserve(&s->area, room);
     if (memory == NULL) {
         return false;
     }
@@ -329,11 +342,14 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
         shuffle_envelope_put_head(&w, kind);
     }
     pool->accepted_bytes += head + content.size;
-    if (room > PACKER_ROOM_BYTES) {
+    if (room > PACKER_ROOM_BYTES && s->area.open_frame == NULL) {
         write_with_tail(pool, s, content);
-    } else {
-        writer_put(&w, content);
-        pool->has_unsent = true;
+        return true;
+    }
+    writer_put(&w, content);
+    pool->has_unsent = true;
+    if (s->unwritten_bytes + content.size >= QUEUE_BYTES) {
+        write_source(pool, s);
     }
     return true;
 }
@@ -375,7 +391,8 @@ static void prepare_to_send(struct peer_sources *pool, struct peer_source *s)
 {
     s->used_ms = read_clock_ms(pool);
     close_frame(s);
-    if (peer_socket_unsent_bytes(&s->socket) == 0 || is_buffer_full(s)) {
+    if (peer_socket_unsent_bytes(&s->socket) == 0 || s->unwritten_bytes >= QUEUE_BYTES ||
+            is_buffer_full(s)) {
         serve_socket(pool, s);
     }
 }
@@ -532,6 +549,7 @@ void peer_sources_prepare_close(struct peer_sources *pool)
 void peer_sources_close(struct peer_sources *pool)
 {
     for (size_t i = 0; i < pool->count; i++) {
+        peer_area_close(&pool->items[i]->area);
         peer_socket_close(&pool->items[i]->socket);
         free(pool->items[i]);
     }

@@ -42,7 +42,9 @@ struct peer_send {
 struct peer_source {
     uint64_t node;
     struct peer_socket socket;
-    struct packer packer; /* Its open frame is at the end of the socket's output. */
+    struct peer_area area;
+    struct packer packer; /* Its open frame is in the area, or at the end of the socket's output. */
+    size_t unwritten_bytes; /* The size of the frames that were closed since the latest write. */
     struct peer_send *line;
     uint64_t number; /* Counts the connections of the pool. */
     uint64_t used_ms; /* When a send last took the slow path. */
@@ -60,6 +62,7 @@ struct peer_sources {
     uint64_t accepted_bytes; /* The total size of the messages whose sends have succeeded. */
     uint64_t written_bytes;
     uint64_t changes; /* Counts the events after which a call that waits should try again. */
+    bool may_share; /* The node knows shared memory. */
     bool has_unsent; /* A source may have bytes in its buffer. */
     bool has_forgotten_break; /* A forgotten peer was owed LOST, so every new peer is sent one. */
     uint64_t losses; /* Counts the streams that have broken with unacknowledged messages. */

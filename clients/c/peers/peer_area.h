@@ -1,0 +1,44 @@
+/* The library's side of shared memory (shuffle/wire/area_frames.h). A source packs its frames
+ * directly into its area, and a sink returns messages that point into its area. */
+#pragma once
+
+#include "base/frames/extents.h"
+#include "clients/c/peers/peer_socket.h"
+
+/* Initialize this with zeros, except for the socket. */
+struct peer_area {
+    struct peer_socket *socket;
+    uint8_t *memory; /* NULL while there is no area. */
+    size_t bytes;
+    bool is_requested;
+    bool is_recalled;
+
+    struct extents sent; /* The frames of a source that the node has not freed yet. */
+    uint8_t *open_frame; /* The room that peer_area_reserve has returned, if it is in the area. */
+
+    size_t held_frames; /* The frames that a sink has received and not released. */
+    uint8_t freed[SHUFFLE_FREE_MAX * sizeof(uint32_t)]; /* The payload of the sink's next FREE. */
+    size_t freed_count;
+};
+
+/* Unmaps the area, and prepares the struct for another connection. Sends nothing. */
+void peer_area_close(struct peer_area *a);
+
+/* Notes a DATA frame on the socket, and asks for an area after the first large one. The node must be
+ * of release 0.10 or later. */
+void peer_area_request(struct peer_area *a, size_t frame_bytes);
+
+/* Handles AREA and FREE, and ignores other frames. A source must have no open frame. */
+void peer_area_on_frame(struct peer_area *a, const struct frame *frame);
+
+/* These work like the socket's functions for one DATA frame, but use the area if it has room. */
+uint8_t *peer_area_reserve(struct peer_area *a, size_t size);
+void peer_area_commit(struct peer_area *a, size_t size);
+
+/* Returns the payload of the DATA frame to which the payload of SHARED refers, and stores its size.
+ * Returns NULL for an invalid range. The memory is valid until peer_area_release. */
+uint8_t *peer_area_hold(struct peer_area *a, struct bytes reference, size_t *size);
+void peer_area_release(struct peer_area *a, const uint8_t *payload);
+
+/* Queues FREE for the frames that have been released. */
+void peer_area_queue_free(struct peer_area *a);
