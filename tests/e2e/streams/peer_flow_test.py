@@ -236,7 +236,8 @@ class PreviousRelease(ClusterTest, Handles):
 
     def start_mixed(self, count):
         older = {"weft": released_weft(V0_9)}
-        nodes = [self.start_node(n, **FAST, **(older if n > 2 else {})) for n in range(1, count + 1)]
+        nodes = [self.start_node(n, **FAST, **(older if n > 2 else {}))
+                 for n in range(1, count + 1)]
         agree(nodes, list(range(1, count + 1)))
         self.older_library = {"PYTHONPATH": released_python(V0_9, self.path("older"))}
         return nodes

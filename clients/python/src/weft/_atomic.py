@@ -11,6 +11,8 @@ import itertools
 from functools import partial
 from typing import Any, Callable, Iterator
 
+Changes = list["partial[Any]"]  # The calls for one step.
+
 _CALL = partial.__call__
 
 

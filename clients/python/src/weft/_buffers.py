@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import re
 import sys
-from typing import Any
+from typing import Any, Union
+
+Buffer = Union[bytes, bytearray, memoryview]
 
 
 def _refuse_objects(what: str) -> TypeError:

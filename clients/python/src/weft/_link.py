@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import functools
+import mmap
 import os
 import re
 import socket
@@ -12,14 +13,16 @@ import threading
 import weakref
 from typing import Any, Callable, Optional, Union
 
-from ._atomic import append_next, sending_steps
+from ._atomic import append_next, at_once, sending_steps
 from ._protocol import NoNodeError, WeftError
 
 _SYSTEM_FILE = "/etc/weft/weft.ini"
 _QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“", "‘": "’", "«": "»"}
 _READ_BYTES = 256 * 1024
+_SHORT_READ_BYTES = 120 * 1024
 # The errors of a connection that has ended. Any other OSError is passed on, because it may come
 # from a signal handler, such as one that raises TimeoutError.
+_MADV_WIPEONFORK = 18
 _ENDED = (errno.EPIPE, errno.ECONNRESET, errno.ENOTCONN, errno.EBADF)
 
 
@@ -127,6 +130,7 @@ class Link:
         self._socket = connected
         self._sending = sending_steps(connected.send, output)
         self._receiving = iter(functools.partial(connected.recv, _READ_BYTES), b"")
+        self._messages: list[Any] = []  # A result of recvmsg that has not been handed on.
         left_to_parent.add(self)
 
     def fileno(self) -> int:
@@ -181,11 +185,30 @@ class Link:
                 raise
             return 0
 
-    def receive_into(self, received: bytearray) -> Optional[bool]:
+    def limit_reads(self) -> None:
+        """Suits short input, because malloc maps new pages for each buffer of the usual size."""
+        self._receiving = iter(functools.partial(self._socket.recv, _SHORT_READ_BYTES), b"")
+
+    def _receive_message(self, received: bytearray, descriptors: list[int]) -> bool:
+        if not self._messages:
+            self._messages.extend(map(self._socket.recvmsg, [_READ_BYTES], [socket.CMSG_LEN(4)],
+                                      [socket.MSG_CMSG_CLOEXEC]))
+        data, control, _, _ = self._messages[0]
+        passed = memoryview(b"".join([item for _, _, item in control])).cast("i")
+        at_once(functools.partial(received.extend, data), functools.partial(self._messages.clear),
+                functools.partial(descriptors.extend, passed))
+        return bool(data)
+
+    def receive_into(self, received: bytearray,
+                     descriptors: Optional[list[int]] = None) -> Optional[bool]:
         """Appends what has arrived to `received`, in one step. Returns None if nothing has arrived
-        yet, and False at the end of the connection."""
+        yet, and False at the end of the connection. A descriptor that the node passes is appended
+        to `descriptors`, or else discarded."""
         try:
-            is_open = append_next(received, self._receiving)
+            if descriptors is None:
+                is_open = append_next(received, self._receiving)
+            else:
+                is_open = self._receive_message(received, descriptors)
         except BlockingIOError:
             return None
         except OSError as error:
@@ -268,6 +291,18 @@ class _LeftToParent:
                 for owner in list(self._owners):
                     owner.leave_to_parent()
                 self._pid = pid
+
+
+def fork_flag() -> Union[mmap.mmap, bytes]:
+    """Returns memory whose first byte is 0 in a forked child. Reading it needs no system call. If
+    the kernel cannot provide that, the byte is always 0."""
+    try:
+        flag = mmap.mmap(-1, 1, mmap.MAP_PRIVATE)
+        flag.madvise(_MADV_WIPEONFORK)
+    except OSError:
+        return b"\0"
+    flag[0] = 1
+    return flag
 
 
 left_to_parent = _LeftToParent()

@@ -7,13 +7,14 @@ repeat, or made in one step (see `_atomic`)."""
 from __future__ import annotations
 
 import itertools
+import mmap
 from collections import deque
 from functools import partial
 from operator import length_hint
-from typing import Any, Iterator, Optional
+from typing import Iterator, Optional, Union
 
 from . import _protocol as wire
-from ._atomic import at_once
+from ._atomic import Changes, at_once
 from ._peer_messages import Message, decode
 
 INBOX_BYTES = 64 << 20
@@ -24,11 +25,9 @@ TURN_MESSAGES = 32
 _OBJECT_BYTES = 128  # The memory that a chunk or a message needs in addition to its content.
 _CHANGES = "joined", "left"
 
-Changes = list["partial[Any]"]
-
 
 class Chunk:
-    """One DATA frame, or one notice, whose `size` is 0."""
+    """The messages of DATA frames, or one notice, whose `size` is 0."""
 
     def __init__(self, arrival: int, size: int, messages: list[Message], events_end: int) -> None:
         self.arrival = arrival
@@ -104,13 +103,19 @@ class Inbox:
         queued = self.queued_bytes + _OBJECT_BYTES + chunk.size
         return [partial(queue.chunks.append, chunk), partial(setattr, self, "queued_bytes", queued)]
 
-    def pushing_data(self, sender: int, has_envelopes: bool, payload: bytes) -> Changes:
-        queue, records = self._queue_of(sender), wire.split_data(payload)
-        size = len(payload) - wire.DATA_HEAD_BYTES
+    def pushing_data(self, sender: int, has_envelopes: bool, data: Union[bytes, mmap.mmap],
+                     payloads: list[tuple[int, int]]) -> Changes:
+        """`payloads` has the start and the end of one or more DATA frames, which become a chunk."""
+        queue, records, size = self._queue_of(sender), [], 0
+        for start, end in payloads:
+            records += wire.split_data(data, start, end)
+            size += end - start - wire.DATA_HEAD_BYTES
         chunk = Chunk(next(self._clock), size, *decode(records, sender, has_envelopes))
         # Small records need many times their size once they are decoded.
         if self.queued_bytes > WINDOW_BYTES and len(records) * _OBJECT_BYTES > size:
-            chunk.messages, chunk.encoded = [], (payload, has_envelopes)
+            parts = [data[start + wire.DATA_HEAD_BYTES:end] for start, end in payloads]
+            chunk.encoded = b"".join([bytes(wire.DATA_HEAD_BYTES), *parts]), has_envelopes
+            chunk.messages = []
         total = queue.received_bytes + size
         if total - min(queue.taken_bytes, queue.credited_bytes) >= WINDOW_BYTES:
             self.alerts += 1
@@ -126,7 +131,8 @@ class Inbox:
     # --- turns ---
 
     def _replacing_rest(self, batch: list[Message]) -> Changes:
-        return [partial(setattr, self, "_batch", batch), partial(setattr, self, "rest", iter(batch))]
+        return [partial(setattr, self, "_batch", batch),
+                partial(setattr, self, "rest", iter(batch))]
 
     def _end_of_turn(self, chunk: Chunk) -> int:
         if not self.has_options:

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import operator
 import struct
-from typing import Iterable, Literal, NamedTuple, Optional, SupportsIndex, Union
+from itertools import repeat
+from typing import Any, Iterable, Literal, NamedTuple, Optional, SupportsIndex, Union
 
 from . import _protocol as wire
-from ._buffers import check_size, view_of
+from ._buffers import Buffer, check_size, view_of
 from ._protocol import WeftError
 from ._xxh3 import fastest_xxh3
 
 NodeId = Union[SupportsIndex, str]  # Requests such as members() return ids as decimal strings.
 
-_PREFIX = b"\xffWEFT\xfe\x00"
-_ESCAPE, _BARRIER, LOST_ENVELOPE = _PREFIX + b"\0", _PREFIX + b"\1", _PREFIX + b"\2"
+PREFIX = b"\xffWEFT\xfe\x00"
+_ESCAPE, _BARRIER, LOST_ENVELOPE = PREFIX + b"\0", PREFIX + b"\1", PREFIX + b"\2"
 _NUMBERS = struct.Struct("<QQQ")
 _PAIR = struct.Struct("<QQ")
+_new_tuple: Any = tuple.__new__  # This is twice as fast as the constructor of a named tuple.
 
 
 class PeerError(WeftError):
@@ -106,17 +108,21 @@ def owner_of(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
     return max([(xxh3(_PAIR.pack(key_hash, node)), node) for node in ids])[1]
 
 
-def encode_record(record: object) -> bytes:
-    if type(record) is bytes:
+def view_record(record: object) -> Buffer:
+    """Returns the bytes that stand for the record in a frame, if possible without a copy."""
+    body: Buffer
+    if type(record) is bytes or type(record) is bytearray:
         body = record
-    elif type(record) is bytearray and len(record) <= wire.RECORD_BYTES:
-        body = bytes(record)
     elif type(record) is str and len(record) <= wire.RECORD_BYTES:
         body = record.encode()
     else:
-        body = view_of(record, "the record", wire.RECORD_BYTES).tobytes()
+        body = view_of(record, "the record", wire.RECORD_BYTES)
     check_size(len(body), "the record", wire.RECORD_BYTES)
-    return _ESCAPE + body if body.startswith(_PREFIX) and body != _PREFIX else body
+    return _ESCAPE + body if len(body) > len(PREFIX) and body[:len(PREFIX)] == PREFIX else body
+
+
+def encode_record(record: object) -> bytes:
+    return bytes(view_record(record))
 
 
 def encode_barrier(*numbers: SupportsIndex) -> bytes:
@@ -126,11 +132,14 @@ def encode_barrier(*numbers: SupportsIndex) -> bytes:
 def decode(records: list[bytes], sender: int, has_envelopes: bool) -> tuple[list[Message], int]:
     """Returns the messages in a frame's records, and the index after the last message that is not
     a record. Envelopes of unknown kinds are skipped."""
+    if len(records) > 4 and not any(map(bytes.startswith, records, repeat(PREFIX))):
+        # These iterators build all messages without running any bytecode.
+        fields = zip(repeat("record"), repeat(sender), records, repeat(None))
+        return [*map(_new_tuple, repeat(Message), fields)], 0
     messages, events_end = [], 0
     for body in records:
-        if not (has_envelopes and body.startswith(_PREFIX)) or body == _PREFIX:
-            # This is twice as fast as the constructor of a named tuple.
-            messages.append(tuple.__new__(Message, ("record", sender, body, None)))
+        if not (has_envelopes and body.startswith(PREFIX)) or body == PREFIX:
+            messages.append(_new_tuple(Message, ("record", sender, body, None)))
         elif body.startswith(_ESCAPE):
             messages.append(Message("record", sender, body[len(_ESCAPE):]))
         elif body.startswith(LOST_ENVELOPE):

@@ -12,13 +12,16 @@ import re
 import struct
 from collections import deque
 from functools import partial
-from typing import Optional
+from typing import Callable, Optional
 
 from . import _protocol as wire
-from ._atomic import at_once
-from ._peer_inbox import CREDIT_STEP_BYTES, Changes, Inbox, Queue
+from ._atomic import Changes, at_once
+from ._buffers import Buffer
+from ._peer_area import RANGE, SHARED_QUEUE_BYTES, Area
+from ._peer_inbox import CREDIT_STEP_BYTES, Inbox, Queue
 from ._peer_messages import LOST_ENVELOPE, EndOfMessagesError, Message, PausedSendersError
 from ._protocol import SourceStream, Stream, StreamError, WeftError
+from ._steps import QUEUE_BYTES
 
 ABSENT_S = 3  # How long sends wait for an absent peer in each outage.
 CONNECT_S = 30  # How long sends wait for a live peer that does not answer.
@@ -35,6 +38,9 @@ _OLDER_NODE = "runs a release before 0.9, which does not support peers; upgrade 
 _WITHOUT_OPTIONS = ("the local node runs release 0.9, whose peers cannot align, watch or leave; "
                     "upgrade it")
 _ONLY_PAUSED = "only paused senders have messages left, so resume them"
+_pack_length = struct.Struct("<I").pack
+_RUN_BYTES = 200 << 10
+_FRAME_HEAD = struct.Struct(">IB")
 
 
 class PeerStream(SourceStream):
@@ -48,6 +54,10 @@ class PeerStream(SourceStream):
     def __init__(self, stage: str, node: int, now: float, previous: Optional[PeerStream]) -> None:
         super().__init__(stage, None, 1, None, None, f"\0{node}:peer")
         self.node = node
+        self.area = Area(self.output)
+        self.may_share = False  # The node knows shared memory.
+        self.unwritten_bytes = 0  # The size of the frames that were closed since the latest write.
+        self.read_at = -math.inf
         self.waits_for = "the connection has not been made yet"
         self.record_bytes = wire.SAFE_RECORD_BYTES - wire.LENGTH_BYTES
         self.follows_gap: bool = previous is not None and previous.leaves_gap
@@ -80,6 +90,10 @@ class PeerStream(SourceStream):
         return bool(self._packed) or self.is_collecting or self.is_ending
 
     @property
+    def is_full(self) -> bool:
+        return len(self.output) >= QUEUE_BYTES or self.area.used_bytes >= SHARED_QUEUE_BYTES
+
+    @property
     def has_deferred(self) -> bool:
         return bool(self._deferred)
 
@@ -105,31 +119,58 @@ class PeerStream(SourceStream):
         if now >= self._absent_until and not self._is_renewed:
             self._absent_until, self._is_renewed = now + ABSENT_S, True
 
-    def add_message(self, body: bytes) -> None:
+    def add_message(self, body: Buffer, is_last: bool = False) -> None:
+        """Copies the message. `is_last` says that no other will join its frame."""
         if len(body) > self.record_bytes:
             raise ValueError(f"the record has {len(body):,} bytes, but shuffle.max_frame and "
                              f"shuffle.memory_budget of the nodes allow only {self.record_bytes:,}")
         if self.follows_gap and self.count == 0:
             self.add(LOST_ENVELOPE + b"an earlier stream from that node has broken")
-        self.add(body)
+        if len(body) < wire.FRAME_BYTES // 2 and (self._packed or not is_last):
+            self.add(bytes(body))
+            return
+        if self._packed:
+            self.flush()
+        at_once(*self._sending(_pack_length(len(body)), body, 1))
 
-    def append(self, body: bytes) -> bool:
-        """Adds the record to the open frame. Returns False if it does not fit."""
-        size = self._packed_bytes + wire.LENGTH_BYTES + len(body)
+    def append(self, body: Buffer) -> bool:
+        """Adds a copy of the record to the open frame. Returns False if it does not fit."""
+        length = len(body)
+        size = self._packed_bytes + wire.LENGTH_BYTES + length
         if size > wire.FRAME_BYTES:
             return False
         self._packed_bytes = size
-        self._packed += len(body).to_bytes(wire.LENGTH_BYTES, "little"), body
+        self._packed += _pack_length(length), b"" + body  # This is the fastest way to get bytes.
         return True
 
-    def defer(self, call_number: int, body: bytes) -> bool:
+    def _sending(self, start: bytes, rest: Buffer, count: int) -> Changes:
+        """Returns the changes that send a frame of `count` records, which are given in two parts."""
+        head = wire.data_head(len(start) + len(rest), self.sent) + start
+        size = len(head) + len(rest)
+        self.unwritten_bytes += size
+        changes = self.area.sending((head, rest), size)
+        if self.may_share:
+            changes += self.area.requesting(size)
+        return [*changes, partial(setattr, self, "sent", self.sent + count)]
+
+    def flush(self) -> None:
+        if self._packed and not self.is_ending:
+            data = b"".join(self._packed)
+            if len(data) <= wire.FRAME_BYTES:  # Deferred records may need a second frame.
+                changes = self._sending(b"", data, len(self._packed) // 2)
+                at_once(*changes, partial(self._packed.clear))
+        if self._packed or self.is_ending:
+            super().flush()
+        self._packed_bytes, self.is_collecting = 0, False
+
+    def defer(self, call_number: int, body: Buffer) -> bool:
         """Accepts a record that must follow the waiting calls. If its caller had to wait too, busy
         callers would take turns after every record. Returns False if the record does not fit."""
         size = (self._deferred_bytes if self._deferred else 0) + wire.LENGTH_BYTES + len(body)
         if size > wire.FRAME_BYTES:
             return False
         self._deferred_bytes = size
-        self._deferred.append((call_number, body))
+        self._deferred.append((call_number, bytes(body)))
         return True
 
     def release(self, call_number: float = math.inf) -> None:
@@ -141,7 +182,8 @@ class PeerStream(SourceStream):
         size = sum(map(len, parts))
         self._packed_bytes += size
         self._deferred_bytes -= size
-        at_once(partial(self._packed.extend, parts), *[partial(self._deferred.popleft)] * len(bodies))
+        removals = [partial(self._deferred.popleft)] * len(bodies)
+        at_once(partial(self._packed.extend, parts), *removals)
 
     def end(self) -> None:
         self.release()
@@ -156,6 +198,12 @@ class PeerStream(SourceStream):
         # An id that has stayed unknown is only an outage, because that member may still join.
         if not self.is_attached and self._reason_code != _NO_SUCH_NODE:
             self.refusal = self.reason
+
+    def _handle(self, tag: int, payload: bytes, remove: Callable[..., bool]) -> None:
+        if tag in (wire.AREA, wire.FREE):
+            remove(*self.area.handling(tag, payload))
+        else:
+            super()._handle(tag, payload, remove)
 
     def _set_state(self, tag: int, payload: bytes) -> None:
         if tag == wire.GRANT:
@@ -182,6 +230,7 @@ class PeerCore(Stream):
         super().__init__(wire.SINK, stage, wire.WHOLE, 0, None, None, "peer")
         self.input = bytearray()
         self.inbox = Inbox(align, watch)
+        self.area = Area(self.output)
         self.id = 0
         self.peers: list[int] = []
         self.departed: dict[int, None] = {}  # These have had "left", and no sign of life since.
@@ -239,6 +288,7 @@ class PeerCore(Stream):
     def open_stream(self, node: int, now: float) -> PeerStream:
         previous = self.streams.get(node)
         stream = PeerStream(self.stage, node, now, previous)
+        stream.may_share = self.has_credit
         if previous is None:
             stream.follows_gap = self._has_forgotten_gap
             if len(self.streams) >= STREAMS_MAX:
@@ -290,7 +340,8 @@ class PeerCore(Stream):
     def _send_credit(self, queue: Queue, total: int, least: int = CREDIT_STEP_BYTES) -> None:
         if total < queue.credited_bytes + least:
             return
-        credit = wire.frame(wire.CREDIT, struct.pack("<QQ", queue.node, total - queue.credited_bytes))
+        amount = total - queue.credited_bytes
+        credit = wire.frame(wire.CREDIT, struct.pack("<QQ", queue.node, amount))
         at_once(partial(self.output.extend, credit if self.has_credit else b""),
                 partial(setattr, queue, "credited_bytes", total))
 
@@ -327,12 +378,18 @@ class PeerCore(Stream):
 
     def receive(self, now: float, is_open: bool) -> None:
         """Handles the complete frames in `input`."""
-        while not self.reason:
-            end = 4 + int.from_bytes(self.input[:4], "big")
-            if len(self.input) < end:
+        data = self.input
+        while len(data) >= _FRAME_HEAD.size and not self.reason:
+            length, tag = _FRAME_HEAD.unpack_from(data)
+            end = 4 + length
+            if len(data) < end:
                 break
-            changes = self._handle(self.input[4], bytes(self.input[5:end]), now)
-            at_once(*changes, partial(self.input.__delitem__, slice(end)))
+            if tag == wire.SHARED:
+                self._note_sign_of_life(self._sender, now)
+                changes, end = self._handle_shared(end)
+            else:
+                changes = self._handle(tag, bytes(data[_FRAME_HEAD.size:end]), now)
+            at_once(*changes, partial(data.__delitem__, slice(end)))
         if not is_open and self.id == 0:
             self.fail(f"the local node closed the connection: it has stopped, or {_OLDER_NODE}")
         elif not is_open:
@@ -342,7 +399,11 @@ class PeerCore(Stream):
         """Returns the changes that must be made in the step that removes the frame."""
         if tag == wire.DATA:
             self._note_sign_of_life(self._sender, now)
-            return self.inbox.pushing_data(self._sender, self._has_envelopes, payload)
+            changes = self.area.requesting(len(payload)) if self.has_credit else []
+            return changes + self.inbox.pushing_data(self._sender, self._has_envelopes, payload,
+                                                     [(0, len(payload))])
+        if tag == wire.AREA:
+            return self.area.handling(tag, payload)
         if tag == wire.SENDER:
             self._sender, self._has_envelopes = struct.unpack_from("<Q?", payload)
             return []
@@ -366,6 +427,22 @@ class PeerCore(Stream):
             with contextlib.suppress(StreamError):
                 self._handle_state(payload)
         return []
+
+    def _handle_shared(self, frame_bytes: int) -> tuple[Changes, int]:
+        """Handles a run of SHARED frames as one, which saves most of the work for each. Returns the
+        changes, and the size of the run in `input`."""
+        data, memory, head = self.input, self.area.memory, self.input[:_FRAME_HEAD.size]
+        if memory is None:
+            self.fail("the node sent a record outside the shared memory")
+            return [], 0
+        payloads, offsets, at, total = [], b"", 0, 0
+        while total < _RUN_BYTES and at + frame_bytes <= len(data) and data.startswith(head, at):
+            offset, size = RANGE.unpack_from(data, at + len(head))
+            payloads.append((offset + len(head), offset + size))
+            offsets += _pack_length(offset)
+            at, total = at + frame_bytes, total + size
+        changes = self.inbox.pushing_data(self._sender, self._has_envelopes, memory, payloads)
+        return [*changes, partial(self.output.extend, wire.frame(wire.FREE, offsets))], at
 
     def _handle_roster(self, roster: list[tuple[int, ...]]) -> Changes:
         before, changes = set(self._roster or ()), []

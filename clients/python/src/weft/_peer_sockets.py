@@ -44,6 +44,7 @@ class PeerSockets:
             if link is None:
                 return False
             link.enlarge_send_buffer()
+            link.limit_reads()
             self._ready.add(stream)
             self._by_descriptor[link.fileno()] = stream
             self.links[stream] = link
@@ -78,6 +79,7 @@ class PeerSockets:
             link = self.links.pop(stream)
             del self._events[stream], self._by_descriptor[link.fileno()]
             link.close()
+            stream.area.close()
 
     def _may_read(self, stream: AnyStream) -> bool:
         return stream is not self._core or self._core.may_read
@@ -92,7 +94,8 @@ class PeerSockets:
             stream.flush()
         before = len(stream.output)
         link.send()
-        if stream is not self._core:
+        if isinstance(stream, PeerStream):
+            stream.unwritten_bytes = 0
             self.written_bytes += before - len(stream.output)
         if len(stream.output) < QUEUE_BYTES <= before:
             self._on_change(stream)
@@ -104,10 +107,18 @@ class PeerSockets:
             self._watch(stream, events)
             self._unsent.discard(stream)
 
+    def write_at_next_call(self, stream: AnyStream) -> None:
+        self._unsent.add(stream)
+
     def write_soon(self, stream: AnyStream) -> None:
         self._unsent.add(stream)
         if self.must_write.empty():
             self.must_write.put(None)
+
+    @property
+    def is_settled(self) -> bool:
+        """True unless a write is due, or an exception has left input unhandled."""
+        return not (self._unsent or self._ready)
 
     def write_all(self) -> None:
         if self._core.must_flush:
@@ -121,7 +132,9 @@ class PeerSockets:
         has_news = stream in self._ready
         self._ready.add(stream)
         if stream in self.links and self._may_read(stream):
-            is_open = self.links[stream].receive_into(stream.input)
+            area = stream.area
+            descriptors = area.descriptors if area.is_requested and area.memory is None else None
+            is_open = self.links[stream].receive_into(stream.input, descriptors)
             if stream.input or is_open is False:
                 stream.receive(time.monotonic(), is_open is not False)
         self.write(stream)
@@ -132,6 +145,12 @@ class PeerSockets:
         if has_news or is_open is not None:
             self._on_change(stream)
         self._ready.discard(stream)
+
+    def serve_events(self, events: list[tuple[int, int]]) -> None:
+        """Serves the sockets that a poll of `epoll` has returned."""
+        for descriptor, _ in events:
+            if stream := self._by_descriptor.get(descriptor):
+                self.serve(stream)
 
     def advance(self, rounds: int = 1) -> None:
         """Writes the buffers, and serves each socket that is ready up to `rounds` times."""

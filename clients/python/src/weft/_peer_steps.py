@@ -1,8 +1,12 @@
 """The calls of a peer that the blocking and the asyncio client share.
 
-A call that may wait is a generator that never blocks, and yields a `Wait` if it cannot finish. `step`
-resumes it under the handle's lock after serving all sockets, which is why every call that waits also
-receives. The client sleeps without the lock, until the epoll set is readable or the call is woken."""
+A call that may wait is a generator that never blocks, and yields a `Wait` if it cannot finish.
+`step` resumes it under the handle's lock after serving all sockets, which is why every call that
+waits also receives. The client sleeps without the lock, until the epoll set is readable or the call
+is woken.
+
+Three shortcuts avoid the cost of such a generator: `append`, `send_at_once` and `await_briefly`.
+Each either does what the general path would do, or returns False."""
 
 from __future__ import annotations
 
@@ -14,12 +18,13 @@ import warnings
 import weakref
 from typing import Callable, Optional, SupportsIndex, TypeVar
 
-from ._link import left_to_parent
-from ._peer_messages import AbsentPeerError, LostMessagesError, NodeStoppingError, to_u64
+from ._buffers import Buffer
+from ._link import fork_flag, left_to_parent
+from ._peer_messages import PREFIX, AbsentPeerError, LostMessagesError, NodeStoppingError, to_u64
 from ._peer_protocol import UNUSED_S, PeerCore, PeerStream
 from ._peer_sockets import READS_MAX, PeerSockets
 from ._peer_waits import Call, Caller, PeerWaits, Wait, Waits
-from ._protocol import FRAME_BYTES, LENGTH_BYTES, WeftError
+from ._protocol import LENGTH_BYTES, WeftError
 from ._steps import LINGER_S, PAUSE_S, QUEUE_BYTES
 from ._threads import Lock
 
@@ -41,6 +46,7 @@ class PeerSteps:
         self.is_closed = self.is_inherited = False
         self.fresh_until = 0.0  # Until this time, the client may take messages from `inbox.rest`.
         self._lock = Lock()
+        self._is_own_process = fork_flag()
         self._waits = PeerWaits(path, core)
         self._sockets = self._waits.sockets
         self.descriptor = self._sockets.epoll.fileno()
@@ -53,15 +59,20 @@ class PeerSteps:
         atexit.register(self._finish_at_exit)
 
     def _locked(self, function: Callable[..., _Result], argument: object) -> _Result:
-        left_to_parent.detect_fork()
+        if not self._is_own_process[0]:
+            left_to_parent.detect_fork()
         if self.is_inherited:
             raise WeftError("this handle belongs to the process that opened it; open it after the "
                             "fork")
-        if self._lock.is_owned:
+        if self._lock.inner._is_owned():
             raise WeftError("a signal handler may call only leave() and close() of a handle that "
                             "it has interrupted")
         try:
             return self._lock.call(function, argument)
+        except BaseException:
+            if not self._sockets.is_settled:
+                self._sockets.write_soon(self.core)  # The thread completes an interrupted write.
+            raise
         finally:
             if self.is_closed:
                 self.close()
@@ -82,6 +93,8 @@ class PeerSteps:
 
     def leave_to_parent(self) -> None:
         self.is_inherited = True
+        for stream in self._sockets.links:
+            stream.area.close()
         self.inbox.rest = iter(())
 
     def close(self) -> None:
@@ -227,37 +240,76 @@ class PeerSteps:
 
     # --- sending ---
 
-    def append(self, caller: Caller, node: int, body: bytes) -> bool:
-        """The fast path of a send: adds the record to an open frame, or returns False."""
+    def append(self, caller: Caller, node: object, record: object) -> bool:
+        """Adds bytes to an open frame. This runs for every record, so it contains the checks of
+        `_locked` and the body of `Lock.call` instead of calling them."""
+        if type(node) is not int or (type(record) is not bytes and type(record) is not bytearray):
+            return False
+        stream, lock, waits = self.core.streams.get(node), self._lock.inner, self._waits
+        if stream is None or not stream.is_collecting or record.startswith(PREFIX):
+            return False
+        if not self._is_own_process[0] or lock._is_owned():
+            return False
         if caller.known_losses is None:
             caller.known_losses = self._reported_losses
-        return self._locked(self._append, (node, body))
-
-    def _append(self, message: tuple[int, bytes]) -> bool:
-        (node, body), waits = message, self._waits
-        stream = self.core.streams.get(node)
-        if stream is None or not stream.is_collecting or stream.is_ending or self.is_closed:
-            return False
-        if node in waits.lines:
-            is_added = not waits.flushing and stream.defer(waits.last_number, body)
-        else:
-            is_added = stream.append(body)
-        if is_added:
-            waits.accepted_bytes += LENGTH_BYTES + len(body)
+        try:
+            lock.acquire()
+            if not stream.is_collecting or stream.is_ending or self.is_closed:
+                is_added = False
+            elif node in waits.lines:
+                is_added = not waits.flushing and stream.defer(waits.last_number, record)
+            else:
+                is_added = stream.append(record)
+            if is_added:
+                waits.accepted_bytes += LENGTH_BYTES + len(record)
+            lock.release()
+        except BaseException:
+            try:
+                lock.release()
+            except RuntimeError:
+                pass  # This thread does not hold the lock.
+            raise
+        finally:
+            if self.is_closed:
+                self.close()
         return is_added
 
-    def _add(self, stream: PeerStream, body: bytes, is_barrier: bool) -> None:
+    def send_at_once(self, caller: Caller, node: int, body: Buffer) -> bool:
+        """Sends a record in a stream that is running, has room, and has no line."""
+        if caller.known_losses is None:
+            caller.known_losses = self._reported_losses
+        return self._locked(self._send_at_once, (node, body))
+
+    def _send_at_once(self, message: tuple[int, Buffer]) -> bool:
+        (node, body), core, now = message, self.core, time.monotonic()
+        stream = core.streams.get(node)
+        if stream is None or node in self._waits.lines or node in core.departed:
+            return False
+        if self.is_closed or core.is_over or core.is_leaving or core.is_node_stopping:
+            return False
+        if now >= stream.read_at + SERVE_S or stream.is_full:
+            self._sockets.serve(stream)
+            stream.read_at = now
+        if not stream.is_attached or stream.is_over or stream.is_ending or stream.is_full:
+            return False
+        stream.used_at = now
+        self._add(stream, body, False)
+        return True
+
+    def _add(self, stream: PeerStream, body: Buffer, is_barrier: bool) -> None:
         """The handle's thread cannot run while the program computes with the interpreter's lock, so
         the first record on an idle stream does not wait for it."""
         now = stream.used_at
-        is_idle = stream.written_at < max(now - LINGER_S, self._slept_at)
-        self._sockets.write_soon(stream)
-        stream.add_message(body)
+        is_urgent = is_barrier or stream.written_at < max(now - LINGER_S, self._slept_at)
+        self._sockets.write_at_next_call(stream)
+        stream.add_message(body, is_urgent)
         self._waits.accepted_bytes += LENGTH_BYTES + len(body)
         stream.open_barriers += is_barrier
         stream.written_at = now
-        if is_idle or is_barrier or len(body) >= FRAME_BYTES // 2:
+        if is_urgent or stream.unwritten_bytes >= QUEUE_BYTES:
             self._sockets.write(stream)
+        else:
+            self._sockets.write_soon(stream)
 
     def _find_obstacle(self, node: int) -> str:
         core = self.core
@@ -273,7 +325,7 @@ class PeerSteps:
             return refusal
         return ""
 
-    def _try_send(self, call: Call, node: int, body: bytes, is_barrier: bool,
+    def _try_send(self, call: Call, node: int, body: Buffer, is_barrier: bool,
                   failed: dict[int, str]) -> Optional[Wait]:
         if not self._waits.is_first(call, node):
             return _IN_LINE
@@ -291,17 +343,17 @@ class PeerSteps:
             return Wait(_BUSY, now + PAUSE_S)
         if not stream.is_attached:
             return Wait(stream.waits_for, min(stream.deadline, now + UNUSED_S / 2))
-        if stream.is_ending or (len(stream.output) >= QUEUE_BYTES and not call.may_overdraw):
+        if stream.is_ending or (stream.is_full and not call.may_overdraw):
             return Wait(stream.waits_for)
         self._add(stream, body, is_barrier)
         return None
 
-    def send(self, call: Call, nodes: list[int], body: bytes, is_barrier: bool = False) -> Waits:
+    def send(self, call: Call, nodes: list[int], body: Buffer, is_barrier: bool = False) -> Waits:
         """Sends the message to each node as soon as that node's stream has room."""
         call.nodes = nodes
         return self._send(call, body, is_barrier)
 
-    def _send(self, call: Call, body: bytes, is_barrier: bool) -> Waits:
+    def _send(self, call: Call, body: Buffer, is_barrier: bool) -> Waits:
         failed: dict[int, str] = {}
         try:
             yield from self.open()
@@ -395,6 +447,25 @@ class PeerSteps:
         if now >= self._sockets.served_at + SERVE_S and self.core.has_credit:
             self._sockets.advance(READS_MAX)
         self.fresh_until = now + SERVE_S
+        return bool(self._take(self.inbox.fill))
+
+    def await_briefly(self, until: float) -> bool:
+        """Works like `receive` after `fill`, but sleeps directly in epoll. Nothing else can wake
+        it, so it suits only a handle with a single thread."""
+        if not self._sockets.is_settled:
+            self.serve()
+            if self._locked(self._fill_from, []):
+                return True
+        self._slept_at = now = time.monotonic()
+        while now < until:
+            if self._locked(self._fill_from, self._sockets.epoll.poll(until - now, 16)):
+                return True
+            now = time.monotonic()
+        return False
+
+    def _fill_from(self, events: list[tuple[int, int]]) -> bool:
+        self._check_open()
+        self._sockets.serve_events(events)
         return bool(self._take(self.inbox.fill))
 
     def receive(self) -> Waits:

@@ -14,7 +14,6 @@ from ._peer_flow import Facts, Plan, make_plan
 from ._peer_inbox import INBOX_BYTES
 from ._peer_protocol import PeerCore, PeerStream
 from ._peer_sockets import AnyStream, PeerSockets
-from ._steps import QUEUE_BYTES
 
 Kind = Literal["list", "send", "flush", "receive"]
 
@@ -180,8 +179,7 @@ class PeerWaits:
 
     def _is_backed_up(self, node: int) -> bool:
         stream = self.core.streams.get(node)
-        return stream is not None and not stream.is_over and (
-            stream.is_ending or len(stream.output) >= QUEUE_BYTES)
+        return stream is not None and not stream.is_over and (stream.is_ending or stream.is_full)
 
     def lend(self, plan: Plan, now: float) -> float:
         """Makes the loans that are due, and returns the time of the next one."""

@@ -18,21 +18,24 @@ from ._peer_messages import (
     Message,
     NodeId,
     encode_barrier,
-    encode_record,
     node_id,
     node_ids,
     owner_of,
+    view_record,
 )
 from ._peer_protocol import PeerCore
 from ._peer_steps import PeerSteps
 from ._peer_waits import Call, Caller, Kind, Waits
-from ._protocol import WeftError
+from ._protocol import FRAME_BYTES, WeftError
 from ._threads import Wakeup
+
+BRIEF_S = 0.05  # A receive takes the shortcut for so long. A second thread may be noticed this late.
 
 
 class _Thread(threading.local):
-    def __init__(self) -> None:
+    def __init__(self, threads: set[int]) -> None:
         self.caller = Caller()
+        threads.add(threading.get_ident())
 
 
 class _Sleeper:
@@ -82,7 +85,8 @@ class Peers:
                  open_timeout: float) -> None:
         self.timeout = timeout
         self._steps = PeerSteps(self, path, core)
-        self._thread = _Thread()
+        self._threads: set[int] = set()  # The threads that have used the handle.
+        self._thread = _Thread(self._threads)
         self._sleepers: builtins.list[_Sleeper] = []  # No call is using these.
         try:
             self._run(self._call("list", open_timeout), self._steps.open())
@@ -132,10 +136,20 @@ class Peers:
 
         Raises `AbsentPeerError` if the peer [is absent](peers.md#when-a-call-waits). A call that
         fails or times out has sent nothing."""
-        to, body = node_id(node), encode_record(record)
-        if not self._steps.append(self._thread.caller, to, body):
-            call = self._call("send", timeout)
-            self._run(call, self._steps.send(call, [to], body))
+        steps, caller = self._steps, self._thread.caller
+        if steps.append(caller, node, record):
+            return
+        to, body = node_id(node), view_record(record)
+        try:
+            if to is not node or body is not record:
+                if len(body) < FRAME_BYTES // 2 and steps.append(caller, to, bytes(body)):
+                    return
+            if not steps.send_at_once(caller, to, body):
+                call = self._call("send", timeout)
+                self._run(call, steps.send(call, [to], body))
+        finally:
+            if isinstance(body, memoryview):
+                body.release()  # A traceback must not keep the program from resizing its buffer.
 
     def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,
                         epoch: SupportsIndex = 0, flags: SupportsIndex = 0,
@@ -149,8 +163,12 @@ class Peers:
         self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
 
     def _fill(self, timeout: Optional[float]) -> None:
-        if not self._steps.fill(self._thread.caller):
-            self._run(self._call("receive", timeout), self._steps.receive())
+        if self._steps.fill(self._thread.caller):
+            return
+        call = self._call("receive", timeout)
+        until = min(call.deadline, monotonic() + BRIEF_S)
+        if len(self._threads) > 1 or not self._steps.await_briefly(until):
+            self._run(call, self._steps.receive())
 
     def recv(self, timeout: Optional[float] = None) -> Message:
         """Waits for the next [`Message`](#weftmessage)."""
@@ -169,6 +187,7 @@ class Peers:
 
     def resume(self, node: Optional[NodeId] = None) -> None:
         """Ends the [pause](peers.md#aligning-barriers) of one sender, or by default of all."""
+        self._threads.add(threading.get_ident())
         self._steps.resume(0 if node is None else node_id(node, 0))
 
     def leave(self) -> None:

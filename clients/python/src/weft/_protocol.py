@@ -6,6 +6,7 @@ import bisect
 import dataclasses
 import itertools
 import json
+import mmap
 import struct
 from collections import deque
 from functools import partial
@@ -32,7 +33,7 @@ _Event = TypeVar("_Event")
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
 WORKER, POSITION, REASON, SOURCES, SENDER, PEERS = 0x46, 0x47, 0x48, 0x49, 0x4D, 0x4E
-ROSTER, CREDIT = 0x4F, 0x50
+ROSTER, CREDIT, AREA, SHARED, FREE = 0x4F, 0x50, 0x51, 0x52, 0x53
 ATTACHED, WAITING, REFUSED = 0, 1, 2
 SOURCE, SINK, COMMITTING_SINK, SHARED_SINK, PARTITION_SINK = 1, 2, 3, 4, 5
 FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
@@ -307,7 +308,7 @@ def to_bytes(value: object, what: str = "a record") -> bytes:
     raise TypeError(f"{what} must be bytes or str, not {type(value).__name__}")
 
 
-def _data_head(size: int, first: int) -> bytes:
+def data_head(size: int, first: int) -> bytes:
     return _HEAD.pack(1 + _DATA.size + size, DATA) + _DATA.pack(0, first)
 
 
@@ -316,28 +317,28 @@ def _data_frames(parts: list[bytes], first: int, estimate: int) -> list[bytes]:
     longer record has a frame of its own. `first` is the number of earlier records, and `estimate`
     is the probable size of `parts`. Returns pieces, because joining them would be another copy."""
     if len(parts) == 2 and estimate > FRAME_BYTES:
-        return [_data_head(len(parts[0]) + len(parts[1]), first) + parts[0], parts[1]]
+        return [data_head(len(parts[0]) + len(parts[1]), first) + parts[0], parts[1]]
     if estimate <= FRAME_BYTES and len(data := b"".join(parts)) <= FRAME_BYTES:
-        return [_data_head(len(data), first) + data]
+        return [data_head(len(data), first) + data]
     starts = list(itertools.accumulate(map(len, parts), initial=0))[::2]
     frames: list[bytes] = []
     at = 0
     while at < len(starts) - 1:
         end = max(at + 1, bisect.bisect_right(starts, starts[at] + FRAME_BYTES, at) - 1)
-        frames += _data_head(starts[end] - starts[at], first + at), b"".join(parts[2 * at:2 * end])
+        frames += data_head(starts[end] - starts[at], first + at), b"".join(parts[2 * at:2 * end])
         at = end
     return frames
 
 
-def split_data(payload: bytes) -> list[bytes]:
-    """Returns the records of a DATA frame in the format WHOLE."""
+def split_data(data: Union[bytes, mmap.mmap], start: int = 0, end: int = 0) -> list[bytes]:
+    """Returns the records of a DATA frame in the format WHOLE. Its payload is `data[start:end]`,
+    or by default all of `data`."""
     records = []
-    at, end, unpack = _DATA.size, len(payload), _LENGTH.unpack_from
+    at, end, unpack = start + _DATA.size, end or len(data), _LENGTH.unpack_from
     while at < end:
-        size = unpack(payload, at)[0]
-        at += 4
-        records.append(payload[at:at + size])
-        at += size
+        body = at + 4
+        at = body + unpack(data, at)[0]
+        records.append(data[body:at])
     return records
 
 
@@ -636,7 +637,7 @@ class SourceStream(Stream):
             has_handled = True
         return has_handled
 
-    def _handle(self, tag: int, payload: bytes, remove: Callable[[], bool]) -> None:
+    def _handle(self, tag: int, payload: bytes, remove: Callable[..., bool]) -> None:
         """A frame that only sets state is removed after it was handled, because handling it twice
         does no harm. A callback must be called exactly once, or else the source must fail."""
         if tag in (MARK, OUTCOME) and self.is_exactly_once:

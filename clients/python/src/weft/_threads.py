@@ -101,18 +101,18 @@ class Lock:
     statement. The thread that holds the lock may enter it again, as a handler or callback does."""
 
     def __init__(self, on_reentry: Callable[[], None] = lambda: None) -> None:
-        self._lock: Any = threading.RLock()
+        self.inner: Any = threading.RLock()
         self._on_reentry = on_reentry
 
     @property
     def is_owned(self) -> bool:
         """True if the calling thread holds the lock."""
-        return bool(self._lock._is_owned())
+        return bool(self.inner._is_owned())
 
     def call(self, function: Callable[[_Argument], _Result], argument: _Argument,
              deadline: float = math.inf) -> _Result:
         """Calls the function with the lock held. Raises Locked at the deadline."""
-        lock = self._lock
+        lock = self.inner
         if lock._is_owned():
             self._on_reentry()
             return function(argument)
