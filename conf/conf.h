@@ -28,7 +28,7 @@
 #include "base/bytes.h"
 
 enum {
-    CONF_SETTINGS = 48, /* The number of rows in conf_table. */
+    CONF_SETTINGS = 49, /* The number of rows in conf_table. */
     /* Buffer sizes, including the NUL. The first four are small enough to fit on a line of the
      * file. */
     CONF_NAME_BYTES = 129,
@@ -142,6 +142,7 @@ struct conf {
     struct {
         char key_file[CONF_DIR_BYTES]; /* If empty, traffic is not encrypted. */
         enum conf_yesno insecure;
+        enum conf_yesno aegis;
     } security;
     struct {
         struct addr bind;

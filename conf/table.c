@@ -72,6 +72,8 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The file that contains the cluster key, which must be the same on every node. Create it with weft keys gen. With a cluster key, all traffic between nodes is authenticated and encrypted. If you change the keys of a running cluster, each node stores them in data_dir and uses those instead of this file."},
     {"security", "insecure", CONF_YESNO, AT(security.insecure), 0, 0, "no", "",
      "Whether to allow unencrypted traffic on the network. Without a cluster key, yes lets the node listen on addresses other than loopback, where anyone who can reach it can join the cluster and read its data. With a cluster key, yes lets the node also communicate with peers that have none, such as chitchat, LaminarDB, or nodes that have not been switched to encryption yet."},
+    {"security", "aegis", CONF_YESNO, AT(security.aegis), 0, 0, "yes", "",
+     "Whether encrypted TCP connections may use the faster cipher AEGIS-128L instead of ChaCha20-Poly1305. Both nodes must allow it, and need libsodium 1.0.19 or later and a processor with AES instructions."},
 
     {"shuffle", "bind", CONF_BIND, AT(shuffle.bind), 0, 0, "127.0.0.1:7742", "",
      "The TCP address on which the node exchanges records with other nodes. Outgoing connections also leave from this address if possible. If this machine does not have the address yet, the node waits up to 10 seconds for it."},

@@ -503,6 +503,7 @@ static const struct table_column peers_shown[] = {
         {{"FRAMES", true, 0}, "frames", NULL},
         {{"BYTES", true, 0}, "bytes", NULL},
         {{"RECONNECTS", true, 0}, "reconnects", NULL},
+        {{"CIPHER", false, 0}, "cipher", NULL},
         {{"LAST ERROR", false, 0}, "last_error", NULL},
 };
 

@@ -33,6 +33,7 @@ static struct shuffle_pool_options pool_of(const struct conf *conf)
 
     o.vnodes = (uint32_t)conf->shuffle.vnodes;
     o.max_frame_bytes = conf->shuffle.max_frame_bytes;
+    o.forbids_aegis = conf->security.aegis == CONF_NO;
     o.reserve_bytes = POOL_RESERVE_BYTES;
     o.connect_timeout_ms = conf->shuffle.connect_timeout_ms;
     o.peer_timeout_ms = conf->shuffle.peer_timeout_ms;

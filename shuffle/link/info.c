@@ -49,6 +49,7 @@ static void describe_peer(
     };
     if (link != NULL) {
         row->is_encrypted = link->secure != NULL;
+        row->cipher = shuffle_secure_cipher_name(link->secure);
         row->queued_bytes += link->out.queued_bytes;
         row->frames += link->count.frames_out;
         row->bytes += link->count.bytes_out;
@@ -64,6 +65,7 @@ static void describe_link(const struct shuffle_link *link, struct shuffle_info *
             .address = link->address,
             .dialect = link->dialect,
             .is_encrypted = link->secure != NULL,
+            .cipher = shuffle_secure_cipher_name(link->secure),
             .state = is_unread ? "unread" : link_states[link->state],
             .queued_bytes = link->out.queued_bytes,
             .frames = link->count.frames_in,

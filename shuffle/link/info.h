@@ -12,6 +12,7 @@ struct shuffle_info {
     struct addr address; /* ADDR_NONE if unknown */
     enum shuffle_dialect dialect;
     bool is_encrypted;
+    const char *cipher; /* NULL while there is no connection. */
     bool outgoing;
     const char *state; /* a static string of one word */
     size_t queued_bytes;

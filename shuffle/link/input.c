@@ -412,6 +412,7 @@ static bool decrypt_more(struct shuffle_pool *pool, struct shuffle_link *link)
         return false;
     /* The frames that were queued during the handshake can now be written. */
     case SHUFFLE_SECURE_READY:
+        link->secure->permits_aegis = !pool->options.forbids_aegis;
         shuffle_link_request_write(pool, link);
         break;
     case SHUFFLE_SECURE_FED:

@@ -14,6 +14,10 @@
  * Each direction has its own cipher, which changes its key (REKEY in the specification) after
  * SHUFFLE_NOISE_REKEY_MESSAGES messages, or at most 4 GiB.
  *
+ * After the handshake, a direction can switch to AEGIS-128L, which is no part of Noise. Its key
+ * then becomes a chain key. At the switch and at each change of the key, crypto_kdf derives the next
+ * chain key and the cipher's key from it. The nonce keeps counting.
+ *
  * Secrets of the handshake are wiped by `split`. */
 #pragma once
 
@@ -23,6 +27,8 @@ enum {
     SHUFFLE_NOISE_KEY_BYTES = 32,
     SHUFFLE_NOISE_HASH_BYTES = 32,
     SHUFFLE_NOISE_TAG_BYTES = 16,
+    SHUFFLE_AEGIS_KEY_BYTES = 16,
+    SHUFFLE_AEGIS_TAG_BYTES = 32,
     SHUFFLE_NOISE_HANDSHAKE_BYTES = 48, /* size of a handshake message without payload */
     SHUFFLE_NOISE_MESSAGE_BYTES = 65535, /* size of the longest message */
     SHUFFLE_NOISE_REKEY_MESSAGES = 65536,
@@ -31,6 +37,8 @@ enum {
 struct shuffle_noise_cipher {
     uint8_t key[SHUFFLE_NOISE_KEY_BYTES];
     uint64_t nonce; /* the nonce for the next message */
+    bool is_aegis;
+    uint8_t aegis_key[SHUFFLE_AEGIS_KEY_BYTES];
 };
 
 struct shuffle_noise {
@@ -57,6 +65,18 @@ bool shuffle_noise_read(struct shuffle_noise *n, struct bytes message, uint8_t *
 /* Derives the two transport ciphers from a completed handshake, and wipes `n`. */
 void shuffle_noise_split(struct shuffle_noise *n, struct shuffle_noise_cipher *of_initiator,
         struct shuffle_noise_cipher *of_responder);
+
+/* True if libsodium has AEGIS, and the processor has AES instructions. Without those, the cipher
+ * would be slow, and its timing could reveal the key. */
+bool shuffle_noise_has_aegis(void);
+
+/* Uses AEGIS from the next message on. shuffle_noise_has_aegis must be true. */
+void shuffle_noise_switch_to_aegis(struct shuffle_noise_cipher *c);
+
+static inline size_t shuffle_noise_tag_bytes(const struct shuffle_noise_cipher *c)
+{
+    return c->is_aegis ? SHUFFLE_AEGIS_TAG_BYTES : SHUFFLE_NOISE_TAG_BYTES;
+}
 
 /* Writes `plain` and its tag to `message`. They must not overlap. */
 void shuffle_noise_encrypt(struct shuffle_noise_cipher *c, struct bytes plain, uint8_t *message);

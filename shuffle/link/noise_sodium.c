@@ -1,9 +1,20 @@
 #include "shuffle/link/noise.h"
 
+#include <assert.h>
 #include <sodium.h>
 #include <string.h>
 
 static const char protocol[] = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
+
+/* AEGIS needs libsodium 1.0.19. These weak references are NULL if the loaded library is older. */
+extern __typeof__(crypto_aead_aes256gcm_encrypt) crypto_aead_aegis128l_encrypt
+        __attribute__((weak));
+extern __typeof__(crypto_aead_aes256gcm_decrypt) crypto_aead_aegis128l_decrypt
+        __attribute__((weak));
+
+enum {
+    AEGIS_NONCE_BYTES = 16, /* The nonce of ChaCha20 is padded with zeros to this size. */
+};
 
 /* --- ciphers --- */
 
@@ -46,10 +57,37 @@ static void change_key(struct shuffle_noise_cipher *c)
     sodium_memzero(next, sizeof(next));
 }
 
+static void change_aegis_key(struct shuffle_noise_cipher *c)
+{
+    uint8_t next[sizeof(c->key) + sizeof(c->aegis_key)];
+
+    (void)crypto_kdf_derive_from_key(next, sizeof(next), c->nonce, "weftaegs", c->key);
+    memcpy(c->key, next, sizeof(c->key));
+    memcpy(c->aegis_key, next + sizeof(c->key), sizeof(c->aegis_key));
+    sodium_memzero(next, sizeof(next));
+}
+
+bool shuffle_noise_has_aegis(void)
+{
+    return crypto_aead_aegis128l_encrypt != NULL && crypto_aead_aegis128l_decrypt != NULL &&
+           crypto_aead_aes256gcm_is_available() != 0;
+}
+
+void shuffle_noise_switch_to_aegis(struct shuffle_noise_cipher *c)
+{
+    assert(shuffle_noise_has_aegis() && !c->is_aegis);
+    c->is_aegis = true;
+    change_aegis_key(c);
+}
+
 static uint64_t next_nonce(struct shuffle_noise_cipher *c)
 {
     if (c->nonce > 0 && c->nonce % SHUFFLE_NOISE_REKEY_MESSAGES == 0) {
-        change_key(c);
+        if (c->is_aegis) {
+            change_aegis_key(c);
+        } else {
+            change_key(c);
+        }
     }
     return c->nonce++;
 }
@@ -57,14 +95,27 @@ static uint64_t next_nonce(struct shuffle_noise_cipher *c)
 void shuffle_noise_encrypt(struct shuffle_noise_cipher *c, struct bytes plain, uint8_t *message)
 {
     uint64_t nonce = next_nonce(c);
+    uint8_t padded[AEGIS_NONCE_BYTES] = {0};
 
+    if (c->is_aegis) {
+        put_nonce(nonce, padded);
+        (void)crypto_aead_aegis128l_encrypt(
+                message, NULL, plain.data, plain.size, NULL, 0, NULL, padded, c->aegis_key);
+        return;
+    }
     seal(c->key, nonce, bytes_of(NULL, 0), plain, message);
 }
 
 bool shuffle_noise_decrypt(struct shuffle_noise_cipher *c, struct bytes message, uint8_t *plain)
 {
     uint64_t nonce = next_nonce(c);
+    uint8_t padded[AEGIS_NONCE_BYTES] = {0};
 
+    if (c->is_aegis) {
+        put_nonce(nonce, padded);
+        return crypto_aead_aegis128l_decrypt(plain, NULL, NULL, message.data, message.size, NULL, 0,
+                       padded, c->aegis_key) == 0;
+    }
     return open_sealed(c->key, nonce, bytes_of(NULL, 0), message, plain);
 }
 
@@ -115,8 +166,8 @@ static void derive(struct shuffle_noise *n, struct bytes material,
 
 static void set_key(struct shuffle_noise_cipher *c, const uint8_t *key)
 {
+    *c = (struct shuffle_noise_cipher){.nonce = 0};
     memcpy(c->key, key, sizeof(c->key));
-    c->nonce = 0;
 }
 
 static void mix_key(struct shuffle_noise *n, struct bytes material)

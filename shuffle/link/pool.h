@@ -80,6 +80,7 @@ struct shuffle_pool_options {
     struct block_pool *granted;
     /* The cluster keys, which must outlive the pool. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
+    bool forbids_aegis;
     bool is_insecure; /* also allow unencrypted connections */
     uint64_t seed;
 };

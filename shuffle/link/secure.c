@@ -279,6 +279,14 @@ static enum shuffle_secure_status keep_rest(struct shuffle_secure *s, struct blo
     return SHUFFLE_SECURE_MORE;
 }
 
+static void on_empty_message(struct shuffle_secure *s)
+{
+    if (s->has_received_offer && s->has_sent_offer && !s->in.is_aegis) {
+        shuffle_noise_switch_to_aegis(&s->in);
+    }
+    s->has_received_offer = true;
+}
+
 /* Decrypts messages into `at` for as long as they fit. Returns the size of the plaintext, or
  * SIZE_MAX if a message is invalid. */
 static size_t decrypt(struct shuffle_secure *s, uint8_t *at, size_t room)
@@ -287,17 +295,20 @@ static size_t decrypt(struct shuffle_secure *s, uint8_t *at, size_t room)
 
     for (;;) {
         struct bytes message = next_message(s);
-        size_t plain = message.size - SHUFFLE_NOISE_TAG_BYTES;
+        size_t tag = shuffle_noise_tag_bytes(&s->in);
+        size_t plain = message.size - tag;
 
-        if (message.size == 0 || (message.size >= SHUFFLE_NOISE_TAG_BYTES && plain > room - size)) {
+        if (message.size == 0 || (message.size >= tag && plain > room - size)) {
             return size;
         }
-        if (message.size < SHUFFLE_NOISE_TAG_BYTES ||
-                !shuffle_noise_decrypt(&s->in, message, at + size)) {
+        if (message.size < tag || !shuffle_noise_decrypt(&s->in, message, at + size)) {
             return SIZE_MAX;
         }
         drop_message(s, message);
         size += plain;
+        if (plain == 0) {
+            on_empty_message(s);
+        }
     }
 }
 
@@ -336,22 +347,48 @@ size_t shuffle_secure_held_bytes(const struct shuffle_secure *s)
 
 /* --- output --- */
 
+static void put_message(struct shuffle_secure *s, struct block *b, struct bytes plain)
+{
+    size_t size = plain.size + shuffle_noise_tag_bytes(&s->out);
+    struct writer w = writer_of(block_end(b), SHUFFLE_SECURE_LENGTH_BYTES);
+
+    block_grow(b, SHUFFLE_SECURE_LENGTH_BYTES + size);
+    write_length(&w, size);
+    shuffle_noise_encrypt(&s->out, plain, w.data + w.size);
+}
+
+/* Writes the empty messages that are due, at the start of a block. */
+static void negotiate(struct shuffle_secure *s, struct block *b)
+{
+    if (!s->has_sent_offer && s->permits_aegis && shuffle_noise_has_aegis()) {
+        put_message(s, b, bytes_text(""));
+        s->has_sent_offer = true;
+    }
+    if (s->has_sent_offer && s->has_received_offer && !s->out.is_aegis) {
+        put_message(s, b, bytes_text(""));
+        shuffle_noise_switch_to_aegis(&s->out);
+    }
+}
+
+const char *shuffle_secure_cipher_name(const struct shuffle_secure *s)
+{
+    if (s == NULL) {
+        return "none";
+    }
+    return s->has_sent_offer && s->has_received_offer ? "aegis128l" : "chacha20poly1305";
+}
+
 /* Encrypts one piece, and returns how much of it fitted. */
 static size_t encrypt_piece(struct shuffle_secure *s, struct block *b, struct bytes piece)
 {
-    const size_t extra = SHUFFLE_SECURE_LENGTH_BYTES + SHUFFLE_NOISE_TAG_BYTES;
+    const size_t extra = SHUFFLE_SECURE_LENGTH_BYTES + shuffle_noise_tag_bytes(&s->out);
     size_t done = 0;
 
     while (done < piece.size && block_room(b) > extra) {
         size_t plain =
                 MIN(MIN(piece.size - done, block_room(b) - extra), SHUFFLE_SECURE_PLAIN_BYTES);
-        uint8_t *at = block_end(b);
-        struct writer w = writer_of(at, SHUFFLE_SECURE_LENGTH_BYTES);
 
-        write_length(&w, plain + SHUFFLE_NOISE_TAG_BYTES);
-        shuffle_noise_encrypt(
-                &s->out, bytes_of(piece.data + done, plain), at + SHUFFLE_SECURE_LENGTH_BYTES);
-        block_grow(b, plain + extra);
+        put_message(s, b, bytes_of(piece.data + done, plain));
         done += plain;
     }
     return done;
@@ -387,6 +424,7 @@ struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out,
         }
         s->is_starved = s->unsent_ciphertext == NULL;
         if (s->unsent_ciphertext != NULL) {
+            negotiate(s, s->unsent_ciphertext);
             encrypt_outbox(s, out, s->unsent_ciphertext);
         }
     }

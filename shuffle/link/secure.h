@@ -10,6 +10,10 @@
  * once. Preamble and cluster name are the prologue of the Noise handshake (shuffle/link/noise.h). A
  * message is preceded by its length, u16 BE.
  *
+ * Empty transport messages negotiate the cipher, and earlier releases ignore them. A node's first
+ * one offers AEGIS. Once both nodes have offered it, each sends a second one, after which its messages
+ * use AEGIS. They are authenticated and numbered like all messages, so nobody can remove an offer.
+ *
  * Message boundaries are independent of frame boundaries. A message encrypts up to
  * SHUFFLE_SECURE_PLAIN_BYTES directly from the blocks of the outbox. Received messages are
  * decrypted into one buffer that all connections share, or into the block of a long frame, so
@@ -49,6 +53,9 @@ struct shuffle_secure {
     bool is_initiator;
     bool is_ready; /* the handshake is complete */
     bool is_starved; /* there was no memory to encrypt */
+    bool permits_aegis; /* The owner may set this before the first transport message. */
+    bool has_sent_offer;
+    bool has_received_offer;
     enum shuffle_drop drop;
     struct shuffle_noise noise; /* during the handshake */
     struct shuffle_noise_cipher in;
@@ -98,3 +105,7 @@ bool shuffle_secure_has_output(const struct shuffle_secure *s, const struct outb
 
 /* Returns how many bytes of an incomplete message are being held. */
 size_t shuffle_secure_held_bytes(const struct shuffle_secure *s);
+
+/* Returns the name of the cipher that the two nodes have chosen so far. `s` may be NULL for
+ * an unencrypted connection. */
+const char *shuffle_secure_cipher_name(const struct shuffle_secure *s);

@@ -93,6 +93,7 @@ static void add_peer(
     json_add_addr(object, "addr", &peer->address);
     json_add_text(object, "dialect", peer->dialect == SHUFFLE_WEFT_DIALECT ? "weft" : "laminar");
     json_add_flag(object, "encrypted", peer->is_encrypted);
+    json_add_text(object, "cipher", peer->cipher == NULL ? "none" : peer->cipher);
     json_add_text(object, "direction", peer->outgoing ? "out" : "in");
     json_add_text(object, "state", peer->state);
     json_add_number(object, "queued_bytes", peer->queued_bytes);
