@@ -19,7 +19,8 @@ packages_of() {
     test) echo "${test_packages[@]}" ;;
     lint) echo "${unit_packages[@]}" "${lint_packages[@]}" ;;
     reference) echo python3 python3-pip ;;
-    package) echo "${compile_packages[@]}" build-essential file python3 python3-venv ;;
+    package) echo "${compile_packages[@]}" build-essential ca-certificates curl file \
+        python3 python3-venv ;;
     fuzz) echo "${unit_packages[@]}" "${clang_packages[@]}" python3 ;;
     coverage) echo "${test_packages[@]}" "${clang_packages[@]}" llvm ;;
     mutate) echo "${unit_packages[@]}" python3 git ;;
@@ -178,6 +179,20 @@ need_from_pip() {
     cp "$requirements" "$to/requirements"
 }
 
+# Builds the libsodium of the static executable as build/aegis/libsodium.so, which tests preload.
+need_aegis() {
+    [[ ! build/aegis/libsodium.so -nt packaging/static/libsodium ]] || return 0
+
+    need ca-certificates curl make
+    echo "building a libsodium that has AEGIS"
+    rm -rf build/aegis
+    mkdir -p build
+    quietly packaging/static/libsodium build/aegis
+    quietly env -C build/aegis ./configure --disable-static --disable-dependency-tracking CFLAGS=-O2
+    quietly make -C build/aegis/src -j "$(nproc)"
+    cp build/aegis/src/libsodium/.libs/libsodium.so build/aegis/
+}
+
 # Provides PostgreSQL, PgBouncer and psycopg.
 need_postgresql() {
     local server
@@ -203,6 +218,7 @@ need_tool() {
     duckdb | flask | http-clients | orms | python-servers) need_from_pip "$1" ;;
     readers) need_from_pip readers --no-compile ;; # The tests import only a small part of them.
     postgresql) need_postgresql ;;
+    aegis) need_aegis ;;
     weft-*)
         need git
         quietly env -C tests/e2e python3 -B -m support.released "${1#weft-}"

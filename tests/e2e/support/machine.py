@@ -59,6 +59,8 @@ NEEDS = {
                    "grep -qE '^(ext|xfs|btrfs|zfs|f2fs|tmpfs|overlay)'"),
     **{commit: Need("the git history, to build earlier releases", f"git cat-file -e {commit}",
                     f"weft-{commit}") for commit in RELEASES},
+    "aegis": Need("a libsodium with AEGIS, and a processor with AES instructions",
+                  "test -e build/aegis/libsodium.so && grep -qw aes /proc/cpuinfo", "aegis"),
     "strace": Need("strace, and permission to use it", "strace -o /dev/null true", "strace"),
     "postgresql": Need("PostgreSQL, PgBouncer and psycopg",
                        "command -v initdb && command -v pgbouncer && test -d build/psycopg",
