@@ -86,7 +86,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
     {"shuffle", "max_frame", CONF_SIZE, AT(shuffle.max_frame_bytes), MIB, GIB, "64MiB", "",
      "The maximum payload size of one LaminarDB frame. It also limits the size of a record."},
     {"shuffle", "window", CONF_SIZE, AT(shuffle.window_bytes), 256 * KIB, GIB, "2MiB", "",
-     "The maximum amount of data that can be in transit from one source to one sink. If the sink stops reading, the source waits at this limit."},
+     "The maximum amount of data that can be in transit from one source to one sink. If the sink stops reading, the source waits at this limit. A peer that receives quickly may be sent three large records at once, even if they exceed it."},
     {"shuffle", "memory_budget", CONF_SIZE, AT(shuffle.memory_budget_bytes), 17 * MIB, 1024 * GIB, "128MiB", "",
      "The total memory for records in transit. It must be at least max_frame plus 16MiB. Each stream from a source to a sink on this node reserves at least 0.6MiB while it is busy, and a single record can use at most an eighth of the budget."},
     {"shuffle", "shared_memory", CONF_YESNO, AT(shuffle.shared_memory), 0, 0, "yes", "",

@@ -175,6 +175,7 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
     }
     settle(in);
     if (in->is_from_handle && intake.bytes > SHUFFLE_RECORD_COMMON_MAX) {
+        in->large_record_bytes = intake.bytes;
         shuffle_instream_report(st, in, in->link); /* The sender can free its copy at once. */
     }
     return !intake.records.failed && !intake.is_out_of_memory &&

@@ -81,6 +81,10 @@ struct shuffle_instream {
     uint64_t returned_bytes; /* credit that the source has returned, and `credit_limit` omits */
     uint64_t granted_ms; /* when GRANT last acknowledged records */
     size_t window_bytes;
+    /* What a peer's program has acknowledged in the current and the previous short interval. */
+    uint64_t recent_interval;
+    uint64_t recent_bytes[2];
+    size_t large_record_bytes; /* The size of the latest large record from a peer. */
     uint64_t period_ms; /* when the use of the window was last measured from zero */
     uint64_t period_bytes; /* the bytes that were acknowledged since then */
     struct budget *budget; /* backs the window: the shared budget or `commit_budget` */

@@ -461,9 +461,13 @@ static bool has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
 {
     size_t counted = bytes > SHUFFLE_RECORD_COMMON_MAX ? 0 : bytes;
+    size_t window = st->options.window_bytes;
 
+    if (out->source->is_handle) {
+        window = MAX(window, SHUFFLE_WINDOW_RECORDS * bytes);
+    }
     return out->state == SHUFFLE_OUT_OPEN && bytes <= out->credit_limit - out->sent_bytes &&
-           out->sent_bytes + counted - out->known_bytes <= 2 * st->options.window_bytes;
+           out->sent_bytes + counted - out->known_bytes <= 2 * window;
 }
 
 void shuffle_outstream_add_credit(struct shuffle_outstream *out, uint64_t limit)

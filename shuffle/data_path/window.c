@@ -11,6 +11,7 @@
 
 enum {
     EXTEND_RETRY_MS = 50,
+    RECENT_INTERVAL_MS = 25,
 };
 
 /* Returns the memory to reserve for a window of that size. A record may lie in a block of twice its
@@ -118,12 +119,44 @@ void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream 
     in->waiting_bytes = 0;
 }
 
+/* Shrinks the window to `least`, but not below the credit that the source already has. */
+static void shrink_to(struct shuffle_instream *in, size_t least)
+{
+    uint64_t window = MAX(in->credit_limit - in->acked_bytes, least);
+
+    if (window < in->window_bytes) {
+        in->window_bytes = (size_t)window;
+        budget_release(in->budget, in->reserved_bytes - reservation_bytes(in->window_bytes));
+        in->reserved_bytes = reservation_bytes(in->window_bytes);
+    }
+}
+
+/* Counts acknowledged bytes, and returns the size that the window may have now. */
+static size_t update_limit(
+        const struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
+{
+    uint64_t interval = st->now_ms / RECENT_INTERVAL_MS;
+    uint64_t stretched;
+
+    if (interval != in->recent_interval) {
+        in->recent_bytes[1] = interval == in->recent_interval + 1 ? in->recent_bytes[0] : 0;
+        in->recent_bytes[0] = 0;
+        in->recent_interval = interval;
+    }
+    /* One record alone says nothing about the receiver's speed, so it counts only afterwards. */
+    stretched = MIN(SHUFFLE_WINDOW_RECORDS * in->large_record_bytes,
+            in->recent_bytes[0] + in->recent_bytes[1]);
+    in->recent_bytes[0] += bytes;
+    return MAX(st->options.window_bytes, (size_t)stretched);
+}
+
 void shuffle_window_note_use(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
 {
     struct budget *budget = st->options.budget;
     size_t left = budget->max_bytes - budget->used_bytes;
-    size_t window = MIN(2 * in->window_bytes, st->options.window_bytes);
+    size_t limit = update_limit(st, in, bytes);
+    size_t window = MIN(2 * in->window_bytes, limit);
     size_t more = reservation_bytes(window) - in->reserved_bytes;
 
     if (st->now_ms >= in->period_ms + SHUFFLE_WINDOW_PERIOD_MS) {
@@ -135,17 +168,12 @@ void shuffle_window_note_use(
             more + st->options.max_frame_bytes <= left) {
         (void)reserve_window(in, budget, window);
     }
+    shrink_to(in, limit);
 }
 
 void shuffle_window_fit_credit(struct shuffle_instream *in)
 {
-    uint64_t window = MAX(in->credit_limit - in->acked_bytes, SHUFFLE_QUIET_WINDOW_BYTES);
-
-    if (window < in->window_bytes) {
-        in->window_bytes = (size_t)window;
-        budget_release(in->budget, in->reserved_bytes - reservation_bytes(in->window_bytes));
-        in->reserved_bytes = reservation_bytes(in->window_bytes);
-    }
+    shrink_to(in, SHUFFLE_QUIET_WINDOW_BYTES);
 }
 
 void shuffle_window_keep_keys(struct shuffle_instream *in)
