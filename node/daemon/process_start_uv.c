@@ -491,7 +491,9 @@ static int init_loop(struct process *p, struct error *err)
     if (code != 0) {
         return error_set(err, ERR_IO, "cannot start an event loop: %s", uv_strerror(code));
     }
-    (void)uv_loop_configure(&p->loop, UV_METRICS_IDLE_TIME);
+    uv_prepare_init(&p->loop, &p->before_wait);
+    p->before_wait.data = p;
+    uv_prepare_start(&p->before_wait, process_before_wait);
     p->has_loop = true;
     uv_timer_init(&p->loop, &p->deadline);
     uv_timer_init(&p->loop, &p->retry);

@@ -5,6 +5,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "node/daemon/notify_posix.h"
 
 enum {
@@ -159,6 +160,9 @@ static void update_clock(struct process *p)
     uv_update_time(&p->loop);
     latest_us = uv_now(&p->loop) * 1000 + 999;
     now_us = uv_hrtime() / 1000;
+    if (p->turn_began_us == 0) {
+        p->turn_began_us = now_us;
+    }
     report_suspension(p, now_us);
     node_clock(&p->node, now_us < latest_us ? now_us : latest_us);
 }
@@ -177,11 +181,23 @@ void process_drain(struct process *p)
 
 /* --- turns of the loop --- */
 
+/* The read before a turn's first event is not timed, but the thread's processor time includes it. */
+static void count_processor_time(struct node_loop_stats *loop)
+{
+    struct timespec t;
+
+    if (clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t) == 0) {
+        loop->busy_us =
+                MAX(loop->busy_us, (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000);
+    }
+}
+
 static void on_deadline(uv_timer_t *timer)
 {
     struct process *p = timer->data;
 
     update_clock(p);
+    count_processor_time(&p->node.loop);
     local_uv_read_before_timeout(&p->local_uv);
     if (p->phase == RUNNING) {
         node_tick(&p->node, uv_now(&p->loop));
@@ -201,23 +217,23 @@ static void arm_deadline(struct process *p)
     uv_timer_start(&p->deadline, on_deadline, deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
 }
 
-/* Measures the time since the previous turn ended, excluding the time spent waiting for events. */
-static void measure_turn(struct process *p)
+/* Measures the turn from its first event. libuv could measure its waits instead, but would then make
+ * a second system call for each. */
+void process_before_wait(uv_prepare_t *prepare)
 {
-    uint64_t now_ns = uv_hrtime();
-    uint64_t waited_ns = uv_metrics_idle_time(&p->loop);
-    uint64_t passed_ns = now_ns - p->turn_began_ns;
-    uint64_t turn_us = (passed_ns - (waited_ns - p->waited_ns)) / 1000;
+    struct process *p = prepare->data;
+    struct node_loop_stats *loop = &p->node.loop;
+    uint64_t turn_us;
 
-    if (p->turn_began_ns != 0) {
-        p->node.loop.turns++;
-        p->node.loop.busy_us += turn_us;
-        if (turn_us > p->node.loop.longest_turn_us) {
-            p->node.loop.longest_turn_us = turn_us;
-        }
+    if (p->turn_began_us == 0) {
+        return;
     }
-    p->turn_began_ns = now_ns;
-    p->waited_ns = waited_ns;
+    turn_us = uv_hrtime() / 1000 - p->turn_began_us;
+    p->turn_began_us = 0;
+    p->turns_us += turn_us;
+    loop->turns++;
+    loop->busy_us = MAX(loop->busy_us, p->turns_us);
+    loop->longest_turn_us = MAX(loop->longest_turn_us, turn_us);
 }
 
 static void copy_counters(struct process *p)
@@ -251,7 +267,6 @@ void process_on_turn_end(uv_prepare_t *prepare)
     }
     log_tick(&p->log, uv_now(&p->loop));
     copy_counters(p);
-    measure_turn(p);
 }
 
 /* --- events --- */
@@ -400,6 +415,7 @@ static void close_handles(struct process *p)
     }
     seeds_uv_close(&p->seeds);
     uv_close((uv_handle_t *)&p->deadline, NULL);
+    uv_close((uv_handle_t *)&p->before_wait, NULL);
 }
 
 /* The process is about to exit, and a repeated signal must not change its exit code. */

@@ -58,6 +58,7 @@ struct process {
     uv_loop_t loop;
     uv_work_t first_work; /* An empty job that makes libuv start its thread pool. */
     uv_prepare_t turn_end;
+    uv_prepare_t before_wait; /* This is started first, so it runs after all others. */
     uv_timer_t deadline;
     uv_timer_t retry; /* Drives the search for an address, and later the shutdown timeout. */
     uv_signal_t signals[PROCESS_SIGNALS];
@@ -72,8 +73,8 @@ struct process {
     /* When this machine lost the advertised address, or 0 if it has the address. */
     uint64_t address_lost_ms;
     uint64_t bind_deadline_ms; /* When to stop waiting for the bind address, or 0. */
-    uint64_t turn_began_ns; /* 0 before the first turn. */
-    uint64_t waited_ns; /* The loop's total idle time when this turn began. */
+    uint64_t turn_began_us; /* 0 between turns. */
+    uint64_t turns_us; /* The total time of all turns. */
     uint64_t suspended_us; /* The total time for which the machine has been suspended. */
 
     struct seeds_uv seeds;
@@ -113,6 +114,7 @@ void process_drain(struct process *p);
 
 /* The callbacks for libuv and the adaptors. `owner` points to the struct process. */
 void process_on_turn_end(uv_prepare_t *prepare);
+void process_before_wait(uv_prepare_t *prepare);
 void process_on_signal(uv_signal_t *handle, int number);
 void process_on_datagram(void *owner, const struct addr *from, struct bytes datagram);
 void process_on_input(void *owner);
