@@ -228,7 +228,7 @@ need_tool() {
 }
 
 # need_for_bench [ARGS]: fetches the servers and Python packages of the benchmarks "keys", "group",
-# "large", "listen", "job" and "service", if a run with ARGS includes them.
+# "large", "peers", "listen", "job" and "service", if a run with ARGS includes them.
 need_for_bench() {
     if [[ " $* " == *" keys "* ]]; then
         need_postgresql
@@ -237,6 +237,10 @@ need_for_bench() {
     if [[ " $* " == *" large "* ]]; then
         need iproute2
         need_server serf usr/bin/serf
+    fi
+    if [[ " $* " == *" peers "* || ! " $*" =~ \ [a-z] ]]; then
+        need_from_pip pyzmq
+        need_aegis
     fi
     if [[ " $* " == *" group "* || ! " $*" =~ \ [a-z] ]]; then
         need openmpi-bin libopenmpi-dev

@@ -56,7 +56,7 @@ BENCHES = {
     "node": ("whole nodes: throughput, the first connection, and idle cost", nodes("node")),
     "checkpoint": ("the latency of a checkpoint, and its effect on throughput",
                    nodes("checkpoint")),
-    "peers": ("one program to another across two nodes, compared with ZeroMQ", nodes("peers")),
+    "peers": ("an all-to-all shuffle, compared with ZeroMQ and bare TCP", nodes("peers")),
     "group": ("a round of a group, compared with Open MPI", nodes("group")),
     "commit": ("the cost of exactly-once delivery, and recovery from crashes",
                nodes("commit")),
