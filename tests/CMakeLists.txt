@@ -169,6 +169,14 @@ foreach(name gossip_stories_test checkpoint_stories_test)
     set_tests_properties(${name}_encrypted PROPERTIES ENVIRONMENT WEFT_KEY=1)
 endforeach()
 
+# The tests of encrypted connections once more, with a libsodium that has AEGIS.
+foreach(name shuffle_link_noise_test shuffle_link_secure_test)
+    sanitized_test(${name}_aegis 3000 shuffle_tests ${name})
+    label_test(${name}_aegis extended TOOLS aegis)
+    set_tests_properties(${name}_aegis PROPERTIES
+        ENVIRONMENT "LD_PRELOAD=${PROJECT_SOURCE_DIR}/build/aegis/libsodium.so;NEEDS_AEGIS=1")
+endforeach()
+
 # weft-sim measures Weft's guarantees in simulated clusters (tests/sim/experiments/experiment.h).
 file(GLOB experiments CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/experiments/*.c)
 add_executable(weft-sim ${experiments})

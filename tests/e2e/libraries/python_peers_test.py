@@ -146,6 +146,13 @@ class Sharing(Shared, Handles):
         self.assertRaisesRegex(weft.WeftError, "closed", peers.send_to, 1, "late")
 
     def test_ctrl_c_at_any_line_neither_loses_nor_repeats_a_message(self):
+        self.interrupt_each_line(0, weft.Peers.flush)
+
+    def test_ctrl_c_at_any_line_is_as_harmless_with_shared_memory(self):
+        self.interrupt_each_line(100_000, lambda _: None)
+        self.assertIn("weft-area", pathlib.Path("/proc/self/maps").read_text(encoding="utf-8"))
+
+    def interrupt_each_line(self, size, flush):
         peers, interrupted = self.open(self.nodes[0]), set()
 
         def interrupt_once(frame, event, _):
@@ -161,20 +168,21 @@ class Sharing(Shared, Handles):
             return interrupt_once
 
         for number in range(2000):
-            record, before = b"%d" % number, len(interrupted)
+            record, before = b"%*d" % (size, number), len(interrupted)
             received, is_sent = [], False
             with contextlib.suppress(KeyboardInterrupt):
                 sys.settrace(interrupt_once)
                 peers.send_to(1, record)
                 is_sent = True
                 received.append(peers.recv())
-                peers.flush()
+                flush(peers)
             sys.settrace(None)
-            peers.flush()
-            received += peers.drain()
+            peers.fan_out_barrier([1], number)
+            flush(peers)
+            received += itertools.takewhile(lambda message: message.kind != "barrier", peers)
             if is_sent or received:
                 self.assertEqual(received, [Message("record", 1, record)])
-            if len(interrupted) == before:
+            if len(interrupted) == before and number > 100:
                 break
         self.assertGreater(len(interrupted), 200)
 

@@ -13,6 +13,7 @@ import struct
 import time
 
 from support.capture import Capture
+from support.ciphers import WITH_AEGIS
 from support.cluster import (
     CALL,
     LIMIT_S,
@@ -27,7 +28,7 @@ from support.frames import addr_of, frame, hello
 from support.machine import needs
 from support.process import freeze
 from support.programs import DONE, Stories
-from support.released import V0_1, released_weft
+from support.released import V0_1, V0_9, released_weft
 
 HALF_OPEN = 10000  # connections
 REPLAYED = 50000 * REPEAT  # datagrams
@@ -212,7 +213,7 @@ class Overheard(Keys):
         self.assertEqual(self.overhear({"security.insecure": "yes"}), list(self.WORDS))
 
 
-class Changing(Keys):
+class Flowing(Keys):
     def flow(self, source, sinks):
         """Records from one node to others, until it is enough."""
         sinks = [self.recv(node) for node in sinks]
@@ -225,6 +226,30 @@ class Changing(Keys):
         self.assertEqual(numbers, list(range(flow.written)))
         self.assertGreater(flow.written, 1000)
 
+
+@needs("aegis", V0_9)
+class Ciphers(Flowing):
+    def test_nodes_with_and_without_aegis_work_together_through_rotations(self):
+        file = self.key_file()
+        kinds = (WITH_AEGIS, WITH_AEGIS, {**WITH_AEGIS, "security.aegis": "no"},
+                 {"weft": released_weft(V0_9), "admin.bind": ""}, {})
+        nodes = [self.cluster.node(n, **self.keyed(n, file), **kind).start()
+                 for n, kind in enumerate(kinds, 1)]
+        agree(nodes, [1, 2, 3, 4, 5])
+        flow, sinks = self.flow(nodes[0], nodes[1:])
+        for node in nodes:
+            done = node.run("keys", "rotate", timeout=70)
+            self.assertEqual(done.returncode, DONE, done.stderr)
+
+        # The cipher of node 5 depends on the system's libsodium.
+        wanted = {("2", "aegis128l"), ("3", "chacha20poly1305"), ("4", "chacha20poly1305")}
+        wait_until("each connection has its cipher", lambda: wanted <= {
+            (peer["id"], peer["cipher"]) for peer in nodes[0].info()["shuffle"]["peers"]})
+        self.all_arrived(flow, sinks)
+        self.assertEqual([self.dropped(node, "shuffle")["forged"] for node in nodes], [0] * 5)
+
+
+class Changing(Flowing):
     def test_twenty_rotations_lose_no_record(self):
         nodes = self.start_keyed(3)
         generations = [node.info()["generation"] for node in nodes]

@@ -36,7 +36,7 @@ static bool has_ended(const struct world_program *socket)
     return socket->is_cut_off || world_has_ended(socket);
 }
 
-static ptrdiff_t read_socket(void *owner, const struct peer_connection *c, uint8_t *to, size_t size)
+static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to, size_t size)
 {
     struct library *l = owner;
     struct world_program *socket = l->connections[c->key];
@@ -104,6 +104,73 @@ static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)
     return count;
 }
 
+/* --- shared memory, which is an array that counts its two users --- */
+
+struct shared_array {
+    size_t users;
+    uint8_t memory[];
+};
+
+static struct shared_array *array_of(uint8_t *memory)
+{
+    return (struct shared_array *)(memory - offsetof(struct shared_array, memory));
+}
+
+static uint8_t *create_array(void *owner, uint32_t client, size_t bytes)
+{
+    struct shared_array *array = xmalloc(sizeof(*array) + bytes);
+
+    (void)owner;
+    (void)client;
+    array->users = 1;
+    return array->memory;
+}
+
+/* NOLINTNEXTLINE(readability-non-const-parameter): the provider's table fixes the type. */
+static void keep_pages(uint8_t *memory, size_t bytes)
+{
+    (void)memory;
+    (void)bytes;
+}
+
+static void release_array(uint8_t *memory, size_t bytes)
+{
+    (void)bytes;
+    if (--array_of(memory)->users == 0) {
+        free(array_of(memory));
+    }
+}
+
+static struct local *local_of(const struct library *l)
+{
+    return &world_node_at(l->w, l->node)->core.local;
+}
+
+/* Every fifth connection passes no descriptors. */
+static uint8_t *map_area(void *owner, struct peer_connection *c, size_t bytes)
+{
+    struct library *l = owner;
+    const struct world_program *socket = l->connections[c->key];
+    const struct area *area;
+
+    if (has_ended(socket) || socket->number % 5 == 0) {
+        return NULL;
+    }
+    area = local_of(l)->clients[socket->client].area;
+    assert(area->bytes == bytes);
+    array_of(area->memory)->users++;
+    l->areas++;
+    return area->memory;
+}
+
+static void unmap_area(void *owner, uint8_t *memory, size_t bytes)
+{
+    (void)owner;
+    release_array(memory, bytes);
+}
+
+/* --- calls --- */
+
 /* A program has one thread, so no other call can be sleeping. */
 static void wake_nobody(void *sleeper)
 {
@@ -114,10 +181,14 @@ struct library *library_open(struct world *w, uint64_t node, unsigned options)
 {
     struct library *l = xcalloc(1, sizeof(*l));
     const struct peer_io io = {l, read_clock_ms, connect_socket, close_socket, read_socket,
-            write_socket, watch_socket, poll_sockets};
+            write_socket, watch_socket, poll_sockets, map_area, unmap_area};
 
     l->w = w;
     l->node = node;
+    if (!world_is_down(w, node)) {
+        local_of(l)->areas.provider =
+                (struct area_provider){NULL, create_array, keep_pages, release_array};
+    }
     peer_handle_init(&l->handle, &io, HANDLES_STAGE, options);
     peer_sink_open(&l->handle.sink);
     return l;

@@ -13,6 +13,7 @@ struct library {
     unsigned events[HANDLES_NODES_MAX + 1];
     struct peer_call call;
     bool is_sleeping;
+    uint64_t areas; /* Counts the areas that the handle has mapped. */
     uint64_t changes; /* The handle's count when the call began to sleep. */
     struct peer_handle handle;
 };

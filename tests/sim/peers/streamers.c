@@ -260,6 +260,8 @@ static void count_sent(struct streamers *all, struct streamer *s)
             send->content.size = 0;
             all->sent[s->library->node][send->node]++;
             all->overdrafts += send->may_overdraw;
+            all->areas += s->library->areas;
+            s->library->areas = 0;
         }
     }
 }

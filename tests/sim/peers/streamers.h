@@ -65,6 +65,7 @@ struct streamers {
     uint64_t losses;
     uint64_t loans; /* The messages that were taken from a queue with a loan. */
     uint64_t overdrafts;
+    uint64_t areas;
 };
 
 void streamer_start(struct streamers *all, uint64_t node);

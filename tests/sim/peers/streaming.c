@@ -20,6 +20,7 @@ const char *const streaming_event_names[STREAMING_EVENTS] = {
         [STREAMING_LOSSES] = "notices of a gap",
         [STREAMING_LOANS] = "records taken during a loan",
         [STREAMING_OVERDRAFTS] = "overdrafts",
+        [STREAMING_AREAS] = "areas of shared memory",
 };
 
 struct world_options streaming_choose(struct streaming *t, struct prng *chance, size_t nodes_max)
@@ -231,5 +232,6 @@ void streaming_run(struct streaming *t, struct world *w, size_t events)
     t->counts[STREAMING_LOSSES] = t->all.losses;
     t->counts[STREAMING_LOANS] = t->all.loans;
     t->counts[STREAMING_OVERDRAFTS] = t->all.overdrafts;
+    t->counts[STREAMING_AREAS] = t->all.areas;
     world_free(w);
 }

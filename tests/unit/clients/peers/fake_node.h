@@ -94,8 +94,7 @@ static inline void fake_close(void *node, const struct peer_connection *c)
     fake_watch(node, c, 0);
 }
 
-static inline ptrdiff_t fake_read(
-        void *node, struct peer_connection *c, uint8_t *to, size_t size)
+static inline ptrdiff_t fake_read(void *node, struct peer_connection *c, uint8_t *to, size_t size)
 {
     struct bytes got = fake_pipe_take(&fake_find(node, c)->to_handle, size);
 

@@ -63,7 +63,7 @@ def meaning(output):
             credits.append((tag, payload))
         elif tag == wire.GRANT:
             grants = [(tag, payload[4:12])]
-        else:
+        elif tag != wire.AREA:
             frames.append((tag, b""))
     return frames + sorted(credits) + grants
 

@@ -2,6 +2,8 @@
  * and snow publish for Noise_NNpsk0_25519_ChaChaPoly_SHA256. */
 #include "base/macros.h"
 #include "shuffle/link/noise.h"
+
+#include <sodium.h>
 #include "tests/cmocka.h"
 #include "tests/unit/hex.h"
 
@@ -134,17 +136,28 @@ TEST(a_cipher_changes_its_key_after_its_volume)
 {
     struct shuffle_noise_cipher out = {.key = {1}};
     struct shuffle_noise_cipher in = out;
-    uint8_t message[1 + SHUFFLE_NOISE_TAG_BYTES];
+    uint8_t message[1 + SHUFFLE_AEGIS_TAG_BYTES];
+    struct bytes sealed;
     uint8_t read;
 
+    assert_true(sodium_init() >= 0);
+    if (getenv("NEEDS_AEGIS") != NULL) {
+        shuffle_noise_switch_to_aegis(&out);
+        shuffle_noise_switch_to_aegis(&in);
+    }
+    sealed = bytes_of(message, 1 + shuffle_noise_tag_bytes(&out));
     for (int i = 0; i <= 2 * SHUFFLE_NOISE_REKEY_MESSAGES; i++) {
+        const struct shuffle_noise_cipher before = out;
+        bool is_due = i > 0 && i % SHUFFLE_NOISE_REKEY_MESSAGES == 0;
         uint8_t byte = (uint8_t)i;
 
         shuffle_noise_encrypt(&out, bytes_of(&byte, 1), message);
-        assert_true(shuffle_noise_decrypt(&in, bytes_of(message, sizeof(message)), &read));
+        assert_true(shuffle_noise_decrypt(&in, sealed, &read));
         assert_int_equal(read, byte);
-        assert_int_equal(out.key[0] == 1, i < SHUFFLE_NOISE_REKEY_MESSAGES);
+        assert_int_equal(memcmp(out.key, before.key, sizeof(out.key)) != 0, is_due);
+        assert_int_equal(memcmp(out.aegis_key, before.aegis_key, sizeof(out.aegis_key)) != 0,
+                is_due && out.is_aegis);
     }
     /* the same message again is out of order */
-    assert_false(shuffle_noise_decrypt(&in, bytes_of(message, sizeof(message)), &read));
+    assert_false(shuffle_noise_decrypt(&in, sealed, &read));
 }

@@ -57,6 +57,17 @@ static bool contains(const struct pipe *pipe, struct bytes text)
     return false;
 }
 
+static enum shuffle_secure_status deliver(
+        struct shuffle_secure *to, struct bytes input, struct block_pool *blocks)
+{
+    static uint8_t buffer[SHUFFLE_SECURE_BUFFER_BYTES];
+    struct inbox in;
+
+    inbox_init(&in, blocks, NULL, 1000);
+    shuffle_secure_receive(to, input);
+    return shuffle_secure_next(to, &in, buffer, blocks);
+}
+
 TEST(two_nodes_with_a_key_greet_and_exchange_frames)
 {
     struct net *net = begin(KEY_A, KEY_A);
@@ -185,6 +196,45 @@ TEST(a_changed_byte_ends_the_connection)
         failures = dropped(1, SHUFFLE_DROP_FORGED) + dropped(1, SHUFFLE_DROP_UNFINISHED);
         assert_int_equal(failures, 1);
         assert_int_equal(net->nodes[1].frames, 0);
+        end();
+    }
+}
+
+/* With AEGIS, the first message after the handshake is the offer. */
+TEST(a_removed_or_repeated_first_message_ends_the_connection)
+{
+    for (int is_repeated = 0; is_repeated <= 1; is_repeated++) {
+        struct net *net = begin(KEY_A, KEY_A);
+        struct block_pool *blocks = &net->nodes[0].pool.control;
+        struct shuffle_secure *a = shuffle_secure_connect(&rings[0], &rings[0].keys[0], blocks);
+        struct shuffle_secure *b = shuffle_secure_accept(&rings[1]);
+        struct outbox out;
+        struct bytes sent;
+        size_t first;
+
+        outbox_init(&out, blocks, blocks, 1000);
+        a->permits_aegis = b->permits_aegis = true;
+        for (int i = 0; i < 2; i++) {
+            sent = shuffle_secure_output(i == 0 ? a : b, &out, blocks, blocks);
+            assert_int_equal(deliver(i == 0 ? b : a, sent, blocks), SHUFFLE_SECURE_READY);
+            shuffle_secure_advance(i == 0 ? a : b, sent.size);
+        }
+        assert_int_equal(
+                outbox_push(&out, &(struct outbox_frame){.kind = OUTBOX_URGENT, .tag = 1}), 0);
+        assert_int_equal(
+                outbox_push(&out, &(struct outbox_frame){.kind = OUTBOX_CONTROL, .tag = 2}), 0);
+        sent = shuffle_secure_output(a, &out, blocks, blocks);
+        first = SHUFFLE_SECURE_LENGTH_BYTES + (size_t)sent.data[1];
+        assert_true(a->has_sent_offer || getenv("NEEDS_AEGIS") == NULL);
+        if (is_repeated) {
+            assert_int_not_equal(
+                    deliver(b, bytes_of(sent.data, first), blocks), SHUFFLE_SECURE_FAILED);
+        }
+        assert_int_equal(deliver(b, bytes_skip(sent, is_repeated ? 0 : first), blocks),
+                SHUFFLE_SECURE_FAILED);
+        outbox_close(&out);
+        shuffle_secure_close(a);
+        shuffle_secure_close(b);
         end();
     }
 }

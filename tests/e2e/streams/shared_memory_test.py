@@ -1,0 +1,174 @@
+"""Busy peers that share memory with their nodes, misuse it, or cannot have it."""
+
+import os
+import pathlib
+import socket
+import subprocess
+import threading
+import types
+
+from support.c_programs import build
+from support.cluster import LIMIT_S, ClusterTest, seeded, wait_until
+from support.machine import needs
+from support.peers import Handles, records
+from support.programs import FAST
+
+# This peer returns each record. For one that begins with "fork", it also starts a child, which
+# checks that record after it has read a byte, and then overwrites it.
+ECHO = r"""
+    #include <stdio.h>
+    #include <string.h>
+    #include <unistd.h>
+    #include <weft.h>
+
+    int main(int argc, char **argv)
+    {
+        if (argc > 3 && setuid(45671) != 0) {
+            return 2;
+        }
+        struct weft_peers *peers = weft_peers_open(argv[1], argv[2]);
+        struct weft_message m;
+
+        while (weft_peers_recv(peers, &m) == WEFT_OK) {
+            if (m.kind != WEFT_MESSAGE_RECORD) {
+                continue;
+            }
+            if (memcmp(m.record.data, "fork", 4) == 0 && fork() == 0) {
+                int is_intact = getchar() != EOF && memcmp(m.record.data, "fork", 4) == 0;
+
+                memset((char *)m.record.data, 0, m.record.size);
+                weft_peers_close(peers);
+                _exit(write(1, is_intact ? "y" : "n", 1) != 1);
+            }
+            if (weft_peers_send_to(peers, m.from, m.record.data, m.record.size) != WEFT_OK) {
+                break;
+            }
+        }
+        weft_peers_close(peers);
+        return 1;
+    }
+"""
+
+
+def areas(pid):
+    return pathlib.Path(f"/proc/{pid}/maps").read_text(encoding="utf-8").count("weft-area")
+
+
+class Busy(ClusterTest, Handles):
+    """The test is the peer on node 1, and talks to a program in C on node 2."""
+
+    def start_echo(self, node, *arguments):
+        return self.start_process(
+            [build(self.path("echo"), ECHO), node.socket, self.stage(), *arguments],
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+
+    def exchange(self, peers, sizes=(10, 8170, 8240, 40_000, 65536, 200_000), rounds=20):
+        chance = seeded()
+        peers.list(2)
+        for _ in range(rounds):
+            sent = [chance.randbytes(size) for size in chance.sample(sizes * 3, 3 * len(sizes))]
+            for record in sent:
+                peers.send_to(2, memoryview(record))
+            self.assertTrue(records(peers, len(sent)) == sent)
+
+    def share(self, peers, *pids):
+        wait_until("both directions have an area", lambda: self.exchange(peers, rounds=10) or all(
+            areas(pid) >= 2 for pid in pids))
+
+
+class Areas(Busy):
+    def test_areas_come_with_traffic_grow_with_records_and_go_when_idle(self):
+        one, two = self.start_nodes(2, **FAST)
+        peers, echo = self.open(one), self.start_echo(two)
+        pids = os.getpid(), echo.pid, one.process.pid, two.process.pid
+        for _ in range(2):
+            self.share(peers, *pids)
+            self.exchange(peers, (10, 3 << 20), 8)
+            wait_until("all are returned", lambda: not (peers.drain() or any(map(areas, pids))))
+
+    def test_forked_child_keeps_its_message_and_a_kill_frees_the_areas(self):
+        one, two = self.start_nodes(2, **FAST)
+        peers, echo = self.open(one), self.start_echo(two)
+        self.share(peers, echo.pid)
+        peers.send_to(2, b"fork" * 20_000)
+        records(peers, 1)
+        self.exchange(peers)
+        echo.stdin.write(b"!")
+        self.assertEqual(echo.stdout.read(1), b"y")
+        self.share(peers, two.process.pid)
+        echo.kill()
+        self.assertEqual({peers.recv().kind, peers.recv().kind}, {"lost", "reset"})
+        wait_until("the node has no area", lambda: areas(two.process.pid) == 0)
+
+    def test_program_that_scribbles_on_its_area_breaks_only_its_own_stream(self):
+        one, two = self.start_nodes(2, **FAST)
+        peers, echo = self.open(one), self.start_echo(two)
+        self.share(peers, echo.pid)
+        self.stage = lambda: "other"
+        careless = self.start_peer(one, """
+            import contextlib, itertools
+            for _ in range(10_000):
+                peers.send_to(1, bytes(50_000))
+                peers.recv()
+                stream = peers._steps.core.streams[1]
+                if stream.area.memory is not None:
+                    break
+            with contextlib.suppress(PermissionError):
+                stream.area.memory.resize(4096)
+                sys.exit("the size is not sealed")
+            with peers._steps._lock.inner:
+                stream.add_message(bytes(50_000))
+                stream.area.memory[:] = os.urandom(len(stream.area.memory))
+                peers._steps._sockets.write(stream)
+            print(*sorted(message.kind for message in itertools.islice(peers, 2)))
+            peers.close()""")
+        self.exchange(peers)
+        self.assertEqual(careless.communicate(timeout=LIMIT_S), (b"lost reset\n", b""))
+        self.exchange(peers)
+
+    @needs("users")
+    def test_program_of_another_user_gets_its_areas(self):
+        one, two = self.start_nodes(2, **FAST, **{"node.socket_group": os.getgid()})
+        for folder in self.cluster.dir, two.dir:
+            os.chmod(folder, 0o755)
+        self.share(self.open(one), self.start_echo(two, "other").pid)
+
+
+class WithoutAreas(Busy):
+    def relay(self, node):
+        """Returns a stand-in for the node, whose socket passes only bytes, and counts the rest."""
+        relay = types.SimpleNamespace(socket=node.socket + "r", dropped=[])
+        listener = socket.create_server(relay.socket, family=socket.AF_UNIX)
+        self.addCleanup(listener.close)
+
+        def copy(source, target):
+            with source, target:
+                while (message := source.recvmsg(1 << 18))[0]:
+                    relay.dropped += [True] if message[2] & socket.MSG_CTRUNC else []
+                    target.sendall(message[0])
+
+        def accept():
+            for _ in range(10):
+                near, far = listener.accept()[0], socket.socket(socket.AF_UNIX)
+                far.connect(node.socket)
+                for pair in (near.dup(), far.dup()), (far, near):
+                    threading.Thread(target=copy, args=pair, daemon=True).start()
+
+        threading.Thread(target=accept, daemon=True).start()
+        return relay
+
+    def test_sockets_that_pass_no_descriptors_carry_everything(self):
+        nodes = self.start_nodes(2, **FAST)
+        one, two = map(self.relay, nodes)
+        peers = self.open(one)
+        self.start_echo(two)
+        wait_until("all four offers have failed",
+                   lambda: self.exchange(peers) or len(one.dropped + two.dropped) == 4)
+        self.exchange(peers)
+        self.assertEqual([areas(node.process.pid) for node in nodes], [0, 0])
+
+    def test_setting_turns_shared_memory_off(self):
+        one, two = self.start_node(1), self.start_node(2, **{"shuffle.shared_memory": "no"})
+        echo = self.start_echo(two)
+        self.share(self.open(one), one.process.pid)
+        self.assertEqual(areas(echo.pid), 0)
