@@ -26,6 +26,7 @@
 #include "node/core/requests/request.h"
 #include "node/core/state/output.h"
 #include "node/local/area_transfer.h"
+#include "node/monitor/health/dead_members.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
@@ -515,6 +516,7 @@ void node_tick(struct node *n, uint64_t now_ms)
     local_tick(&n->local, now_ms);
     area_transfer_tick(&n->local, now_ms);
     node_check_members(n);
+    node_drop_replaced(n);
     node_answer_members(n); /* A member's suspension may have ended. */
     node_retry_clients(n);
     node_expire_queries(n);

@@ -114,6 +114,8 @@ struct node_encryption {
 struct node_gone {
     uint64_t id;
     uint64_t removed_ms;
+    /* So many live members make up for its loss. SIZE_MAX if it had a disk, which may be missed. */
+    size_t cluster_size;
     char name[NODE_NAME_BYTES]; /* Empty if the name does not fit. */
 };
 

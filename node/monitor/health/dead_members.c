@@ -168,6 +168,43 @@ void node_forget_member(struct node *n, uint64_t id)
 
 /* --- removed members --- */
 
+/* Returns the number of members that were alive when `lost` was last heard. Gossip still lists them,
+ * because any that have died did so later. */
+static size_t size_before_loss(const struct node *n, const struct gossip_member *lost)
+{
+    uint64_t heard_ms = lost->phi.last_heartbeat_ms;
+    size_t size = 1;
+
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        if (m != lost && m->added_ms <= heard_ms &&
+                (gossip_member_is_live(m) || m->phi.last_heartbeat_ms > heard_ms)) {
+            size++;
+        }
+    }
+    return size;
+}
+
+void node_drop_replaced(struct node *n)
+{
+    size_t live = 0;
+
+    if (n->gone.count == 0) {
+        return;
+    }
+    for (size_t i = 0; i < n->gossip.members.count; i++) {
+        const struct gossip_member *m = n->gossip.members.list[i];
+
+        live += gossip_member_is_live(m) && !node_member_has_left(m);
+    }
+    for (size_t i = n->gone.count; i > 0; i--) {
+        if (live >= n->gone.members[i - 1].cluster_size) {
+            drop(n, n->gone.members[i - 1].id);
+        }
+    }
+}
+
 void node_note_removed(struct node *n, const struct gossip_member *m)
 {
     struct bytes name = node_member_value(m, NODE_NAME_KEY);
@@ -185,7 +222,10 @@ void node_note_removed(struct node *n, const struct gossip_member *m)
         drop(n, n->gone.members[0].id);
     }
     gone = &n->gone.members[n->gone.count++];
-    *gone = (struct node_gone){.id = id, .removed_ms = n->now_ms};
+    *gone = (struct node_gone){.id = id, .removed_ms = n->now_ms, .cluster_size = SIZE_MAX};
+    if (node_member_value(m, NODE_EPOCHS_KEY).size == 0) {
+        gone->cluster_size = size_before_loss(n, m);
+    }
     if (name.size < sizeof(gone->name)) {
         (void)snprintf(
                 gone->name, sizeof(gone->name), "%.*s", (int)name.size, (const char *)name.data);

@@ -6,6 +6,8 @@
  *   - A node with the same name and a new id appears after the member was last heard, as a pod
  *     does that has lost its disk. Several nodes on one host may share a name, so each new node
  *     replaces only one member, and a node that merely restarts replaces none.
+ *   - It had no disk, gossip has removed it, and the cluster has as many live members as before its
+ *     death, as when a new container has taken its place.
  *   - The operator forgets the member. The order reaches the other nodes as a KV entry.
  *
  * A dismissal lapses when the member is heard again. The latest NODE_GONE_MAX removed members, and
@@ -16,6 +18,9 @@
 
 /* Records that gossip has removed a member. */
 void node_note_removed(struct node *n, const struct gossip_member *m);
+
+/* Forgets the removed members without a disk for which the cluster has made up. */
+void node_drop_replaced(struct node *n);
 
 /* Handles a changed KV entry of another node, which may be the name of a replacement or an order
  * to forget a member. */
