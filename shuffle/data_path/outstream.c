@@ -295,8 +295,26 @@ bool shuffle_outstream_take_back(
     return true;
 }
 
+static void end_credit_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    struct shuffle_stage *stage = out->source->stage;
+    uint64_t for_ms = st->now_ms + 1 - out->no_credit_ms;
+
+    if (out->no_credit_ms == 0) {
+        return;
+    }
+    stage->without_credit_ms += for_ms;
+    stage->longest_without_credit_ms = MAX(stage->longest_without_credit_ms, for_ms);
+    out->no_credit_ms = 0;
+    if (out->source->is_handle) {
+        shuffle_pair_add_wait(
+                shuffle_pairs_touch(&stage->pairs, out->sink.node, st->now_ms), st->now_ms, for_ms);
+    }
+}
+
 void shuffle_outstream_free(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
+    end_credit_wait(st, out);
     drop_kept(st, out, UINT64_MAX);
     set_link(st, out, 0, SHUFFLE_OUT_DONE);
     LIST_UNLINK(shuffle_outstream, outstream_bucket(st, out->number), out, next_in_bucket);
@@ -557,18 +575,6 @@ static void begin_credit_wait(
     ask_for_credit(st, out, bytes);
     if (out->no_credit_ms == 0) {
         out->no_credit_ms = st->now_ms + 1;
-    }
-}
-
-static void end_credit_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
-{
-    struct shuffle_stage *stage = out->source->stage;
-    uint64_t for_ms = st->now_ms + 1 - out->no_credit_ms;
-
-    if (out->no_credit_ms != 0) {
-        stage->without_credit_ms += for_ms;
-        stage->longest_without_credit_ms = MAX(stage->longest_without_credit_ms, for_ms);
-        out->no_credit_ms = 0;
     }
 }
 

@@ -68,6 +68,7 @@ static void evict_stage(struct shuffle_streams *st)
         *unused = gone->next;
         remove_idle_stage(st, gone);
         shuffle_job_close(&gone->job);
+        shuffle_pairs_close(&gone->pairs);
         free(gone);
     }
 }
@@ -111,6 +112,7 @@ void shuffle_stage_close_all(struct shuffle_streams *st)
 
         st->stages = stage->next;
         shuffle_job_close(&stage->job);
+        shuffle_pairs_close(&stage->pairs);
         free(stage);
     }
 }

@@ -8,6 +8,7 @@
 
 #include "shuffle/data_path/job_state.h"
 #include "shuffle/tables/member_table.h"
+#include "shuffle/tables/pairs.h"
 #include "shuffle/tables/stage_reasons.h"
 
 enum {
@@ -62,6 +63,7 @@ struct shuffle_stage {
      * of them was last fast. Written by pace.c. */
     uint64_t slow_marks;
     struct shuffle_job job;
+    struct shuffle_pairs pairs;
 };
 
 /* Returns the stage with that name, or NULL if no local client has used it. */

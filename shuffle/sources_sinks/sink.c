@@ -434,6 +434,7 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
     char text[SHUFFLE_MESSAGE_BYTES];
 
     if (shuffle_sink_is_handle(sink)) {
+        shuffle_pairs_touch(&sink->stage->pairs, in->source.node, st->now_ms)->gaps++;
         (void)snprintf(text, sizeof(text),
                 "the program on node %llu exited without a flush, or its connection was lost",
                 (unsigned long long)in->source.node);

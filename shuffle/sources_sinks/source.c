@@ -148,6 +148,23 @@ static void fail_streams(
     }
 }
 
+/* A named source resumes after its committed records, so it sends the others again. */
+static void count_lost(
+        const struct shuffle_streams *st, const struct shuffle_source *source, uint64_t records)
+{
+    if (source->name.is_granted || records == 0) {
+        return;
+    }
+    source->stage->lost_records += records;
+    if (source->is_handle) {
+        struct shuffle_pair *pair =
+                shuffle_pairs_touch(&source->stage->pairs, source->to_node, st->now_ms);
+
+        pair->lost_messages += records;
+        pair->lost_ms = st->now_ms;
+    }
+}
+
 /* Every source ends here. Tells its sinks and its program, if it still has one, counts the lost
  * records, and frees the source. `failure` is NULL if all records are confirmed. */
 static void end_source(
@@ -164,8 +181,7 @@ static void end_source(
     } else {
         fail_streams(st, source, failure);
         stage->source_failed_ms = st->now_ms;
-        /* A named source resumes after its committed records, so it sends the others again. */
-        stage->lost_records += source->name.is_granted ? 0 : source->input.records - confirmed;
+        count_lost(st, source, source->input.records - confirmed);
         shuffle_notify_fail(st, client, confirmed, failure->code, failure->text);
         shuffle_notify_close(st, client);
     }

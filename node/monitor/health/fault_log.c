@@ -6,8 +6,10 @@
 #include "base/text/format.h"
 #include "node/core/cluster/named_text.h"
 #include "node/core/state/output.h"
+#include "shuffle/data_path/stage.h"
 
 enum {
+    LOSS_LOG_MS = 10000,
     /* Shorter faults are normal while the nodes of a cluster start, and are not logged. */
     QUIET_MS = 5000,
     VOTERS_BYTES = CONTROL_VOTERS_MAX * (sizeof(", 18446744073709551615") + NODE_PEER_BYTES),
@@ -105,6 +107,53 @@ void node_log_commit_changes(struct node *n)
     }
 }
 
+/* --- losses between peers --- */
+
+static void log_about_peer(struct node *n, uint64_t node, const struct error *line)
+{
+    char named[sizeof(*line)];
+    struct bytes text =
+            node_named_text(n, node, bytes_text(line->text), writer_of(named, sizeof(named)));
+
+    node_log(n, NODE_WARNING, "%.*s", (int)text.size, (const char *)text.data);
+}
+
+/* Losses that follow a warning closely are added up for the next one. */
+static void log_losses(struct node *n, const char *stage, struct shuffle_pair *pair)
+{
+    uint64_t lost = pair->lost_messages - pair->logged_messages;
+    uint64_t gaps = pair->gaps - pair->logged_gaps;
+    char count[FORMAT_TEXT_BYTES];
+    struct error line;
+
+    if (lost + gaps == 0 || n->now_ms < pair->next_log_ms) {
+        return;
+    }
+    if (lost > 0) {
+        (void)error_set(&line, 0, "stage %s has lost %s message%s to the peer on node %" PRIu64,
+                stage, format_count(lost, count), lost == 1 ? "" : "s", pair->node);
+        log_about_peer(n, pair->node, &line);
+    }
+    if (gaps > 0) {
+        (void)error_set(&line, 0,
+                "stage %s has %s gap%s in the messages from the peer on node %" PRIu64, stage,
+                format_count(gaps, count), gaps == 1 ? "" : "s", pair->node);
+        log_about_peer(n, pair->node, &line);
+    }
+    pair->logged_messages = pair->lost_messages;
+    pair->logged_gaps = pair->gaps;
+    pair->next_log_ms = n->now_ms + LOSS_LOG_MS;
+}
+
+static void check_losses(struct node *n)
+{
+    for (struct shuffle_stage *stage = n->streams.stages; stage != NULL; stage = stage->next) {
+        for (size_t i = 0; i < stage->pairs.count; i++) {
+            log_losses(n, stage->name, &stage->pairs.items[i]);
+        }
+    }
+}
+
 /* --- stalled stages --- */
 
 static void log_wait(struct node *n, const struct stage_reason *wait)
@@ -137,6 +186,7 @@ void node_check_waits(struct node *n)
         return;
     }
     n->waits.check_ms = n->now_ms + WAITS_CHECK_MS;
+    check_losses(n);
     shuffle_stalled_update(&n->streams, n->now_ms);
     for (size_t i = 0; i < waits->count; i++) {
         const struct stage_reason *wait = &waits->items[i];
