@@ -167,7 +167,7 @@ include(packaging/notices.cmake)
 weft_embed(NOTICES.txt ${PROJECT_BINARY_DIR}/NOTICES.txt)
 weft_embed(console.html node/http/console/page.html)
 set(console_scripts dom.js format.js api.js rates.js timeline.js layout.js graph.js stages.js
-    groups.js cluster.js verdict.js main.js)
+    peers.js groups.js cluster.js verdict.js main.js)
 list(TRANSFORM console_scripts PREPEND node/http/console/)
 weft_embed(console.js ${console_scripts})
 set_source_files_properties(node/http/resource.c cli/run/cmd_version_uv.c PROPERTIES

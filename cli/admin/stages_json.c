@@ -100,6 +100,19 @@ static void add_rates(struct json_object *stage, struct json_object *before, dou
     }
 }
 
+static void add_peer_rates(struct json_object *peers, struct json_object *before, double elapsed_ms)
+{
+    for (size_t i = 0; i < json_count(peers); i++) {
+        struct json_object *peer = json_item(peers, i);
+        struct json_object *same = find_row(before, peer, "node", "generation");
+
+        if (json_object_is_type(peer, json_type_object)) {
+            json_add(peer, "rate_in", rate_of(same, peer, "records_in", elapsed_ms));
+            json_add(peer, "rate_out", rate_of(same, peer, "records_out", elapsed_ms));
+        }
+    }
+}
+
 char *stages_add_rates(struct bytes earlier, struct bytes later)
 {
     struct json_object *first = json_parse(earlier);
@@ -113,6 +126,10 @@ char *stages_add_rates(struct bytes earlier, struct bytes later)
 
         if (json_object_is_type(stage, json_type_object)) {
             add_rates(stage, find_row(json_field(first, "stages"), stage, "name", "counters_id"),
+                    elapsed_ms);
+            add_peer_rates(json_field(stage, "peer_rows"),
+                    json_field(find_row(json_field(first, "stages"), stage, "name", "mode"),
+                            "peer_rows"),
                     elapsed_ms);
         }
     }
@@ -434,6 +451,44 @@ static void put_groups(FILE *out, struct json_object *groups, const struct colum
     }
 }
 
+/* Prints a row for each peer of the stage, and then the node's notes about them. */
+static void put_peers(FILE *out, struct json_object *stage, const struct columns_style *style)
+{
+    static const struct column columns[] = {{"PEER", false, 0}, {"STATE", false, 0},
+            {"SENDS", true, 0}, {"RECEIVES", true, 0}, {"AWAITED", true, 0}, {"LOST", true, 0}};
+    struct json_object *peers = json_field(stage, "peer_rows");
+    bool has_notes = false;
+    struct columns c;
+
+    if (json_count(peers) == 0) {
+        return;
+    }
+    columns_init(&c, columns, COUNT_OF(columns), style);
+    for (size_t i = 0; i < json_count(peers); i++) {
+        struct json_object *peer = json_item(peers, i);
+        const char *absent = bytes_equal_text(json_text(peer, "state"), "gone") ? "-" : "?";
+        char percent[CELL_BYTES];
+
+        (void)snprintf(
+                percent, sizeof(percent), "%" PRIu64 "%%", json_number(peer, "wait_percent"));
+        put_node(&c, peer);
+        put_text(&c, json_text(peer, "state"));
+        put_number(&c, peer, "rate_in", format_rate, absent);
+        put_number(&c, peer, "rate_out", format_rate, absent);
+        put_cell(&c, percent);
+        put_number(&c, peer, "lost_messages", format_count, "?");
+    }
+    end_note(out, "\nThe peers of ", json_text(stage, "name"));
+    columns_print(&c, out);
+    columns_close(&c);
+    for (size_t i = 0; i < json_count(peers); i++) {
+        if (json_text(json_item(peers, i), "note").size > 0) {
+            begin_note(out, &has_notes, json_text(stage, "name"));
+            end_note(out, ": ", json_text(json_item(peers, i), "note"));
+        }
+    }
+}
+
 static void put_stages(FILE *out, struct json_object *stages, const struct columns_style *style)
 {
     static const struct column columns[] = {{"STAGE", false, 0}, {"STATE", false, 0},
@@ -448,6 +503,9 @@ static void put_stages(FILE *out, struct json_object *stages, const struct colum
     columns_print(&c, out);
     columns_close(&c);
     put_all_progress(out, stages);
+    for (size_t i = 0; i < json_count(stages); i++) {
+        put_peers(out, json_item(stages, i), style);
+    }
 }
 
 void stages_show_all(struct json_object *answer, const struct columns_style *style, FILE *out)
@@ -606,13 +664,25 @@ static void put_sources(FILE *out, struct json_object *sources, const struct col
     columns_close(&c);
 }
 
+/* Each attached peer also has a row among the sinks. */
+static bool has_other_sinks(struct json_object *stage)
+{
+    struct json_object *peers = json_field(stage, "peer_rows");
+    size_t attached = 0;
+
+    for (size_t i = 0; i < json_count(peers); i++) {
+        attached += json_field(json_item(peers, i), "generation") != NULL;
+    }
+    return json_count(json_field(stage, "sink_rows")) > attached;
+}
+
 void stages_show_one(struct json_object *answer, const struct columns_style *style, FILE *out)
 {
     struct json_object *stage = json_item(json_field(answer, "stages"), 0);
     char count[FORMAT_TEXT_BYTES];
 
     stages_show_all(answer, style, out);
-    if (json_count(json_field(stage, "sink_rows")) > 0) {
+    if (has_other_sinks(stage)) {
         put_sinks(out, stage, style);
     }
     if (json_field(stage, "processed_per_minute") != NULL) {

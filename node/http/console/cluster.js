@@ -1,6 +1,7 @@
 /* The sections below the pipelines: nodes, commits, checkpoints, traffic and KV entries. */
 
 const MANY_NODES = 30;
+const LEFT_NODES_MAX = 2;
 const RECENT_ROWS_MAX = 8;
 const OWN_KEYS = /^(node|load|partitions|shuffle|control|weft):/;
 const STEPS = ["marked", "aligned", "written", "acked", "decided", "known"];
@@ -42,7 +43,11 @@ function health(member) {
 
 function showNodes() {
   const {leader, voters} = latest.pipeline;
-  const nodes = latest.members.map((member) => [member, health(member)])
+  // A rolling update leaves one member behind for each container, so only the latest get a card.
+  const left = latest.members.filter((member) => member.state === "left")
+    .sort((a, b) => (a.last_heard_ms ?? Infinity) - (b.last_heard_ms ?? Infinity));
+  const nodes = latest.members.filter((member) => member.state !== "left")
+    .concat(left.slice(0, LEFT_NODES_MAX)).map((member) => [member, health(member)])
     .sort((a, b) => (a[1][2] === null) - (b[1][2] === null));
   at("nodes").className = nodes.length > MANY_NODES ? "many" : "";
   update(at("nodes"), ...nodes.map(([member, [tone, word]]) => withAttributes(make("li", "card",
@@ -53,6 +58,9 @@ function showNodes() {
       member.id && member.id === leader && ", leader",
       voters.some((voter) => voter.id === member.id) && ", voter")),
   {title: `shuffle:addr ${member.shuffle_addr ?? UNKNOWN}`})));
+  if (left.length > LEFT_NODES_MAX) {
+    at("nodes").append(make("li", "label", `In all, ${left.length} nodes have left recently.`));
+  }
 }
 
 function showCommits() {

@@ -12,6 +12,7 @@ function show() {
   showVerdict();
   if (latest.pipeline === null) return;
   showSummary();
+  showPeers();
   showStages();
   showGroups();
   showChanges();

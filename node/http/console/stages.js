@@ -126,7 +126,8 @@ function showOtherStages(stages) {
 }
 
 function showStages() {
-  const {stages} = latest.pipeline;
+  const stages = latest.pipeline.stages.filter((stage) => !hasOnlyPeers(stage));
+  showSection("pipelines", stages.length > 0 || latest.pipeline.stages.length === 0);
   const text = at("find-stage").value.toLowerCase();
   const matches = stages.filter((stage) => stage.name.toLowerCase().includes(text)).sort(byUrgency);
   const open = stages.find((stage) => stage.name === openStageName());

@@ -111,6 +111,7 @@ function showChanges() {
       make("span", "", new Date(change.time).toLocaleTimeString("en-GB"), " ",
         make("span", "label", `${age(Math.max(0, Date.now() - change.time))} ago`)),
       withAttributes(make("a", "", change.stage), {href: stageLink(change.stage)}),
-      hasFault(change) ? stageBadge(change) : badge("good", "recovered"),
+      hasFault(change) ? stageBadge(change)
+        : endedWithLoss(change) ? badge("warn", "messages lost") : badge("good", "recovered"),
       changeText(change)]);
 }

@@ -1,6 +1,6 @@
 /* The banner and the summary. The banner is green only if the data is current, every live node
- * has answered, no stage, key or node has a fault, and no group has waited long. The node alone
- * decides the state of a stage, so that the banner agrees with `weft stages`. */
+ * has answered, no stage, key, peer or node has a fault, and no group has waited long. The node
+ * alone decides the state of a stage, so that the banner agrees with `weft stages`. */
 
 const STALE_MS = 8000;
 const PROBLEMS_SHOWN_MAX = 5;
@@ -46,7 +46,7 @@ function problems() {
   const {trouble, unanswered} = latest.pipeline;
   const nodes = latest.members.map(health).filter(([, , text]) => text !== null)
     .map(([tone, , text]) => ({tone, text}));
-  const found = [...stageProblems(), ...groupProblems(), ...nodes];
+  const found = [...stageProblems(), ...peerProblems(), ...groupProblems(), ...nodes];
   if (trouble !== null && !found.some(({text}) => text.includes(trouble))) {
     found.unshift({tone: "bad", text: `Commits are affected: ${trouble}`});
   }

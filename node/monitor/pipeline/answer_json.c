@@ -9,6 +9,7 @@
 #include "node/monitor/pipeline/complete.h"
 #include "node/monitor/pipeline/faults_json.h"
 #include "node/monitor/pipeline/groups_json.h"
+#include "node/monitor/pipeline/peers_json.h"
 #include "shuffle/data_path/placements.h"
 #include "shuffle/sources_sinks/open_send.h"
 
@@ -215,6 +216,9 @@ static void add_stage(struct json_object *object, struct json_object *faults, co
     left_out += add_nodes(json_add_array(object, "nodes"), n, stage, limit);
     left_out += add_sinks(json_add_array(object, "sink_rows"), n, stage, limit);
     left_out += add_sources(json_add_array(object, "source_rows"), n, view, stage, limit);
+    if (stage->peers_count > 0) {
+        left_out += pipeline_peers_answer(json_add_array(object, "peer_rows"), n, stage, limit);
+    }
     json_add_number(object, "rows_left_out", left_out);
 }
 

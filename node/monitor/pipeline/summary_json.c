@@ -8,6 +8,7 @@
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/groups_json.h"
+#include "node/monitor/pipeline/peers_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/data_path/job.h"
 #include "shuffle/data_path/sink_state.h"
@@ -47,6 +48,7 @@ static void add_stage(
     json_add_bytes(row, "name", stage->name);
     rows_write(rows_stage_fields, ROW_SUMMARY, &counters, row);
     json_add_text_or_null(row, "mode", stage->mode);
+    pipeline_peers_write(row, n, stage->stage);
     if (stage->partitions > 0) {
         json_add_number(row, "partitions", stage->partitions);
     }
@@ -289,6 +291,7 @@ static void read_stage(struct pipeline_view *view, struct pipeline_node node,
     (void)rows_read(rows_stage_fields, ROW_SUMMARY, &node.counters, row);
     pipeline_view_add_node(view, stage, &node);
     add_unreported(view, stage, &node, allowance);
+    pipeline_peers_read(view, stage, &node, row);
     stage->is_exactly_once |= bytes_equal_text(json_text(row, "mode"), "exactly-once");
     read_partitions(stage, row);
     read_wait(stage, node.id, row);

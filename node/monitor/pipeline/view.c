@@ -53,6 +53,7 @@ static void free_stage(struct pipeline_stage *stage)
     }
     free(stage->sinks);
     free(stage->sources);
+    free(stage->peers);
     free(stage->nodes);
     free(stage);
 }

@@ -26,6 +26,7 @@ enum {
     PIPELINE_NODE_ROWS_MAX = 65536,
     PIPELINE_SINK_ROWS_MAX = 32768,
     PIPELINE_SOURCE_ROWS_MAX = 8192,
+    PIPELINE_PEER_ROWS_MAX = 8192,
     PIPELINE_TEXT_BYTES = 1024, /* Longer directories, errors and obstacles are cut. */
     PIPELINE_CAUSE_BYTES = 2048,
     PIPELINE_COMMIT_WAIT_MS = 2000, /* Such a wait is a fault for a commit or a job. */
@@ -66,6 +67,22 @@ struct pipeline_node {
     struct shuffle_stage_info counters; /* Only the fields with ROW_SUMMARY are set. */
 };
 
+/* The peer of a stage on one node, as that node and its senders report it. */
+struct pipeline_peer {
+    uint64_t node;
+    bool is_attached; /* Its own node has reported it, with the next five fields. */
+    bool is_leaving;
+    uint64_t generation;
+    uint64_t sent;
+    uint64_t received;
+    uint64_t silent_ms; /* For so long, it has not read the messages that were delivered to it. */
+    bool has_sender;
+    uint64_t awaited_percent; /* The largest share of its time that a sender waits for this peer. */
+    uint64_t waiting_percent; /* The largest share of its own time that it waits for another. */
+    uint64_t lost_messages;
+    uint64_t lost_ms; /* The age of the latest loss. */
+};
+
 /* The reason why a node is waiting for a stage. */
 struct pipeline_wait {
     uint64_t node; /* 0 if no node is waiting. */
@@ -100,6 +117,8 @@ struct pipeline_stage {
     size_t sinks_count;
     struct pipeline_source *sources;
     size_t sources_count;
+    struct pipeline_peer *peers; /* Sorted by node. */
+    size_t peers_count;
     uint64_t rows_left_out;
 };
 
@@ -140,6 +159,7 @@ struct pipeline_view {
     size_t node_rows;
     size_t sink_rows;
     size_t source_rows;
+    size_t peer_rows;
     bool is_truncated; /* Stages or reports were left out, by this node or by another. */
     struct pipeline_member *members; /* Sorted by id. */
     size_t members_count;

@@ -1,0 +1,21 @@
+/* The peers of a stage, in a node's summary and in the answer to the request `pipeline`.
+ *
+ * Each node reports its own peer, and its waits and losses towards the others. Back-pressure spreads
+ * upstream, so a peer counts as *slow* only if others wait for it while it waits for nobody. Such
+ * findings are notes, and do not change the state of the stage. */
+#pragma once
+
+#include "node/core/state/state.h"
+#include "node/monitor/pipeline/view.h"
+
+struct json_object;
+
+/* These write and read the fields `peer` and `receivers` of a stage's row in a summary. */
+void pipeline_peers_write(
+        struct json_object *row, const struct node *n, const struct shuffle_stage *stage);
+void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stage,
+        const struct pipeline_node *node, struct json_object *row);
+
+/* Appends at most `limit` rows, and returns how many it left out. Peers that have gone come last. */
+size_t pipeline_peers_answer(struct json_object *rows, const struct node *n,
+        const struct pipeline_stage *stage, size_t limit);
