@@ -23,9 +23,8 @@ void block_pool_init(struct block_pool *pool, struct budget *budget, size_t kept
     };
 }
 
-void block_pool_close(struct block_pool *pool)
+static void free_kept(struct block_pool *pool)
 {
-    assert(pool->out_count == 0);
     for (size_t i = 0; i <= OVERSIZE; i++) {
         while (pool->kept[i] != NULL) {
             struct block *b = pool->kept[i];
@@ -35,6 +34,23 @@ void block_pool_close(struct block_pool *pool)
         }
     }
     pool->kept_bytes = 0;
+}
+
+void block_pool_close(struct block_pool *pool)
+{
+    assert(pool->out_count == 0);
+    free_kept(pool);
+}
+
+bool block_pool_trim(struct block_pool *pool)
+{
+    bool is_unused = !pool->is_busy && pool->kept_bytes > BLOCK_CLASS_MAX_BYTES;
+
+    pool->is_busy = false;
+    if (is_unused) {
+        free_kept(pool);
+    }
+    return is_unused;
 }
 
 /* Returns the smallest size class that holds `bytes`, or OVERSIZE if none does. */
@@ -84,6 +100,7 @@ struct block *block_new(struct block_pool *pool, size_t body_bytes)
     if (!budget_take(pool->budget, capacity)) {
         return NULL;
     }
+    pool->is_busy |= class > 0;
     b = take_kept(pool, class, capacity);
     if (b != NULL) {
         capacity = b->capacity;

@@ -61,6 +61,7 @@ struct block_pool {
     struct budget *budget;
     size_t kept_max_bytes;
     size_t kept_bytes;
+    bool is_busy; /* A block above the smallest class was requested since block_pool_trim. */
     size_t out_count; /* The number of blocks that are in use. */
     /* The cache of freed blocks, as one list for each size class and one for oversize blocks. */
     struct block *kept[BLOCK_CLASSES + 1];
@@ -71,6 +72,9 @@ void block_pool_init(struct block_pool *pool, struct budget *budget, size_t kept
 
 /* Releases the cached blocks. Every block must have been freed. */
 void block_pool_close(struct block_pool *pool);
+
+/* Releases a large cache that has not been used since the previous call, and then returns true. */
+bool block_pool_trim(struct block_pool *pool);
 
 /* Returns an empty block with room for a body of at least `body_bytes`, or NULL if the budget is
  * exhausted or malloc fails. */

@@ -1,5 +1,6 @@
 #include "node/daemon/process_uv.h"
 
+#include <malloc.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <time.h>
@@ -9,6 +10,7 @@
 #include "node/daemon/notify_posix.h"
 
 enum {
+    TRIM_INTERVAL_MS = 1000,
     /* Time allowed for handles and threads to finish, after which the process exits anyway. */
     CLOSE_MS = 150,
     /* The time allowed if the file `commits` is rewritten, which may have to wait for four syncs. */
@@ -192,12 +194,31 @@ static void count_processor_time(struct node_loop_stats *loop)
     }
 }
 
+/* Returns the memory of a busy period to the system. glibc would keep what the pools free. */
+static void trim_caches(struct process *p)
+{
+    bool has_freed;
+
+    if (uv_now(&p->loop) < p->trim_ms) {
+        return;
+    }
+    p->trim_ms = uv_now(&p->loop) + TRIM_INTERVAL_MS;
+    has_freed = block_pool_trim(&p->node.blocks);
+    has_freed |= block_pool_trim(&p->node.streams.windows);
+    if (has_freed) {
+#ifdef __GLIBC__
+        (void)malloc_trim(0);
+#endif
+    }
+}
+
 static void on_deadline(uv_timer_t *timer)
 {
     struct process *p = timer->data;
 
     update_clock(p);
     count_processor_time(&p->node.loop);
+    trim_caches(p);
     local_uv_read_before_timeout(&p->local_uv);
     if (p->phase == RUNNING) {
         node_tick(&p->node, uv_now(&p->loop));
