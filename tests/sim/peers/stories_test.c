@@ -2,6 +2,7 @@
  * throughout. */
 #include "shuffle/wire/record.h"
 #include "tests/cmocka.h"
+#include "tests/sim/node/requests.h"
 #include "tests/sim/peers/handles.h"
 
 enum {
@@ -324,4 +325,23 @@ STORY(escaped_record_of_the_full_size_reaches_both_kinds_of_sink)
         outlet_send(o, SHUFFLE_BODY_MAX, true);
         finish(o);
     }
+}
+
+STORY(peer_that_hangs_is_named_and_its_loss_outlasts_it)
+{
+    static const char request[] = "{\"cmd\":\"pipeline\"}";
+    struct outlet *o = start(sender, 2);
+
+    expect_answer(w, 3, request, 0, "\"state\":\"running\"");
+    receiver->program->hangs = true;
+    send_records(o, 3, RECORD_BYTES);
+    world_run(w, 6000);
+    expect_answer(w, 3, request, 0, "has not read its messages for 6");
+    send_records(o, 20, 60000);
+    world_run(w, 10000);
+    expect_answer(w, 3, request, 0, "\"wait_percent\":100");
+    handle_kill(receiver);
+    world_run(w, GOSSIP_MS);
+    assert_contains(expect_answer(w, 3, request, 0, "\"state\":\"gone\""), "has lost");
+    assert_true(exports(w, 1, "weft_stage_credit_wait_seconds_total{stage=\"mesh\"} 10."));
 }

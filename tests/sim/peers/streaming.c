@@ -61,6 +61,7 @@ static void take_stride(struct streaming *t)
         }
     }
     world_run(t->all.w, STRIDE_MS);
+    counter_watch_check(&t->counters, t->all.w);
 }
 
 static void pass_time(struct streaming *t, uint64_t ms)
@@ -233,5 +234,6 @@ void streaming_run(struct streaming *t, struct world *w, size_t events)
     t->counts[STREAMING_LOANS] = t->all.loans;
     t->counts[STREAMING_OVERDRAFTS] = t->all.overdrafts;
     t->counts[STREAMING_AREAS] = t->all.areas;
+    counter_watch_close(&t->counters);
     world_free(w);
 }

@@ -3,6 +3,7 @@
  * then all must be able to leave. */
 #pragma once
 
+#include "tests/sim/peers/counter_watch.h"
 #include "tests/sim/peers/streamers.h"
 
 enum {
@@ -30,6 +31,7 @@ extern const char *const streaming_event_names[STREAMING_EVENTS];
 struct streaming {
     struct node_options settings;
     struct streamers all;
+    struct counter_watch counters;
     uint64_t slow_node;
     uint64_t stopping_node; /* It has had SIGTERM, or is 0. */
     bool is_ending; /* Programs that exit are no longer restarted. */
