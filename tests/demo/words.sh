@@ -375,6 +375,11 @@ compare() {
         "match a run on one machine."
 }
 
+# A script that can run further programs beside its nodes redefines this.
+after_peers() {
+    :
+}
+
 demo() {
     collect "$@"
     mkfifo "$work/pipe"
@@ -383,6 +388,7 @@ demo() {
     show_gossip
     if "$has_examples"; then
         show_peers
+        after_peers
     fi
 
     step "Count words on all three nodes"

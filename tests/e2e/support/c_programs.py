@@ -24,8 +24,12 @@ def build_example(directory, path, number=0):
 def build(program, code):
     with open(f"{program}.c", "w", encoding="utf-8") as f:
         f.write(re.sub("^    ", "", code, flags=re.MULTILINE))
+    return compile_sources(program, f"{program}.c")
+
+
+def compile_sources(program, *arguments):
     flags = ["-fsanitize=address,undefined", "-static-libasan"] if is_sanitized(CLIENT) else []
-    subprocess.run(["cc", "-Wall", "-Wextra", "-Werror", f"{program}.c", "-o", program,
+    subprocess.run(["cc", "-Wall", "-Wextra", "-Werror", *arguments, "-o", program,
                     "-I", os.path.dirname(HEADER), "-L", BUILD, "-lweft",
                     f"-Wl,-rpath,{BUILD}", *flags], check=True)
     return program

@@ -1,0 +1,170 @@
+"""docs/examples/groupby must be exact through crashes, and only because it aligns its barriers."""
+
+import collections
+import pathlib
+import shutil
+import signal
+import subprocess
+import time
+
+from support import ROOT
+from support.c_programs import compile_sources
+from support.cluster import LIMIT_S, ClusterTest, agree, seeded, wait_until
+from support.ports import free_port
+from support.programs import FAST
+from support.proxy import TcpProxy
+
+# With this, the example still counts each barrier in its own round, but no record waits for it.
+UNALIGNED = r"""
+    #include <weft.h>
+
+    static struct weft_message held[4][1024];
+    static unsigned first[4], end[4], is_paused[4];
+
+    static int next_message(struct weft_peers *p, struct weft_message *m, size_t *count)
+    {
+        for (;;) {
+            for (int n = 1; n <= 3 && count == NULL; n++) {
+                if (!is_paused[n] && first[n] < end[n]) {
+                    *m = held[n][first[n]++ % 1024];
+                    is_paused[n] = 1;
+                    return WEFT_OK;
+                }
+            }
+            int rc = count == NULL ? weft_peers_recv(p, m) : weft_peers_drain(p, m, 1, count);
+
+            if (rc != WEFT_OK || (count && *count == 0) || m->kind != WEFT_MESSAGE_BARRIER) {
+                return rc;
+            }
+            held[m->from][end[m->from]++ % 1024] = *m;
+        }
+    }
+
+    #define WEFT_PEERS_ALIGN 0
+    #define weft_peers_recv(p, m) next_message(p, m, NULL)
+    #define weft_peers_drain(p, m, one, count) next_message(p, m, count)
+    #define weft_peers_resume(p, n) memset(is_paused + n, 0, (n ? 1 : 4) * sizeof(unsigned))
+"""
+
+
+class GroupBy(ClusterTest):
+    def prepare(self, rows, header="#include <weft.h>", delay_s=0):
+        """With a delay, only the messages from node 1 to node 3 are late."""
+        self.folder, self.chance = pathlib.Path(self.path("groupby")), seeded()
+        shutil.copytree(pathlib.Path(ROOT, "docs/examples/groupby"), self.folder)
+        recovery = self.folder / "recovery.c"
+        recovery.write_text(recovery.read_text().replace("#include <weft.h>", header))
+        compile_sources(self.folder / "groupby", "-DROUND_LINES=1000", *self.folder.glob("*.c"))
+        port = free_port()
+        self.proxy = TcpProxy(port)
+        self.addCleanup(self.proxy.close)
+        self.proxy.forward.delay = delay_s
+        self.nodes = {1: self.start_node(1, **FAST, **{"shuffle.peer": f"3@{self.proxy.addr}"}),
+                      2: self.start_node(2, **FAST),
+                      3: self.start_node(3, **FAST, **{"shuffle.bind": f"127.0.0.1:{port}"})}
+        agree(list(self.nodes.values()), [1, 2, 3])
+        values = collections.defaultdict(list)
+        for n in self.nodes:
+            pairs = [(f"key {i * n % 997}", i - 500) for i in range(rows + 700 * n)]
+            (self.folder / f"{n}.csv").write_text("".join(f"{k},{v}\n" for k, v in pairs))
+            for key, value in pairs:
+                values[key].append(value)
+        self.expected = sorted(f"{key},{len(each)},{sum(each)}" for key, each in values.items())
+
+    def start(self, n, count=3):
+        with open(self.folder / f"{n}.log", "ab") as log:
+            return self.start_process(["./groupby", str(count), f"{n}.csv", str(n)],
+                                      {"WEFT_NODE_SOCKET": self.nodes[n].socket},
+                                      cwd=self.folder, stderr=log)
+
+    def log(self, n):
+        return (self.folder / f"{n}.log").read_text()
+
+    def results(self):
+        return list(self.folder.glob("?/result"))
+
+    def totals(self, programs):
+        for n, program in programs.items():
+            self.assertEqual(program.wait(2 * LIMIT_S), 0, self.log(n)[-1000:])
+        return sorted(line for path in self.results() for line in path.read_text().splitlines())
+
+    def kill_one(self, programs):
+        """Kills a program or a node after a snapshot. Returns whether work was pending."""
+        n = self.chance.randint(1, 3)
+        saved = self.log(n).count("saved") if self.chance.random() < 0.7 else 0
+        wait_until("a snapshot is saved", lambda: self.results() or (
+            self.log(n).count("saved") > saved), every=0.005, quiet=True)
+        time.sleep(self.chance.uniform(0, 0.03))
+        subprocess.Popen.send_signal(programs[n], signal.SIGSTOP)
+        is_pending = not self.results()
+        if self.chance.random() < 0.3:
+            self.nodes[n].restart()
+        programs[n].end()
+        programs[n] = self.start(n)
+        return is_pending
+
+    def run_jobs(self, kills):
+        """Runs jobs until so many kills have hit, and yields whether each was exact."""
+        for _ in range(kills):
+            programs = {n: self.start(n) for n in self.nodes}
+            while kills > 0 and self.kill_one(programs):
+                kills -= 1
+            yield self.totals(programs) == self.expected
+            if kills == 0:
+                return
+            for n in self.nodes:
+                shutil.rmtree(self.folder / str(n))
+                (self.folder / f"{n}.log").unlink()
+        self.fail("the kills do not hit")
+
+
+class EvenLinks(GroupBy):
+    usual_seconds = 50
+
+    def test_totals_are_exact_through_fifty_kills(self):
+        self.prepare(400_000)
+        self.assertTrue(all(self.run_jobs(50)))
+
+
+class UnevenLink(GroupBy):
+    usual_seconds = 60
+
+    def test_totals_are_exact_through_fifty_kills(self):
+        self.prepare(150_000, delay_s=0.05)
+        self.assertTrue(all(self.run_jobs(50)))
+        self.assertGreater(self.proxy.forward.hits["delay"], 100)
+
+
+class WithoutAlignment(GroupBy):
+    usual_seconds = 20
+
+    def test_totals_are_wrong_over_an_uneven_link(self):
+        self.prepare(30_000, header=UNALIGNED, delay_s=0.05)
+        self.assertFalse(all(self.run_jobs(50)))
+
+
+class Reruns(GroupBy):
+    usual_seconds = 20
+
+    def test_job_survives_a_second_run_a_lost_disk_and_a_missed_end(self):
+        self.prepare(3000)
+        for is_lost in False, False, True:
+            if is_lost:
+                shutil.rmtree(self.folder / "2")
+            self.assertEqual(self.totals({n: self.start(n) for n in self.nodes}), self.expected)
+        self.assertEqual(self.totals({3: self.start(3)}), self.expected)
+        self.assertEqual(self.start(3, count=1).wait(LIMIT_S), 1)
+        self.assertIn("other peers", self.log(3))
+
+    def test_input_is_read_as_saved_or_refused_with_its_cause(self):
+        self.prepare(0)
+        (self.folder / "1.csv").write_bytes(b'\xef\xbb\xbfa,1\r\n\r\n"b,c",2\r\na,-4')
+        self.assertEqual(self.totals({1: self.start(1, count=1)}), ['"b,c",1,2', "a,2,-3"])
+        for data, cause in ((b"a,2\n", "other input"), (b"key,value\n", "header"),
+                            ("a,1\n".encode("utf-16"), "UTF-8"), (b"a,1\rb,2\r", "line feed"),
+                            (b"a,1\nb;2\n", "line 2"), (b"a" * 70_000, "too long"),
+                            (b"a,%d\n" % (1 << 62) * 2, "64 bits")):
+            (self.folder / "1.csv").write_bytes(data)
+            self.assertEqual(self.start(1, count=1).wait(LIMIT_S), 1)
+            self.assertIn(cause, self.log(1).splitlines()[-1])
+            shutil.rmtree(self.folder / "1")
