@@ -269,8 +269,10 @@ install(FILES conf/weft.ini conf/a.ini conf/b.ini conf/c.ini
     docs/examples/pagerank.c docs/examples/totals.c docs/examples/totals.py
     docs/examples/sessions.py
     DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
-install(DIRECTORY docs/examples/peers DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples
-    FILES_MATCHING REGEX "/(count\\.c|weft\\.ini|Dockerfile|compose\\.yaml|README\\.md)$"
+install(PROGRAMS docs/examples/peers/update DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples/peers)
+install(DIRECTORY docs/examples/groupby docs/examples/peers
+    DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples
+    FILES_MATCHING REGEX "(\\.[ch]|\\.yaml|/weft\\.ini|/Dockerfile|/README\\.md)$"
     PATTERN weft-dev EXCLUDE)
 install(FILES README.md SECURITY.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} OPTIONAL)
 # Where the README's links lead.

@@ -355,6 +355,34 @@ class Peers(Project):
         self.assertEqual(run("docker", "inspect", "--format",
                              "{{.RestartCount}} {{.State.ExitCode}}", *first, *added), "0 0\n" * 6)
 
+    def test_updates_lose_no_message_and_the_console_shows_the_peers(self) -> None:
+        self.addCleanup(self.compose, "down", "--volumes", "--rmi", "local", "--timeout", "0")
+        self.compose("up", "--build", "--detach")
+        env = {**os.environ, **self.variables, "COMPOSE_PROJECT_NAME": self.project,
+               "COMPOSE": " ".join(shlex.split(os.environ["COMPOSE"]))}
+        for _ in range(int(os.environ.get("UPDATES", "2"))):
+            old = self.container("peer").split()
+            self.await_rounds(old)
+            logs = [subprocess.Popen(["docker", "logs", "--follow", each], text=True,
+                                     stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+                    for each in old]
+            run(str(self.tree / self.directory / "update"), env=env)
+            self.assertEqual(len(set(self.container("peer").split()) - set(old)), 3)
+            for log in logs:
+                text = log.communicate(timeout=TIMEOUT)[1]
+                self.assertIn("has left", text)
+                self.assertNotRegex(text, "may be missing|has broken|lost|gap")
+
+        token = self.compose("run", "--rm", "-T", "key", "cat", "admin.token").strip()
+        address = self.compose("port", "console", "7743").strip()
+        request = urllib.request.Request(f"http://{address}/v1/pipeline",
+                                         headers={"Authorization": f"Bearer {token}"})
+        self.await_rounds(self.container("peer").split())
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as answer:
+            rows = json.load(answer)["stages"][0]["peer_rows"]
+        self.assertEqual([(row["state"], row["lost_messages"]) for row in rows],
+                         [("running", 0)] * 3)
+
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)

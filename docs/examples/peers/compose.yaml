@@ -2,7 +2,8 @@
 #   docker compose up --build -d --scale peer=6
 
 services:
-  # Generates the cluster key on the first start, and exits. The nodes run as user 999.
+  # Generates the cluster key and the console's token on the first start, and exits. The nodes run
+  # as user 999.
   key:
     image: weft-sdk
     pull_policy: never
@@ -14,7 +15,8 @@ services:
       - |
         umask 077
         test -s weft.key || weft keys gen >weft.key
-        chown 999:999 weft.key
+        test -s admin.token || weft keys gen >admin.token
+        chown 999:999 weft.key admin.token
     volumes:
       - secrets:/run/secrets
 
@@ -29,6 +31,25 @@ services:
     read_only: true
     volumes:
       # A mount of the file alone would keep its old contents when an editor replaces the file.
+      - ./config:/etc/weft:ro
+      - secrets:/run/secrets:ro
+
+  # A node without a program, which keeps the console at one address while the peers come and go.
+  console:
+    image: weft
+    pull_policy: never
+    hostname: console
+    restart: unless-stopped
+    depends_on:
+      key: {condition: service_completed_successfully}
+    read_only: true
+    environment:
+      WEFT_NODE_DATA_DIR: ""
+      WEFT_ADMIN_BIND: 0.0.0.0:7743
+      WEFT_ADMIN_TOKEN_FILE: /run/secrets/admin.token
+    ports:
+      - 127.0.0.1:${CONSOLE_PORT-7743}:7743
+    volumes:
       - ./config:/etc/weft:ro
       - secrets:/run/secrets:ro
 

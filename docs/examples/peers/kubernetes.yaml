@@ -1,0 +1,60 @@
+# Three identical pods, each of which runs one node and one copy of the program. README.md shows how
+# to create the image and the Secret.
+
+# The name of this Service resolves to the addresses of all pods. It includes those that are not
+# ready, because the first pods become ready only when they have found each other.
+apiVersion: v1
+kind: Service
+metadata:
+  name: count
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app: count}
+  ports:
+    - {name: gossip, port: 7741, protocol: UDP}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: count
+spec:
+  replicas: 3
+  selector:
+    matchLabels: {app: count}
+  strategy:
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  template:
+    metadata:
+      labels: {app: count}
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext: {runAsNonRoot: true, fsGroup: 999}
+      containers:
+        - name: peer
+          image: count
+          imagePullPolicy: IfNotPresent
+          env:
+            - {name: WEFT_CLUSTER_NAME, value: count}
+            - {name: WEFT_CLUSTER_SEED, value: "count:7741"}
+            - {name: WEFT_GOSSIP_BIND, value: "0.0.0.0:7741"}
+            - {name: WEFT_SHUFFLE_BIND, value: "0.0.0.0:7742"}
+            - {name: WEFT_SECURITY_KEY_FILE, value: /run/secrets/weft.key}
+          # A node that is alone counts as healthy. This probe demands a second node, so a rollout
+          # stalls if its pods cannot join. It needs at least two replicas.
+          readinessProbe:
+            exec:
+              command: [weft, members, --wait, "2", --timeout, 3s]
+            periodSeconds: 2
+            timeoutSeconds: 5
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true}
+          volumeMounts:
+            - {name: socket, mountPath: /run/weft}
+            - {name: key, mountPath: /run/secrets, readOnly: true}
+      volumes:
+        - {name: socket, emptyDir: {}}
+        - name: key
+          secret: {secretName: count, defaultMode: 0440}
