@@ -8,7 +8,8 @@ and process ids of their own. Every command must succeed. The standard output of
 the `text` block that directly follows it, or be empty if there is none. In expected output, "..."
 matches the rest of a value or line, and the number of spaces between words does not matter.
 A page that uses DATABASE_URL gets a PostgreSQL server, on which the commands of docs/learn/setup.md
-create the database. `cc` finds the C library that was built with WEFT.
+create the database. `cc` finds the C library that was built with WEFT, and the examples of this tree
+replace the installed ones.
 
 An HTML comment on the line above a block, which readers do not see, changes how it is treated:
 
@@ -35,6 +36,7 @@ from support import machine, postgres
 from support.cluster import is_sanitized
 
 SETUP = ROOT / "docs/learn/setup.md"
+EXAMPLES, OWN_EXAMPLES = "/usr/local/share/doc/weft/examples", shlex.quote(f"{ROOT}/docs/examples")
 TIMEOUT_S = 400
 SKIPPED = 77
 # A page whose commands contain one of these words has that need (tests/e2e/support/machine.py).
@@ -74,7 +76,7 @@ def read_steps(path: pathlib.Path) -> list[Step]:
         line = page.count("\n", 0, block.start("code"))
         place = f"{path}:{line}"
         heading = page[:block.start()].rpartition("\n## ")[2].partition("\n")[0]
-        note, code = block["note"] or "", block["code"]
+        note, code = block["note"] or "", block["code"].replace(EXAMPLES, OWN_EXAMPLES)
         kind, _, name = note.partition(": ")
         if kind in REDIRECTIONS:
             script = f"cat {REDIRECTIONS[kind]} {name} <<'END_OF_FILE'\n{code}END_OF_FILE\n"

@@ -15,6 +15,7 @@ SOURCES = ("api", "base", "cli", "clients", "commit", "conf", "control", "gossip
 NAME = re.compile(  # of a file, of a type, or of a function or table
     r"(?<![\w*/.])(?:[\w-]+/[\w./-]+\w|\w+\.[ch]|(?:struct|enum) \w+|[a-z]+_\w+)\b")
 FENCED = re.compile(r"^```.*?^```", re.MULTILINE | re.DOTALL)
+EXCERPT = re.compile(r"<!-- excerpt: (\S+) -->\n```\w*\n(.*?)```", re.DOTALL)
 HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 LINK = re.compile(r"\]\(([^)\s:]*)\)")  # without those of the web
 PAGE = re.compile(r"\bdocs/[\w/-]+\.md\b")
@@ -95,6 +96,13 @@ class Pages(unittest.TestCase):
         page = (ROOT / "docs/learn/peers.md").read_text(encoding="utf-8")
         pieces = re.findall(r"append: count.c -->\n```c\n(.*?)```", page, re.DOTALL)
         self.assertEqual("\n".join(pieces), example)
+
+    def test_each_excerpt_is_a_part_of_its_example(self) -> None:
+        excerpts = [found for page in ROOT.glob("docs/**/*.md")
+                    for found in EXCERPT.findall(page.read_text(encoding="utf-8"))]
+        self.assertGreater(len(excerpts), 3)
+        for name, code in excerpts:
+            self.assertIn(code, (ROOT / "docs/examples" / name).read_text(encoding="utf-8"))
 
     def test_every_sqlite_example_makes_its_transactions_durable(self) -> None:
         paths = [ROOT / "README.md", *ROOT.glob("docs/**/*.*"), *ROOT.glob("clients/*/*.md")]
