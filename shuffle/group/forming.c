@@ -68,12 +68,12 @@ static uint64_t run_of(const struct view *view)
     return run;
 }
 
-/* Returns the message with which the run has failed here, or NULL. */
-static const char *find_failure(const struct shuffle_groups *all, uint64_t run)
+/* Returns NULL unless the run has failed here. */
+static const struct shuffle_failed_run *find_failure(const struct shuffle_groups *all, uint64_t run)
 {
     for (size_t i = 0; i < MIN(all->failed_count, SHUFFLE_FAILED_RUNS_MAX); i++) {
         if (all->failed[i].run == run) {
-            return all->failed[i].text;
+            return &all->failed[i];
         }
     }
     return NULL;
@@ -220,18 +220,15 @@ void shuffle_forming_on_unknown_run(
         struct shuffle_groups *all, uint64_t peer, const struct shuffle_wire_group_grant *grant)
 {
     const struct shuffle_group *g = find_joining(all, grant->ticket);
-    const char *cause = find_failure(all, grant->run);
+    const struct shuffle_failed_run unknown = {.run = grant->run};
+    const struct shuffle_failed_run *failed = find_failure(all, grant->run);
     uint32_t link = shuffle_channel_find_link(all->streams, peer);
 
-    if (cause == NULL && g != NULL) {
+    if (failed == NULL && g != NULL) {
         if (!g->has_conflict) {
             return;
         }
-        shuffle_group_note_failure(all, grant->run, "");
+        failed = shuffle_group_note_failure(all, grant->run, false, "");
     }
-    if (link != 0) {
-        shuffle_send(all->streams, link, SHUFFLE_TAG_GROUP_FAIL,
-                &(struct shuffle_wire_group_fail){
-                        grant->run, bytes_text(cause != NULL ? cause : "")});
-    }
+    shuffle_group_send_failure(all, link, failed != NULL ? failed : &unknown);
 }

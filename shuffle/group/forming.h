@@ -11,7 +11,9 @@
  *   2. A node refuses a run only if its member can never start it. A member that may still join the
  *      run stays silent.
  *   3. A member that has greeted gives a run up only after a refusal or a loss, because the others may
- *      have started. If they have, they fail, while this member waits again.
+ *      have started. It then waits again.
+ *   4. A member fails when it learns that a failed run had started elsewhere, because the members
+ *      that it would wait for have failed too.
  *
  * A member keeps its ticket after a failed attempt. New tickets would outdate the views of all
  * nodes and cause further failures, so that a large group would never form. If the view remains that

@@ -71,6 +71,7 @@ void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g)
         writer_u64le(&w, g->peers[i].channel.node);
     }
     g->state = SHUFFLE_GROUP_RUNNING;
+    g->has_started = true;
     g->wait.text[0] = '\0';
     g->is_due = true;
     publish(all, g, false);
@@ -125,29 +126,42 @@ const char *shuffle_group_blame(const struct shuffle_group *g, uint32_t rank, co
     return text;
 }
 
-void shuffle_group_note_failure(struct shuffle_groups *all, uint64_t run, const char *text)
+const struct shuffle_failed_run *shuffle_group_note_failure(
+        struct shuffle_groups *all, uint64_t run, bool has_started, const char *text)
 {
     struct shuffle_failed_run *failed = &all->failed[all->failed_count++ % SHUFFLE_FAILED_RUNS_MAX];
 
     failed->run = run;
+    failed->has_started = has_started;
     (void)snprintf(failed->text, sizeof(failed->text), "%s", text);
+    return failed;
+}
+
+void shuffle_group_send_failure(
+        struct shuffle_groups *all, uint32_t link, const struct shuffle_failed_run *failed)
+{
+    size_t size = strlen(failed->text) + (failed->has_started ? 1 : 0);
+
+    if (link != 0) {
+        shuffle_send(all->streams, link, SHUFFLE_TAG_GROUP_FAIL,
+                &(struct shuffle_wire_group_fail){failed->run, bytes_of(failed->text, size)});
+    }
 }
 
 /* Every node that learns of a failure passes on the first message, because the node that found it may
  * not reach all members. */
 static void announce_failure(struct shuffle_groups *all, struct shuffle_group *g, const char *text)
 {
-    shuffle_group_note_failure(all, g->run, text);
+    const struct shuffle_failed_run *failed =
+            shuffle_group_note_failure(all, g->run, g->has_started, text);
+
     for (uint32_t i = 0; i < g->size; i++) {
-        if (g->peers[i].channel.link != 0) {
-            shuffle_send(all->streams, g->peers[i].channel.link, SHUFFLE_TAG_GROUP_FAIL,
-                    &(struct shuffle_wire_group_fail){g->run, bytes_text(text)});
-        }
+        shuffle_group_send_failure(all, g->peers[i].channel.link, failed);
     }
 }
 
 /* The records that are held back are dropped, so the member gets its error ahead of them. */
-static void fail_member(struct shuffle_groups *all, struct shuffle_group *g,
+void shuffle_group_fail_member(struct shuffle_groups *all, struct shuffle_group *g,
         enum shuffle_fail_code code, const char *text)
 {
     if (g->state <= SHUFFLE_GROUP_FORMING) {
@@ -165,13 +179,13 @@ static void fail_member(struct shuffle_groups *all, struct shuffle_group *g,
     shuffle_group_free(all, g);
 }
 
-/* Ends the run, and tells all other members why. A group that is forming waits again. Any other
- * group is freed, and false is returned. */
+/* Ends the run, and tells all other members why. If no member has started, the group waits again.
+ * Otherwise it is freed, and false is returned. */
 static bool abort_run(struct shuffle_groups *all, struct shuffle_group *g, const char *text)
 {
     announce_failure(all, g, text);
-    if (g->state != SHUFFLE_GROUP_FORMING) {
-        fail_member(all, g, SHUFFLE_FAIL_NODE_LOST, text);
+    if (g->has_started) {
+        shuffle_group_fail_member(all, g, SHUFFLE_FAIL_NODE_LOST, text);
         return false;
     }
     close_run(all, g);
@@ -190,7 +204,7 @@ void shuffle_group_fail_own(struct shuffle_groups *all, struct shuffle_group *g,
     } else {
         announce_failure(all, g, shuffle_group_blame(g, g->rank, what, text));
     }
-    fail_member(
+    shuffle_group_fail_member(
             all, g, all->drain_at_ms != 0 ? SHUFFLE_FAIL_DRAINING : SHUFFLE_FAIL_NODE_LOST, text);
 }
 

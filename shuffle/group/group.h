@@ -5,7 +5,8 @@
  *                └───────── a member is lost ─────┘       a member is lost ◄──┘    │ final barrier
  *                                                           (freed)                ▼
  *                                     (freed) ◄── all frames are taken ──────── LINGERING
- */
+ *
+ * A member does not wait again if another member had already started the run. It fails instead. */
 #pragma once
 
 #include "shuffle/group/channel.h"
@@ -59,8 +60,9 @@ struct shuffle_group {
     bool has_conflict;
     uint64_t given_up_ms; /* When its latest attempt to form a run failed, or 0. */
 
+    uint64_t run; /* While the state is WAITING, this is the latest attempt, or 0. */
+    bool has_started; /* Some member is known to have started that run. */
     /* These are valid unless the state is WAITING. `peers` is indexed by rank. */
-    uint64_t run;
     uint32_t rank;
     struct shuffle_group_peer *peers;
 
@@ -81,6 +83,7 @@ struct shuffle_group {
 
 struct shuffle_failed_run {
     uint64_t run;
+    bool has_started;
     char text[SHUFFLE_GROUP_TEXT_BYTES];
 };
 
@@ -115,7 +118,16 @@ const char *shuffle_group_activity_name(enum shuffle_group_activity activity);
 void shuffle_group_take_ticket(struct shuffle_groups *all, struct shuffle_group *g);
 
 /* Remembers that this node has given up or refused the run. */
-void shuffle_group_note_failure(struct shuffle_groups *all, uint64_t run, const char *text);
+const struct shuffle_failed_run *shuffle_group_note_failure(
+        struct shuffle_groups *all, uint64_t run, bool has_started, const char *text);
+
+/* Sends GROUP_FAIL, unless `link` is 0. */
+void shuffle_group_send_failure(
+        struct shuffle_groups *all, uint32_t link, const struct shuffle_failed_run *failed);
+
+/* Fails this node's member with that message, and frees the group. No other node is told. */
+void shuffle_group_fail_member(struct shuffle_groups *all, struct shuffle_group *g,
+        enum shuffle_fail_code code, const char *text);
 
 /* Withdraws the published ticket, and tells the member that its group has formed. */
 void shuffle_group_start(struct shuffle_groups *all, struct shuffle_group *g);

@@ -244,6 +244,20 @@ static bool on_grant(struct shuffle_groups *all, struct shuffle_group *g,
     return true;
 }
 
+static bool says_started(struct bytes cause)
+{
+    return cause.size > 0 && cause.data[cause.size - 1] == '\0';
+}
+
+static const char *copy_cause(struct bytes cause, char text[static SHUFFLE_GROUP_TEXT_BYTES])
+{
+    cause.size = MIN(cause.size, SHUFFLE_GROUP_TEXT_BYTES - 1);
+    cause = bytes_trim_partial_utf8(cause);
+    (void)snprintf(
+            text, SHUFFLE_GROUP_TEXT_BYTES, "%.*s", (int)cause.size, (const char *)cause.data);
+    return text;
+}
+
 static void on_fail(struct shuffle_groups *all, struct shuffle_group *g,
         struct shuffle_group_peer *peer, struct bytes cause)
 {
@@ -253,10 +267,23 @@ static void on_fail(struct shuffle_groups *all, struct shuffle_group *g,
         (void)shuffle_group_blame(g, peer->channel.rank,
                 "was lost, because its node has restarted or has given the run up", text);
     } else {
-        cause = bytes_trim_partial_utf8(bytes_of(cause.data, MIN(cause.size, sizeof(text) - 1)));
-        (void)snprintf(text, sizeof(text), "%.*s", (int)cause.size, (const char *)cause.data);
+        (void)copy_cause(cause, text);
     }
+    g->has_started = g->has_started || says_started(cause);
     (void)shuffle_group_lose(all, g, peer, text);
+}
+
+/* A member may have given its run up before it learns that the run had started. */
+static void on_late_fail(struct shuffle_groups *all, const struct shuffle_wire_group_fail *fail)
+{
+    char text[SHUFFLE_GROUP_TEXT_BYTES];
+
+    for (struct shuffle_group *g = all->first; g != NULL; g = g->next) {
+        if (g->given_up_ms != 0 && g->run == fail->run && says_started(fail->text)) {
+            shuffle_group_fail_member(all, g, SHUFFLE_FAIL_NODE_LOST, copy_cause(fail->text, text));
+            return;
+        }
+    }
 }
 
 bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_t peer, uint8_t tag,
@@ -282,6 +309,8 @@ bool shuffle_groups_receive(struct shuffle_groups *all, uint64_t now_ms, uint64_
     if (g == NULL) {
         if (tag == SHUFFLE_TAG_GROUP_GRANT) {
             shuffle_forming_on_unknown_run(all, peer, &frame.grant);
+        } else if (tag == SHUFFLE_TAG_GROUP_FAIL) {
+            on_late_fail(all, &frame.fail);
         }
         return true;
     }

@@ -24,6 +24,7 @@ const char *const group_event_names[GROUP_EVENTS] = {
         [GROUP_SILENCE] = "silent members",
         [GROUP_SUSPENSION] = "trials in which checkpoints have suspended a node",
         [GROUP_CRASH] = "crashes of a member",
+        [GROUP_EARLY_CRASH] = "crashes of a member that had joined before another",
         [GROUP_KILL] = "killed nodes and lost hosts",
         [GROUP_STOP] = "clean stops of a node",
         [GROUP_WHILE_FORMING] = "faults while a run was forming",
@@ -99,6 +100,25 @@ static void check_report(struct group_faults *f, const struct member *m, const s
     }
 }
 
+/* After several losses, the news that the run had started may be lost too. */
+static void check_joining(struct group_faults *f, const struct member *m)
+{
+    const struct member *lost = NULL;
+    size_t losses = 0;
+
+    for (uint64_t node = 1; node <= f->all->w->options.nodes; node++) {
+        const struct member *other = members_find_attempt(f->all, m->run, node);
+
+        if (other != NULL && other->lost_us != 0) {
+            lost = other;
+            losses++;
+        }
+    }
+    if (losses == 1 && lost->has_joined && lost->run == m->run && lost->vanished_us == 0) {
+        check_report(f, m, lost);
+    }
+}
+
 static void check_node(struct group_faults *f, uint64_t node)
 {
     const struct member *m = f->latest[node];
@@ -106,6 +126,9 @@ static void check_node(struct group_faults *f, uint64_t node)
 
     if (n == NULL) {
         return;
+    }
+    if (m != NULL && m->is_attached && !m->has_joined) {
+        check_joining(f, m);
     }
     for (uint32_t i = 0; m != NULL && m->has_joined && m->is_attached && i < m->size; i++) {
         check_report(f, m, m->peers[i].member);
@@ -363,6 +386,24 @@ static void cause_fault(struct group_faults *f)
     }
 }
 
+/* Crashes the first member that joins. The others are often still forming the run. */
+static void crash_first_to_join(struct group_faults *f)
+{
+    for (uint64_t ms = 0; ms < AIM_MS; ms++) {
+        for (uint64_t node = f->first_node; node < f->first_node + f->size; node++) {
+            struct member *m = f->latest[node];
+
+            if (m != NULL && m->has_joined && !world_has_ended(m->program)) {
+                f->counts[has_phase(f, GROUP_WHILE_FORMING) ? GROUP_EARLY_CRASH : GROUP_CRASH]++;
+                member_kill(m);
+                pass_time(f, GROUP_CRASH_MS + 2 * STRIDE_MS);
+                return;
+            }
+        }
+        pass_time(f, 1);
+    }
+}
+
 /* --- a trial --- */
 
 static void count_outcomes(struct group_faults *f, const struct member *m)
@@ -420,8 +461,12 @@ void group_faults_run(struct group_faults *f, struct world *w, size_t faults)
     world_run_intervals(w, 1); /* All nodes start, and their members may attach before they meet. */
     for (size_t i = 1; i <= faults; i++) {
         supervise_all(f);
-        aim(f);
-        cause_fault(f);
+        if (below(f, 6) == 0) {
+            crash_first_to_join(f);
+        } else {
+            aim(f);
+            cause_fault(f);
+        }
         if (i == faults || below(f, 3) == 0) {
             settle(f);
         }

@@ -2,7 +2,8 @@
  * from forming to finishing. In addition to the invariants of members.h, this checks progress:
  *
  *   - While the network works, every node reports a crashed member within GROUP_CRASH_MS, and a
- *     vanished node within four connect timeouts and two seconds.
+ *     vanished node within four connect timeouts and two seconds. The crash of a member that has
+ *     joined is also reported to the members that have not.
  *   - Whenever the faults pause, the members form a run and finish it.
  *   - In the end, all memory is returned. */
 #pragma once
@@ -25,6 +26,7 @@ enum group_event {
     GROUP_SILENCE,
     GROUP_SUSPENSION,
     GROUP_CRASH,
+    GROUP_EARLY_CRASH,
     GROUP_KILL,
     GROUP_STOP,
     GROUP_WHILE_FORMING,

@@ -118,7 +118,7 @@ void member_compute(struct member *m, uint64_t ms)
 
 /* --- receiving --- */
 
-static struct member *find_attempt(const struct members *all, uint64_t run, uint64_t node)
+struct member *members_find_attempt(const struct members *all, uint64_t run, uint64_t node)
 {
     for (size_t i = all->attempts_count; i > 0; i--) {
         const struct member_attempt *attempt = &all->attempts[i - 1];
@@ -145,7 +145,7 @@ static void on_members(struct member *m, const struct shuffle_wire_members *memb
     for (uint32_t i = 0; i < m->size; i++) {
         uint64_t node = reader_u64le(&r);
 
-        m->peers[i].member = find_attempt(m->all, m->run, node);
+        m->peers[i].member = members_find_attempt(m->all, m->run, node);
         expect(m, node > previous, "was sent ranks that are out of order");
         expect(m, m->peers[i].member != NULL, "has started a run that another member never formed");
         previous = node;
@@ -312,13 +312,18 @@ static bool step(struct world *w, struct world_program *c)
 
 static bool names_lost_member(const struct member *m)
 {
-    for (uint32_t i = 0; m->has_joined && i < m->size; i++) {
-        const struct member *other = m->peers[i].member;
+    uint32_t rank = 0;
+
+    for (uint64_t node = 1; node <= m->all->w->options.nodes; node++) {
+        const struct member *other = members_find_attempt(m->all, m->run, node);
         char start[WORLD_TEXT_BYTES];
 
+        if (other == NULL) {
+            continue;
+        }
         (void)snprintf(start, sizeof(start),
-                "member %" PRIu32 " (node %" PRIu64 ") of group %s was lost", i,
-                other->program->node, group_name);
+                "member %" PRIu32 " (node %" PRIu64 ") of group %s was lost", rank++, node,
+                group_name);
         if (strstr(m->program->text, start) == m->program->text) {
             return other->lost_us != 0 && other->lost_us <= m->released_us;
         }
@@ -437,7 +442,7 @@ static void watch_member(struct member *m, const struct shuffle_group *g)
     if (g == NULL || g->state == SHUFFLE_GROUP_WAITING || g->run == m->run) {
         return;
     }
-    expect(m, !m->has_joined && find_attempt(all, g->run, m->program->node) == NULL,
+    expect(m, !m->has_joined && members_find_attempt(all, g->run, m->program->node) == NULL,
             "forms a second run, or one that its node has formed before");
     all->abandoned += m->run != 0 ? 1 : 0;
     m->run = g->run;

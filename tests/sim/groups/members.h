@@ -104,6 +104,9 @@ void member_compute(struct member *m, uint64_t ms);
 
 void member_kill(struct member *m);
 
+/* Returns the member on that node that has tried to form the run, or NULL. */
+struct member *members_find_attempt(const struct members *all, uint64_t run, uint64_t node);
+
 /* Sends SIGTERM to a node. */
 void members_stop_node(struct members *all, uint64_t node);
 

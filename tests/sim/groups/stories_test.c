@@ -327,6 +327,29 @@ TEST(outage_while_only_some_members_have_started_fails_nobody)
     close_story(&s);
 }
 
+/* Nodes 2 and 3 cannot greet each other, so only the member on node 1 starts. */
+TEST(crash_after_a_start_fails_the_members_that_are_still_forming)
+{
+    for (uint64_t crashed = 1; crashed <= NODES; crashed += 2) {
+        struct story s;
+
+        open_group(&s); /* This run opens the links. */
+        finish(&s, SOON_MS);
+        world_run(s.w, SOON_MS);
+        world_set_tcp_cut(s.w, 2, 3, true);
+        world_set_tcp_cut(s.w, 3, 2, true);
+        for (uint64_t i = 1; i <= NODES; i++) {
+            start(&s, i, NODES, NULL);
+        }
+        await_state(&s, 1, SHUFFLE_GROUP_RUNNING);
+        member_kill(s.on[crashed]);
+        expect_failure(s.on[2], SOON_MS, "of group ranks was lost");
+        assert_false(s.on[2]->has_joined);
+        world_rejoin(s.w, 3);
+        close_story(&s);
+    }
+}
+
 TEST(restarted_member_does_not_join_the_previous_run)
 {
     struct story s;

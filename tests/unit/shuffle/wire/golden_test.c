@@ -211,6 +211,8 @@ static const struct golden goldens[] = {
                 FRAME(group_grant, RUN, 1041, 7, 128 << 10), 28, TAIL_GROWS},
         {"GROUP_FAIL", "0000000d 3b 0807060504030201 676f6e65",
                 FRAME(group_fail, RUN, TEXT("gone")), 8, TAIL_FREE},
+        {"GROUP_FAIL of a run that had started", "0000000e 3b 0807060504030201 676f6e65 00",
+                FRAME(group_fail, RUN, TEXT("gone\0")), 8, TAIL_FREE},
 };
 
 static const size_t goldens_count = COUNT_OF(goldens);
