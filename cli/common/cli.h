@@ -110,6 +110,7 @@ enum cli_flag_id {
     CLI_TOKEN_FILE,
     CLI_NODES,
     CLI_DIR,
+    CLI_DIRECT_OUTPUT,
     CLI_MAX_BYTES,
     CLI_OK_EXIT,
     CLI_MAX_FAILURES,

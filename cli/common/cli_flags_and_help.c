@@ -107,6 +107,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "with --listen, require the bearer token in FILE (default: accept only local clients)"},
     [CLI_NODES] = {0, "nodes", "N", CLI_NUMBER, 1, CLI_DEV_NODES_MAX, "number of nodes in a new cluster (default: 3)"},
     [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory in which the command keeps its state"},
+    [CLI_DIRECT_OUTPUT] = {0, "direct-output", NULL, CLI_NOTHING, 0, 0,
+        "let the copies of PROGRAM write directly, which keeps their order but can mix their lines"},
     [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0,
         "stop accepting input while DIR holds about this much data (default: 4GiB)"},
     [CLI_OK_EXIT] = {0, "ok-exit", "N,N,…", CLI_TEXT, 0, 0,
@@ -128,7 +130,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
 };
 
 const struct cli_verb cli_verbs[CLI_VERBS] = {
-    [CLI_DEV] = {"dev", "[FLAG…] [-- PROGRAM [ARGUMENT…]]", 0, MANY, CLI_NO_TIMEOUT, BIT(CLI_NODES) | BIT(CLI_DIR),
+    [CLI_DEV] = {"dev", "[FLAG…] [-- PROGRAM [ARGUMENT…]]", 0, MANY, CLI_NO_TIMEOUT,
+        BIT(CLI_NODES) | BIT(CLI_DIR) | BIT(CLI_DIRECT_OUTPUT),
         "start a cluster on this machine, for trying Weft out",
         "The cluster needs no configuration, and runs until you press Ctrl-C. Its settings, "
         "data and logs are kept in DIR (default: weft-dev) and reused at the next start. The nodes "

@@ -634,6 +634,8 @@ static int check_values(const struct cli *cli, struct error *err)
                     "--commit-interval must be between 1ms and 1h"},
             {is_empty(&flag[CLI_FROM]), "--from needs a path, but its value is empty"},
             {is_empty(&flag[CLI_DIR]), "--dir needs a path, but its value is empty"},
+            {flag[CLI_DIRECT_OUTPUT].given && cli->arguments_count == 0,
+                    "--direct-output can only be used together with a program"},
             {is_empty(&flag[CLI_INCLUDE]),
                     "--include is empty, but must be a pattern such as '*.csv'"},
             {cli->verb == CLI_PIPE && !flag[CLI_DIR].given,

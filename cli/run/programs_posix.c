@@ -205,7 +205,7 @@ static void fail_to_start(struct programs *p)
 
 void programs_start(struct programs *p, const char *const *sockets, size_t count)
 {
-    if (count > 1 && !open_relays(p, count)) {
+    if (count > 1 && !p->cli->flag[CLI_DIRECT_OUTPUT].given && !open_relays(p, count)) {
         fail_to_start(p);
         return;
     }
@@ -223,6 +223,8 @@ void programs_start(struct programs *p, const char *const *sockets, size_t count
             return;
         }
         p->pids[copy] = pid;
+        relay_hand_over(&p->output, copy);
+        relay_hand_over(&p->errors, copy);
         stop_policy_start(&p->policy);
     }
     start_observers(p, sockets, count);

@@ -1,143 +1,156 @@
-#define _GNU_SOURCE /* memrchr, pipe2 */
+#define _GNU_SOURCE /* pipe2 */
 #include "cli/run/relay_posix.h"
 
 #include <fcntl.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/ioctl.h>
 
+#include "api/client_posix.h"
 #include "base/files/descriptor_posix.h"
-#include "base/xmalloc.h"
+#include "base/macros.h"
 #include "cli/common/children_posix.h"
 #include "cli/common/cmd.h"
+#include "cli/run/merger_posix.h"
 
-struct feed {
-    int fd;
-    char *held; /* The incomplete line, in a buffer of RELAY_LINE_BYTES. */
-    size_t size;
+enum {
+    READ_BYTES = 64 << 10, /* The default capacity of a pipe. */
 };
 
-static void pass_on(struct feed *in, size_t size, int out_fd)
-{
-    for (size_t done = 0; done < size;) {
-        ssize_t written = write(out_fd, in->held + done, size - done);
+/* The state of the relay's process. */
+struct feeds {
+    int fds[RELAY_PIPES_MAX]; /* Each is -1 once its pipe has ended. */
+    size_t count;
+    size_t open_count;
+    int epoll_fd;
+    struct merger merger;
+    /* The relay's clock is read before it looks at the pipes, so that a wait for the output does
+     * not make a line due whose rest has arrived in the meantime. */
+    uint64_t polled_ms;
+};
 
-        if (written >= 0) {
-            done += (size_t)written;
-        } else if (errno == EAGAIN || errno == EINTR) {
-            (void)poll(&(struct pollfd){out_fd, POLLOUT, 0}, 1, -1);
-        } else if (errno == EPIPE) {
-            _exit(CLI_EXIT_DONE);
-        } else {
-            _exit(cmd_fail(CLI_EXIT_FAILURE, "cannot write the output: %s", strerror(errno)));
-        }
-    }
-    in->size -= size;
-    memmove(in->held, in->held + size, in->size);
+/* With EPOLLONESHOT, epoll lists the pipes in the order in which they have become readable. */
+static bool watch(const struct feeds *f, size_t index, int operation)
+{
+    struct epoll_event event = {.events = EPOLLIN | EPOLLONESHOT, .data.u64 = index};
+
+    return epoll_ctl(f->epoll_fd, operation, f->fds[index], &event) == 0;
 }
 
-/* Reads once, and passes on the complete lines. Returns the number of bytes read. */
-static int receive(struct feed *in, int out_fd)
+/* Reads once, and returns the number of bytes. */
+static int receive(struct feeds *f, size_t index)
 {
-    ssize_t size = read(in->fd, in->held + in->size, RELAY_LINE_BYTES - in->size);
-    const char *newline;
+    uint8_t data[READ_BYTES];
+    ssize_t size = read(f->fds[index], data, sizeof(data));
 
     if (size <= 0) {
-        descriptor_close(&in->fd);
+        descriptor_close(&f->fds[index]);
+        f->open_count--;
+        merger_end(&f->merger, index);
         return 0;
     }
-    newline = memrchr(in->held + in->size, '\n', (size_t)size);
-    in->size += (size_t)size;
-    if (newline != NULL) {
-        pass_on(in, (size_t)(newline + 1 - in->held), out_fd);
-    } else if (in->size == RELAY_LINE_BYTES) {
-        pass_on(in, in->size, out_fd);
-    }
+    (void)watch(f, index, EPOLL_CTL_MOD);
+    merger_add(&f->merger, index, bytes_of(data, (size_t)size), client_now_ms());
     return (int)size;
 }
 
-/* Reads from each pipe that becomes ready in time. Returns false once all pipes have ended. */
-static bool receive_ready(struct feed *feeds, size_t count, int out_fd, int timeout_ms)
+static void receive_ready(struct feeds *f)
 {
-    struct pollfd fds[RELAY_PIPES_MAX] = {{0}};
-    bool is_any_open = false;
+    struct epoll_event events[RELAY_PIPES_MAX];
+    int count;
 
-    for (size_t i = 0; i < count; i++) {
-        fds[i] = (struct pollfd){feeds[i].fd, POLLIN, 0};
+    f->polled_ms = client_now_ms();
+    count = epoll_wait(f->epoll_fd, events, RELAY_PIPES_MAX, 0);
+    for (int i = 0; i < count; i++) {
+        (void)receive(f, (size_t)events[i].data.u64);
     }
-    (void)poll(fds, count, timeout_ms);
-    for (size_t i = 0; i < count; i++) {
-        if (fds[i].revents != 0) {
-            (void)receive(&feeds[i], out_fd);
-        }
-        is_any_open = is_any_open || feeds[i].fd >= 0;
-    }
-    return is_any_open;
 }
 
-/* Passes on what has been written so far. Incomplete lines come last, to spoil no complete one. */
-static void flush(struct feed *feeds, size_t count, int out_fd)
+static void take_turn(struct feeds *f)
 {
-    for (size_t i = 0; i < count; i++) {
+    struct merger *m = &f->merger;
+    int timeout_ms = merger_show_due(m, f->polled_ms);
+    struct pollfd fds[] = {{f->epoll_fd, POLLIN, 0}, {m->queue_size > 0 ? m->fd : -1, POLLOUT, 0}};
+
+    (void)poll(fds, COUNT_OF(fds), timeout_ms);
+    if (fds[1].revents != 0) {
+        merger_write(m);
+    }
+    receive_ready(f);
+}
+
+/* Writes what the pipes contain now, even if a background process keeps filling them. */
+static void flush(struct feeds *f)
+{
+    for (size_t i = 0; i < f->count; i++) {
         int unread = 0;
 
-        (void)ioctl(feeds[i].fd, FIONREAD, &unread);
-        while (unread > 0 && feeds[i].fd >= 0) {
-            unread -= receive(&feeds[i], out_fd);
+        (void)ioctl(f->fds[i], FIONREAD, &unread);
+        while (unread > 0 && f->fds[i] >= 0) {
+            unread -= receive(f, i);
         }
     }
-    for (size_t i = 0; i < count; i++) {
-        pass_on(&feeds[i], feeds[i].size, out_fd);
-    }
+    merger_finish(&f->merger);
 }
 
-static _Noreturn void run(struct feed *feeds, size_t count, int out_fd)
+static _Noreturn void run(struct feeds *f, int out_fd)
 {
     int kept[RELAY_PIPES_MAX + 2] = {out_fd, STDERR_FILENO};
-    bool is_any_open;
 
-    for (size_t i = 0; i < count; i++) {
-        kept[i + 2] = feeds[i].fd;
-        feeds[i].held = xmalloc(RELAY_LINE_BYTES);
+    memcpy(kept + 2, f->fds, sizeof(f->fds));
+    children_close_files(kept, f->count + 2);
+    merger_init(&f->merger, out_fd, f->count);
+    f->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    for (; f->open_count < f->count; f->open_count++) {
+        if (f->epoll_fd < 0 || !watch(f, f->open_count, EPOLL_CTL_ADD)) {
+            _exit(cmd_fail(CLI_EXIT_FAILURE, "cannot relay the output: %s", strerror(errno)));
+        }
     }
-    children_close_files(kept, count + 2);
-    while (feeds[count - 1].fd >= 0) {
-        (void)receive_ready(feeds, count, out_fd, -1);
+    while (f->fds[f->count - 1] >= 0) {
+        take_turn(f);
     }
-    flush(feeds, count, out_fd);
-    is_any_open = receive_ready(feeds, count, out_fd, 0);
-    if (is_any_open && fork() > 0) {
+    flush(f);
+    receive_ready(f);
+    if (f->open_count > 0 && fork() > 0) {
         _exit(CLI_EXIT_DONE);
     }
-    while (is_any_open) {
-        is_any_open = receive_ready(feeds, count, out_fd, -1);
+    while (f->open_count > 0) {
+        take_turn(f);
     }
-    flush(feeds, count, out_fd);
+    flush(f);
     _exit(CLI_EXIT_DONE);
 }
 
 bool relay_open(struct relay *r, int out_fd, size_t programs_count)
 {
-    struct feed feeds[RELAY_PIPES_MAX] = {{0}};
+    struct feeds feeds = {.count = 0};
     pid_t pid = -1;
     int ends[2];
 
     *r = (struct relay){0};
     while (r->pipes_count <= programs_count && pipe2(ends, O_CLOEXEC) == 0) {
-        feeds[r->pipes_count].fd = ends[0];
+        feeds.fds[feeds.count++] = ends[0];
         r->pipes[r->pipes_count++] = ends[1];
     }
     if (r->pipes_count > programs_count) {
         pid = fork();
     }
     if (pid == 0) {
-        run(feeds, r->pipes_count, out_fd);
+        run(&feeds, out_fd);
     }
-    for (size_t i = 0; i < r->pipes_count; i++) {
-        descriptor_close(&feeds[i].fd);
+    for (size_t i = 0; i < feeds.count; i++) {
+        descriptor_close(&feeds.fds[i]);
     }
     r->pid = pid > 0 ? pid : 0;
     return pid > 0;
+}
+
+void relay_hand_over(struct relay *r, size_t program)
+{
+    if (program < r->pipes_count) {
+        descriptor_close(&r->pipes[program]);
+    }
 }
 
 void relay_close(struct relay *r)

@@ -16,6 +16,25 @@ setUpModule = dev_test.setUpModule
 READER = "while read line; do echo listening; done"
 # Its child records its process id, and is in a session of its own.
 WRAPPER = "setsid sh -c 'echo $$ > child; echo listening; exec sleep 600' & wait"
+# The second copy prints more than the relay's memory holds, while the first shows a prompt.
+PROMPT = """
+case $WEFT_NODE_SOCKET in
+*.2) until [ -s output ]; do sleep 0.05; done
+     seq 3000000; head -c 3000000 /dev/zero; echo; touch printed;;
+*) printf "name? "; until [ -e printed ]; do sleep 0.05; done; echo me;;
+esac"""
+TURNS = """
+import fcntl, sys, termios, time, weft
+with weft.connect().group("turns") as group:
+    for turn in range(30):
+        if group.rank == turn % 3:
+            print(*range(turn * 1000, turn * 1000 + 1000), sep="\\n", flush=True)
+        while "wait" in sys.argv and any(fcntl.ioctl(1, termios.FIONREAD, bytes(4))):
+            time.sleep(0.001)
+        group.barrier(turn)
+    group.finish()
+open("done", "w").close()
+"""
 
 
 def status(pid):
@@ -116,6 +135,27 @@ class Copies(ProgramTest):
         numbers = [str(n) for n in range(1, 50001)] * 3
         for name, rest in ("output", "xxx"), ("errors", ""):
             self.assertCountEqual((self.dir / name).read_text().split("\n"), [*numbers, rest])
+
+    def test_copies_that_take_turns_keep_their_order_for_a_late_reader(self):
+        """Each copy waits until its pipe is empty, which the relay must see to without a reader."""
+        (self.dir / "turns.py").write_text(TURNS)
+        self.shell(f"weft dev -- {sys.executable} turns.py wait | "
+                   "{ until [ -e done ]; do sleep 0.05; done; cat; } >relayed")
+        self.shell(f"weft dev --direct-output -- {sys.executable} turns.py | cat >direct")
+        self.shell("seq 0 29999 | cmp - relayed && cmp relayed direct")
+
+    def test_prompt_is_shown_while_other_output_is_held_without_blocking(self):
+        self.shell(f"weft dev --nodes 2 -- sh -c '{PROMPT}' >output")
+        self.shell("{ echo 'name? me'; seq 3000000; head -c 3000000 /dev/zero; echo; } "
+                   "| cmp - output")
+
+    def test_output_that_cannot_be_held_is_a_failure(self):
+        said = self.shell(f"! TMPDIR=/missing weft dev --nodes 2 -- sh -c '{PROMPT}' >output")
+        self.assertIn("cannot keep the output in a temporary file", said)
+
+    def test_incomplete_line_of_a_copy_that_has_exited_spoils_no_other_line(self):
+        script = "case $WEFT_NODE_SOCKET in *.2) sleep 1; echo line;; *) printf x; esac"
+        self.assertEqual(self.shell(f"weft dev --nodes 2 -- sh -c '{script}'"), "line\nx")
 
     def test_endless_lines_are_passed_on_until_the_reader_leaves(self):
         self.shell("weft dev --nodes 2 -- cat /dev/zero | head -c 5000000 >output", 141)
