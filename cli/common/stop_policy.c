@@ -8,13 +8,31 @@ static void enter(struct stop_policy *p, enum stop_state state, uint64_t escalat
     p->escalate_ms = escalate_ms;
 }
 
-void stop_policy_receive(struct stop_policy *p, uint64_t now_ms, enum stop_signal signal)
+static bool is_requested(const struct stop_policy *p)
+{
+    return p->is_final || p->requests.count > 0 || p->ignored.count > 0;
+}
+
+static void expire_ctrl_c(struct stop_policy *p, uint64_t now_ms)
+{
+    if (is_requested(p) && !p->is_final && p->running > 0 &&
+            now_ms >= p->ctrl_c_ms + STOP_EXPIRY_MS) {
+        p->requests.count = 0;
+        p->ignored.count = 0;
+        p->has_expired = true;
+    }
+}
+
+/* Returns true if the signal is a new request to stop. */
+static bool receive(struct stop_policy *p, uint64_t now_ms, enum stop_signal signal)
 {
     bool is_request = signal == STOP_INT || signal == STOP_TERM;
+    bool is_ignored = signal == STOP_INT && p->ignores_interrupt;
 
     assert(signal < STOP_KILL);
-    if (is_request && !stop_requests_add(&p->requests, now_ms)) {
-        return;
+    expire_ctrl_c(p, now_ms);
+    if (is_request && !stop_requests_add(is_ignored ? &p->ignored : &p->requests, now_ms)) {
+        return false;
     }
     if (is_request && p->requests.count > 1) {
         enter(p, STOP_KILLING, now_ms);
@@ -22,6 +40,20 @@ void stop_policy_receive(struct stop_policy *p, uint64_t now_ms, enum stop_signa
         p->arrivals[signal].is_held = true;
         p->arrivals[signal].received_ms = now_ms;
     }
+    return is_request;
+}
+
+void stop_policy_receive(struct stop_policy *p, uint64_t now_ms, enum stop_signal signal)
+{
+    if (receive(p, now_ms, signal)) {
+        p->is_final = true;
+    }
+}
+
+void stop_policy_ctrl_c(struct stop_policy *p, uint64_t now_ms)
+{
+    (void)receive(p, now_ms, STOP_INT);
+    p->ctrl_c_ms = now_ms;
 }
 
 void stop_policy_witness(struct stop_policy *p, uint64_t now_ms, enum stop_signal signal)
@@ -39,6 +71,9 @@ void stop_policy_start(struct stop_policy *p)
 void stop_policy_exit(struct stop_policy *p, uint64_t now_ms, int code, bool died_of_interrupt)
 {
     assert(p->running > 0);
+    expire_ctrl_c(p, now_ms);
+    /* A program may also clean up for a long time before it dies of a Ctrl-C. */
+    p->is_final = is_requested(p) || (p->has_expired && died_of_interrupt);
     p->running--;
     if (died_of_interrupt) {
         p->has_died_of_interrupt = true;
@@ -46,7 +81,7 @@ void stop_policy_exit(struct stop_policy *p, uint64_t now_ms, int code, bool die
     if (p->exit_code == 0) {
         p->exit_code = code;
     }
-    if (code != 0 && p->requests.count == 0) {
+    if (code != 0 && !is_requested(p)) {
         stop_policy_fail(p, now_ms);
     }
 }
@@ -88,7 +123,7 @@ bool stop_policy_next(struct stop_policy *p, uint64_t now_ms, struct stop_action
         return true;
     }
     *action = (struct stop_action){.signal = STOP_TERM, .includes_descendants = true};
-    if (p->state == STOP_RUNNING && p->requests.count > 0 && p->running == 0 && held == STOP_KILL) {
+    if (p->state == STOP_RUNNING && is_requested(p) && p->running == 0 && held == STOP_KILL) {
         /* SIGINT to the group is not enough, because a shell's background jobs ignore it. */
         action->skips_group = has_reached_group(p, STOP_TERM);
         p->state = STOP_SWEEPING;
@@ -112,12 +147,12 @@ bool stop_policy_is_over(const struct stop_policy *p, bool has_descendants)
     if (p->running > 0 || p->arrivals[STOP_INT].is_held) {
         return false;
     }
-    return !has_descendants || (p->state == STOP_RUNNING && p->requests.count == 0);
+    return !has_descendants || (p->state == STOP_RUNNING && !is_requested(p));
 }
 
 bool stop_policy_expects_deaths(const struct stop_policy *p)
 {
-    return p->requests.count > 0 || p->state >= STOP_TERMINATING;
+    return is_requested(p) || p->state >= STOP_TERMINATING;
 }
 
 bool stop_policy_dies_of_interrupt(const struct stop_policy *p)

@@ -6,6 +6,8 @@
  *
  * SIGINT and SIGTERM are requests to stop. After the first request, the programs may take as long
  * as they need. When they have exited, the processes that they have left behind get SIGTERM.
+ * Ctrl-C also serves to cancel a command in a debugger, so it expires if all programs survive it.
+ * A SIGINT that the command has inherited as ignored does not count towards the second request.
  *
  *   RUNNING ──a failure──► FAILING ──1 s: SIGTERM──► TERMINATING ──5 s──► KILLING
  *      │                                                                     ▲
@@ -24,6 +26,7 @@ enum {
     STOP_WITNESS_MS = 100,
     STOP_TERMINATE_MS = 1000, /* The time in which programs can notice a failure and report it. */
     STOP_KILL_MS = 5000,
+    STOP_EXPIRY_MS = 10000,
     STOP_KILL_AGAIN_MS = 100, /* A process that was just being forked may have been missed. */
 };
 
@@ -61,7 +64,12 @@ struct stop_arrival {
 struct stop_policy {
     enum stop_state state;
     uint64_t escalate_ms; /* When FAILING, TERMINATING or KILLING sends its next signal. */
+    bool ignores_interrupt; /* The caller sets this if it has inherited SIGINT as ignored. */
     struct stop_requests requests;
+    struct stop_requests ignored; /* The requests that cannot lead to a kill. */
+    uint64_t ctrl_c_ms; /* The time of the latest Ctrl-C. */
+    bool has_expired; /* A request has expired. */
+    bool is_final; /* The programs were asked to stop, and that cannot expire any more. */
     struct stop_arrival arrivals[STOP_KILL]; /* The latest arrival of each signal. */
     size_t started;
     size_t running;
@@ -71,6 +79,9 @@ struct stop_policy {
 
 /* The command has received a signal. */
 void stop_policy_receive(struct stop_policy *p, uint64_t now_ms, enum stop_signal signal);
+
+/* The command has received SIGINT from its terminal. This replaces stop_policy_receive. */
+void stop_policy_ctrl_c(struct stop_policy *p, uint64_t now_ms);
 
 /* The whole process group has received a signal. This may precede or follow stop_policy_receive. */
 void stop_policy_witness(struct stop_policy *p, uint64_t now_ms, enum stop_signal signal);

@@ -130,7 +130,7 @@ static int start_node(struct dev *d, unsigned node, struct error *err)
     if (log_fd < 0) {
         return error_set(err, ERR_IO, "cannot write \"%s\": %s", path, strerror(errno));
     }
-    pid = programs_fork(NULL);
+    pid = programs_fork_node(&d->programs);
     if (pid == 0) {
         exec_node(d, node, log_fd);
     }
@@ -380,7 +380,9 @@ static void signal_nodes(struct dev *d, int number)
         (void)reap(d, node);
         (void)adopt(d, node);
         if (d->nodes[node].pid != 0) {
-            (void)kill(d->nodes[node].pid, number);
+            bool is_shielded = number == SIGTERM && d->has_program && d->nodes[node].is_child;
+
+            (void)kill(d->nodes[node].pid, is_shielded ? SIGRTMIN : number);
         }
     }
 }

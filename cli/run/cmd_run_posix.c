@@ -126,7 +126,6 @@ static int run_with_program(const struct cli *cli, const struct conf *conf)
     struct supervised s = {0};
     char socket[SOCKET_PATH_BYTES];
     struct error err;
-    sigset_t ignored;
     int code = programs_open(&s.programs, cli);
 
     if (code != CLI_EXIT_DONE) {
@@ -135,10 +134,7 @@ static int run_with_program(const struct cli *cli, const struct conf *conf)
     if (socket_path(conf->node.socket, socket, &err) != 0) {
         return cmd_fail(CLI_EXIT_FAILURE, "%s", err.text);
     }
-    /* A scheduler may signal every process of a job, but the program still needs its node. */
-    ignored = s.programs.signals;
-    (void)sigdelset(&ignored, SIGRTMIN);
-    s.node = programs_fork(&ignored);
+    s.node = programs_fork_node(&s.programs);
     if (s.node < 0) {
         return cmd_fail(CLI_EXIT_FAILURE, "cannot start the node: %s", strerror(errno));
     }

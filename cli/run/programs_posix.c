@@ -42,6 +42,13 @@ static const int signal_numbers[] = {
         [STOP_KILL] = SIGKILL,
 };
 
+static bool is_ignored(int number)
+{
+    struct sigaction action;
+
+    return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
+}
+
 int programs_open(struct programs *p, const struct cli *cli)
 {
     const int always[] = {SIGHUP, SIGINT, SIGTERM, SIGCHLD, SIGRTMIN, WITNESS_SIGNAL};
@@ -53,6 +60,7 @@ int programs_open(struct programs *p, const struct cli *cli)
         return cmd_fail(rc == ERR_NOT_FOUND ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE, "%s", err.text);
     }
     *p = (struct programs){.cli = cli, .stderr_fd = -1};
+    p->policy.ignores_interrupt = is_ignored(SIGINT);
     (void)sigemptyset(&p->signals);
     for (size_t i = 0; i < COUNT_OF(always); i++) {
         (void)sigaddset(&p->signals, always[i]);
@@ -69,7 +77,9 @@ int programs_open(struct programs *p, const struct cli *cli)
 
 /* --- starting --- */
 
-pid_t programs_fork(const sigset_t *blocked)
+/* Like fork, but the child is killed when this process exits. It blocks only `blocked`, or no
+ * signal if that is NULL. */
+static pid_t fork_child(const sigset_t *blocked)
 {
     pid_t parent = getpid();
     pid_t pid = fork();
@@ -84,6 +94,15 @@ pid_t programs_fork(const sigset_t *blocked)
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, blocked != NULL ? blocked : &none, NULL);
     return 0;
+}
+
+/* A scheduler may signal every process of a job, but the programs still need their nodes. */
+pid_t programs_fork_node(const struct programs *p)
+{
+    sigset_t blocked = p->signals;
+
+    (void)sigdelset(&blocked, SIGRTMIN);
+    return fork_child(p->cli->arguments_count > 0 ? &blocked : NULL);
 }
 
 /* An absolute path remains valid if the program changes its directory, but may be too long. */
@@ -173,13 +192,13 @@ static _Noreturn void run_witness(const struct programs *p)
  * programs can run even if these two processes cannot be started. */
 static void start_observers(struct programs *p, const char *const *sockets, size_t count)
 {
-    pid_t pid = programs_fork(&p->signals);
+    pid_t pid = fork_child(&p->signals);
 
     if (pid == 0) {
         run_witness(p);
     }
     p->witness = pid > 0 ? pid : 0;
-    pid = programs_fork(&p->signals);
+    pid = fork_child(&p->signals);
     if (pid == 0) {
         children_close_files(&(int){STDERR_FILENO}, 1);
         forming_report(sockets, count);
@@ -213,7 +232,7 @@ void programs_start(struct programs *p, const char *const *sockets, size_t count
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     p->is_supervising = true;
     for (size_t copy = 0; copy < count; copy++) {
-        pid_t pid = programs_fork(NULL);
+        pid_t pid = fork_child(NULL);
 
         if (pid == 0) {
             exec_program(p, copy, sockets[copy]);
@@ -274,10 +293,8 @@ static void perform(const struct programs *p, const struct stop_action *action)
 /* SIGHUP is ignored under nohup. */
 static bool is_fatal(int number)
 {
-    struct sigaction hangup;
-
     if (number == SIGHUP) {
-        return sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN;
+        return !is_ignored(SIGHUP);
     }
     return number == SIGINT || number == SIGTERM || number == SIGQUIT;
 }
@@ -298,7 +315,9 @@ static void note_signal(struct programs *p, const siginfo_t *info)
         p->fatal_signal = info->si_signo;
     }
     for (enum stop_signal signal = STOP_HUP; signal < STOP_KILL; signal++) {
-        if (signal_numbers[signal] == info->si_signo) {
+        if (signal == STOP_INT && info->si_signo == SIGINT && info->si_code == SI_KERNEL) {
+            stop_policy_ctrl_c(&p->policy, client_now_ms());
+        } else if (signal_numbers[signal] == info->si_signo) {
             stop_policy_receive(&p->policy, client_now_ms(), signal);
         }
         if (signal_numbers[signal] == of_group) {
@@ -330,6 +349,11 @@ void programs_wait(struct programs *p)
 
 /* --- exits --- */
 
+static bool is_crash(int number)
+{
+    return !is_fatal(number) && number != SIGKILL && number != SIGPIPE;
+}
+
 /* The code of a single program needs no message, because the command exits with it. */
 static void note_program_exit(struct programs *p, size_t copy, int status)
 {
@@ -338,17 +362,17 @@ static void note_program_exit(struct programs *p, size_t copy, int status)
     char place[sizeof(" on node4294967295")] = "";
 
     accept_signals(p, 0); /* The signal that has ended the program may be pending here too. */
+    stop_policy_exit(&p->policy, client_now_ms(), code, number == SIGINT);
     if (p->policy.started > 1) {
         (void)snprintf(place, sizeof(place), " on node%u", (unsigned)copy + 1);
     }
-    if (number != 0 && !stop_policy_expects_deaths(&p->policy)) {
+    if (number != 0 && (is_crash(number) || !stop_policy_expects_deaths(&p->policy))) {
         cmd_notice("%s (process %d)%s was ended by signal %d: %s", p->cli->arguments[0],
                 (int)p->pids[copy], place, number, strsignal(number));
     } else if (number == 0 && code != 0 && p->policy.started > 1) {
         cmd_notice("%s%s exited with code %d", p->cli->arguments[0], place, code);
     }
     p->pids[copy] = 0;
-    stop_policy_exit(&p->policy, client_now_ms(), code, number == SIGINT);
 }
 
 /* Clears the id of a process that has exited, because the system may use it again. */
@@ -402,7 +426,7 @@ static bool wait_for_relays(struct programs *p, int code)
 {
     uint64_t deadline_ms = DEADLINE_NEVER;
 
-    if (code == 0 && p->policy.requests.count == 0) {
+    if (code == 0 && !stop_policy_expects_deaths(&p->policy)) {
         p->fatal_signal = 0; /* The programs have handled any earlier signal. */
     }
     while (p->output.pid != 0 || p->errors.pid != 0) {

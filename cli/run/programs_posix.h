@@ -58,9 +58,9 @@ int programs_open(struct programs *p, const struct cli *cli);
  * output was lost. It does not return if the command has to die of SIGINT. */
 int programs_close(struct programs *p, int code);
 
-/* Like fork, but the child is killed when this process exits. It blocks only `blocked`, or no
- * signal if that is NULL. */
-pid_t programs_fork(const sigset_t *blocked);
+/* Forks the process of a node, which is killed when this process exits. If there is a program, the
+ * node blocks the signals that are meant for it. SIGRTMIN stops the node in either case. */
+pid_t programs_fork_node(const struct programs *p);
 
 /* Starts one copy of the program for the node at each socket. Only the first copy can read the
  * standard input. A failure is reported, and counts as a program that has failed. */

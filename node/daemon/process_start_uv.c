@@ -534,8 +534,7 @@ static void start_threads(struct process *p)
 
 static int watch_signals(struct process *p, struct error *err)
 {
-    const int numbers[PROCESS_SIGNALS] = {
-            p->on_active != NULL ? SIGRTMIN : SIGTERM, SIGINT, SIGHUP};
+    const int numbers[PROCESS_SIGNALS] = {SIGRTMIN, SIGTERM, SIGINT, SIGHUP};
     int code = 0;
 
     (void)signal(SIGPIPE, SIG_IGN);

@@ -24,7 +24,7 @@
 #include "shuffle/link/tcp_uv.h"
 
 enum {
-    PROCESS_SIGNALS = 3,
+    PROCESS_SIGNALS = 4,
 };
 
 /* Phases of the process:
@@ -97,8 +97,8 @@ struct process {
 
 /* Runs the node in the foreground until it has left. Returns the exit code. If that is not 0, `err`
  * may hold a message that has not been logged yet. `on_active` may be NULL, and is called each time
- * that the node becomes active in its cluster. A node with `on_active` has a supervisor, which
- * stops it with SIGRTMIN instead of SIGTERM. */
+ * that the node becomes active in its cluster. SIGRTMIN stops the node as SIGTERM does, for a
+ * supervisor that has blocked the usual signals. */
 int process_run(const struct conf *conf, void (*on_active)(void), struct error *err);
 
 /* --- process_uv.c: event loop --- */

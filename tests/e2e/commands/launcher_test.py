@@ -4,6 +4,7 @@ import os
 import pathlib
 import signal
 import sys
+import time
 
 from commands import dev_test
 from commands.dev_test import is_running
@@ -62,11 +63,27 @@ class Signals(ProgramTest):
         self.assert_terminated_once(timeout, command)
 
     def test_signal_to_every_process_arrives_once_and_spares_the_node(self):
-        run = self.start("weft", "run", *LISTEN)
-        await_witness(run.pid)
-        for pid in *children(run.pid), run.pid:
-            os.kill(pid, signal.SIGTERM)
-        self.assert_terminated_once(run, run.pid)
+        for command in ("run",), ("dev", "--nodes", "1"):
+            run = self.start("weft", *command, *LISTEN)
+            await_witness(run.pid)
+            for pid in *children(run.pid), run.pid:
+                os.kill(pid, signal.SIGTERM)
+            self.assert_terminated_once(run, run.pid)
+
+    def test_ignored_sigint_is_forwarded_twice_without_a_kill(self):
+        run = self.start("env", "--ignore-signal=INT", "weft", "run", *LISTEN)
+        for count in 1, 2:
+            time.sleep(0.3)  # Two signals in quick succession count as one.
+            run.send_signal(signal.SIGINT)
+            wait_until("the signal arrives", lambda n=count: run.said().count("SIGINT") == n)
+        run.send_signal(signal.SIGUSR1)
+        self.finish(run, 7)
+
+    def test_crash_after_a_request_to_stop_is_reported(self):
+        run = self.start("weft", "run", "--", "sh", "-c", "ulimit -c 0; trap 'kill -SEGV $$' TERM; "
+                         "echo listening; while :; do sleep 0.05; done")
+        run.terminate()
+        self.assertIn("was ended by signal 11", self.finish(run, 139))
 
     def test_node_and_cluster_take_two_signals_at_once_as_one_request(self):
         for command, ready in ("run", "active in cluster"), ("dev", "Read its log"):

@@ -138,3 +138,54 @@ TEST(command_dies_only_of_a_sigint_to_the_group_that_has_killed_a_program)
         assert_int_equal(stop_policy_dies_of_interrupt(&p), has_died);
     }
 }
+
+TEST(ctrl_c_expires_after_ten_seconds)
+{
+    struct stop_policy p = running(1);
+
+    stop_policy_ctrl_c(&p, 0);
+    stop_policy_receive(&p, 1, STOP_INT); /* A wrapper forwards the same signal. */
+    stop_policy_ctrl_c(&p, 10000);
+    assert_int_equal(p.state, STOP_RUNNING);
+    stop_policy_ctrl_c(&p, 19999);
+    assert_int_equal(p.state, STOP_KILLING);
+}
+
+TEST(request_lasts_if_it_came_from_kill_or_has_ended_a_program)
+{
+    struct stop_policy killed = running(2);
+    struct stop_policy obeyed = running(2);
+
+    stop_policy_receive(&killed, 0, STOP_INT);
+    stop_policy_ctrl_c(&killed, MUCH_LATER_MS);
+    assert_int_equal(killed.state, STOP_KILLING);
+    stop_policy_ctrl_c(&obeyed, 0);
+    stop_policy_exit(&obeyed, 1, 130, true);
+    stop_policy_ctrl_c(&obeyed, MUCH_LATER_MS);
+    assert_int_equal(obeyed.state, STOP_KILLING);
+}
+
+TEST(crash_after_an_expired_ctrl_c_is_a_failure_but_a_slow_interrupt_is_not)
+{
+    for (int is_interrupt = 0; is_interrupt <= 1; is_interrupt++) {
+        struct stop_policy p = running(2);
+
+        stop_policy_ctrl_c(&p, 0);
+        stop_policy_exit(&p, MUCH_LATER_MS, is_interrupt ? 130 : 139, is_interrupt);
+        assert_int_equal(stop_policy_expects_deaths(&p), is_interrupt);
+        assert_int_equal(p.state, is_interrupt ? STOP_RUNNING : STOP_FAILING);
+    }
+}
+
+TEST(ignored_sigint_is_forwarded_and_never_counts_towards_a_kill)
+{
+    const enum stop_signal signals[] = {STOP_INT, STOP_INT, STOP_TERM, STOP_INT};
+    struct stop_policy p = running(1);
+
+    p.ignores_interrupt = true;
+    for (uint64_t i = 0; i < 4; i++) {
+        stop_policy_receive(&p, i * 1000, signals[i]);
+        expect(&p, i * 1000 + 100, signals[i], PROGRAMS);
+    }
+    expect_nothing(&p, MUCH_LATER_MS);
+}
