@@ -151,6 +151,9 @@ int cmd_run(const struct cli *cli)
     struct settings *s = settings_open(cli, NULL);
     int code;
 
+    if (cli->flag[CLI_QUIET].given && s->conf.log.level < LOG_WARN) {
+        s->conf.log.level = LOG_WARN;
+    }
     conf_env_warn(environ, stderr);
     conf_check(&s->conf, &s->report);
     settings_check_key_file(s);

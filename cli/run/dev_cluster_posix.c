@@ -13,6 +13,7 @@
 
 #include "base/files/descriptor_posix.h"
 #include "base/xmalloc.h"
+#include "cli/common/cmd.h"
 
 enum {
     DEFAULT_NODES = 3,
@@ -366,6 +367,10 @@ int dev_cluster_open(struct dev_cluster *c, const struct cli *cli, struct error 
     }
     if (code == 0) {
         code = choose_nodes(c, &cli->flag[CLI_NODES], err);
+    }
+    if (code == 0 && cli->arguments_count > 0 && !cli->flag[CLI_NODES].given &&
+            c->nodes_count != DEFAULT_NODES) {
+        cmd_notice("using --nodes %u, with which \"%s\" was created", c->nodes_count, c->dir);
     }
     for (unsigned node = 1; code == 0 && node <= c->nodes_count; node++) {
         code = check_not_running(c, node, err);

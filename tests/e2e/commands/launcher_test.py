@@ -218,3 +218,4 @@ class Copies(ProgramTest):
         self.shell("weft dev --nodes 2 -- true && weft dev --nodes 1 -- test -e weft-dev-1/1.pid")
         self.assertIn("created with --nodes 2",
                       self.shell("weft dev --nodes 1 --dir weft-dev -- true", 1))
+        self.assertIn("using --nodes 2", self.shell("weft dev -- true"))

@@ -52,6 +52,10 @@ class Run(ProgramTest):
         self.assertIn("draining", said)
         self.assertFalse((self.dir / "here.sock").exists())
 
+    def test_quiet_node_logs_no_information(self):
+        self.assertNotIn('"info"', self.shell("weft run -q -- true"))
+        self.assertIn('"info"', self.shell("weft run -- true"))
+
     def test_exit_codes_are_those_of_a_shell(self):
         for script, code in ("true", 0), ("exit 147", 147), ("kill -9 $$", 137):
             said = self.finish(self.spawn("weft", "run", "--", "sh", "-c", script), code)
