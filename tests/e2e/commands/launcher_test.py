@@ -24,6 +24,14 @@ case $WEFT_NODE_SOCKET in
      seq 3000000; head -c 3000000 /dev/zero; echo; touch printed;;
 *) printf "name? "; until [ -e printed ]; do sleep 0.05; done; echo me;;
 esac"""
+# Writes to a node that has closed the connection.
+ABANDONED = """
+import os, signal, weft
+signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+with weft.connect().group("job") as group:
+    os.system("kill -9 $(cat weft-dev/1.pid); while [ -e weft-dev/1.pid ]; do sleep 0.05; done")
+    group.allreduce(1)
+"""
 TURNS = """
 import fcntl, sys, termios, time, weft
 with weft.connect().group("turns") as group:
@@ -194,6 +202,10 @@ class Copies(ProgramTest):
     def test_background_process_of_a_successful_run_can_still_print(self):
         script = "(while [ -e /proc/$PPID ]; do sleep 0.05; done; echo late) &"
         self.assertEqual(self.shell(f"weft dev --nodes 2 -- sh -c '{script}' | cat"), "late\n" * 2)
+
+    def test_python_member_that_does_not_ignore_sigpipe_gets_its_error(self):
+        dev = self.spawn("weft", "dev", "--nodes", "1", "--", sys.executable, "-c", ABANDONED)
+        self.assertIn("GroupError", self.finish(dev, 1))
 
     def test_forming_group_is_reported_and_runs_without_a_warning(self):
         member = "import weft; weft.connect().group('job', 3, print).finish()"

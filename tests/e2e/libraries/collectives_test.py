@@ -120,6 +120,8 @@ class AgainstNumpy(SharedClusterTest):
             for result in together(lambda group, value=value: group.allreduce(value), groups):
                 self.assertIs(type(result), type(value))
                 self.assertTrue(numpy.array_equal(result, value * 2))
+        votes = together(lambda group: group.allreduce(numpy.float64(group.rank) < 1), groups)
+        self.assertEqual(votes, [1, 1])
         finish(groups)
 
     def test_arrays_are_records_unless_they_hold_objects(self):

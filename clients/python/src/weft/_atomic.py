@@ -21,12 +21,14 @@ def at_once(*calls: partial[Any]) -> None:
     list(map(_CALL, calls))
 
 
-def sending_steps(send: Callable[[bytearray], int], output: bytearray) -> Iterator[None]:
-    """Returns an endless iterator, each step of which stands for `del output[:send(output)]`.
+def sending_steps(send: Callable[[bytearray, int], int], output: bytearray,
+                  flags: int) -> Iterator[None]:
+    """Returns an endless iterator, whose steps stand for `del output[:send(output, flags)]`.
 
     With that plain statement, a signal after the send would cause the bytes to be sent twice. The
     test InterruptedSource in tests/e2e/libraries/python_signals_test.py shows this."""
-    return map(output.__delitem__, map(slice, map(send, itertools.repeat(output))))
+    sizes = map(send, itertools.repeat(output), itertools.repeat(flags))
+    return map(output.__delitem__, map(slice, sizes))
 
 
 def append_next(buffer: bytearray, chunks: Iterator[bytes]) -> bool:

@@ -125,6 +125,8 @@ class Allreduce:
             raise ValueError(f'op is {op!r}, and must be "sum", "min" or "max"')
         numpy = sys.modules.get("numpy")  # A program that has such an array has imported it.
         self._is_number = False
+        if numpy and isinstance(values, numpy.bool_):
+            values = bool(values)
         if numpy and isinstance(values, (numpy.floating, numpy.int64)):
             values, self._is_number = numpy.array([values]), True
         if numpy and isinstance(values, numpy.ndarray):

@@ -128,7 +128,7 @@ class Link:
         self.waiters: set[Callable[[], None]] = set()
         self._pid = os.getpid()
         self._socket = connected
-        self._sending = sending_steps(connected.send, output)
+        self._sending = sending_steps(connected.send, output, socket.MSG_NOSIGNAL)
         self._receiving = iter(functools.partial(connected.recv, _READ_BYTES), b"")
         self._messages: list[Any] = []  # A result of recvmsg that has not been handed on.
         left_to_parent.add(self)
@@ -163,7 +163,7 @@ class Link:
         sent = 0
         try:
             if not self.output:
-                sent = self._socket.sendmsg(parts)
+                sent = self._socket.sendmsg(parts, (), socket.MSG_NOSIGNAL)
         except OSError as error:
             if error.errno not in (errno.EAGAIN, *_ENDED):
                 raise

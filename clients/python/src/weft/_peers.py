@@ -54,7 +54,7 @@ class _Sleeper:
 
     def wake(self) -> None:
         with contextlib.suppress(BlockingIOError):
-            self._writer.send(b"!")
+            self._writer.send(b"!", socket.MSG_NOSIGNAL)
 
     def sleep(self, seconds: float, is_parked: bool) -> None:
         poll = self._parked_poll if is_parked else self._poll

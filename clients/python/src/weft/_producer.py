@@ -148,7 +148,7 @@ class Sender:
     def _wake(self) -> None:
         for end in self._wakeup[1:]:
             with contextlib.suppress(BlockingIOError):
-                end.send(b"\0")
+                end.send(b"\0", socket.MSG_NOSIGNAL)
 
     def _take_queued(self) -> Iterator[Call]:
         with contextlib.suppress(KeyError):
