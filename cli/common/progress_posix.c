@@ -31,17 +31,28 @@ static bool is_shown(const struct progress *p)
     return group < 0 || group == getpgrp();
 }
 
-/* Truncates the text before the last column, because a line that wraps could not be erased. */
-static void truncate_to_width(char *text, size_t width)
+/* Truncates the text before the last column, because a line that wraps could not be erased.
+ * Returns false if the text fits. */
+static bool truncate_to_width(char *text, size_t width)
 {
     for (size_t used = 0; *text != '\0'; text++) {
         bool is_start = ((unsigned char)*text & 0xC0) != 0x80;
 
         if (is_start && ++used >= width) {
             *text = '\0';
-            return;
+            return true;
         }
     }
+    return false;
+}
+
+static void erase_line(struct progress *p)
+{
+    if (p->line[0] != '\0' && is_shown(p)) {
+        (void)fputs("\r\033[K", stderr);
+        (void)fflush(stderr);
+    }
+    p->line[0] = '\0';
 }
 
 void progress_show(struct progress *p, struct bytes sentence)
@@ -49,7 +60,7 @@ void progress_show(struct progress *p, struct bytes sentence)
     char text[PROGRESS_LINE_BYTES];
 
     (void)format_printable(sentence, text, sizeof(text));
-    truncate_to_width(text, cmd_terminal_width(stderr));
+    p->is_truncated = truncate_to_width(text, cmd_terminal_width(stderr));
     if (!is_shown(p) || strcmp(text, p->line) == 0) {
         return;
     }
@@ -58,10 +69,17 @@ void progress_show(struct progress *p, struct bytes sentence)
     (void)fflush(stderr);
 }
 
+/* The end of a sentence usually has the remedy, so the user must see all of it. */
+static bool needs_message(const struct progress *p)
+{
+    return p->is_truncated || !is_shown(p);
+}
+
 /* Prints the reason for a wait, unless the previous message already gave it. */
 static void report_reason(struct progress *p, const char *sentence)
 {
     if (!p->is_reported || strcmp(sentence, p->reported.text) != 0) {
+        erase_line(p);
         cmd_notice("%s", sentence);
         (void)error_set(&p->reported, 0, "%s", sentence);
         p->is_reported = true;
@@ -81,7 +99,7 @@ void progress_tick(struct progress *p, uint64_t now_ms)
 {
     uint64_t long_ms = p->is_typed ? PROGRESS_TYPED_MS : PROGRESS_LONG_MS;
 
-    if (p->waits_ms != 0 && now_ms >= p->waits_ms + long_ms && !is_shown(p)) {
+    if (p->waits_ms != 0 && now_ms >= p->waits_ms + long_ms && needs_message(p)) {
         report_reason(p, p->waiting.text);
         p->waits_ms = 0;
     }
@@ -89,7 +107,7 @@ void progress_tick(struct progress *p, uint64_t now_ms)
 
 void progress_stall(struct progress *p, const char *sentence)
 {
-    if (p->is_wanted && !is_shown(p)) {
+    if (p->is_wanted && needs_message(p)) {
         report_reason(p, sentence);
     }
 }
@@ -133,6 +151,9 @@ void progress_count(struct progress *p, uint64_t bytes, const char *waits)
     char size[FORMAT_TEXT_BYTES];
     char speed[FORMAT_TEXT_BYTES];
 
+    if (ms < PROGRESS_QUIET_MS) {
+        return;
+    }
     (void)snprintf(text, sizeof(text), "%s record%s, %s, %s/s%s%s", format_count(records, count),
             records == 1 ? "" : "s", format_bytes(bytes, size), format_count(rate, speed),
             *waits == '\0' ? "" : ", ", waits);
@@ -149,10 +170,6 @@ int progress_left_ms(const struct progress *p, int left_ms)
 
 void progress_clear(struct progress *p)
 {
-    if (p->line[0] != '\0' && is_shown(p)) {
-        (void)fputs("\r\033[K", stderr);
-        (void)fflush(stderr);
-    }
-    p->line[0] = '\0';
+    erase_line(p);
     p->waits_ms = 0;
 }

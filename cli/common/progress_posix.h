@@ -3,8 +3,8 @@
  * On a terminal the line is rewritten in place when it changes, at most every
  * PROGRESS_MS, and removed before any other output. There is no line where it would
  * overwrite what the user types: if standard input is the terminal, if the command runs
- * in the background, or if a pager reads single keys. Without a line, a long wait is
- * reported once, as a message. */
+ * in the background, or if a pager reads single keys. A long wait is reported once as a
+ * message, unless the line shows its whole reason. */
 #pragma once
 
 #include "base/bytes.h"
@@ -12,6 +12,8 @@
 
 enum {
     PROGRESS_MS = 200, /* minimum time between two updates of the line */
+    /* A short command draws no counts, which would mix with the output of a background job. */
+    PROGRESS_QUIET_MS = 1000,
     PROGRESS_LONG_MS = 3000, /* a wait is reported after this time */
     PROGRESS_TYPED_MS = 500, /* replaces PROGRESS_LONG_MS if the user is typing the records */
     PROGRESS_LINE_BYTES = 512,
@@ -27,6 +29,7 @@ struct progress {
     bool is_wanted; /* If this is false, nothing is written. */
     bool has_line; /* standard error is a terminal with escape sequences */
     bool is_typed; /* records are typed on the terminal */
+    bool is_truncated; /* The latest text was too long for the line. */
     bool is_reported; /* a wait was reported as a message */
     char line[PROGRESS_LINE_BYTES]; /* The text that is on the terminal, or "" if there is none. */
     struct progress_sample samples[PROGRESS_SAMPLES]; /* newest first */
@@ -43,13 +46,13 @@ void progress_init(struct progress *p, bool is_wanted, bool is_typed);
 /* Shows a sentence on the line at once. */
 void progress_show(struct progress *p, struct bytes sentence);
 
-/* Begins a wait, or updates its reason; progress_clear ends it. If there is no line,
+/* Begins a wait, or updates its reason; progress_clear ends it. Unless the line shows it,
  * progress_tick prints the reason after a delay, and again whenever it has changed. */
 void progress_wait(struct progress *p, uint64_t now_ms, struct bytes sentence);
 void progress_tick(struct progress *p, uint64_t now_ms);
 
 /* Reports why a running stage is stalled, once for each reason. Does nothing if the status line
- * is in use. */
+ * shows all of its text. */
 void progress_stall(struct progress *p, const char *sentence);
 
 /* Reports the end of a wait that was reported as a message. */

@@ -104,6 +104,13 @@ class OnTerminal(ClusterTest):
         self.assertIn("weft: waiting for a sink of stage keys", terminal.text)
         self.assertNotIn("\x1b", terminal.text)
 
+    def test_reason_that_exceeds_the_line_is_printed_with_its_remedy(self):
+        node = self.cluster.node(1).start()
+        terminal = self.terminal(*node.command("send", "inbox", self.path("words", b"x\n"),
+                                               "--to", "1"))
+        terminal.shows(r"\x1b\[Kweft: waiting [^\r]*weft recv inbox[^\r]*\r\n")
+        terminal.type("\x03")
+
     def test_a_stalled_source_names_the_node_it_waits_for(self):
         nodes = [self.cluster.node(i, **{"node.name": f"loom{i}"}).start() for i in (1, 2)]
         agree(nodes, (1, 2))

@@ -87,6 +87,9 @@ static int count_on_terminal(struct client *client, const void *options)
         }
         waits = progress_is_stalled(&p) ? "waiting for node 2" : "";
         progress_count(&p, 5, waits);
+        if ((p.line[0] == '\0') != (ms < 1000 + PROGRESS_QUIET_MS)) {
+            return 3;
+        }
         if (ms == 3000 || ms == 5000) {
             (void)printf("%s\n", p.line);
         }
