@@ -527,17 +527,34 @@ static void print_flag(FILE *out, const struct cli_flag *flag)
     print_wrapped(out, flag->help, FLAG_COLUMN + 3);
 }
 
-/* Prints a verb's flags from `first` to `last` under a heading, unless it has none of them. */
-static void print_flags(FILE *out, enum cli_verb_id verb, const char *heading,
-        enum cli_flag_id first, enum cli_flag_id last)
+static void print_flags(FILE *out, const char *heading, uint64_t flags)
 {
-    for (enum cli_flag_id id = first; id <= last; id++) {
-        if (cli_verb_takes(verb, id)) {
-            (void)fputs(heading, out);
-            heading = "";
+    if (flags != 0) {
+        (void)fprintf(out, "\n%s:\n", heading);
+    }
+    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
+        if ((flags & BIT(id)) != 0) {
             print_flag(out, &cli_flags[id]);
         }
     }
+}
+
+/* This command has too many flags for one list. */
+static void print_flags_of_send(FILE *out)
+{
+    const uint64_t key = BIT(CLI_KEY_FIELD) | BIT(CLI_DELIMITER) | BIT(CLI_CSV) | BIT(CLI_ESCAPE) |
+                         BIT(CLI_HEADER) | BIT(CLI_JSON);
+    const uint64_t input = BIT(CLI_SKIP_LINES) | BIT(CLI_NULL) | BIT(CLI_SKIP_LONG) |
+                           BIT(CLI_BINARY) | BIT(CLI_RAW);
+    const uint64_t files = BIT(CLI_FOLLOW) | BIT(CLI_FROM) | BIT(CLI_INCLUDE) | BIT(CLI_ROTATED) |
+                           BIT(CLI_SKIP_BAD) | BIT(CLI_ACCEPT_GAP) | BIT(CLI_JOIN_LINES);
+    const uint64_t http = BIT(CLI_LISTEN) | BIT(CLI_TOKEN_FILE);
+
+    print_flags(out, "Flags", cli_verbs[CLI_SEND].flags & ~(key | input | files | http));
+    print_flags(out, "Selecting the key", key);
+    print_flags(out, "Splitting the input into records", input);
+    print_flags(out, "Sending a directory or a growing file", files);
+    print_flags(out, "Receiving records over HTTP", http);
 }
 
 static void print_program(FILE *out)
@@ -558,7 +575,7 @@ static void print_program(FILE *out)
             }
         }
     }
-    print_flags(out, CLI_MEMBERS, "\nCommon flags:\n", 0, CLI_HELP);
+    print_flags(out, "Common flags", common_flags(CLI_MEMBERS));
     print_flag(out, &cli_flags[CLI_PROGRAM_VERSION]);
     print_wrapped(out,
             "\nFlags may come before or after the arguments. Everything after "
@@ -602,8 +619,12 @@ static void print_verb(FILE *out, enum cli_verb_id id)
         (void)fputc('\n', out);
         print_wrapped(out, verb->detail, 0);
     }
-    print_flags(out, id, "\nFlags:\n", CLI_PROGRAM_VERSION, CLI_FLAGS - 1);
-    print_flags(out, id, "\nCommon flags:\n", 0, CLI_HELP);
+    if (id == CLI_SEND) {
+        print_flags_of_send(out);
+    } else {
+        print_flags(out, "Flags", verb->flags);
+    }
+    print_flags(out, "Common flags", common_flags(id));
     (void)fprintf(out, "\nexample: %s\n", verb->example);
 }
 

@@ -290,8 +290,12 @@ static void print_summary(const struct dev *d)
     char word[WORD_BYTES];
 
     (void)quoted_file(d, node, ".ini", config);
-    (void)printf("A Weft cluster of %u node%s is running. Press Ctrl-C to stop it.\n\n", count,
-            count == 1 ? "" : "s");
+    (void)printf("A Weft cluster of %u node%s is running. ", count, count == 1 ? "" : "s");
+    if (tcgetpgrp(STDIN_FILENO) == getpgrp()) {
+        (void)puts("Press Ctrl-C to stop it.\n");
+    } else {
+        (void)printf("To stop it, run: kill %ld\n\n", (long)getpid());
+    }
     (void)printf("  Console            http://127.0.0.1:%u/\n",
             dev_cluster_console_port(&d->cluster, 1));
     if (find_socket(found, NULL) == 0 && strcmp(found, d->cluster.socket) == 0) {

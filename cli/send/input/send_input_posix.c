@@ -34,8 +34,8 @@ static int refuse_input(const struct send_input *f, const char *reason, struct e
     const char *name = f->options->name;
 
     return error_set(err, ERR_INVALID,
-            "the input is not the one that was committed as \"%s\": %s; use another --name, or "
-            "run: weft forget source %s %s",
+            "the input is not the one that was committed as \"%s\": %s; restore it, or to send "
+            "all of it again, run weft forget source %s %s and repeat this command",
             name, reason, f->options->stage, name);
 }
 
