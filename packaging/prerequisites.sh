@@ -228,7 +228,7 @@ need_tool() {
 }
 
 # need_for_bench [ARGS]: fetches the servers and Python packages of the benchmarks "keys", "group",
-# "large", "peers", "listen", "job" and "service", if a run with ARGS includes them.
+# "large", "peers", "job" and "service", if a run with ARGS includes them.
 need_for_bench() {
     if [[ " $* " == *" keys "* ]]; then
         need_postgresql
@@ -244,9 +244,6 @@ need_for_bench() {
     fi
     if [[ " $* " == *" group "* || ! " $*" =~ \ [a-z] ]]; then
         need openmpi-bin libopenmpi-dev
-    fi
-    if [[ " $* " == *" listen "* || ! " $*" =~ \ [a-z] ]]; then
-        need_tool flask
     fi
     [[ " $*" =~ \ (job|service) || ! " $*" =~ \ [a-z] ]] || return 0
 

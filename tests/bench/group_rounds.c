@@ -29,6 +29,7 @@ enum {
 struct member {
     uint64_t sum;
     int size;
+    size_t records;
     struct record *out;
     struct record *in;
     int out_bytes[RANKS_MAX];
@@ -40,6 +41,7 @@ static void join(struct member *m, const char *socket, uint32_t size, size_t rec
     (void)socket;
     MPI_Init(NULL, NULL);
     m->size = (int)size;
+    m->records = records;
     m->out = calloc(size * records + 1, sizeof(*m->out));
     m->in = calloc(size * records + 1, sizeof(*m->in));
     for (int i = 0; i < m->size; i++) {
@@ -63,6 +65,10 @@ static void end_round(struct member *m, uint64_t round)
     int total = 0;
 
     (void)round;
+    if (m->records == 0) {
+        MPI_Barrier(MPI_COMM_WORLD);
+        return;
+    }
     MPI_Alltoall(m->out_bytes, 1, MPI_INT, in_bytes, 1, MPI_INT, MPI_COMM_WORLD);
     for (int i = 0; i < m->size; i++) {
         in_at[i] = total;

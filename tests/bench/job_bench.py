@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A whole job, compared with NATS JetStream: totals per customer on three workers.
+"""A whole job: totals per customer on three workers.
 
     tests/bench/job_bench.py --weft build/release/weft [--rounds 9] [--json] [GROUP...]
 
@@ -7,6 +7,7 @@ totals   Two million CSV rows go to three workers that use polars and SQLite. Th
          processor time include starting the programs, but not starting the cluster.
 latency  The same programs get 1,000 rows a second. A row's latency ends when the transaction
          that contains it has been committed. A second run puts `weft pipe` with `cat` in between.
+         The baseline is NATS JetStream, whose sender in Python is fast enough at this rate.
 members  The latency of a stage with one worker, in a cluster of 20 nodes of which 18 have no
          source or sink. The baseline is a cluster of three.
 awk      Three pipes compute subtotals with awk, and a last awk adds them up. The baseline is
@@ -25,7 +26,6 @@ import json
 import pathlib
 import socket
 import sqlite3
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -43,6 +43,7 @@ from job.measuring import (
     feed,
     interleave,
     percentiles,
+    tell_medians,
 )
 from job.systems import (
     AWK,
@@ -76,8 +77,8 @@ def check_databases(orders: Orders, system: System) -> None:
 def bench_totals(rounds: int, large: Callable[[], tuple[Orders, pathlib.Path]]) -> None:
     orders, path = large()
 
-    def run(kind: type) -> Figures:
-        with kind() as system, open(path, "rb") as file:
+    def run() -> Figures:
+        with Weft() as system, open(path, "rb") as file:
             system.start()
             began, cpu = time.monotonic(), system.cpu_seconds()
             system.start_workers()
@@ -87,8 +88,7 @@ def bench_totals(rounds: int, large: Callable[[], tuple[Orders, pathlib.Path]]) 
             check_databases(orders, system)
         return figures
 
-    weft, nats = interleave(rounds, lambda: run(Weft), lambda: run(Nats))
-    compare(["job with polars, time", "job with polars, CPU"], "s", weft, "NATS", nats)
+    tell_medians(["job with polars, time", "job with polars, CPU"], "s", *interleave(rounds, run))
 
 
 def measure_latency(kind: type) -> Figures:
@@ -187,8 +187,7 @@ def bench_start(rounds: int) -> None:
 
     names = ("starting three nodes until the cluster is usable", "job of 1,000 rows",
              "return of a dead node at a new address", "restart of a killed node at a new address")
-    for name, seconds in zip(names, zip(*interleave(rounds, run)[0])):
-        rows.tell(name, statistics.median(seconds), "s")
+    tell_medians(names, "s", *interleave(rounds, run))
 
 
 def main() -> None:

@@ -188,8 +188,6 @@ GROUPS: dict[str, tuple[list[str], str, Callable[[type], Figures]]] = {
     "backlog": (["share of busy threads after adding workers"], "", measure_busy_threads),
     "shallow": (["calls with 10,000 waiting, one key first"], "1/s",
                 lambda kind: measure_rate(kind, 10_000, of_first_key=2000)),
-    "deep": (["calls with 100,000 waiting, one key first"], "1/s",
-             lambda kind: measure_rate(kind, 100_000, of_first_key=20_000)),
     "even": (["calls with 100,000 waiting, evenly spread keys"], "1/s",
              lambda kind: measure_rate(kind, 100_000, of_first_key=0)),
 }
@@ -197,15 +195,11 @@ GROUPS: dict[str, tuple[list[str], str, Callable[[type], Figures]]] = {
 
 def main() -> None:
     arguments = rows.begin(__doc__.splitlines()[0], tuple(GROUPS))
-    ours = {}
     for group in arguments.groups:
         names, unit, measure = GROUPS[group]
-        ours[group], theirs = interleave(arguments.rounds, *(
+        ours, theirs = interleave(arguments.rounds, *(
             functools.partial(measure, kind) for kind in (WeftQueue, ProcrastinateQueue)))
-        compare(names, unit, ours[group], "Procrastinate", theirs)
-    if {"shallow", "deep"} <= ours.keys():
-        compare(["calls with ten times the backlog"], "1/s", ours["deep"], "10,000 waiting",
-                ours["shallow"])
+        compare(names, unit, ours, "Procrastinate", theirs)
 
 
 if __name__ == "__main__":

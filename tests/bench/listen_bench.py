@@ -1,32 +1,29 @@
 #!/usr/bin/env python3
-"""The requests that `weft send --listen` confirms, compared with the manual's Gunicorn endpoint.
+"""The requests that `weft send --listen` confirms.
 
     tests/bench/listen_bench.py --weft build/release/weft [--rounds 9] [--json]
 
-Each of 64 connections posts one event, waits for its confirmation, and posts the next. Both servers
-run in turns on one of three nodes, and send the same records to one `weft recv --commit-to` on
-another node. The baseline is the program and the command of docs/recipes/http-endpoint.md.
+Each of 64 connections posts one event, waits for its confirmation, and posts the next. The listener
+runs on one of three nodes, and sends the records to `weft recv --commit-to` on another node.
 """
 
 import contextlib
 import itertools
-import os
 import pathlib
 import re
 import select
 import socket
+import statistics
 import subprocess
-import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 import rows
 from commit_bench import VOTERS, start
 
 CONNECTIONS = 64
 WARM_UP_S, MEASURED_S = 1, 3
-COMMIT_INTERVAL = "7ms"  # This is the default of the worker in the Gunicorn recipe.
-PAGE = "docs/recipes/http-endpoint.md"
+COMMIT_INTERVAL = "7ms"  # This is the default of a PostgreSQL worker.
 HEAD = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n%s\r\n%s"
 CONTENT_LENGTH = re.compile(rb"content-length: *(\d+)", re.IGNORECASE)
 
@@ -35,15 +32,9 @@ def record(number: int) -> bytes:
     return b'{"id": "%d", "page": "/page-%d"}' % (number, number % 50)
 
 
-def listener_request(number: int) -> bytes:
+def request(number: int) -> bytes:
     body = record(number)
     return HEAD % (len(body), b"Content-Type: application/json\r\n", body)
-
-
-def gunicorn_request(number: int) -> bytes:
-    body = b"page=/page-%d" % (number % 50)
-    headers = b"Content-Type: application/x-www-form-urlencoded\r\nIdempotency-Key: %d\r\n"
-    return HEAD % (len(body), headers % number, body)
 
 
 def read_confirmation(connection: socket.socket) -> None:
@@ -56,12 +47,12 @@ def read_confirmation(connection: socket.socket) -> None:
         length = CONTENT_LENGTH.search(head)
         if end and (length is None or len(body) == int(length[1])):
             break
-    assert answer.startswith((b"HTTP/1.1 200", b"HTTP/1.1 204")), answer
+    assert answer.startswith(b"HTTP/1.1 200"), answer
 
 
-def post_events(port: int, request: Callable[[int], bytes]) -> tuple[float, int]:
+def post_events(port: int) -> tuple[float, int]:
     """Returns the confirmations per second after the warm-up, and the number of all requests.
-    The client uses bare sockets, because it shares the processors with the servers."""
+    The client uses bare sockets, because it shares the processors with the server."""
     numbers, measured = itertools.count(), 0
     with contextlib.ExitStack() as stack, select.epoll() as poll:
         waiting = {}
@@ -102,8 +93,8 @@ def check_and_remove_files(out: pathlib.Path, count: int) -> None:
 
 
 @contextlib.contextmanager
-def running(command: list[str], **options) -> Iterator[None]:
-    with subprocess.Popen(command, stdin=subprocess.DEVNULL, **options) as process:
+def running(command: list[str]) -> Iterator[None]:
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL) as process:
         try:
             yield
         finally:
@@ -116,35 +107,26 @@ def is_listening(port: int) -> bool:
 
 
 def bench_requests(cluster, rounds: int) -> None:
-    from support import PYTHON_LIBRARY, ROOT
     from support.cluster import wait_until
-    from support.pages import saved_file
     from support.ports import free_port
 
     node, sink_node, _ = start(cluster, VOTERS)
     out = pathlib.Path(cluster.dir, "out")
-    pathlib.Path(cluster.dir, "endpoint.py").write_text(saved_file(PAGE, "endpoint.py"))
-    flags = re.search("gunicorn (--.*) --bind", pathlib.Path(ROOT, PAGE).read_text("utf-8"))[1]
-    environment = {**os.environ, "WEFT_NODE_SOCKET": node.socket,
-                   "PYTHONPATH": f"{PYTHON_LIBRARY}:{ROOT}/build/flask"}
 
-    def measure(command: list[str], request: Callable[[int], bytes]) -> float:
+    def measure(command: list[str]) -> float:
         port = free_port()
-        with running([*command, f"127.0.0.1:{port}"], cwd=cluster.dir, env=environment):
+        with running([*command, f"127.0.0.1:{port}"]):
             wait_until("the server listens", lambda: is_listening(port))
-            rate, count = post_events(port, request)
+            rate, count = post_events(port)
             check_and_remove_files(out, count)
         return rate
 
     listener = node.command("send", "events", "--json", "page", "--quiet", "--listen")
-    gunicorn = [sys.executable, "-B", "-m", "gunicorn", *flags.split(), "--log-level", "warning",
-                "endpoint:app", "--bind"]
     with running(sink_node.command("recv", "events", "--commit-to", str(out), "--follow", "--quiet",
                                    "--commit-interval", COMMIT_INTERVAL)):
         assert node.run("send", "events", input=b"").returncode == 0  # The sink is now placed.
-        pairs = [(measure(listener, listener_request), measure(gunicorn, gunicorn_request))
-                 for _ in range(rounds)]
-    rows.compare("confirmed requests on 64 connections", "/s", "Gunicorn", *zip(*pairs))
+        rates = [measure(listener) for _ in range(rounds)]
+    rows.tell("confirmed requests on 64 connections", statistics.median(rates), "/s")
 
 
 def main() -> None:

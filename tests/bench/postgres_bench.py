@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
-"""The job of job_bench.py with its totals in PostgreSQL, compared with NATS JetStream.
+"""The job of job_bench.py with its totals in PostgreSQL.
 
     tests/bench/postgres_bench.py --weft build/release/weft [--rounds 9] [--json] [GROUP...]
 
-totals    Two million rows go to three workers. NATS keeps three copies of each message without
-          syncing them, and its workers store their offsets in the transaction of the totals.
+totals    Two million rows go to three workers.
 latency   The same programs get 1,000 rows a second. A row's latency ends with its transaction.
 recovery  At that rate, a worker is added, and a machine is lost while its worker holds a batch:
           once with kill -9, and once without another packet. This group needs root.
@@ -13,7 +12,6 @@ soak      An hour at that rate. Another session holds a snapshot from minute 30 
 """
 
 import concurrent.futures
-import functools
 import pathlib
 import signal
 import statistics
@@ -24,8 +22,18 @@ import time
 from typing import Any, Iterable
 
 import rows
-from job.measuring import ROWS, ROWS_PER_S, Figures, Orders, compare, feed, interleave, percentiles
-from job.postgres_systems import NatsOnPostgres, WeftOnHosts, WeftOnPostgres, WithPostgres
+from job.measuring import (
+    ROWS,
+    ROWS_PER_S,
+    Figures,
+    Orders,
+    compare,
+    feed,
+    interleave,
+    percentiles,
+    tell_medians,
+)
+from job.postgres_systems import WeftOnHosts, WeftOnPostgres, WithPostgres
 from job.systems import WORKERS, wait_until_ready
 from support import machine
 
@@ -47,8 +55,8 @@ def check(orders: Orders, system: WithPostgres) -> None:
 def bench_totals(rounds: int) -> None:
     orders = Orders(ROWS)
 
-    def run(kind: type, path: pathlib.Path) -> Figures:
-        with kind() as system, open(path, "rb") as file:
+    def run(path: pathlib.Path) -> Figures:
+        with WeftOnPostgres() as system, open(path, "rb") as file:
             system.start()
             began, wal = time.monotonic(), system.wal_bytes()
             system.start_workers()
@@ -60,23 +68,21 @@ def bench_totals(rounds: int) -> None:
 
     with tempfile.TemporaryDirectory(prefix="weft-job-") as directory:
         path = orders.write(pathlib.Path(directory, "orders"))
-        weft, nats = interleave(rounds, lambda: run(WeftOnPostgres, path),
-                                lambda: run(NatsOnPostgres, path))
-    compare(["job in PostgreSQL, time"], "s", weft, "NATS", nats)
-    compare(["job in PostgreSQL, WAL for a byte of records"], "B",
-            [figures[1:] for figures in weft], "NATS", [figures[1:] for figures in nats])
+        found = [run(path) for _ in range(rounds)]
+    tell_medians(["job in PostgreSQL, time"], "s", found)
+    tell_medians(["job in PostgreSQL, WAL for a byte of records"], "B", [f[1:] for f in found])
 
 
 def start_timed_job(system: Any, mode: str = "timed") -> tuple[list[Any], Any]:
     system.start()
     sender, workers = system.start_sender(subprocess.PIPE), system.start_workers(mode)
-    wait_until_ready(workers + ([sender] if isinstance(system, NatsOnPostgres) else []))
+    wait_until_ready(workers)
     return workers, sender
 
 
-def measure_latency(kind: type) -> Figures:
+def measure_latency() -> Figures:
     orders = Orders(LATENCY_S * ROWS_PER_S)
-    with kind() as system:
+    with WeftOnPostgres() as system:
         _, sender = start_timed_job(system)
         wal = system.wal_bytes()
         warm_us = feed(orders, sender)
@@ -88,11 +94,9 @@ def measure_latency(kind: type) -> Figures:
 
 
 def bench_latency(rounds: int) -> None:
-    weft, nats = interleave(rounds, *(functools.partial(measure_latency, kind)
-                                      for kind in (WeftOnPostgres, NatsOnPostgres)))
-    compare(["latency in PostgreSQL, p50", "latency in PostgreSQL, p99"], "ms", weft, "NATS", nats)
-    compare(["WAL for a byte of records at 1,000 rows/s"], "B", [figures[2:] for figures in weft],
-            "NATS", [figures[2:] for figures in nats])
+    found = [measure_latency() for _ in range(rounds)]
+    tell_medians(["latency in PostgreSQL, p50", "latency in PostgreSQL, p99"], "ms", found)
+    tell_medians(["WAL for a byte of records at 1,000 rows/s"], "B", [f[2:] for f in found])
 
 
 def measure_recovery(is_silent: bool) -> Figures:

@@ -71,6 +71,11 @@ def compare(names: Sequence[str], unit: str, ours: list[Figures], beside: str,
         rows.compare(name, unit, beside, values, baselines)
 
 
+def tell_medians(names: Sequence[str], unit: str, rounds: list[Figures]) -> None:
+    for name, values in zip(names, zip(*rounds)):
+        rows.tell(name, statistics.median(values), unit)
+
+
 def feed(orders: Orders, sender: Any) -> int:
     """Writes the orders at a steady rate, and returns the time at which the warm-up ended. A row
     carries the time at which it was due, so a sender that blocks cannot hide its delay."""

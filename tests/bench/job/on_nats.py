@@ -1,8 +1,8 @@
 """The programs of the job on NATS JetStream, with one stream for each worker.
 
-usage: on_nats.py URL create COPIES
+usage: on_nats.py URL create
        on_nats.py URL send
-       on_nats.py URL work PARTITION NAME [timed [DATABASE]]
+       on_nats.py URL work PARTITION NAME [timed]
 
 A message holds all rows for a worker that one read of the input has returned, so messages are
 large under load and no row waits for others. A message without rows marks the end of the input.
@@ -37,9 +37,9 @@ async def retry(request: Callable[[], Awaitable[Any]]) -> Any:
             await asyncio.sleep(0.05)
 
 
-async def create(js: JetStreamContext, copies: str) -> None:
+async def create(js: JetStreamContext) -> None:
     for partition in range(PARTITIONS):
-        await retry(lambda: js.add_stream(name=f"orders{partition}", num_replicas=int(copies)))
+        await retry(lambda: js.add_stream(name=f"orders{partition}"))
 
 
 async def send(js: JetStreamContext) -> None:
@@ -60,20 +60,11 @@ async def send(js: JetStreamContext) -> None:
         await js.publish(f"orders{partition}", b"")
 
 
-def open_totals(name: str, mode: str, database: str) -> Any:
-    """The other programs should not pay for importing polars."""
-    if database:
-        import postgres_totals
-        return postgres_totals.Totals(database, name, mode)
-    from totals import Totals
+async def work(js: JetStreamContext, partition: str, name: str, mode: str = "") -> None:
+    from totals import Totals  # The other programs should not pay for importing polars.
 
     # The stream keeps its messages, so a transaction that is lost could be repeated.
-    return Totals(name, "NORMAL", mode == "timed")
-
-
-async def work(js: JetStreamContext, partition: str, name: str, mode: str = "",
-               database: str = "") -> None:
-    totals = open_totals(name, mode, database)
+    totals = Totals(name, "NORMAL", mode == "timed")
     consumer = await retry(lambda: js.pull_subscribe(
         f"orders{partition}", "totals", f"orders{partition}",
         api.ConsumerConfig(ack_policy=api.AckPolicy.ALL)))

@@ -6,13 +6,12 @@ import sys
 import time
 from typing import Any, Iterator
 
-from job.systems import HERE, TIMEOUT_S, WORKERS, Nats, Process, System, Weft
+from job.systems import HERE, TIMEOUT_S, WORKERS, Process, System, Weft
 from support.hosts import GOSSIP_PORT, SHUFFLE_PORT, Hosts
 from support.postgres import Postgres
 
 TABLES = """CREATE TABLE totals (customer text PRIMARY KEY, orders bigint, cents bigint);
-    CREATE TABLE sums (orders bigint, cents bigint);
-    CREATE TABLE offsets (worker text PRIMARY KEY, number bigint)"""
+    CREATE TABLE sums (orders bigint, cents bigint)"""
 
 
 class WithPostgres(System):
@@ -36,18 +35,6 @@ class WithPostgres(System):
         for path in self.dir.glob(f"{name}.times"):
             numbers = array.array("q", path.read_bytes())
             yield from zip(numbers[::2], numbers[1::2])
-
-
-class NatsOnPostgres(Nats, WithPostgres):
-    copies = 3
-
-    def start(self) -> None:
-        self.start_database()
-        super().start()
-
-    def start_workers(self, mode: str = "") -> list[Process]:
-        return [self.python("on_nats.py", self.urls[n], "work", n, f"worker{n}", mode,
-                            self.postgres.url()) for n in WORKERS]
 
 
 class WeftOnPostgres(Weft, WithPostgres):

@@ -1,5 +1,5 @@
-"""The part of a PostgreSQL worker that is the same for Weft and NATS: polars adds up a batch of
-orders, and one statement stores the totals."""
+"""The function of a PostgreSQL worker: polars adds up a batch of orders, and one statement stores
+the totals."""
 
 import array
 import time
@@ -56,24 +56,3 @@ def add(db: Connection, file: BinaryIO, mode: str) -> None:
     db.execute(UPSERT, list(map(_array, sums)))
     if mode:
         db.sent_us = orders["sent_us"].to_list()
-
-
-class Totals:
-    """Like totals.Totals, for a NATS worker, which stores its offset with the totals."""
-
-    def __init__(self, url: str, name: str, mode: str) -> None:
-        self._db = connect(url, name)
-        self._name = name
-        self._mode = mode
-        self._db.execute("INSERT INTO offsets VALUES (%s, 0)", (name,))
-        self._db.commit()
-        self.last_batch = 0
-
-    def add(self, number: int, file: BinaryIO) -> None:
-        add(self._db, file, self._mode)
-        self._db.execute("UPDATE offsets SET number = %s WHERE worker = %s", (number, self._name))
-        self._db.commit()
-        self.last_batch = number
-
-    def close(self) -> None:
-        self._db.close()

@@ -90,10 +90,6 @@ class System:
         self.check(until)
         self.programs.clear()
 
-    def finish_job(self) -> None:
-        """Waits until all results are stored."""
-        self.finish()
-
     def check(self, until: float) -> None:
         """Pauses briefly, and raises an error if a process has failed or the time is up."""
         for process in self.programs + self.servers:
@@ -211,8 +207,6 @@ class OneWorkerOfTwenty(OneWorkerOfThree):
 
 
 class Nats(System):
-    copies = 1
-
     def start(self) -> None:
         ports = free_ports(2 * len(WORKERS))
         self.urls = [f"nats://127.0.0.1:{port}" for port in ports]
@@ -224,7 +218,7 @@ class Nats(System):
         until = time.monotonic() + TIMEOUT_S
         while (self.dir / "log").read_text().count("Server is ready") < len(WORKERS):
             self.check(until)
-        self.python("on_nats.py", self.urls[0], "create", self.copies)
+        self.python("on_nats.py", self.urls[0], "create")
         self.finish()
 
     def start_workers(self, *mode: str) -> list[Process]:
