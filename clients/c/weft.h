@@ -664,7 +664,7 @@ void weft_node_set_timeout(struct weft_node *node, int timeout_ms);
  * if no node is running. */
 int weft_node_wait(struct weft_node *node);
 
-/* Sends any request of docs/internals/requests.md, such as {"cmd":"info"}. Returns the JSON of the
+/* Sends any request of docs/reference/requests.md, such as {"cmd":"info"}. Returns the JSON of the
  * answer, which is valid until the next call, or NULL after an error or the timeout. */
 const char *weft_node_call(struct weft_node *node, const char *request);
 

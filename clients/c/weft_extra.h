@@ -70,7 +70,7 @@ struct weft_sink *weft_sink_open_committing(const char *path, const char *stage,
 
 /* Opens a committing sink for a program that was restarted before its sources had ended. `since` is
  * the latest epoch that was decided before the program's first start, as reported by `decided` in
- * the answer to the request "outcome" (docs/internals/requests.md). Named sources that have ended
+ * the answer to the request "outcome" (docs/reference/requests.md). Named sources that have ended
  * since that epoch count towards `sources`. */
 struct weft_sink *weft_sink_open_since(
         const char *path, const char *stage, uint32_t sources, uint64_t since);
@@ -117,7 +117,7 @@ struct weft_sink *weft_sink_attach_since(
 /* Attaches a committing sink with the format WEFT_WHOLE that shares the node's keys with other such
  * sinks. `number` is the sink's number before it was left out, or 0. `ended` is the number of its
  * sources that had ended when it detached, as reported by the request `status`. Nodes of earlier
- * releases close the connection; see the request `outcome` in docs/internals/requests.md. */
+ * releases close the connection; see the request `outcome` in docs/reference/requests.md. */
 struct weft_sink *weft_sink_attach_shared(int fd, const char *stage, uint32_t sources,
         uint32_t number, uint64_t since, uint32_t ended);
 

@@ -262,7 +262,7 @@ class Releases(ClusterTest, Stories, Voters):
             node.kill()
 
     def restart_and_stop(self, nodes):
-        """Prepares crashed nodes for a rollback, as docs/reference/compatibility.md describes.
+        """Prepares crashed nodes for a rollback, as CHANGELOG.md describes.
         Each node runs alone, so the voters stay the same."""
         for node in nodes:
             self.assertEqual(self.start_node(node.number).stop(), DONE)
@@ -451,10 +451,10 @@ class StoredStateWithExpect(StoredState):
 
 
 class Rollback(Releases):
-    """The procedure "Roll back to 0.3 or earlier" of docs/reference/compatibility.md."""
+    """The procedure "Roll back to 0.3 or earlier" of CHANGELOG.md."""
 
     def move_unfinished_files(self):
-        with open(os.path.join(ROOT, "docs/reference/compatibility.md"), encoding="utf-8") as page:
+        with open(os.path.join(ROOT, "CHANGELOG.md"), encoding="utf-8") as page:
             (command,) = (line for line in page if line.lstrip().startswith("find DIR "))
         subprocess.run(command.replace("DIR", self.files), shell=True, check=True)
 

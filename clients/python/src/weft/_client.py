@@ -84,18 +84,18 @@ class Node:
         self.kv = Keys(self)
 
     def call(self, command: str, timeout: Optional[float] = None, **fields: Any) -> Any:
-        """Sends any [JSON request](../internals/requests.md) with the given fields, and returns
+        """Sends any [JSON request](requests.md) with the given fields, and returns
         the decoded answer."""
         return run(_steps.call(self.path, command, fields),
                    deadline_of(self.timeout if timeout is None else timeout),
                    lambda: f"the node did not answer {command} in time")
 
     def info(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Returns the node's [identity and state](../internals/requests.md#info)."""
+        """Returns the node's [identity and state](requests.md#info)."""
         return dict(self.call("info", timeout))
 
     def health(self, timeout: Optional[float] = None) -> dict[str, Any]:
-        """Returns the node's [health](../internals/requests.md#the-node-and-the-cluster)."""
+        """Returns the node's [health](requests.md#the-node-and-the-cluster)."""
         return dict(self.call("health", timeout))
 
     def members(self, wait: int = 0, timeout: Optional[float] = None) -> list[dict[str, Any]]:
