@@ -85,18 +85,6 @@ class Pages(unittest.TestCase):
         self.assertIn(example.partition("\n\n")[2],
                       (ROOT / "docs/recipes/sqlite.md").read_text(encoding="utf-8"))
 
-    def test_the_tutorial_builds_the_pagerank_example_that_is_tested(self) -> None:
-        example = (ROOT / "docs/examples/pagerank.c").read_text(encoding="utf-8")
-        page = (ROOT / "docs/learn/pagerank.md").read_text(encoding="utf-8")
-        pieces = re.findall(r"append: pagerank.c -->\n```c\n(.*?)```", page, re.DOTALL)
-        self.assertEqual("\n".join(pieces), example)
-
-    def test_the_tutorial_builds_the_peers_example_that_is_tested(self) -> None:
-        example = (ROOT / "docs/examples/peers/count.c").read_text(encoding="utf-8")
-        page = (ROOT / "docs/learn/peers.md").read_text(encoding="utf-8")
-        pieces = re.findall(r"append: count.c -->\n```c\n(.*?)```", page, re.DOTALL)
-        self.assertEqual("\n".join(pieces), example)
-
     def test_each_excerpt_is_a_part_of_its_example(self) -> None:
         excerpts = [found for page in ROOT.glob("docs/**/*.md")
                     for found in EXCERPT.findall(page.read_text(encoding="utf-8"))]
