@@ -117,6 +117,7 @@ enum cli_flag_id {
     CLI_CHECKPOINTS,
     CLI_FORCE,
     CLI_SHOW,
+    CLI_RESOLVE,
     CLI_VERBOSE,
     CLI_LICENSES,
     CLI_SEED,

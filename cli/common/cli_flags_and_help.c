@@ -119,6 +119,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_FORCE] = {0, "force", NULL, CLI_NOTHING, 0, 0,
         "recover without a majority of the voters; the latest commits may be lost"},
     [CLI_SHOW] = {0, "show", NULL, CLI_NOTHING, 0, 0, "print every setting and where its value came from"},
+    [CLI_RESOLVE] = {0, "resolve", NULL, CLI_NOTHING, 0, 0, "also check that every seed resolves"},
     [CLI_VERBOSE] = {0, "verbose", NULL, CLI_NOTHING, 0, 0, "also print the Git commit and library versions"},
     [CLI_LICENSES] = {0, "licenses", NULL, CLI_NOTHING, 0, 0, "print the license notices of Weft and its libraries"},
     [CLI_SEED] = {0, "seed", "N", CLI_NUMBER, 0, UINT64_MAX, "random seed of the first run (overrides the scenario)"},
@@ -406,7 +407,7 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "switches to the first of them. If FILE is -, it reads standard input.",
         "weft keys rotate"},
     [CLI_CHECK_CONFIG] = {"check-config", "[FILE]", 0, 1, CLI_NO_TIMEOUT,
-        BIT(CLI_SHOW),
+        BIT(CLI_SHOW) | BIT(CLI_RESOLVE),
         "check a node's configuration for errors",
         "Checks FILE, or the settings that weft run would use. Each error is printed on one "
         "line, with its location. The exit code is 78 if there are errors.",

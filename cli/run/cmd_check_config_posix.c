@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <grp.h>
+#include <netdb.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -175,6 +176,27 @@ static void check_machine(struct settings *s)
     check_secrets(s, false);
 }
 
+static void check_seeds_resolve(struct settings *s)
+{
+    for (size_t i = 0; i < s->conf.cluster.seed.count; i++) {
+        const char *host = s->conf.cluster.seed.items[i].host;
+        struct addrinfo *found;
+        struct addr literal;
+        int status;
+
+        if (addr_parse_host(bytes_text(host), &literal)) {
+            continue;
+        }
+        status = getaddrinfo(host, NULL, &(struct addrinfo){.ai_socktype = SOCK_DGRAM}, &found);
+        if (status == 0) {
+            freeaddrinfo(found);
+        } else {
+            conf_report_add(&s->report, "cluster.seed: cannot resolve \"%s\": %s", host,
+                    gai_strerror(status));
+        }
+    }
+}
+
 /* Host names are not resolved here, so a name may be any node. */
 static bool has_other_seeds(const struct conf *conf)
 {
@@ -258,6 +280,9 @@ int cmd_check_config(const struct cli *cli)
     warn_of_overrides(&s->conf);
     conf_check(&s->conf, &s->report);
     check_machine(s);
+    if (cli->flag[CLI_RESOLVE].given) {
+        check_seeds_resolve(s);
+    }
     warn_of_missing_expect(&s->conf);
     is_valid = s->report.mistakes == 0;
     if (cli_is_json(cli)) {

@@ -41,6 +41,14 @@ spec:
             - {name: WEFT_GOSSIP_BIND, value: "0.0.0.0:7741"}
             - {name: WEFT_SHUFFLE_BIND, value: "0.0.0.0:7742"}
             - {name: WEFT_SECURITY_KEY_FILE, value: /run/secrets/weft.key}
+          # A pod with a mistyped seed would still join, because the older pods find it through the
+          # Service. This probe stalls such a rollout at its first pod.
+          startupProbe:
+            exec:
+              command: [weft, check-config, --resolve]
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 60
           # A node that is alone counts as healthy. This probe demands a second node, so a rollout
           # stalls if its pods cannot join. It needs at least two replicas.
           readinessProbe:

@@ -99,6 +99,12 @@ class DevCluster(DevTest):
                    lambda: dev.send_signal(signal.SIGHUP) or dev.poll() is not None, every=0.005)
         self.assertNotIn("killed", self.finish(dev))
 
+    def test_seed_that_does_not_resolve_is_an_error_only_on_request(self):
+        check = "weft check-config -s 'cluster.seed=localhost:7741 127.0.0.2:7741"
+        self.shell(f"{check}' --resolve && {check} mistyped.invalid:7741'")
+        said = self.shell(f"{check} mistyped.invalid:7741' --resolve", 78)
+        self.assertIn('cannot resolve "mistyped.invalid"', said)
+
     def test_socket_variable_that_overrides_an_explicit_file_causes_a_warning(self):
         self.dev()
         second = self.shell("sed -n 's/^socket *= *//p' weft-dev/2.ini").strip()
