@@ -138,9 +138,6 @@ class Serf(Members):
     def joined(self):
         return r"EventMemberJoin: (\S+)", self.size
 
-    def died(self, number):
-        return f"EventMemberFailed: n{number} "
-
     def watch(self):
         """Serf logs every change of a tag anyway."""
 
@@ -174,6 +171,8 @@ def measure_membership(members):
             lambda n=number, c=command: members.spawn(n, c), members.numbers, pattern))
     found["a KV entry or tag is everywhere", "s"] = statistics.median(spreads)
     assert all(process.poll() is None for process in processes)
+    if isinstance(members, Serf):
+        return found  # The time until a death would only compare the default timeouts.
     found["a frozen node is dead everywhere", "s"] = members.time_death(size, signal.SIGSTOP)
     found["a killed node is dead everywhere", "s"] = members.time_death(size - 1, signal.SIGKILL)
     return found
@@ -270,6 +269,10 @@ def bench_size(size, rounds):
     pairs = [[in_new_cluster(measure_membership, system, size) for system in (Weft, Serf)]
              for _ in range(rounds)]
     for row in pairs[0][0]:
+        if row not in pairs[0][1]:
+            median = statistics.median(own[row] for own, _ in pairs)
+            rows.tell(f"{size} nodes: {row[0]}", median, row[1])
+            continue
         rows.compare(f"{size} nodes: {row[0]}", row[1], "Serf", [own[row] for own, _ in pairs],
                      [other[row] for _, other in pairs])
     runs = [in_new_cluster(measure_commits, Weft, size) for _ in range(rounds)]

@@ -8,8 +8,8 @@ and process ids of their own. Every command must succeed. The standard output of
 the `text` block that directly follows it, or be empty if there is none. In expected output, "..."
 matches the rest of a value or line, and the number of spaces between words does not matter.
 A page that uses DATABASE_URL gets a PostgreSQL server, on which the commands of docs/learn/setup.md
-create the database. `cc` finds the C library that was built with WEFT, and the examples of this tree
-replace the installed ones.
+create the database. `cc` finds the C library that was built with WEFT, and the examples of this
+tree replace the installed ones.
 
 An HTML comment on the line above a block, which readers do not see, changes how it is treated:
 
@@ -17,7 +17,6 @@ An HTML comment on the line above a block, which readers do not see, changes how
     <!-- output not shown -->       its output is not compared
     <!-- in another terminal -->    it runs in the background, and `wait` does not wait for it
     <!-- file: NAME -->             the block, in any language, is saved under this name
-    <!-- append: NAME -->           the block is added to the end of this file
 """
 
 import contextlib
@@ -45,7 +44,6 @@ NEEDS = {"curl": "curl", "duckdb": "duckdb", "sqlite3": "sqlite3", "DATABASE_URL
          "pv --": "pv", "import pyarrow": "readers"}
 BLOCK = re.compile(r"^(?:<!-- (?P<note>[^\n]*) -->\n)?```(?P<language>\w*)\n(?P<code>.*?)^```\n"
                    r"(?:\n```text\n(?P<output>.*?)^```\n)?", re.MULTILINE | re.DOTALL)
-REDIRECTIONS = {"file": ">", "append": ">>"}
 
 # Ending the first process of the namespace ends everything that the page left running.
 ISOLATE = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child",
@@ -78,8 +76,8 @@ def read_steps(path: pathlib.Path) -> list[Step]:
         heading = page[:block.start()].rpartition("\n## ")[2].partition("\n")[0]
         note, code = block["note"] or "", block["code"].replace(EXAMPLES, OWN_EXAMPLES)
         kind, _, name = note.partition(": ")
-        if kind in REDIRECTIONS:
-            script = f"cat {REDIRECTIONS[kind]} {name} <<'END_OF_FILE'\n{code}END_OF_FILE\n"
+        if kind == "file":
+            script = f"cat > {name} <<'END_OF_FILE'\n{code}END_OF_FILE\n"
             steps.append(Step(place, heading, script, ""))
         elif block["language"] != "sh" or note.startswith("not run: "):
             continue

@@ -83,7 +83,7 @@ class Services(unittest.TestCase):
                             "/etc/clicks.env")
         self.start_like_clicks("store-logs.service",
                                "ExecStart=/opt/logs/bin/python /opt/logs/store_logs.py")
-        self.start_like_clicks("follow-log.service", block(page, "ExecStart=/usr/bin/weft send"))
+        self.start_like_clicks("follow-log.service", block(page, "ExecStart=weft send"))
         rows = []
         for number, fault in enumerate((["start"], ["restart"], ["kill", "--signal=KILL"])):
             run("systemctl", *fault, "weft")
@@ -115,7 +115,7 @@ class Services(unittest.TestCase):
     def test_nightly_job_is_scheduled_and_commits_its_file(self):
         page, export = "learn/shell-job.md", "day,customer,cents\n2026-03-01,ada,1200\n"
         self.start_like_clicks("billing.service",
-                               "StateDirectory=billing\n" + block(page, "ExecStart=/usr/bin/weft"))
+                               "StateDirectory=billing\n" + block(page, "ExecStart=weft"))
         run("install", "-d", "-o", "weft", "/srv/billing", "/srv/billing/exports")
         write("/srv/billing/nightly.sh", block(page, "flock").replace("--sinks 3", "--sinks 1"))
         write("/srv/billing/exports/2026-03-01.csv", export)

@@ -17,7 +17,6 @@ from typing import (
     Iterator,
     Optional,
     Sequence,
-    SupportsIndex,
     TypeVar,
     Union,
 )

@@ -144,7 +144,7 @@ class PeerStream(SourceStream):
         return True
 
     def _sending(self, start: bytes, rest: Buffer, count: int) -> Changes:
-        """Returns the changes that send a frame of `count` records, which are given in two parts."""
+        """Returns the changes that send a frame of `count` records, given in two parts."""
         head = wire.data_head(len(start) + len(rest), self.sent) + start
         size = len(head) + len(rest)
         self.unwritten_bytes += size

@@ -29,7 +29,8 @@ from ._peer_waits import Call, Caller, Kind, Waits
 from ._protocol import FRAME_BYTES, WeftError
 from ._threads import Wakeup
 
-BRIEF_S = 0.05  # A receive takes the shortcut for so long. A second thread may be noticed this late.
+# A receive takes the shortcut for so long. A second thread may be noticed this late.
+BRIEF_S = 0.05
 
 
 class _Thread(threading.local):
