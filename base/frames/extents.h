@@ -23,8 +23,8 @@ struct extents {
     struct extent items[EXTENTS_MAX]; /* They are sorted by offset. */
 };
 
-/* Finds `size` free bytes in a region of `capacity` bytes, without allocating them. Returns false if
- * there are none, or if the table is full. */
+/* Finds `size` free bytes in a region of `capacity` bytes, without allocating them. Returns false
+ * if there are none, or if the table is full. */
 bool extents_find(const struct extents *all, size_t capacity, size_t size, uint32_t *offset);
 
 /* Allocates the range that extents_find has returned, or its beginning. */

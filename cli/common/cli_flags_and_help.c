@@ -108,7 +108,7 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_NODES] = {0, "nodes", "N", CLI_NUMBER, 1, CLI_DEV_NODES_MAX, "number of nodes in a new cluster (default: 3)"},
     [CLI_DIR] = {0, "dir", "DIR", CLI_TEXT, 0, 0, "directory in which the command keeps its state"},
     [CLI_DIRECT_OUTPUT] = {0, "direct-output", NULL, CLI_NOTHING, 0, 0,
-        "let the copies of PROGRAM write directly, which keeps their order but can mix their lines"},
+        "let the copies of PROGRAM write directly, which keeps the order but can mix lines"},
     [CLI_MAX_BYTES] = {0, "max-bytes", "SIZE", CLI_SIZE, 0, 0,
         "stop accepting input while DIR holds about this much data (default: 4GiB)"},
     [CLI_OK_EXIT] = {0, "ok-exit", "N,N,…", CLI_TEXT, 0, 0,

@@ -183,7 +183,8 @@ void process_drain(struct process *p)
 
 /* --- turns of the loop --- */
 
-/* The read before a turn's first event is not timed, but the thread's processor time includes it. */
+/* The read before a turn's first event is not timed, but the thread's processor time includes
+ * it. */
 static void count_processor_time(struct node_loop_stats *loop)
 {
     struct timespec t;
@@ -238,8 +239,8 @@ static void arm_deadline(struct process *p)
     uv_timer_start(&p->deadline, on_deadline, deadline_ms > now_ms ? deadline_ms - now_ms : 0, 0);
 }
 
-/* Measures the turn from its first event. libuv could measure its waits instead, but would then make
- * a second system call for each. */
+/* Measures the turn from its first event. libuv could measure its waits instead, but would then
+ * make a second system call for each. */
 void process_before_wait(uv_prepare_t *prepare)
 {
     struct process *p = prepare->data;

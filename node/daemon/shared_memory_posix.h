@@ -4,8 +4,8 @@
 #include <stdint.h>
 #include <sys/socket.h>
 
-/* Maps a new file in memory, and stores its descriptor in `fd`. Returns NULL on failure. The size is
- * sealed, because a program that truncated the file would crash the node. */
+/* Maps a new file in memory, and stores its descriptor in `fd`. Returns NULL on failure. The size
+ * is sealed, because a program that truncated the file would crash the node. */
 uint8_t *shared_memory_map(size_t bytes, int *fd);
 
 void shared_memory_release_pages(uint8_t *memory, size_t bytes);

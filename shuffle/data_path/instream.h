@@ -127,8 +127,8 @@ struct shuffle_instream *shuffle_instream_of_source(
 struct shuffle_instream *shuffle_instream_next(
         const struct shuffle_streams *st, const struct shuffle_instream *after);
 
-/* Stores the records as shuffle_window_store does. Returns false if they are out of sequence, exceed the credit,
- * or are malformed. */
+/* Stores the records as shuffle_window_store does. Returns false if they are out of sequence,
+ * exceed the credit, or are malformed. */
 bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_data *data, struct block **own);
 

@@ -150,8 +150,8 @@ bool shuffle_outstream_make_room(
  * waiting for credit. */
 bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the earlier records, and requests credit for a large record of `bytes`. Returns true if that
- * record has credit. */
+/* Sends the earlier records, and requests credit for a large record of `bytes`. Returns true if
+ * that record has credit. */
 bool shuffle_outstream_prepare_large(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes);
 

@@ -15,8 +15,8 @@
  * SHUFFLE_NOISE_REKEY_MESSAGES messages, or at most 4 GiB.
  *
  * After the handshake, a direction can switch to AEGIS-128L, which is no part of Noise. Its key
- * then becomes a chain key. At the switch and at each change of the key, crypto_kdf derives the next
- * chain key and the cipher's key from it. The nonce keeps counting.
+ * then becomes a chain key. At the switch and at each change of the key, crypto_kdf derives the
+ * next chain key and the cipher's key from it. The nonce keeps counting.
  *
  * Secrets of the handshake are wiped by `split`. */
 #pragma once

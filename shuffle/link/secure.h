@@ -11,8 +11,9 @@
  * message is preceded by its length, u16 BE.
  *
  * Empty transport messages negotiate the cipher, and earlier releases ignore them. A node's first
- * one offers AEGIS. Once both nodes have offered it, each sends a second one, after which its messages
- * use AEGIS. They are authenticated and numbered like all messages, so nobody can remove an offer.
+ * one offers AEGIS. Once both nodes have offered it, each sends a second one, after which its
+ * messages use AEGIS. They are authenticated and numbered like all messages, so nobody can remove
+ * an offer.
  *
  * Message boundaries are independent of frame boundaries. A message encrypts up to
  * SHUFFLE_SECURE_PLAIN_BYTES directly from the blocks of the outbox. Received messages are

@@ -26,8 +26,8 @@ bool shuffle_handle_why_refused(const struct shuffle_streams *st,
 uint64_t shuffle_handle_find_node(
         const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Sends ROSTER and PEERS to a handle's sink if the list has changed. A client that is not reading is
- * sent only the latest list, once it reads again. */
+/* Sends ROSTER and PEERS to a handle's sink if the list has changed. A client that is not reading
+ * is sent only the latest list, once it reads again. */
 void shuffle_handle_update_peers(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Gives up the earlier streams that `in` waits for in vain. Call it when its first records

@@ -1,5 +1,5 @@
-/* A peer's source and sink that use shared memory in any way, and scribble on it. The node must stay
- * within the area and its budget, copy nothing without credit, and free all memory.
+/* A peer's source and sink that use shared memory in any way, and scribble on it. The node must
+ * stay within the area and its budget, copy nothing without credit, and free all memory.
  *
  * The input is a list of steps: a client and an event. */
 #include "base/xmalloc.h"

@@ -24,8 +24,8 @@ struct peer_area {
 /* Unmaps the area, and prepares the struct for another connection. Sends nothing. */
 void peer_area_close(struct peer_area *a);
 
-/* Notes a DATA frame on the socket, and asks for an area after the first large one. The node must be
- * of release 0.10 or later. */
+/* Notes a DATA frame on the socket, and asks for an area after the first large one. The node must
+ * be of release 0.10 or later. */
 void peer_area_request(struct peer_area *a, size_t frame_bytes);
 
 /* Handles AREA and FREE, and ignores other frames. A source must have no open frame. */

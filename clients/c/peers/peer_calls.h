@@ -7,8 +7,8 @@
  *     }
  *
  * A sleep ends at `outcome.retry_ms`, or with a call of `outcome.wake`. Unless the
- * call is parked, it also ends when a socket is ready or peer_handle_changes rises. Each step serves
- * all sockets, which is why every call that waits also receives. */
+ * call is parked, it also ends when a socket is ready or peer_handle_changes rises. Each step
+ * serves all sockets, which is why every call that waits also receives. */
 #pragma once
 
 #include "clients/c/peers/peer_handle.h"

@@ -1,8 +1,9 @@
 /* Fair queuing and barrier alignment: the messages that a peer's program has not read yet.
  *
  * Each sender has a queue of chunks, which also holds the notices LOST and RESET about it. Without
- * options, chunks are read in the order of their arrival. With an option, the queues take turns, and
- * a turn ends with its chunk or after PEER_TURN_MESSAGES. JOINED and LEFT precede everything else.
+ * options, chunks are read in the order of their arrival. With an option, the queues take turns,
+ * and a turn ends with its chunk or after PEER_TURN_MESSAGES. JOINED and LEFT precede everything
+ * else.
  *
  * With WEFT_PEERS_ALIGN, a message that is not a record is called an *event*. An event ends the
  * turn, and a barrier also pauses its queue.

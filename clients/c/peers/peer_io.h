@@ -28,7 +28,7 @@ enum peer_io_event {
 struct peer_connection {
     int fd; /* -1 while there is no connection. */
     uint64_t key; /* The id of the receiving peer, or 0 for the handle's sink. */
-    int area_fd; /* The descriptor that the node has passed, or -1. Only the table uses this field. */
+    int area_fd; /* The descriptor that the node has passed, or -1. Only the table uses it. */
 };
 
 struct peer_io {

@@ -4,8 +4,8 @@
  * makes the decisions, and this file performs them.
  *
  * Sends that have to wait stand in the *line* of their source, in the order of their calls. Whoever
- * finds room performs all sends that fit, and wakes their callers. If each thread had to perform its
- * own send, busy threads would take turns after every record, and the line would never end. */
+ * finds room performs all sends that fit, and wakes their callers. If each thread had to perform
+ * its own send, busy threads would take turns after every record, and the line would never end. */
 #pragma once
 
 #include "clients/c/packer.h"

@@ -13,7 +13,8 @@ struct key {
     size_t size;
 };
 
-/* Finds the part of a row that selects its peer. Returns NULL, or else what is wrong with the row. */
+/* Finds the part of a row that selects its peer. Returns NULL, or else what is wrong with the
+ * row. */
 const char *query_find_key(const char *row, struct key *key);
 
 /* Adds a valid row to the state. Rows arrive in no particular order. */

@@ -4,8 +4,8 @@
  * peer joins, and when a message may have been lost. Every message carries its epoch. A peer adopts
  * any higher epoch that arrives, and drops the messages of lower ones.
  *
- * A function that returns false has begun a new epoch. The caller must then align a barrier with the
- * flag ROLLBACK, and restore the snapshot on which the peers have agreed. */
+ * A function that returns false has begun a new epoch. The caller must then align a barrier with
+ * the flag ROLLBACK, and restore the snapshot on which the peers have agreed. */
 #pragma once
 
 #include <stdbool.h>
@@ -36,7 +36,8 @@ void recovery_open(size_t peer_count);
 bool recovery_send(const char *row, struct key key);
 
 /* Sends the batches and then a barrier, and receives until it has the barriers of all peers. Until
- * the next call, the query's state contains exactly the rows that were sent before those barriers. */
+ * the next call, the query's state contains exactly the rows that were sent before those
+ * barriers. */
 bool recovery_align(uint64_t snapshot, uint64_t flags, struct agreement *agreement);
 
 void recovery_close(void);

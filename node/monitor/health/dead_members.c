@@ -168,8 +168,8 @@ void node_forget_member(struct node *n, uint64_t id)
 
 /* --- removed members --- */
 
-/* Returns the number of members that were alive when `lost` was last heard. Gossip still lists them,
- * because any that have died did so later. */
+/* Returns the number of members that were alive when `lost` was last heard. Gossip still lists
+ * them, because any that have died did so later. */
 static size_t size_before_loss(const struct node *n, const struct gossip_member *lost)
 {
     uint64_t heard_ms = lost->phi.last_heartbeat_ms;

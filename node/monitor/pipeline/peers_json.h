@@ -1,8 +1,8 @@
 /* The peers of a stage, in a node's summary and in the answer to the request `pipeline`.
  *
- * Each node reports its own peer, and its waits and losses towards the others. Back-pressure spreads
- * upstream, so a peer counts as *slow* only if others wait for it while it waits for nobody. Such
- * findings are notes, and do not change the state of the stage. */
+ * Each node reports its own peer, and its waits and losses towards the others. Back-pressure
+ * spreads upstream, so a peer counts as *slow* only if others wait for it while it waits for
+ * nobody. Such findings are notes, and do not change the state of the stage. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -16,6 +16,7 @@ void pipeline_peers_write(
 void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stage,
         const struct pipeline_node *node, struct json_object *row);
 
-/* Appends at most `limit` rows, and returns how many it left out. Peers that have gone come last. */
+/* Appends at most `limit` rows, and returns how many it left out. Peers that have gone come
+ * last. */
 size_t pipeline_peers_answer(struct json_object *rows, const struct node *n,
         const struct pipeline_stage *stage, size_t limit);

@@ -2,9 +2,10 @@
  *
  *     mesh SELF BYTES RECORDS ROUNDS NODE_PID
  *
- * In a round, each program sends RECORDS to both others, and awaits their barriers. If RECORDS is 0,
- * a round is a request from program 1 and the reply of program 2. A third as many rounds warm up.
- * The output is the elapsed time, and the processor time of this program and its node, in seconds. */
+ * In a round, each program sends RECORDS to both others, and awaits their barriers. If RECORDS is
+ * 0, a round is a request from program 1 and the reply of program 2. A third as many rounds warm
+ * up. The output is the elapsed time, and the processor time of this program and its node, in
+ * seconds. */
 #define _POSIX_C_SOURCE 200809L
 
 #include <stdio.h>

@@ -21,7 +21,8 @@ void transport_open(unsigned self);
 void transport_send(unsigned to, const void *record, size_t size);
 void transport_send_barrier(unsigned to, struct stamp stamp);
 
-/* Passes messages to mesh_on_message: all that have arrived, or at least one if `may_wait` is set. */
+/* Passes messages to mesh_on_message: all that have arrived, or at least one if `may_wait` is
+ * set. */
 void transport_receive(bool may_wait);
 void transport_close(void);
 

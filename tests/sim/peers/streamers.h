@@ -1,12 +1,13 @@
-/* Streaming programs on the library's real cores. Each has one thread and blocking sends. They check
- * these invariants:
+/* Streaming programs on the library's real cores. Each has one thread and blocking sends. They
+ * check these invariants:
  *
  *   - The messages of a pair arrive in order and at most once, and LOST precedes every hole.
  *   - Nothing of a paused sender is returned, and it gets no loan. Together with the first
  *     invariant, this makes every aligned cut consistent.
  *   - JOINED and LEFT alternate for each node.
  *   - An inbox stays within its bound.
- *   - Without faults there is no hole, no LOST and no RESET, no send gives up, and no flush fails. */
+ *   - Without faults there is no hole, no LOST and no RESET, no send gives up, and no flush
+ *     fails. */
 #pragma once
 
 #include "tests/sim/peers/library.h"

@@ -1,6 +1,6 @@
-/* The programs of streamers.h under random leaves and faults. Half of the trials have only leaves and
- * reconnections, and must lose nothing. After the last event, every program must make progress, and
- * then all must be able to leave. */
+/* The programs of streamers.h under random leaves and faults. Half of the trials have only leaves
+ * and reconnections, and must lose nothing. After the last event, every program must make progress,
+ * and then all must be able to leave. */
 #pragma once
 
 #include "tests/sim/peers/counter_watch.h"
