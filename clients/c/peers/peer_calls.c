@@ -45,7 +45,7 @@ static int check_send(struct peer_handle *h, const struct peer_send *send, struc
         return error_set(err, PEER_NODE_DOWN, "the local node is shutting down");
     }
     if (rc == WEFT_OK && has_left(h, send->node)) {
-        return error_set(err, PEER_ABSENT, "that peer has left");
+        return error_set(err, PEER_ABSENT, "that peer has left or was lost");
     }
     return rc;
 }

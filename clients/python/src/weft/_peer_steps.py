@@ -318,7 +318,7 @@ class PeerSteps:
         if core.is_node_stopping:
             return "the local node is shutting down"
         if node in core.departed or (node == core.id and core.is_leaving):
-            return "that peer has left"
+            return "that peer has left or was lost"
         if stream := core.streams.get(node):
             self._sockets.serve(stream)  # An idle stream may have ended, and the message vanish.
             refusal, stream.refusal = stream.refusal, ""
