@@ -165,6 +165,7 @@ void peer_inbox_push_notice(
     struct peer_chunk *chunk = peer_chunks_new(&in->chunks, reason.size, reason);
     struct peer_queue *q = &in->changes;
 
+    assert(in != NULL);
     if (kind == WEFT_MESSAGE_LOST || kind == WEFT_MESSAGE_RESET) {
         q = find_or_add(in, node);
     }
