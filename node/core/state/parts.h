@@ -113,6 +113,7 @@ struct node_encryption {
 /* A member that died, and that gossip has since removed. */
 struct node_gone {
     uint64_t id;
+    uint64_t heard_ms;
     uint64_t removed_ms;
     /* So many live members make up for its loss. SIZE_MAX if it had a disk, which may be missed. */
     size_t cluster_size;
@@ -121,9 +122,11 @@ struct node_gone {
 
 /* A member that was replaced or forgotten, as it was last heard. */
 struct node_dismissal {
-    uint64_t id;
+    uint64_t id; /* This field and the next three are 0 if gossip had removed the member. */
     uint64_t generation;
     uint64_t heartbeat;
+    uint64_t heard_ms;
+    uint64_t replaced_ms; /* When its namesake appeared, or 0 if it was forgotten. */
 };
 
 /* The removed members, oldest first (node/monitor/health/dead_members.c). */

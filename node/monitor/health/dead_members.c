@@ -44,14 +44,18 @@ static bool has_dismissal(const struct node *n, const struct gossip_member *m)
     return false;
 }
 
-static void dismiss(struct node *n, uint64_t id)
+static void dismiss(struct node *n, uint64_t id, uint64_t replaced_ms)
 {
     const struct gossip_member *m = node_member(n, id);
+    struct node_dismissal *d = &n->gone.dismissals[n->gone.dismissals_count++ % NODE_GONE_MAX];
 
     drop(n, id);
+    *d = (struct node_dismissal){.replaced_ms = replaced_ms};
     if (m != NULL) {
-        n->gone.dismissals[n->gone.dismissals_count++ % NODE_GONE_MAX] = (struct node_dismissal){
-                .id = id, .generation = m->id.generation, .heartbeat = m->heartbeat};
+        d->id = id;
+        d->generation = m->id.generation;
+        d->heartbeat = m->heartbeat;
+        d->heard_ms = m->phi.last_heartbeat_ms;
     }
 }
 
@@ -139,13 +143,13 @@ void node_gone_read_entry(
     }
     if (bytes_starts_with(key, bytes_text(NODE_FORGET_MEMBER_PREFIX)) &&
             bytes_to_u64(bytes_skip(key, strlen(NODE_FORGET_MEMBER_PREFIX)), &id)) {
-        dismiss(n, id);
+        dismiss(n, id, 0);
     } else if (bytes_equal_text(key, NODE_NAME_KEY) && gossip_member_node_id(m, &id) &&
                has_new_id(n, m, id)) {
         uint64_t replaced = find_replaced(n, m);
 
         if (replaced != 0) {
-            dismiss(n, replaced);
+            dismiss(n, replaced, m->added_ms);
         }
     }
 }
@@ -156,7 +160,7 @@ void node_forget_member(struct node *n, uint64_t id)
     char value[FORMAT_TEXT_BYTES];
     struct error err;
 
-    dismiss(n, id);
+    dismiss(n, id, 0);
     (void)snprintf(key, sizeof(key), NODE_FORGET_MEMBER_PREFIX "%" PRIu64, id);
     /* The value differs each time, so that a repeated order is gossiped again. */
     (void)snprintf(value, sizeof(value), "%" PRIu64, n->now_ms);
@@ -186,6 +190,19 @@ static size_t size_before_loss(const struct node *n, const struct gossip_member 
     return size;
 }
 
+/* Counts the nodes that came after this loss, but have replaced a namesake that died earlier. */
+static size_t count_other_replacements(const struct node *n, const struct node_gone *gone)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < MIN(n->gone.dismissals_count, NODE_GONE_MAX); i++) {
+        const struct node_dismissal *d = &n->gone.dismissals[i];
+
+        count += d->heard_ms <= gone->heard_ms && gone->heard_ms < d->replaced_ms;
+    }
+    return count;
+}
+
 void node_drop_replaced(struct node *n)
 {
     size_t live = 0;
@@ -199,8 +216,11 @@ void node_drop_replaced(struct node *n)
         live += gossip_member_is_live(m) && !node_member_has_left(m);
     }
     for (size_t i = n->gone.count; i > 0; i--) {
-        if (live >= n->gone.members[i - 1].cluster_size) {
-            drop(n, n->gone.members[i - 1].id);
+        const struct node_gone *gone = &n->gone.members[i - 1];
+
+        if (live >= gone->cluster_size &&
+                live - gone->cluster_size >= count_other_replacements(n, gone)) {
+            drop(n, gone->id);
         }
     }
 }
@@ -222,7 +242,10 @@ void node_note_removed(struct node *n, const struct gossip_member *m)
         drop(n, n->gone.members[0].id);
     }
     gone = &n->gone.members[n->gone.count++];
-    *gone = (struct node_gone){.id = id, .removed_ms = n->now_ms, .cluster_size = SIZE_MAX};
+    *gone = (struct node_gone){.id = id,
+            .heard_ms = m->phi.last_heartbeat_ms,
+            .removed_ms = n->now_ms,
+            .cluster_size = SIZE_MAX};
     if (node_member_value(m, NODE_EPOCHS_KEY).size == 0) {
         gone->cluster_size = size_before_loss(n, m);
     }

@@ -436,7 +436,8 @@ TEST(latest_dead_members_are_listed_for_a_week)
     n->now_ms = now_ms;
     assert_int_equal(n->gone.count, 1);
     for (uint64_t id = 100; n->gone.count < NODE_GONE_MAX; id++) {
-        n->gone.members[n->gone.count++] = (struct node_gone){.id = id, .removed_ms = now_ms};
+        n->gone.members[n->gone.count++] =
+                (struct node_gone){.id = id, .removed_ms = now_ms, .cluster_size = SIZE_MAX};
     }
     world_apply(w, 2, WORLD_KILL);
     world_run(w, DETECTION_MS + 2 * GRACE_MS);
