@@ -412,3 +412,30 @@ TEST(close_is_clean_only_directly_after_a_flush)
         fake_node_close(&node, &h);
     }
 }
+
+HANDLE_TEST(list_waits_until_enough_peers_are_present)
+{
+    const struct peer_call list = {.kind = PEER_CALL_LIST, .wanted = 4};
+
+    attach(0);
+    assert_int_equal(run(list), WEFT_AGAIN);
+    assert_non_null(strstr(call.outcome.reason.text, "which has only 3"));
+    list_peers(4, true);
+    assert_int_equal(run(list), WEFT_OK);
+}
+
+HANDLE_TEST(invalid_stage_or_option_fails_the_handle_with_its_cause)
+{
+    const char *const stages[] = {"two words", "laminar", "mesh"};
+    const char *const causes[] = {"name of a stage", "is reserved", "options are 64"};
+
+    attach(0);
+    for (size_t i = 0; i < 3; i++) {
+        struct peer_handle other = {.flushed_bytes = 0};
+        struct error err;
+
+        peer_handle_init(&other, &h.sockets.io, stages[i], 64);
+        assert_int_equal(peer_handle_check(&other, &err), PEER_INVALID);
+        assert_non_null(strstr(err.text, causes[i]));
+    }
+}
