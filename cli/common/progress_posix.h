@@ -12,7 +12,8 @@
 
 enum {
     PROGRESS_MS = 200, /* minimum time between two updates of the line */
-    /* A short command draws no counts, which would mix with the output of a background job. */
+    /* A short command draws no counts, which would mix with the output of a background job.
+     * This time must not exceed the time that PROGRESS_SAMPLES samples cover. */
     PROGRESS_QUIET_MS = 1000,
     PROGRESS_LONG_MS = 3000, /* a wait is reported after this time */
     PROGRESS_TYPED_MS = 500, /* replaces PROGRESS_LONG_MS if the user is typing the records */

@@ -7,9 +7,9 @@
 #include "base/xmalloc.h"
 
 enum {
-    BASE_BYTES = 1 << 20, /* One sender needs so much, and room for two frames. */
-    SINK_SENDERS = 4, /* A sink's area is large enough for so many busy senders. */
-    BUSY_FILLS = 4, /* A connection is busy once it has carried so many times a sender's need. */
+    BASE_BYTES = 1 << 20, /* The space for one sender, in addition to two of its frames. */
+    SINK_SENDERS = 4, /* The number of busy senders for which a sink's area has room. */
+    BUSY_FILLS = 4, /* A connection is busy after this many times the space for one sender. */
     IDLE_MS = 2000,
 };
 
@@ -34,7 +34,8 @@ static void recall(struct local *l, uint32_t client)
     push_frame(l, client, SHUFFLE_TAG_AREA, &(struct shuffle_wire_area){SHUFFLE_AREA_RECALL, 0});
 }
 
-/* Counts a DATA frame. A busy connection is offered an area, or gives up one that is too small. */
+/* Counts a DATA frame. Once the connection is busy, this offers it an area. If its current area is
+ * too small, that area is recalled first. */
 static void note_frame(struct local *l, uint64_t now_ms, uint32_t client, size_t frame_bytes)
 {
     struct area *a = l->clients[client].area;

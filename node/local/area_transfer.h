@@ -2,8 +2,8 @@
  * of the node sees only DATA frames.
  *
  * The node never parses shared memory. It copies a source's frame into a block first, and never
- * reads what it has written for a sink. A program that scribbles on its area can therefore do no
- * more than one that writes the same bytes to its socket.
+ * reads what it has written for a sink. Garbage in a program's area is therefore no more
+ * harmful than garbage on its socket.
  *
  * A few bytes of SHARED can stand for megabytes, so each frame is copied only when its stream has
  * credit for it. Until then, the node holds the later input, and does not read from that client. */

@@ -22,7 +22,7 @@
  *
  * Between peers, a window may grow to three large records, so that several travel in each round
  * trip. It does so only as far as the receiver has acknowledged in the last 50 ms, because a
- * barrier would otherwise wait longer behind a slow program.
+ * larger window would delay the barriers to a slow program.
  *
  * A frame that has a block of its own stays there. Other records are copied once, many at a time,
  * from the buffer that they were read into. For a sink of format 1 the copy drops the keys, unless

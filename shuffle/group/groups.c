@@ -244,6 +244,7 @@ static bool on_grant(struct shuffle_groups *all, struct shuffle_group *g,
     return true;
 }
 
+/* The text of GROUP_FAIL ends with a NUL byte if a member had started the run. */
 static bool says_started(struct bytes cause)
 {
     return cause.size > 0 && cause.data[cause.size - 1] == '\0';

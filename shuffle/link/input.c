@@ -133,7 +133,7 @@ static void handle_pong(
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
 }
 
-/* On a slow link, a PING can wait behind data for longer than `peer_timeout`. The accepting node
+/* On a slow link, earlier data can delay a PING for longer than `peer_timeout`. The accepting node
  * therefore sends PONG unasked while the pieces of a frame keep arriving. */
 static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *link)
 {

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 enum {
-    SHUFFLE_PAIRS_MAX = 128, /* A further peer replaces the one that was touched longest ago. */
+    SHUFFLE_PAIRS_MAX = 128, /* A full table evicts its least recently used entry. */
     SHUFFLE_PAIR_PERIOD_MS = 5000,
 };
 

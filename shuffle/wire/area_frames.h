@@ -1,9 +1,9 @@
 /* Shared memory between a peer's program and its node: the frames AREA, SHARED and FREE.
  *
- * A busy connection gets an *area*. Whoever sends DATA on that connection may put the whole frame
- * into the area, and send SHARED in its place. The receiver returns the space with FREE. The area
- * has no locks or cursors, because the socket orders everything. The socket also carries every
- * frame that is small or finds no room.
+ * A busy connection gets a region of shared memory, its *area*. The sender of a DATA frame may put
+ * the whole frame into the area, and send SHARED in its place. The receiver returns the space with
+ * FREE. The area has no locks or cursors, because the socket orders everything. The socket also
+ * carries every frame that is small or finds no room.
  *
  *   program              node
  *      │───── WANT ──────►│

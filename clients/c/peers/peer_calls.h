@@ -35,7 +35,8 @@ struct peer_call {
     struct weft_message *message;
 
     struct peer_outcome outcome;
-    bool is_parked; /* All its sends stand behind other sends, so the sockets do not concern it. */
+    /* Each send of this call is waiting for an earlier send, so the call need not poll. */
+    bool is_parked;
 
     uint64_t deadline_ms;
     uint64_t last_number; /* FLUSH waits for the streams up to this number. */

@@ -6,7 +6,8 @@
  * Independently of these states, the sink *fails* when its node refuses it or ends the connection.
  * The messages in the inbox can still be read then.
  *
- * A node of release 0.9 knows no credit, so the sink stops reading while the inbox is full. */
+ * A node of release 0.9 does not support credit, so the sink then stops reading while the inbox is
+ * full. */
 #pragma once
 
 #include "clients/c/peers/peer_sources.h"

@@ -3,9 +3,10 @@
  * Each source has its own connection and buffer, so a slow peer holds up no other. peer_link.h
  * makes the decisions, and this file performs them.
  *
- * Sends that have to wait stand in the *line* of their source, in the order of their calls. Whoever
- * finds room performs all sends that fit, and wakes their callers. If each thread had to perform
- * its own send, busy threads would take turns after every record, and the line would never end. */
+ * Each source queues its waiting sends in the order of their calls. That queue is its *line*. The
+ * thread that finds room performs all sends that fit, and wakes their callers. If each thread had
+ * to perform its own send, busy threads would take turns after every record, and the line would
+ * never end. */
 #pragma once
 
 #include "clients/c/packer.h"

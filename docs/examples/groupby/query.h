@@ -20,8 +20,10 @@ const char *query_find_key(const char *row, struct key *key);
 /* Adds a valid row to the state. Rows arrive in no particular order. */
 void query_add(const char *row);
 
-/* These write the state, and replace it with one that was written. With NULL, it becomes empty. */
+/* Writes the state to a snapshot. */
 void query_save(FILE *file);
+
+/* Replaces the state with the contents of a snapshot, or empties it if `file` is NULL. */
 void query_load(FILE *file);
 
 void query_print_result(FILE *file);

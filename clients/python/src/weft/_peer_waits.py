@@ -39,7 +39,7 @@ class Call:
     wake: Callable[[], None]  # The client sets this before the call begins.
     timeout_error: type[TimeoutError] = TimeoutError
     number = 0
-    is_parked = False  # It stands behind other calls in all its lines, and ignores the sockets.
+    is_parked = False  # Each send of this call waits for an earlier call, so it need not poll.
     may_overdraw = False
     earlier_receives = 0
     moved = -1, 0.0  # The bytes that had been written and taken, and when that last changed.
