@@ -4,7 +4,7 @@
 #include <string.h>
 
 enum {
-    LINE_BYTES = 64, /* Two ranges never share a line of the cache. */
+    LINE_BYTES = 64, /* Two ranges never share a cache line. */
 };
 
 bool extents_find(const struct extents *all, size_t capacity, size_t size, uint32_t *offset)

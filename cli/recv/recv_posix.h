@@ -31,7 +31,7 @@ struct cli;
 
 struct recv_options {
     const char *stage;
-    uint32_t sources; /* The input ends after so many sources, or never if this is 0. */
+    uint32_t sources; /* The input ends after this many sources, or never if this is 0. */
     uint32_t workers; /* The number of sinks that must attach to this node first, or 0. */
     enum output_mode mode;
     struct committer *committer; /* NULL if the records go to standard output */

@@ -18,7 +18,7 @@ void merger_init(struct merger *m, int fd, size_t feeds_count)
     struct stat file;
     bool is_regular = fstat(fd, &file) == 0 && S_ISREG(file.st_mode);
 
-    /* O_NONBLOCK is no option, because it would affect every process that shares the output. */
+    /* O_NONBLOCK cannot be used, because it would affect every process that shares the output. */
     *m = (struct merger){.fd = fd,
             .write_bytes = is_regular ? MERGER_QUEUE_BYTES : PIPE_BUF,
             .feeds = xcalloc(feeds_count, sizeof(*m->feeds)),

@@ -25,7 +25,7 @@ struct area_provider {
 struct areas {
     struct area_provider provider;
     struct budget *budget;
-    size_t spare_bytes; /* So much of the budget must stay free. */
+    size_t spare_bytes; /* The part of the budget that must stay free. */
     size_t mapped_bytes;
 };
 

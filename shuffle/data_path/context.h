@@ -18,7 +18,7 @@
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
     SHUFFLE_QUIET_WINDOW_BYTES = 8 << 10, /* the window that a quiet stream keeps */
-    SHUFFLE_WINDOW_RECORDS = 3, /* A window between fast peers holds so many large records. */
+    SHUFFLE_WINDOW_RECORDS = 3, /* A window between fast peers holds this many large records. */
     SHUFFLE_WINDOW_PERIOD_MS = 1000, /* the period over which the use of a window is measured */
     SHUFFLE_DRAIN_MS = 6000, /* the time from SIGTERM until the remaining clients are failed */
     SHUFFLE_STATUS_MS = 10000, /* the interval between reports of why a client is waiting */

@@ -101,7 +101,9 @@ struct shuffle_outstream {
     struct block *kept; /* sent blocks that may have to be resent, the oldest first */
     struct block *last_kept;
     struct block *merged; /* the kept block into which later ones are merged next, or NULL */
-    uint64_t no_credit_ms; /* when the wait for credit began, plus 1; 0 if there is none */
+    /* The time at which the wait for credit began, plus 1. It is 0 while the stream is not
+     * waiting. */
+    uint64_t no_credit_ms;
     uint64_t connect_deadline_ms;
     uint64_t retry_ms; /* when OPEN is repeated to a node that lacked memory, or 0 */
     uint64_t records_before_cut; /* the number of records before the running cut */

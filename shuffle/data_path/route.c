@@ -276,7 +276,7 @@ static void update_reading(struct shuffle_streams *st, struct shuffle_source *so
 bool shuffle_route_announce(struct shuffle_streams *st, struct shuffle_source *source, size_t bytes)
 {
     if (source->state != SHUFFLE_SOURCE_RUNNING || bytes > source->streams[0]->record_max) {
-        /* No credit would come, so the record is read and then judged. */
+        /* No credit would come, so the record is read first and validated afterwards. */
         return source->input.is_reading && !shuffle_route_is_spilled(source);
     }
     shuffle_programs_wake_source(st, source);

@@ -19,7 +19,7 @@
 enum {
     SHUFFLE_SHARED_MIN_BYTES = 8 << 10,
     SHUFFLE_AREA_MAX_BYTES = 16 << 20,
-    SHUFFLE_FREE_BYTES = 256 << 10, /* The node sends FREE when it has copied so much. */
+    SHUFFLE_FREE_BYTES = 256 << 10, /* The node sends FREE when it has copied this many bytes. */
     SHUFFLE_FREE_MAX = SHUFFLE_FREE_BYTES / SHUFFLE_SHARED_MIN_BYTES,
 };
 

@@ -22,7 +22,7 @@
 
 enum {
     SHUFFLE_ENVELOPE_HEAD_BYTES = sizeof(SHUFFLE_ENVELOPE_PREFIX) + 1,
-    /* The node holds a sender back once it has delivered so many bytes without getting CREDIT. */
+    /* The node holds a sender back once it has delivered this many bytes without getting CREDIT. */
     SHUFFLE_SENDER_WINDOW_BYTES = 1 << 20,
 };
 

@@ -64,7 +64,7 @@ struct batch_sink {
     /* The program has already processed the batches up to this epoch. */
     uint64_t after;
     bool is_after_stored; /* `after` is the result of the program's function. */
-    uint32_t sources; /* The input ends after so many sources, or never if this is 0. */
+    uint32_t sources; /* The input ends after this many sources, or never if this is 0. */
     char *names; /* The names of those sources, or NULL. */
     atomic_uint_least64_t max_bytes; /* The limit for the size of the directory. */
     uint32_t interval_ms; /* The commit interval that the program wants. */

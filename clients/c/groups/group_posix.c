@@ -24,7 +24,7 @@ enum {
     HEAD_BYTES = FRAME_HEADER_BYTES + SHUFFLE_RECORDS_HEAD_BYTES,
     /* A whole frame fits into one block of the node. Only a single record may exceed this. */
     FILLED_BYTES = 63 << 10,
-    QUEUE_BYTES = 128 << 10, /* A call waits while so much output is queued. */
+    QUEUE_BYTES = 128 << 10, /* A call waits while this much output is queued. */
     HUGE_PAGE_BYTES = 2 << 20,
 };
 

@@ -47,7 +47,8 @@ struct weft_group {
 
     struct group_collective collective;
     uint64_t collective_number; /* It counts the collective calls, and is their barriers' id. */
-    size_t split_bytes; /* So much of each of this round's buffers has been queued. */
+    /* The number of bytes that have been queued from each of this round's buffers. */
+    size_t split_bytes;
     size_t outgoing_bytes[SHUFFLE_GROUP_SIZE_MAX]; /* The sizes of this round's buffers. */
     struct piece_buffer incoming[SHUFFLE_GROUP_SIZE_MAX];
     struct piece_buffer returned[SHUFFLE_GROUP_SIZE_MAX]; /* The result of the latest exchange. */

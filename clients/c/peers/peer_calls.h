@@ -29,7 +29,7 @@ struct peer_call {
     enum peer_call_kind kind;
     uintptr_t thread;
     int timeout_ms; /* A negative value means no timeout. */
-    size_t wanted; /* LIST waits for so many peers. */
+    size_t wanted; /* LIST waits for this many peers. */
     struct peer_send *sends;
     size_t sends_count;
     struct weft_message *message;

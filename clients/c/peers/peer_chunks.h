@@ -7,8 +7,7 @@
 
 enum {
     PEER_CHUNKS_SPARES = 32,
-    /* A chunk is followed by so much room, into which the headers of the next frames can be
-     * read. */
+    /* The spare room after a chunk, into which the headers of the next frames can be read. */
     PEER_CHUNK_SLACK_BYTES = 64,
 };
 

@@ -22,7 +22,8 @@ struct peer_wait {
     bool has_receiver; /* Another thread receives while this thread sends. */
 
     uint64_t blocked_ms; /* When a call first had to wait since the program last received. */
-    uint64_t lent_ms; /* That time, or the latest time since then at which all got a loan. */
+    /* When that wait began, or when all senders last got a loan, whichever is later. */
+    uint64_t lent_ms;
     uint64_t moved_ms; /* When this call last saw that bytes were written or taken. */
 
     int64_t surplus_bytes; /* How much more the program has sent than it has taken. */

@@ -4,9 +4,9 @@
 
 enum {
     EVENTS_MAX = 64,
-    CATCH_UP_READS = 64, /* So many reads get through the sink's window. */
+    CATCH_UP_READS = 64, /* This many reads are enough to empty the sink's window. */
     SERVE_INTERVAL_MS = 4, /* How often the sockets are served while the inbox has a backlog. */
-    CLOCK_STRIDE = 16, /* A fast receiver reads the clock only once in so many calls. */
+    CLOCK_STRIDE = 16, /* A fast receiver reads the clock only once in this many calls. */
     SWEEP_INTERVAL_MS = 1000,
 };
 

@@ -7,7 +7,8 @@
 #include "clients/c/peers/peer_sink.h"
 
 enum {
-    PEER_THREADS_MAX = 1024, /* A further thread replaces the entry of another. */
+    /* When the table is full, a new thread takes over another thread's entry. */
+    PEER_THREADS_MAX = 1024,
 };
 
 /* What the handle knows about a thread that sends or flushes. */
@@ -27,11 +28,13 @@ struct peer_handle {
 
     uintptr_t receiver; /* The thread that has received last. */
     uint64_t receives; /* Counts the calls that receive. */
-    unsigned quick_receives; /* Counts them since the sockets were last served for a backlog. */
+    /* Counts the receiving calls since the sockets were last served for a backlog. */
+    unsigned quick_receives;
     size_t waiting_receives;
     bool has_reported_end;
 
-    /* See struct peer_wait. The surplus is the accepted bytes, less the taken and these. */
+    /* See struct peer_wait. The surplus is the number of accepted bytes, minus the taken bytes and
+     * this field. */
     int64_t ignored_bytes;
     int64_t earlier_surplus_bytes;
     uint64_t blocked_ms; /* 0 if no call has waited since the program last received. */
@@ -52,8 +55,10 @@ struct peer_handle {
 void peer_handle_init(
         struct peer_handle *h, const struct peer_io *io, const char *stage, unsigned options);
 
-/* The first writes the handle's last frames. The second only frees it, as a forked child must. */
+/* Writes the handle's last frames. A forked child must not call this. */
 void peer_handle_prepare_close(struct peer_handle *h);
+
+/* Frees the handle, and sends nothing. */
 void peer_handle_close(struct peer_handle *h);
 
 uint64_t peer_handle_now_ms(const struct peer_handle *h);

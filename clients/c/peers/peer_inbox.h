@@ -17,7 +17,8 @@
 enum {
     PEER_INBOX_BYTES = 64 << 20,
     PEER_TURN_MESSAGES = 32,
-    PEER_CREDIT_STEP_BYTES = SHUFFLE_SENDER_WINDOW_BYTES / 4, /* Less is not worth a frame. */
+    /* A smaller amount of credit is not worth a frame. */
+    PEER_CREDIT_STEP_BYTES = SHUFFLE_SENDER_WINDOW_BYTES / 4,
 };
 
 struct peer_queue {

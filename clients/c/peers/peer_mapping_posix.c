@@ -8,7 +8,8 @@
 #include <sys/stat.h>
 
 enum {
-    COPIED_MAX = 64, /* The further handles of a process receive through their sockets. */
+    /* Beyond this limit, the handles of a process receive through their sockets. */
+    COPIED_MAX = 64,
 };
 
 struct mapping {

@@ -4,7 +4,8 @@
 #include "clients/c/peers/peer_inbox.h"
 
 enum {
-    /* So many departures are remembered. A send after an older one waits for its peer again. */
+    /* The number of departures that are remembered. A send to a peer whose departure has been
+     * forgotten waits for that peer again. */
     PEER_DEPARTED_MAX = 256,
 };
 
@@ -22,8 +23,8 @@ struct peer_roster {
 
 void peer_roster_close(struct peer_roster *r);
 
-/* These handle ROSTER and PEERS, and return false if there is no memory. The first queues LEFT and
- * JOINED if the inbox has the option WEFT_PEERS_WATCH. */
+/* These handle ROSTER and PEERS, and return false if there is no memory. A ROSTER also queues LEFT
+ * and JOINED if the inbox has the option WEFT_PEERS_WATCH. */
 bool peer_roster_set_sinks(struct peer_roster *r, struct peer_inbox *in, struct bytes sinks);
 bool peer_roster_set_nodes(struct peer_roster *r, const struct shuffle_wire_peers *peers);
 

@@ -9,11 +9,11 @@
     "the local node runs release 0.9, whose peers cannot align, watch or leave; upgrade it"
 
 enum {
-    WINDOW_BYTES = 4 << 20, /* The node may send so much beyond the acknowledged records. */
+    WINDOW_BYTES = 4 << 20, /* The node may send this many bytes beyond the acknowledged records. */
     READ_BYTES = 128 << 10,
     LARGE_BYTES = 16 << 10, /* A larger frame is read directly into its chunk. */
     TURN_BYTES = 256 << 10,
-    NOTICES_MAX = 1 << 17, /* Notices need no credit, so reading stops when so many are queued. */
+    NOTICES_MAX = 1 << 17, /* Notices need no credit, so reading stops when this many are queued. */
 };
 
 void peer_sink_fail(struct peer_sink *sink, int failure, const char *reason)

@@ -10,11 +10,13 @@
 #include "shuffle/wire/reason.h"
 
 enum {
-    QUEUE_BYTES = 256 << 10, /* A send waits while a peer's buffer holds so much. */
-    SHARED_QUEUE_BYTES = 768 << 10, /* The same for an area, which also replaces the socket. */
+    QUEUE_BYTES = 256 << 10, /* A send waits while a peer's buffer holds this many bytes. */
+    /* The limit for shared memory is higher, because it also replaces the socket's buffer. */
+    SHARED_QUEUE_BYTES = 768 << 10,
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
-    UNUSED_MS = 5000, /* A source stops waiting for its peer when no send has tried for so long. */
+    /* A source stops waiting for its peer when no send has tried for this long. */
+    UNUSED_MS = 5000,
     OUTAGE_MEMORY_MS = 10 * 60 * 1000, /* Its outage is forgotten after this time. */
 };
 

@@ -63,7 +63,7 @@ struct peer_sources {
     uint64_t accepted_bytes; /* The total size of the messages whose sends have succeeded. */
     uint64_t written_bytes;
     uint64_t changes; /* Counts the events after which a call that waits should try again. */
-    bool may_share; /* The node knows shared memory. */
+    bool may_share; /* The node supports shared memory. */
     bool has_unsent; /* A source may have bytes in its buffer. */
     bool has_forgotten_break; /* A forgotten peer was owed LOST, so every new peer is sent one. */
     uint64_t losses; /* Counts the streams that have broken with unacknowledged messages. */
@@ -71,8 +71,10 @@ struct peer_sources {
     struct peer_source *items[PEER_SOURCES_MAX]; /* Sorted by the peers' ids. */
 };
 
-/* The first writes what it can before the program exits. The second only frees the pool. */
+/* Writes as much buffered output as possible before the program exits. */
 void peer_sources_prepare_close(struct peer_sources *pool);
+
+/* Frees the pool, and sends nothing. */
 void peer_sources_close(struct peer_sources *pool);
 
 /* The fast path: adds a record that needs no escape to the peer's open frame, or returns false. */

@@ -21,7 +21,7 @@ enum sink_kind {
 struct sink_options {
     enum sink_kind kind;
     const char *stage;
-    /* The input ends after so many sources have ended, or never if this is 0. */
+    /* The input ends after this many sources have ended, or never if this is 0. */
     uint32_t sources;
     /* SINK_SHARED: the names of those sources, or NULL. The list must outlive the sink. */
     struct job_list *list;

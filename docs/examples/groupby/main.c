@@ -17,7 +17,7 @@
 #include "snapshots.h"
 
 #ifndef ROUND_LINES
-#define ROUND_LINES 100000 /* Each peer reads so many lines between two snapshots. */
+#define ROUND_LINES 100000 /* Each peer reads this many lines between two snapshots. */
 #endif
 
 static const char *input_name;

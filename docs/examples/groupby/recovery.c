@@ -13,7 +13,7 @@
 #include "snapshots.h"
 
 enum {
-    FAREWELL_MS = 10000, /* A peer that has its result waits so long for the others. */
+    FAREWELL_MS = 10000, /* A peer that has its result waits this long for the others. */
     RETRY_US = 100000
 };
 

@@ -115,7 +115,8 @@ struct node_gone {
     uint64_t id;
     uint64_t heard_ms;
     uint64_t removed_ms;
-    /* So many live members make up for its loss. SIZE_MAX if it had a disk, which may be missed. */
+    /* The member counts as replaced once the cluster has this many live members. The value is
+     * SIZE_MAX if it had a disk, because a new node does not replace its data. */
     size_t cluster_size;
     char name[NODE_NAME_BYTES]; /* Empty if the name does not fit. */
 };

@@ -19,7 +19,7 @@
 /* Records that gossip has removed a member. */
 void node_note_removed(struct node *n, const struct gossip_member *m);
 
-/* Forgets the removed members without a disk for which the cluster has made up. */
+/* Forgets the removed members that had no disk, once the cluster has regained its earlier size. */
 void node_drop_replaced(struct node *n);
 
 /* Handles a changed KV entry of another node, which may be the name of a replacement or an order

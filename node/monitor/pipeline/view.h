@@ -75,7 +75,7 @@ struct pipeline_peer {
     uint64_t generation;
     uint64_t sent;
     uint64_t received;
-    uint64_t silent_ms; /* For so long, it has not read the messages that were delivered to it. */
+    uint64_t silent_ms; /* How long the peer has left its delivered messages unread. */
     bool has_sender;
     uint64_t awaited_percent; /* The largest share of its time that a sender waits for this peer. */
     uint64_t waiting_percent; /* The largest share of its own time that it waits for another. */

@@ -18,7 +18,7 @@ from ._atomic import Changes
 from ._buffers import Buffer
 
 SHARED_MIN_BYTES = 8 << 10
-SHARED_QUEUE_BYTES = 768 << 10  # A send waits while the node has not copied so much.
+SHARED_QUEUE_BYTES = 768 << 10  # A send waits while the node has this much left to copy.
 RANGE = struct.Struct("<II")
 
 _WANT, _OFFER, _MAPPED, _DECLINED, _RECALL = range(5)

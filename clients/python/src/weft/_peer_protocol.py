@@ -25,11 +25,11 @@ from ._steps import QUEUE_BYTES
 
 ABSENT_S = 3  # How long sends wait for an absent peer in each outage.
 CONNECT_S = 30  # How long sends wait for a live peer that does not answer.
-UNUSED_S = 5  # A stream stops waiting for its peer when no send has tried for so long.
+UNUSED_S = 5  # A stream stops waiting for its peer when no send has tried for this long.
 OUTAGE_MEMORY_S = 600  # Its outage is forgotten after this time.
-STREAMS_MAX = 4096  # A handle that knows so many peers forgets one whose stream has ended.
-DEPARTED_MAX = 256  # So many departures are remembered.
-NOTICES_MAX = 1 << 17  # Notices need no credit, so reading stops when so many are queued.
+STREAMS_MAX = 4096  # A handle that knows this many peers forgets one whose stream has ended.
+DEPARTED_MAX = 256  # The number of departures that are remembered.
+NOTICES_MAX = 1 << 17  # Notices need no credit, so reading stops when this many are queued.
 
 # These are reason codes, and flags of GRANT.
 _INVALID, _SHUTTING_DOWN, _NO_SUCH_NODE, _PEER_CLOSED, _NO_SINK, _TARGET_NODE = 1, 3, 11, 13, 34, 47

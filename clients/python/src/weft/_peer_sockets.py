@@ -11,7 +11,7 @@ from ._link import Link, connect
 from ._peer_protocol import PeerCore, PeerStream
 from ._steps import QUEUE_BYTES
 
-READS_MAX = 64  # So many reads get through the sink's window.
+READS_MAX = 64  # This many reads are enough to empty the sink's window.
 SWEEP_S = 1
 
 AnyStream = Union[PeerCore, PeerStream]

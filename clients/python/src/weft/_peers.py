@@ -29,7 +29,7 @@ from ._peer_waits import Call, Caller, Kind, Waits
 from ._protocol import FRAME_BYTES, WeftError
 from ._threads import Wakeup
 
-# A receive takes the shortcut for so long. A second thread may be noticed this late.
+# A receive takes the shortcut for this long. A second thread may be noticed this late.
 BRIEF_S = 0.05
 
 
