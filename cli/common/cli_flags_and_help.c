@@ -561,7 +561,7 @@ static void print_flags_of_send(FILE *out)
 static void print_program(FILE *out)
 {
     print_wrapped(out,
-            "Weft is a node that finds its peers by gossip, and carries records and barriers "
+            "Weft is a node that finds other nodes by gossip, and carries records and barriers "
             "between programs. Peers send to a node, the members of a group send to a rank in "
             "rounds, and sources send to the sink that owns a key, which can commit each record "
             "exactly once. Peers and groups use the C or Python library. To try Weft out, run "
