@@ -42,7 +42,7 @@ def check_declared(commit: str) -> None:
                              "and must declare that with @needs")
 
 
-def build(program: str, commit: str) -> None:
+def build(path: str, commit: str, target: str) -> None:
     with tempfile.TemporaryDirectory(prefix="weft-") as source:
         archive = subprocess.run(
             ["git", "-C", ROOT, "archive", commit], check=True, capture_output=True
@@ -51,11 +51,11 @@ def build(program: str, commit: str) -> None:
         made = os.path.join(source, "build")
         for command in (
             ["cmake", "-G", "Ninja", "-S", source, "-B", made, *SETTINGS],
-            ["cmake", "--build", made, "--target", "weft"],
+            ["cmake", "--build", made, "--target", target],
         ):
             subprocess.run(command, check=True, capture_output=True)
-        shutil.copy(os.path.join(made, "weft"), f"{program}.new")
-    os.replace(f"{program}.new", program)
+        shutil.copy(os.path.join(made, os.path.basename(path)), f"{path}.new")
+    os.replace(f"{path}.new", path)
 
 
 def released_python(commit: str, folder: str) -> str:
@@ -68,17 +68,31 @@ def released_python(commit: str, folder: str) -> str:
     return folder
 
 
-def released_weft(commit: str) -> str:
-    """The path of the program, which is built once; tests may ask at the same time."""
+def built(commit: str, target: str, name: str) -> str:
+    """Returns the path of a file that is built only once, even if several tests ask for it."""
     check_declared(commit)
     folder = os.path.join(FOLDER, commit)
-    program = os.path.join(folder, "weft")
+    path = os.path.join(folder, name)
     os.makedirs(folder, exist_ok=True)
     with open(os.path.join(folder, "lock"), "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not os.path.exists(program):
-            build(program, commit)
-    return program
+        if not os.path.exists(path):
+            build(path, commit, target)
+    return path
+
+
+def released_weft(commit: str) -> str:
+    return built(commit, "weft", "weft")
+
+
+def released_libweft(commit: str, folder: str) -> str:
+    """Puts the release's weft.h and libweft.so.0 into `folder`, and returns that folder."""
+    os.makedirs(folder, exist_ok=True)
+    shutil.copy(built(commit, "libweft", "libweft.so.0"), folder)
+    with open(os.path.join(folder, "weft.h"), "wb") as header:
+        subprocess.run(["git", "-C", ROOT, "show", f"{commit}:clients/c/weft.h"],
+                       check=True, stdout=header)
+    return folder
 
 
 if __name__ == "__main__":
