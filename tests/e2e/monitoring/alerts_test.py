@@ -405,7 +405,7 @@ class AlertsOfLoops(Alerts):
                    for _ in range(CLIENTS)]
         for client in clients:
             client.start()
-            self.addCleanup(client.end)
+            self.addCleanup(client.kill)
         return clients
 
     def test_busy_loop_is_reported(self):
