@@ -316,6 +316,8 @@ class PageRank(Project):
 
 class Peers(Project):
     directory = "docs/examples/peers"
+    # A peer can leave between a sender's list and its send, which is then refused.
+    refusal = r"nothing was sent to node \d+: that peer has left or was lost"
 
     def exact_rounds(self, containers: list[str]) -> set[str]:
         """Returns the barriers at which these peers have counted all words of each other."""
@@ -368,10 +370,10 @@ class Peers(Project):
                     for each in old]
             run(str(self.tree / self.directory / "update"), env=env)
             self.assertEqual(len(set(self.container("peer").split()) - set(old)), 3)
-            for log in logs:
-                text = log.communicate(timeout=TIMEOUT)[1]
+            for text in [log.communicate(timeout=TIMEOUT)[1] for log in logs]:
                 self.assertIn("has left", text)
-                self.assertNotRegex(text, "may be missing|has broken|lost|gap")
+                self.assertNotRegex(re.sub(self.refusal, "", text),
+                                    "may be missing|has broken|lost|gap")
 
         token = self.compose("run", "--rm", "-T", "key", "cat", "admin.token").strip()
         address = self.compose("port", "console", "7743").strip()
