@@ -70,7 +70,7 @@ class Project(unittest.TestCase):
 
     def setUp(self):
         self.variables = {"CONSOLE_PORT": ""}
-        self.project = f"weft-faults-{os.getpid()}"
+        self.project = f"weft-faults-{os.urandom(4).hex()}"
         self.started = time.monotonic()
         self.tree = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.tree)
@@ -78,7 +78,7 @@ class Project(unittest.TestCase):
             shutil.copy(ROOT / name, self.tree)
         for name in ("docker", "docs/examples", "clients/python/src"):
             shutil.copytree(ROOT / name, self.tree / name, ignore=shutil.ignore_patterns("secret"))
-        self.addCleanup(self.compose, "down", "--volumes", "--timeout", "0")
+        self.addCleanup(self.down, "--volumes", "--timeout", "0")
 
     def run(self, result=None):
         try:
@@ -89,6 +89,18 @@ class Project(unittest.TestCase):
     def compose(self, *arguments):
         return run(*shlex.split(os.environ["COMPOSE"]), "--project-name", self.project, *arguments,
                    cwd=self.tree / self.directory, env={**os.environ, **self.variables})
+
+    def down(self, *arguments):
+        """Docker 20.10 sometimes refuses to remove an empty network until the engine restarts
+        (https://github.com/moby/moby/issues/43286)."""
+        try:
+            self.compose("down", *arguments)
+        except Failed as failure:
+            remaining = run("docker", "ps", "--all", "--quiet",
+                            "--filter", f"label=com.docker.compose.project={self.project}")
+            if remaining or "has active endpoints" not in str(failure):
+                raise
+            print(f"Docker could not remove the empty network of {self.project}")
 
     def container(self, service):
         return run("docker", "ps", "--all", "--quiet",
@@ -220,7 +232,7 @@ class Stack(Project):
         self.await_progress("restart")
         self.assertEqual(self.execute("producer-a", "python3", "-c", ORDINARY), "/tmp\n")
 
-        self.compose("down")
+        self.down()
         self.compose("up", "--detach")
         self.await_progress("down and up")
         self.assertEqual(self.check_console(token), key)
@@ -337,7 +349,7 @@ class Peers(Project):
         print(f"{time.monotonic() - self.started:5.0f} s  {len(containers)} peers count all words")
 
     def test_peers_keep_counting_while_others_join_and_restart(self) -> None:
-        self.addCleanup(self.compose, "down", "--volumes", "--rmi", "local", "--timeout", "0")
+        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
         self.compose("up", "--build", "--detach")
         first = self.container("peer").split()
         self.assertEqual(len(first), 3)
@@ -358,7 +370,7 @@ class Peers(Project):
                              "{{.RestartCount}} {{.State.ExitCode}}", *first, *added), "0 0\n" * 6)
 
     def test_updates_lose_no_message_and_the_console_shows_the_peers(self) -> None:
-        self.addCleanup(self.compose, "down", "--volumes", "--rmi", "local", "--timeout", "0")
+        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
         self.compose("up", "--build", "--detach")
         env = {**os.environ, **self.variables, "COMPOSE_PROJECT_NAME": self.project,
                "COMPOSE": " ".join(shlex.split(os.environ["COMPOSE"]))}
