@@ -68,13 +68,13 @@ def released_python(commit: str, folder: str) -> str:
     return folder
 
 
-def built(commit: str, target: str, name: str) -> str:
+def build_once(commit: str, target: str, name: str) -> str:
     """Returns the path of a file that is built only once, even if several tests ask for it."""
     check_declared(commit)
     folder = os.path.join(FOLDER, commit)
     path = os.path.join(folder, name)
     os.makedirs(folder, exist_ok=True)
-    with open(os.path.join(folder, "lock"), "w", encoding="ascii") as lock:
+    with open(f"{path}.lock", "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not os.path.exists(path):
             build(path, commit, target)
@@ -82,13 +82,13 @@ def built(commit: str, target: str, name: str) -> str:
 
 
 def released_weft(commit: str) -> str:
-    return built(commit, "weft", "weft")
+    return build_once(commit, "weft", "weft")
 
 
 def released_libweft(commit: str, folder: str) -> str:
     """Puts the release's weft.h and libweft.so.0 into `folder`, and returns that folder."""
     os.makedirs(folder, exist_ok=True)
-    shutil.copy(built(commit, "libweft", "libweft.so.0"), folder)
+    shutil.copy(build_once(commit, "libweft", "libweft.so.0"), folder)
     with open(os.path.join(folder, "weft.h"), "wb") as header:
         subprocess.run(["git", "-C", ROOT, "show", f"{commit}:clients/c/weft.h"],
                        check=True, stdout=header)
