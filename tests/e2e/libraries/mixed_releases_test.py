@@ -1,10 +1,9 @@
 """C programs and groups during a rolling upgrade from release 0.9."""
 
-import pathlib
 import subprocess
 
 import weft
-from support.c_programs import compile_sources
+from support.c_programs import build
 from support.cluster import LIMIT_S, ClusterTest, agree
 from support.groups import joined, together
 from support.machine import needs
@@ -78,9 +77,8 @@ class PreviousRelease(ClusterTest):
 
     def test_program_of_the_old_header_runs_with_every_mix_of_libraries_and_nodes(self):
         older = released_libweft(V0_9, self.path("older"))
-        source = pathlib.Path(self.path("mesh.c"))
-        source.write_text(MESH)
-        mesh = compile_sources(self.path("mesh"), source, "-I", older, "-Wl,--enable-new-dtags")
+        # The linker's flag lets LD_LIBRARY_PATH override the path of the new library.
+        mesh = build(self.path("mesh"), MESH, "-I", older, "-Wl,--enable-new-dtags")
         programs = [
             self.start_process([mesh], {"WEFT_NODE_SOCKET": node.socket, **library},
                                stdout=subprocess.PIPE, stderr=subprocess.PIPE)

@@ -21,10 +21,10 @@ def build_example(directory, path, number=0):
     return build(os.path.join(directory, path.replace("/", "-")), code)
 
 
-def build(program, code):
+def build(program, code, *flags):
     with open(f"{program}.c", "w", encoding="utf-8") as f:
         f.write(re.sub("^    ", "", code, flags=re.MULTILINE))
-    return compile_sources(program, f"{program}.c")
+    return compile_sources(program, f"{program}.c", *flags)
 
 
 def compile_sources(program, *arguments):
