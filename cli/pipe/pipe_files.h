@@ -56,8 +56,9 @@ int pipe_files_check_stage(struct pipe_files *p, struct error *err);
  * files of DIR/out. */
 int pipe_files_recover(struct pipe_files *p, struct error *err);
 
-/* These two complete the run on the batches up to `epoch`. The run's file contains the program's
- * output in the first case, and its input of `records` records in the second. */
+/* These two functions complete the run on the batches up to `epoch`. The run's file contains the
+ * program's output in the first case, and its input in the second. `records` is the number of
+ * records in that input. */
 int pipe_files_commit_output(struct pipe_files *p, uint64_t epoch, struct error *err);
 int pipe_files_set_aside(struct pipe_files *p, uint64_t epoch, uint64_t records, struct error *err);
 

@@ -22,7 +22,7 @@ struct peer_wait {
     bool has_receiver; /* Another thread receives while this thread sends. */
 
     uint64_t blocked_ms; /* When a call first had to wait since the program last received. */
-    /* When that wait began, or when all senders last got a loan, whichever is later. */
+    /* The later of `blocked_ms` and the time at which all senders last got a loan. */
     uint64_t lent_ms;
     uint64_t moved_ms; /* When this call last saw that bytes were written or taken. */
 

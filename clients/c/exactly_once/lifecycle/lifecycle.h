@@ -134,7 +134,8 @@ struct lifecycle_options {
 /* The options of `weft recv --commit-to`. */
 struct lifecycle_options lifecycle_recv_options(void);
 
-/* The options of batches whose input ends after `sources` sources, or never if that is 0. */
+/* Returns the options of a batch reader. Its input ends when the given number of sources have
+ * ended, or never if that number is 0. */
 struct lifecycle_options lifecycle_batch_options(uint32_t sources);
 
 /* The progress of the probes of one history check. */
