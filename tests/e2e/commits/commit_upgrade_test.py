@@ -12,7 +12,19 @@ from support.files import Files, final_names, lines_in
 from support.flow import KEYS, Flow
 from support.machine import needs
 from support.programs import DONE, NO, Stories, joined, words
-from support.released import V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, released_weft
+from support.released import (
+    V0_1,
+    V0_2,
+    V0_3,
+    V0_4,
+    V0_5,
+    V0_6,
+    V0_7,
+    V0_8,
+    V0_9,
+    V0_10,
+    released_weft,
+)
 from support.voters import Voters, commits_of, trouble_of, voters_are
 
 EXPECT = {"checkpoint.expect": 3}
@@ -111,6 +123,10 @@ class RollingUpgradeFromV0_9(RollingUpgradeFromV0_4):
     release = V0_9
 
 
+class RollingUpgradeFromV0_10(RollingUpgradeFromV0_4):
+    release = V0_10
+
+
 class RollingUpgradeFromV0_2(RollingUpgrade):
     release = V0_2
 
@@ -123,7 +139,7 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
     """A service with three sinks and two sources, on twelve nodes of which most have no program.
     Its programs stop before their node does, and start again afterwards."""
 
-    release = V0_9
+    release = V0_10
     usual_seconds = 100
     NUMBERS = range(1, 13)
     SINKS, SOURCES = (2, 7, 9), (3, 8)
@@ -240,6 +256,10 @@ class RollingUpgradeOfTwelveFromV0_7(RollingUpgradeOfTwelve):
 
 class RollingUpgradeOfTwelveFromV0_8(RollingUpgradeOfTwelve):
     release = V0_8
+
+
+class RollingUpgradeOfTwelveFromV0_9(RollingUpgradeOfTwelve):
+    release = V0_9
     is_release_check = True
 
 
@@ -346,6 +366,10 @@ class StoredState(Releases):
     def test_state_of_release_0_9_keeps_its_named_sources(self):
         self.resume_named_source_of(V0_9)
 
+    @needs(V0_10)
+    def test_state_of_release_0_10_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_10)
+
 
 class RollbackToV0_5(Releases):
     release = V0_5
@@ -391,6 +415,10 @@ class RollbackToV0_8(RollbackToV0_6):
 
 class RollbackToV0_9(RollbackToV0_6):
     release = V0_9
+
+
+class RollbackToV0_10(RollbackToV0_6):
+    release = V0_10
 
 
 class RoundTrip(Releases):

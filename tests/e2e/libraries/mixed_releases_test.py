@@ -1,4 +1,4 @@
-"""C programs and groups during a rolling upgrade from release 0.9."""
+"""C programs and groups during a rolling upgrade from release 0.9 or 0.10."""
 
 import subprocess
 
@@ -6,12 +6,12 @@ import weft
 from support.c_programs import build
 from support.cluster import LIMIT_S, ClusterTest, agree
 from support.groups import joined, together
-from support.machine import needs
 from support.programs import FAST
-from support.released import V0_9, released_libweft, released_weft
+from support.released import V0_9, V0_10, released_libweft, released_weft
 
 # Each of four peers sends records of up to 1 MiB and a barrier to all, and checks what it receives.
 MESH = r"""
+    #define _GNU_SOURCE
     #include <assert.h>
     #include <dlfcn.h>
     #include <stdio.h>
@@ -37,6 +37,7 @@ MESH = r"""
         int received[PEERS + 1] = {0};
         uint64_t nodes[PEERS];
         size_t count;
+        Dl_info library;
 
         assert(weft_peers_list(peers, PEERS, nodes, PEERS, &count) == WEFT_OK);
         for (int i = 0; i < RECORDS * PEERS; i++) {
@@ -56,27 +57,28 @@ MESH = r"""
                 assert(memcmp(m.record.data, record, m.record.size) == 0);
             }
         }
-        puts(dlsym(dlopen(NULL, RTLD_NOW), "weft_peers_leave") == NULL ? "old" : "new");
+        assert(dladdr(dlsym(RTLD_NEXT, "weft_peers_open"), &library) != 0);
+        puts(strstr(library.dli_fname, "/older/libweft") != NULL ? "old" : "new");
         weft_peers_close(peers);
         return 0;
     }
 """
 
 
-@needs(V0_9)
 class PreviousRelease(ClusterTest):
-    """Nodes 1 and 2 are new, and nodes 3 and 4 run release 0.9."""
+    """Nodes 1 and 2 are new, and nodes 3 and 4 run the earlier release."""
 
+    release = V0_10
     usual_seconds = 20
 
     def setUp(self):
         super().setUp()
         self.nodes = [self.start_node(n, **FAST) for n in (1, 2)]
-        self.nodes += [self.start_node(n, weft=released_weft(V0_9), **FAST) for n in (3, 4)]
+        self.nodes += [self.start_node(n, weft=released_weft(self.release), **FAST) for n in (3, 4)]
         agree(self.nodes, [1, 2, 3, 4])
 
     def test_program_of_the_old_header_runs_with_every_mix_of_libraries_and_nodes(self):
-        older = released_libweft(V0_9, self.path("older"))
+        older = released_libweft(self.release, self.path("older"))
         # The linker's flag lets LD_LIBRARY_PATH override the path of the new library.
         mesh = build(self.path("mesh"), MESH, "-I", older, "-Wl,--enable-new-dtags")
         programs = [
@@ -97,3 +99,7 @@ class PreviousRelease(ClusterTest):
         groups = joined(self.nodes, "mixed")
         self.assertEqual(together(lambda group: group.allreduce(1), groups), [4] * 4)
         together(lambda group: group.finish(), groups)
+
+
+class ReleaseV0_9(PreviousRelease):
+    release = V0_9
