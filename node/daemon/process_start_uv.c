@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "conf/key_file_posix.h"
+#include "conf/text.h"
 #include "node/core/identity.h"
 #include "node/core/node_options.h"
 #include "node/core/version.h"
@@ -288,11 +289,11 @@ static void log_memory(struct process *p)
     uint64_t records = p->conf->shuffle.memory_budget_bytes;
     uint64_t keys = p->conf->kv.max_remote_bytes;
     uint64_t limit = uv_get_constrained_memory(); /* 0 if the limit is unknown. */
+    char text[2][CONF_TEXT_BYTES];
 
     log_line(&p->log, LOG_INFO,
-            "memory limits: %" PRIu64 " MiB for records in transit, %" PRIu64
-            " MiB for the KV entries of other nodes",
-            records >> 20, keys >> 20);
+            "memory limits: %s for records in transit, %s for the KV entries of other nodes",
+            conf_text_size(records, text[0]), conf_text_size(keys, text[1]));
     if (limit > 0 && limit < records + keys) {
         log_line(&p->log, LOG_WARN,
                 "the system limits this node to %" PRIu64

@@ -55,8 +55,8 @@ void node_answer_report(struct node *n, uint32_t client, uint32_t call, int exit
 
     if (strlen(report) > ANSWER_BYTES) {
         (void)error_set(&err, ERR_FULL,
-                "the answer would be %zu MiB, and the limit is %d MiB; request less at a time",
-                strlen(report) >> 20, ANSWER_BYTES >> 20);
+                "the answer would be %zu bytes, and the limit is %d MiB; request less at a time",
+                strlen(report), ANSWER_BYTES >> 20);
         free(report);
         report = report_error(err.text);
         exit_code = 1;

@@ -318,6 +318,10 @@ class Starts(Advice):
         node.start()
         self.assertEqual(node.log(), "")
 
+    def test_memory_limits_are_logged_without_rounding(self):
+        node = self.start_node(1, **{"kv.max_remote": "2047KiB"})
+        self.assertIn("128MiB for records in transit, 2047KiB for the KV entries", node.log())
+
 
 class Commands(Advice):
     def test_words_of_other_programs(self):
@@ -407,6 +411,13 @@ class Commands(Advice):
         self.assertIn("this method is not allowed here; see the Allow header", answer.text)
         for method in answer.headers["Allow"].split(", "):
             self.assertEqual(ask(node, method, "/v1/members").status, 200)
+
+    def test_answer_just_above_the_limit_is_refused_with_its_exact_size(self):
+        node = self.start_node(1, **{"kv.max_value": "32KiB", "kv.max_node_state": "8MiB"})
+        for i in range(175):  # In JSON, each of these characters takes six bytes.
+            self.assertEqual(node.call("kv_set", key=f"k{i}", value="\x01" * 32_000)[0], 0)
+        self.assertRegex(node.run("kv", "ls").stderr,
+                         rb"would be 336\d{5} bytes, and the limit is 32 MiB")
 
 
 class Records(Advice):

@@ -119,6 +119,7 @@ class Calls(SharedClusterTest):
                     (ValueError, "rank is 1", lambda: group.send_many([b"x"], to=1)),
                     (ValueError, "rank is 1", lambda: group.node(1)),
                     (ValueError, "65,537 bytes", lambda: group.send_to(0, bytes(65537))),
+                    (ValueError, "the limit is 64 KiB", lambda: group.send_to(0, bytes(65537))),
                     (ValueError, "too long", lambda: group.send_many([b"x", bytes(65537)], to=0)),
                     (TypeError, "a record", lambda: group.send_many([b"x", 7], to=0)),
                     (TypeError, "a key", lambda: group.send(b"x", 7)),

@@ -50,7 +50,14 @@ def view_of(value: Any, what: str, limit: int) -> memoryview:
         return view.cast("B") if view.c_contiguous and view.nbytes else memoryview(view.tobytes())
 
 
+def _exact_size(size: int) -> str:
+    for unit, name in (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"):
+        if size % unit == 0:
+            return f"{size // unit:,} {name}"
+    return f"{size:,} bytes"
+
+
 def check_size(size: int, what: str, limit: int) -> None:
     if size > limit:
-        most = f"{limit >> 30} GiB" if limit >> 30 else f"{limit >> 20} MiB"
+        most = _exact_size(limit)
         raise ValueError(f"{what} is too long: it has {size:,} bytes, and the limit is {most}")
