@@ -11,6 +11,7 @@ extern __typeof__(crypto_aead_aes256gcm_encrypt) crypto_aead_aegis128l_encrypt
         __attribute__((weak));
 extern __typeof__(crypto_aead_aes256gcm_decrypt) crypto_aead_aegis128l_decrypt
         __attribute__((weak));
+extern __typeof__(sodium_runtime_has_neon) sodium_runtime_has_armcrypto __attribute__((weak));
 
 enum {
     AEGIS_NONCE_BYTES = 16, /* The nonce of ChaCha20 is padded with zeros to this size. */
@@ -67,10 +68,21 @@ static void change_aegis_key(struct shuffle_noise_cipher *c)
     sodium_memzero(next, sizeof(next));
 }
 
+/* When gcc builds libsodium 1.0.19 to 1.0.21 for arm64, AES-GCM is left out, but AEGIS uses the AES
+ * instructions. On 32-bit and big-endian ARM, libsodium detects them without using them. */
+static bool has_arm64_aes(void)
+{
+#if defined(__LP64__) && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
+    return sodium_runtime_has_armcrypto != NULL && sodium_runtime_has_armcrypto() != 0;
+#else
+    return false;
+#endif
+}
+
 bool shuffle_noise_has_aegis(void)
 {
     return crypto_aead_aegis128l_encrypt != NULL && crypto_aead_aegis128l_decrypt != NULL &&
-           crypto_aead_aes256gcm_is_available() != 0;
+           (crypto_aead_aes256gcm_is_available() != 0 || has_arm64_aes());
 }
 
 void shuffle_noise_switch_to_aegis(struct shuffle_noise_cipher *c)

@@ -10,10 +10,11 @@ import shutil
 import signal
 import socket
 import struct
+import subprocess
 import time
 
 from support.capture import Capture
-from support.ciphers import WITH_AEGIS
+from support.ciphers import LIBSODIUM, WITH_AEGIS
 from support.cluster import (
     CALL,
     LIMIT_S,
@@ -247,6 +248,31 @@ class Ciphers(Flowing):
             (peer["id"], peer["cipher"]) for peer in nodes[0].info()["shuffle"]["peers"]})
         self.all_arrived(flow, sinks)
         self.assertEqual([self.dropped(node, "shuffle")["forged"] for node in nodes], [0] * 5)
+
+
+@needs("aegis")
+class WithoutGcm(Flowing):
+    """These nodes see what libsodium 1.0.19 to 1.0.21 reports on arm64, if gcc has built it."""
+
+    def start_arm_node(self, number, file, has_aes):
+        library = self.path(f"arm{number}.so")
+        subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", library], input=f"""
+            int crypto_aead_aes256gcm_is_available(void) {{ return 0; }}
+            int sodium_runtime_has_armcrypto(void) {{ return {has_aes:d}; }}
+            """, text=True, check=True)
+        launcher = ["env", f"LD_PRELOAD={library}:{LIBSODIUM}"]
+        return self.cluster.node(number, **self.keyed(number, file), launcher=launcher).start()
+
+    def test_aegis_is_used_only_with_aes_instructions(self):
+        file = self.key_file()
+        nodes = [self.start_arm_node(n, file, has_aes=n != 3) for n in (1, 2, 3)]
+        agree(nodes, [1, 2, 3])
+        flow, sinks = self.flow(nodes[0], nodes[1:])
+        wanted = {("2", "aegis128l"), ("3", "chacha20poly1305")}
+        wait_until("each connection has its cipher", lambda: wanted == {
+            (peer["id"], peer["cipher"]) for peer in nodes[0].info()["shuffle"]["peers"]})
+        wait_until("enough records are written", lambda: flow.written > 1000)
+        self.all_arrived(flow, sinks)
 
 
 class Changing(Flowing):

@@ -4,4 +4,5 @@ import os
 
 from support import ROOT
 
-WITH_AEGIS = {"launcher": ["env", "LD_PRELOAD=" + os.path.join(ROOT, "build/aegis/libsodium.so")]}
+LIBSODIUM = os.path.join(ROOT, "build/aegis/libsodium.so")
+WITH_AEGIS = {"launcher": ["env", f"LD_PRELOAD={LIBSODIUM}"]}
