@@ -116,10 +116,18 @@ uint8_t *peer_area_hold(struct peer_area *a, struct bytes reference, size_t *siz
     return a->memory + shared.offset + FRAME_HEADER_BYTES;
 }
 
+void peer_area_pin(const struct peer_area *a, const uint8_t *payload, size_t size)
+{
+    const struct peer_io *io = &a->socket->all->io;
+
+    io->pin(io->owner, (size_t)(payload - a->memory), size);
+}
+
 void peer_area_release(struct peer_area *a, const uint8_t *payload)
 {
     struct writer w = writer_of(a->freed + a->freed_count++ * sizeof(uint32_t), sizeof(uint32_t));
 
+    peer_area_pin(a, payload, 0);
     writer_u32le(&w, (uint32_t)(payload - FRAME_HEADER_BYTES - a->memory));
     if (a->freed_count == SHUFFLE_FREE_MAX) {
         peer_area_queue_free(a);

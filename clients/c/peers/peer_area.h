@@ -40,5 +40,9 @@ void peer_area_commit(struct peer_area *a, size_t size);
 uint8_t *peer_area_hold(struct peer_area *a, struct bytes reference, size_t *size);
 void peer_area_release(struct peer_area *a, const uint8_t *payload);
 
+/* Keeps a held payload readable in a forked child, until peer_area_release. Call this before the
+ * program receives a message from it. */
+void peer_area_pin(const struct peer_area *a, const uint8_t *payload, size_t size);
+
 /* Queues FREE for the frames that have been released. */
 void peer_area_queue_free(struct peer_area *a);

@@ -7,7 +7,6 @@
 
 #include "api/client_posix.h"
 #include "base/macros.h"
-#include "clients/c/peers/peer_mapping_posix.h"
 #include "clients/c/weft.h"
 
 enum {
@@ -93,16 +92,23 @@ static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to
 
 static uint8_t *map_area(void *owner, struct peer_connection *c, size_t bytes)
 {
+    const struct peer_epoll *set = owner;
     uint8_t *memory;
 
-    (void)owner;
     if (c->area_fd < 0) {
         return NULL;
     }
-    memory = peer_mapping_open(c->area_fd, bytes, c->key == 0);
+    memory = peer_mapping_open(c->area_fd, bytes, c->key == 0 ? &set->pins : NULL);
     (void)close(c->area_fd);
     c->area_fd = -1;
     return memory;
+}
+
+static void pin_range(void *owner, size_t offset, size_t size)
+{
+    struct peer_epoll *set = owner;
+
+    peer_mapping_pin(&set->pins, offset, size);
 }
 
 static void unmap_area(void *owner, uint8_t *memory, size_t bytes)
@@ -168,5 +174,6 @@ struct peer_io peer_epoll_io(struct peer_epoll *set)
             .watch = watch_socket,
             .poll = poll_sockets,
             .map = map_area,
+            .pin = pin_range,
             .unmap = unmap_area};
 }

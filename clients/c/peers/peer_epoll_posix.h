@@ -5,12 +5,14 @@
 #include <sys/types.h>
 
 #include "clients/c/peers/peer_io.h"
+#include "clients/c/peers/peer_mapping_posix.h"
 
 /* The owner fills in and frees these fields. */
 struct peer_epoll {
     int fd;
     char *path; /* The path of the node's socket. */
     pid_t process; /* The process that has opened the handle. */
+    struct peer_pins pins;
 };
 
 struct peer_io peer_epoll_io(struct peer_epoll *set);

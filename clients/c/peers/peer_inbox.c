@@ -224,6 +224,9 @@ static bool begin_turn(struct peer_inbox *in)
         q->turn = ++in->clock;
     }
     if (q->first->kind == WEFT_MESSAGE_RECORD && q->first->at == 0) {
+        if (q->first->area != NULL) {
+            peer_area_pin(q->first->area, q->first->data, q->first->size);
+        }
         q->first->at = SHUFFLE_DATA_HEAD_BYTES;
         q->taken_bytes += q->first->size - SHUFFLE_DATA_HEAD_BYTES;
         in->taken_bytes += q->first->size - SHUFFLE_DATA_HEAD_BYTES;

@@ -49,4 +49,6 @@ struct peer_io {
     /* Maps the shared memory that the node has offered on the connection, or returns NULL. */
     uint8_t *(*map)(void *owner, struct peer_connection *c, size_t bytes);
     void (*unmap)(void *owner, uint8_t *memory, size_t bytes);
+    /* Keeps a range of the sink's area readable in a forked child. A size of 0 undoes that. */
+    void (*pin)(void *owner, size_t offset, size_t size);
 };

@@ -3,6 +3,7 @@
 #include "clients/c/peers/peer_mapping_posix.h"
 
 #include <pthread.h>
+#include <stdbool.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -15,7 +16,8 @@ enum {
 struct mapping {
     uint8_t *memory;
     size_t bytes;
-    void *copy; /* This exists only during a fork. */
+    const struct peer_pins *pins;
+    uint8_t *copy; /* This exists only during a fork. */
 };
 
 static struct {
@@ -27,13 +29,34 @@ static struct {
     /* NOLINTNEXTLINE(cppcoreguidelines-*): the handlers of a fork have no argument. */
 } copied = {.once = PTHREAD_ONCE_INIT, .lock = PTHREAD_MUTEX_INITIALIZER};
 
+void peer_mapping_pin(struct peer_pins *pins, size_t offset, size_t size)
+{
+    size_t end = size == 0 ? 0 : offset + size;
+
+    atomic_store_explicit(
+            &pins->ends[offset / SHUFFLE_SHARED_MIN_BYTES], (unsigned)end, memory_order_release);
+}
+
+static void copy_pinned(const struct mapping *m)
+{
+    /* A huge page would take megabytes for each small frame. */
+    (void)madvise(m->copy, m->bytes, MADV_NOHUGEPAGE);
+    for (size_t start = 0; start < m->bytes; start += SHUFFLE_SHARED_MIN_BYTES) {
+        size_t end = atomic_load(&m->pins->ends[start / SHUFFLE_SHARED_MIN_BYTES]);
+
+        if (end > 0) {
+            memcpy(m->copy + start, m->memory + start, end - start);
+        }
+    }
+}
+
 static void before_fork(void)
 {
     (void)pthread_mutex_lock(&copied.lock);
     for (struct mapping *m = copied.items; m < copied.items + copied.count; m++) {
         m->copy = mmap(NULL, m->bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
         if (m->copy != MAP_FAILED) {
-            memcpy(m->copy, m->memory, m->bytes);
+            copy_pinned(m);
         }
     }
 }
@@ -78,13 +101,14 @@ static bool copy_at_fork(struct mapping mapping)
     return has_room;
 }
 
-uint8_t *peer_mapping_open(int fd, size_t bytes, bool has_received_messages)
+uint8_t *peer_mapping_open(int fd, size_t bytes, const struct peer_pins *pins)
 {
     struct stat file;
     void *memory;
 
     (void)pthread_once(&copied.once, install_handlers);
-    if (!copied.has_handlers || fstat(fd, &file) != 0 || file.st_size != (off_t)bytes) {
+    if (!copied.has_handlers || bytes > SHUFFLE_AREA_MAX_BYTES || fstat(fd, &file) != 0 ||
+            file.st_size != (off_t)bytes) {
         return NULL;
     }
     memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
@@ -92,7 +116,7 @@ uint8_t *peer_mapping_open(int fd, size_t bytes, bool has_received_messages)
         return NULL;
     }
     if (madvise(memory, bytes, MADV_DONTFORK) != 0 ||
-            (has_received_messages && !copy_at_fork((struct mapping){memory, bytes, NULL}))) {
+            (pins != NULL && !copy_at_fork((struct mapping){memory, bytes, pins, NULL}))) {
         (void)munmap(memory, bytes);
         return NULL;
     }

@@ -49,6 +49,73 @@ ECHO = r"""
     }
 """
 
+# This peer sends batches to itself. For each byte of its input, it receives one batch in several
+# parts. After each part it prints how many KiB a forked child has gained beyond those messages.
+FORKS = r"""
+    #include <assert.h>
+    #include <stdio.h>
+    #include <string.h>
+    #include <sys/wait.h>
+    #include <unistd.h>
+    #include <weft.h>
+
+    enum { BATCH = 12, PART = 2, RECORD_KIB = 200 };
+
+    static char record[RECORD_KIB << 10];
+
+    static long private_kib(void)
+    {
+        FILE *file = fopen("/proc/self/smaps_rollup", "r");
+        char line[256];
+        long kib;
+
+        do {
+            assert(fgets(line, sizeof(line), file) != NULL);
+        } while (sscanf(line, "Anonymous: %ld", &kib) != 1);
+        fclose(file);
+        return kib;
+    }
+
+    static void check_in_child(const struct weft_message *messages, size_t count)
+    {
+        long expected = private_kib() + (long)count * RECORD_KIB;
+        int status;
+
+        if (fork() == 0) {
+            dprintf(1, "%ld ", private_kib() - expected);
+            for (size_t i = 0; i < count; i++) {
+                assert(memcmp(messages[i].record.data, record, sizeof(record)) == 0);
+            }
+            _exit(0);
+        }
+        assert(wait(&status) > 0 && status == 0);
+    }
+
+    int main(void)
+    {
+        struct weft_peers *peers = weft_peers_open(NULL, "forks");
+        struct weft_message messages[PART];
+        size_t count;
+
+        for (int round = 1; getchar() != EOF; round++) {
+            memset(record, round, sizeof(record));
+            for (int i = 0; i < BATCH; i++) {
+                assert(weft_peers_send_to(peers, 1, record, sizeof(record)) == WEFT_OK);
+            }
+            for (size_t received = 0; received < BATCH; received += count) {
+                assert(weft_peers_drain(peers, messages, PART, &count) == WEFT_OK);
+                if (count == 0) {
+                    assert(weft_peers_recv(peers, &messages[count++]) == WEFT_OK);
+                }
+                check_in_child(messages, count);
+            }
+            dprintf(1, "\n");
+        }
+        weft_peers_close(peers);
+        return 0;
+    }
+"""
+
 
 def areas(pid):
     return pathlib.Path(f"/proc/{pid}/maps").read_text(encoding="utf-8").count("weft-area")
@@ -99,6 +166,23 @@ class Areas(Busy):
         echo.kill()
         self.assertEqual({peers.recv().kind, peers.recv().kind}, {"lost", "reset"})
         wait_until("the node has no area", lambda: areas(two.process.pid) == 0)
+
+    def test_fork_copies_only_the_messages_that_the_program_holds(self):
+        node = self.start_node(1, **FAST)
+        program = self.start_process(
+            [build(self.path("forks"), FORKS)], {"WEFT_NODE_SOCKET": node.socket},
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+
+        def check_batches():
+            for _ in range(5):
+                program.stdin.write(b"!")
+                line = program.stdout.readline()
+                self.assertTrue(line.endswith(b"\n"), "the program has failed")
+                self.assertLess(max(map(int, line.split())), 400)
+
+        wait_until("both directions have an area",
+                   lambda: check_batches() or areas(program.pid) >= 2)
+        check_batches()
 
     def test_program_that_scribbles_on_its_area_breaks_only_its_own_stream(self):
         one, two = self.start_nodes(2, **FAST)

@@ -169,6 +169,13 @@ static void unmap_area(void *owner, uint8_t *memory, size_t bytes)
     release_array(memory, bytes);
 }
 
+/* A simulated program never forks, so the range is only checked. */
+static void pin_range(void *owner, size_t offset, size_t size)
+{
+    (void)owner;
+    assert(offset + size <= SHUFFLE_AREA_MAX_BYTES);
+}
+
 /* --- calls --- */
 
 /* A program has one thread, so no other call can be sleeping. */
@@ -181,7 +188,7 @@ struct library *library_open(struct world *w, uint64_t node, unsigned options)
 {
     struct library *l = xcalloc(1, sizeof(*l));
     const struct peer_io io = {l, read_clock_ms, connect_socket, close_socket, read_socket,
-            write_socket, watch_socket, poll_sockets, map_area, unmap_area};
+            write_socket, watch_socket, poll_sockets, map_area, unmap_area, pin_range};
 
     l->w = w;
     l->node = node;
