@@ -21,6 +21,7 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/commit_cut.h"
+#include "shuffle/peers/leave.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/open_accept.h"
 #include "shuffle/sources_sinks/open_send.h"
@@ -156,7 +157,9 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
 {
     if ((mark->flags & SHUFFLE_FLAG_COMMIT) != 0 && mark->epoch == 0) {
         shuffle_instream_set_header(in, mark->header);
-        if (mark->cut_id != 0) {
+        if (in->is_from_handle) {
+            in->incarnation = mark->cut_id;
+        } else if (mark->cut_id != 0) {
             in->first_epoch = mark->cut_id;
         }
         return true;
@@ -182,6 +185,7 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
         return true;
     }
     shuffle_instream_set_end(in, mark->records_before);
+    shuffle_leave_on_end(st, in, mark->flags);
     return true;
 }
 

@@ -14,6 +14,7 @@
 #include "shuffle/peers/credit.h"
 #include "shuffle/peers/direct.h"
 #include "shuffle/peers/handle.h"
+#include "shuffle/peers/progress.h"
 #include "shuffle/sources_sinks/claims.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/named_source.h"
@@ -173,7 +174,7 @@ void shuffle_streams_attach(struct shuffle_streams *st, uint64_t now_ms, uint32_
 static bool from_source(struct shuffle_streams *st, struct shuffle_source *source, uint8_t tag,
         const union shuffle_wire_frame *frame, struct block **own)
 {
-    if (source->idle_at_ms != 0 && shuffle_source_has_read_all(source)) {
+    if (source->leave.answer_by_ms != 0 && shuffle_source_has_read_all(source)) {
         return true; /* The frame has crossed the end that the node made for an idle handle. */
     }
     switch (tag) {
@@ -247,6 +248,9 @@ bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms
     } else if (program != NULL && program->sink != NULL && tag == SHUFFLE_TAG_CREDIT) {
         shuffle_program_make_due(st, program);
         is_ok = shuffle_credit_receive(program->sink, payload);
+    } else if (program != NULL && program->sink != NULL && tag == SHUFFLE_TAG_PROGRESS) {
+        shuffle_program_make_due(st, program);
+        is_ok = shuffle_progress_receive(st, program->sink, payload);
     } else if (program != NULL) {
         shuffle_program_make_due(st, program);
         is_ok = is_ok && from_program(st, program, tag, &frame, &own);

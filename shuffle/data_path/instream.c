@@ -221,6 +221,12 @@ void shuffle_instream_report(
     if (in->sink != NULL && shuffle_sink_is_handle(in->sink)) {
         grant.flags |= SHUFFLE_GRANT_HANDLE | (uint32_t)in->sink->departure;
     }
+    if (in->sink != NULL && in->sink->progress.is_reported) {
+        grant.flags |= SHUFFLE_GRANT_REPORTS;
+    }
+    if (in->needs_receipt && shuffle_instream_is_delivered(in)) {
+        grant.flags |= SHUFFLE_GRANT_DELIVERED;
+    }
     if (in->is_from_handle) {
         grant.stored = (uint32_t)(in->received_records - in->acked_records);
     }

@@ -62,6 +62,8 @@ struct shuffle_instream {
     uint64_t placement_id; /* from the latest OPEN */
     /* The number of the sink's streams that must end before this one is delivered. */
     uint32_t predecessors;
+    uint64_t incarnation; /* The incarnation of the sending handle, or 0 if it is not known. */
+    bool needs_receipt; /* DONE waits until the program has read everything (peers/leave.h). */
     uint64_t total_records; /* the total number of records; valid if `has_end` is set */
     uint8_t *header; /* the CSV header of its records, or NULL */
     size_t header_bytes;
@@ -103,6 +105,12 @@ struct shuffle_instream {
     uint64_t expires_ms;
     enum shuffle_fail_code fail_code; /* the code that the source is sent if the stream fails */
 };
+
+/* True if the sink has acknowledged every record of a stream whose input has ended. */
+static inline bool shuffle_instream_is_delivered(const struct shuffle_instream *in)
+{
+    return in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records;
+}
 
 /* Creates a stream with its first window, and adds it to the sink. Returns NULL if the limit on
  * streams is reached or there is no memory. */

@@ -740,23 +740,28 @@ void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_sour
 void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->state == SHUFFLE_OUT_OPEN && !out->is_end_sent) {
+        struct shuffle_wire_mark mark = {.stream = out->number,
+                .records_before = out->routed_records,
+                .flags = SHUFFLE_FLAG_DRAIN};
+
+        if (out->source->leave.receipt != SHUFFLE_RECEIPT_NONE) {
+            mark.flags |= SHUFFLE_FLAG_RECEIPT;
+        }
         out->is_end_sent = true;
-        shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
-                &(struct shuffle_wire_mark){.stream = out->number,
-                        .records_before = out->routed_records,
-                        .flags = SHUFFLE_FLAG_DRAIN});
+        shuffle_send(st, out->link, SHUFFLE_TAG_MARK, &mark);
     }
 }
 
 void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
+    uint64_t origin = source->is_handle ? source->incarnation : source->cut.first_epoch;
 
-    if ((source->input.header != NULL || source->cut.first_epoch != 0) &&
+    if ((source->input.header != NULL || origin != 0) &&
             shuffle_compat_accepts_header(st, out->sink.node)) {
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK,
                 &(struct shuffle_wire_mark){.stream = out->number,
-                        .cut_id = source->cut.first_epoch,
+                        .cut_id = origin,
                         .flags = SHUFFLE_FLAG_COMMIT,
                         .header = bytes_of(source->input.header, source->input.header_bytes)});
     }

@@ -195,13 +195,18 @@ static struct block *shrink_if_sparse(struct block_pool *pool, struct block *blo
 const struct shuffle_wire_sender *shuffle_sender_update(
         struct shuffle_wire_sender *latest, const struct shuffle_instream *in)
 {
-    uint8_t has_envelopes = in->is_from_handle && shuffle_sink_is_handle(in->sink);
+    struct shuffle_wire_sender next = {.node = in->source.node};
 
+    if (in->is_from_handle && shuffle_sink_is_handle(in->sink)) {
+        next.has_envelopes = true;
+        next.incarnation = in->incarnation;
+    }
     if (in->sink->mode->is_exactly_once ||
-            (latest->node == in->source.node && latest->has_envelopes == has_envelopes)) {
+            (latest->node == next.node && latest->has_envelopes == next.has_envelopes &&
+                    latest->incarnation == next.incarnation)) {
         return NULL;
     }
-    *latest = (struct shuffle_wire_sender){in->source.node, has_envelopes};
+    *latest = next;
     return latest;
 }
 

@@ -104,6 +104,12 @@ struct shuffle_sink_accounts {
     size_t count;
 };
 
+/* What a handle has reported in PROGRESS. */
+struct shuffle_sink_progress {
+    bool is_reported; /* False for an ordinary sink, and for a handle before release 0.11. */
+    uint64_t taken_records;
+};
+
 /* The sink's part in checkpoints and epochs. */
 struct shuffle_sink_cut {
     enum shuffle_sink_cut_state state;
@@ -156,6 +162,9 @@ struct shuffle_sink {
 
     /* Written by credit.c. */
     struct shuffle_sink_accounts accounts;
+
+    /* Written by progress.c. */
+    struct shuffle_sink_progress progress;
 
     /* Written by leave.c. */
     enum shuffle_departure departure;

@@ -144,6 +144,21 @@ struct shuffle_source_stall {
     bool is_reported; /* the client has been told */
 };
 
+/* A peer that stops confirms with a *receipt* that its program has read the whole stream. */
+enum shuffle_receipt {
+    SHUFFLE_RECEIPT_NONE,
+    SHUFFLE_RECEIPT_WANTED,
+    SHUFFLE_RECEIPT_DUE, /* The peer's handle has the whole stream. */
+};
+
+/* How the stream of a handle ends when its receiver or its node stops (peers/leave.h). */
+struct shuffle_source_leave {
+    enum shuffle_departure departure; /* How the peer that receives the records is stopping. */
+    enum shuffle_receipt receipt;
+    /* When the node stops waiting for a handle that it has asked to finish. Otherwise 0. */
+    uint64_t answer_by_ms;
+};
+
 struct shuffle_source {
     /* Written by source.c. */
     struct shuffle_source *next;
@@ -153,6 +168,8 @@ struct shuffle_source {
     uint32_t want; /* how many sinks the source waits for */
     uint64_t to_node; /* The node that receives all records of a direct source, or 0. */
     bool is_handle; /* The source belongs to the handle of a peer. */
+    bool always_answers; /* The handle has set SHUFFLE_GRANT_REPORTS. */
+    uint64_t incarnation; /* The handle's incarnation, or 0. */
     uint64_t attached_ms;
     uint8_t format;
     /* Set when all records are committed: the time at which the source ends even if its sinks
@@ -185,9 +202,7 @@ struct shuffle_source {
     struct shuffle_source_name name;
 
     /* Written by leave.c. */
-    enum shuffle_departure departure; /* How the peer that receives the records is stopping. */
-    /* When the node may end the input of a handle that it has asked to finish. Otherwise 0. */
-    uint64_t idle_at_ms;
+    struct shuffle_source_leave leave;
 
     /* Written by cuts.c. */
     struct shuffle_source_cut cut;

@@ -8,7 +8,8 @@
 #include "shuffle/data_path/send.h"
 
 enum {
-    IDLE_MS = 1000, /* How long a handle may take to write a record that it has buffered. */
+    ANSWER_MS = 10000, /* How long a handle may take to answer the request to finish. */
+    IDLE_MS = 1000, /* How long an older handle may take to write a record that it has buffered. */
 };
 
 /* Clients of releases 0.1 to 0.5 ignore a REASON without a STATE. */
@@ -50,47 +51,110 @@ void shuffle_leave_break_endless(struct shuffle_streams *st, const struct shuffl
     }
 }
 
+void shuffle_leave_on_end(struct shuffle_streams *st, struct shuffle_instream *in, uint64_t flags)
+{
+    if ((flags & SHUFFLE_FLAG_RECEIPT) != 0 && in->sink->progress.is_reported) {
+        in->needs_receipt = true;
+        /* The stream may be delivered already, and only a GRANT can report that. */
+        shuffle_instream_acked(st, in, 0, 0);
+    }
+}
+
+bool shuffle_leave_withholds_receipt(const struct shuffle_instream *in)
+{
+    return in->needs_receipt && in->sink->progress.taken_records < in->sink->output.acked_records;
+}
+
+void shuffle_leave_send_receipts(struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    struct shuffle_instream *next;
+
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
+        next = in->next;
+        if (shuffle_instream_is_delivered(in) && !shuffle_leave_withholds_receipt(in)) {
+            sink->mode->stream_drained(st, in);
+        }
+    }
+}
+
+bool shuffle_leave_has_all_messages(const struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (!shuffle_instream_is_delivered(in)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* --- at the node of a sender --- */
 
 /* Each further call gives a handle more time. */
 void shuffle_leave_ask_to_finish(struct shuffle_streams *st, struct shuffle_source *source)
 {
-    if (source->idle_at_ms == 0) {
+    if (source->leave.answer_by_ms == 0) {
         notify_reason(st, source->program.client, SHUFFLE_REFUSED_SHUTTING_DOWN);
     }
     if (source->is_handle) {
-        source->idle_at_ms = st->now_ms + IDLE_MS;
-        shuffle_streams_arm(st, source->idle_at_ms);
+        source->leave.answer_by_ms = st->now_ms + (source->always_answers ? ANSWER_MS : IDLE_MS);
+        shuffle_streams_arm(st, source->leave.answer_by_ms);
+    }
+    if (source->leave.receipt == SHUFFLE_RECEIPT_DUE) {
+        st->must_recheck = true; /* If this node is stopping, the source can end now. */
     }
 }
 
 void shuffle_leave_on_grant(
         struct shuffle_streams *st, struct shuffle_source *source, uint32_t flags)
 {
-    if (!source->is_handle || source->state != SHUFFLE_SOURCE_RUNNING) {
+    struct shuffle_source_leave *leave = &source->leave;
+    bool is_leaving = (flags & SHUFFLE_GRANT_LEAVING) != 0;
+
+    if (!source->is_handle ||
+            (source->state != SHUFFLE_SOURCE_RUNNING && leave->receipt == SHUFFLE_RECEIPT_NONE)) {
         return;
     }
-    source->departure =
-            (enum shuffle_departure)(flags & (SHUFFLE_GRANT_LEAVING | SHUFFLE_GRANT_CLOSING));
-    if ((flags & SHUFFLE_GRANT_LEAVING) != 0 || source->idle_at_ms != 0) {
+    /* A node that only remembers the stream no longer reports how its peer has stopped. */
+    if ((flags & SHUFFLE_DEPARTURE_NODE_STOP) != 0) {
+        leave->departure = (enum shuffle_departure)(flags & SHUFFLE_DEPARTURE_NODE_STOP);
+    }
+    if (leave->receipt == SHUFFLE_RECEIPT_NONE && is_leaving && source->always_answers &&
+            (flags & SHUFFLE_GRANT_REPORTS) != 0) {
+        leave->receipt = SHUFFLE_RECEIPT_WANTED;
+    }
+    if (leave->receipt == SHUFFLE_RECEIPT_WANTED && (flags & SHUFFLE_GRANT_DELIVERED) != 0) {
+        leave->receipt = SHUFFLE_RECEIPT_DUE;
+        notify_reason(st, source->program.client, SHUFFLE_REFUSED_PEER_LEAVING);
+    }
+    if (is_leaving || leave->answer_by_ms != 0) {
         shuffle_leave_ask_to_finish(st, source);
     }
 }
 
-void shuffle_leave_end_if_idle(struct shuffle_streams *st, struct shuffle_source *source)
+bool shuffle_leave_await_answer(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_wire_mark end = {
             .records_before = source->input.records, .flags = SHUFFLE_FLAG_DRAIN};
 
-    if (source->idle_at_ms == 0 || shuffle_source_has_read_all(source)) {
-        return;
+    if (source->leave.answer_by_ms == 0 || shuffle_source_has_read_all(source)) {
+        return true;
     }
-    if (st->now_ms < source->idle_at_ms) {
-        shuffle_streams_arm(st, source->idle_at_ms);
-    } else if (source->streams[0]->acked_records == source->input.records &&
-               source->input.announced_bytes == 0) {
+    if (st->now_ms < source->leave.answer_by_ms) {
+        shuffle_streams_arm(st, source->leave.answer_by_ms);
+        return true;
+    }
+    /* Under back-pressure, the answer may be waiting in the socket. */
+    if (source->streams[0]->acked_records < source->input.records || !source->input.is_reading) {
+        shuffle_leave_ask_to_finish(st, source);
+        return true;
+    }
+    if (source->always_answers) {
+        return false;
+    }
+    if (source->input.announced_bytes == 0) {
         (void)shuffle_route_mark(st, source, &end);
     }
+    return true;
 }
 
 void shuffle_leave_notify_end(struct shuffle_streams *st, const struct shuffle_source *source)
@@ -98,13 +162,13 @@ void shuffle_leave_notify_end(struct shuffle_streams *st, const struct shuffle_s
     uint32_t client = source->program.client;
     char text[SHUFFLE_MESSAGE_BYTES];
 
-    if (((uint32_t)source->departure & SHUFFLE_GRANT_CLOSING) == 0) {
+    if (((uint32_t)source->leave.departure & SHUFFLE_GRANT_CLOSING) == 0) {
         shuffle_notify_done(st, client, source->input.records);
         return;
     }
     (void)snprintf(text, sizeof(text), "the peer of %s on node %" PRIu64 " %s", source->stage->name,
             source->to_node,
-            source->departure == SHUFFLE_DEPARTURE_CLOSE ? "exited" : "is shutting down");
+            source->leave.departure == SHUFFLE_DEPARTURE_CLOSE ? "exited" : "is shutting down");
     notify_reason(st, client, SHUFFLE_REFUSED_PEER_CLOSED);
     shuffle_notify_fail(st, client, source->input.records, SHUFFLE_FAIL_SINK_LEFT, text);
     shuffle_notify_close(st, client);

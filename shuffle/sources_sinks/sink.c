@@ -22,6 +22,7 @@
 #include "shuffle/peers/credit.h"
 #include "shuffle/peers/handle.h"
 #include "shuffle/peers/leave.h"
+#include "shuffle/peers/progress.h"
 #include "shuffle/sources_sinks/claims.h"
 #include "shuffle/sources_sinks/shares.h"
 #include "shuffle/sources_sinks/workers.h"
@@ -290,6 +291,9 @@ void shuffle_sink_on_handle_flags(
     if ((flags & SHUFFLE_GRANT_PER_SENDER) != 0) {
         shuffle_credit_enable(sink);
     }
+    if ((flags & SHUFFLE_GRANT_REPORTS) != 0) {
+        shuffle_progress_invite(st, sink);
+    }
     if ((flags & SHUFFLE_GRANT_LEAVING) != 0 && !shuffle_sink_is_ending(sink)) {
         begin_end(st, sink);
         shuffle_leave_announce(st, sink, SHUFFLE_DEPARTURE_LEAVE);
@@ -407,15 +411,31 @@ static bool may_release_partitions(const struct shuffle_sink *sink)
            sink->cut.outcomes.count == 0;
 }
 
+/* Tells a handle whose node can wait no longer which of its streams are incomplete. */
+static void report_undelivered(struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->state != SHUFFLE_IN_DRAINED || in->waiting.head != NULL) {
+            shuffle_sink_notify_gap(
+                    st, sink, in, "the local node had to stop before that peer had finished");
+        }
+    }
+}
+
 void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, bool is_grace_over)
 {
-    bool is_idle = !shuffle_sink_is_ending(sink) && sink->streams == NULL &&
+    bool is_finishing =
+            shuffle_sink_is_ending(sink) && sink->departure != SHUFFLE_DEPARTURE_NODE_STOP;
+    bool is_idle = !is_finishing && sink->streams == NULL &&
                    sink->output.acked_records == sink->output.delivered_records &&
                    sink->cut.state == SHUFFLE_SINK_CUT_NONE &&
                    shuffle_sink_is_fully_committed(sink);
 
     if (shuffle_sink_is_handle(sink) && sink->departure == SHUFFLE_DEPARTURE_NONE) {
         shuffle_leave_announce(st, sink, SHUFFLE_DEPARTURE_NODE_STOP);
+    }
+    if (shuffle_sink_is_handle(sink) && is_grace_over) {
+        report_undelivered(st, sink);
     }
     if (is_grace_over || is_idle || may_release_partitions(sink)) {
         fail_for_leaving(st, sink);
@@ -436,8 +456,9 @@ void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *s
     if (shuffle_sink_is_handle(sink)) {
         shuffle_pairs_touch(&sink->stage->pairs, in->source.node, st->now_ms)->gaps++;
         (void)snprintf(text, sizeof(text),
-                "the program on node %llu exited without a flush, or its connection was lost",
-                (unsigned long long)in->source.node);
+                "the program on node %llu exited without a flush, or its connection was lost%s",
+                (unsigned long long)in->source.node,
+                sink->departure == SHUFFLE_DEPARTURE_NONE ? "" : ", or it did not finish in time");
     } else {
         (void)snprintf(text, sizeof(text), "source %u of node %llu was lost after %s %s%s",
                 in->source.number, (unsigned long long)in->source.node,
@@ -503,7 +524,7 @@ static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
                 shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
                 shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
             }
-        } else if (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records) {
+        } else if (shuffle_instream_is_delivered(in) && !shuffle_leave_withholds_receipt(in)) {
             sink->mode->stream_drained(st, in);
         } else if (in->waiting.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
             shuffle_sink_remove_due(sink, in);
@@ -531,8 +552,14 @@ static void end_run(struct shuffle_streams *st, struct shuffle_sink *sink)
             shuffle_sink_is_fully_committed(sink)) {
         begin_end(st, sink);
     }
-    if (shuffle_sink_is_handle(sink) && sink->streams != NULL) {
-        return; /* A peer that leaves waits until its senders have finished. */
+    if (shuffle_sink_is_handle(sink) && !shuffle_leave_has_all_messages(sink)) {
+        return;
+    }
+    /* A stopping node now waits only for receipts. Its program must learn that nothing more will
+     * arrive, because it may have paused a sender until the barrier of another. */
+    if (sink->departure == SHUFFLE_DEPARTURE_NODE_STOP && sink->state == SHUFFLE_SINK_RUNNING &&
+            sink->streams != NULL) {
+        begin_end(st, sink);
     }
     if (sink->state == SHUFFLE_SINK_ENDING && sink->cut.state != SHUFFLE_SINK_CUT_PENDING &&
             (shuffle_claims_of(sink) == NULL || sink->cut.echoes.count == 0) &&

@@ -42,6 +42,11 @@ void shuffle_source_attach(
     source->number = ++st->last_source_number;
     source->to_node = attach->options.to_node;
     source->is_handle = attach->options.is_handle;
+    if (source->is_handle && source->stage->sink != NULL) {
+        source->always_answers = source->stage->sink->progress.is_reported;
+        source->incarnation =
+                shuffle_incarnation(st->options.generation, source->stage->sink->number);
+    }
     source->attached_ms = st->now_ms;
     if (attach->name.size > 0 && !shuffle_source_is_direct(source)) {
         source->number |= 1U << 31; /* See shuffle_source_has_name. */
@@ -322,7 +327,9 @@ void shuffle_source_abandon(struct shuffle_streams *st, struct shuffle_source *s
 
     shuffle_programs_remove_source(st, source);
     shuffle_programs_add_source(st, source, 0);
-    if (can_outlive_program(st, source)) {
+    if (source->leave.receipt == SHUFFLE_RECEIPT_DUE) {
+        end_source(st, source, NULL);
+    } else if (can_outlive_program(st, source)) {
         st->must_recheck = true;
         abandon_input(st, source, why);
     } else {
@@ -456,11 +463,12 @@ void shuffle_source_committed(struct shuffle_streams *st, struct shuffle_source 
 }
 
 /* True if losing the sink's node would lose no records, because all are acknowledged and no more
- * will follow. */
+ * will follow. A peer that owes a receipt may still lose the records in its inbox. */
 static bool is_complete(const struct shuffle_outstream *out)
 {
     return (out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING) &&
-           out->acked_records == out->routed_records;
+           out->acked_records == out->routed_records &&
+           out->source->leave.receipt == SHUFFLE_RECEIPT_NONE;
 }
 
 static bool is_stream_lost(struct shuffle_streams *st, const struct shuffle_outstream *out)
@@ -563,7 +571,16 @@ bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_sourc
         end_source(st, source, NULL);
         return true;
     }
-    shuffle_leave_end_if_idle(st, source);
+    /* A node that stops does not wait for the programs of other nodes. */
+    if (source->leave.receipt == SHUFFLE_RECEIPT_DUE && st->drain_at_ms != 0) {
+        end_source(st, source, NULL);
+        return true;
+    }
+    if (!shuffle_leave_await_answer(st, source)) {
+        shuffle_source_fail(st, source,
+                "that peer is stopping, and this program did not respond for ten seconds");
+        return true;
+    }
     if (shuffle_named_review(st, source)) {
         return true;
     }
@@ -695,7 +712,7 @@ bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream 
         (void)shuffle_source_finish_stream(st, out);
         return true;
     }
-    if (out->source->departure == SHUFFLE_DEPARTURE_CLOSE &&
+    if (out->source->leave.departure == SHUFFLE_DEPARTURE_CLOSE &&
             out->acked_records == out->source->input.records) {
         end_source(st, out->source, NULL);
         return true;

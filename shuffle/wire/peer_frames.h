@@ -57,11 +57,18 @@ static inline void shuffle_envelope_put_head(struct writer *w, enum shuffle_enve
     writer_u8(w, (uint8_t)kind);
 }
 
+/* Returns the number that distinguishes a handle from the earlier and later handles of its node. */
+static inline uint64_t shuffle_incarnation(uint64_t generation, uint64_t sink_number)
+{
+    return (generation << 20) + sink_number;
+}
+
 /* SENDER tells an at-most-once sink from which node the following records, or the following report
  * of a lost source, have come. */
 struct shuffle_wire_sender {
     uint64_t node;
     uint8_t has_envelopes; /* Nonzero if both the source and the sink belong to handles. */
+    uint64_t incarnation; /* The incarnation of the sending handle, or 0 if it is not known. */
 };
 
 /* PEERS tells a handle which live nodes read its stage. */
@@ -79,4 +86,10 @@ struct shuffle_wire_roster {
 struct shuffle_wire_credit {
     uint64_t node;
     uint64_t bytes;
+};
+
+/* PROGRESS tells the node what a handle's program has done. Older nodes would end the connection,
+ * so the node invites these frames by sending one itself. */
+struct shuffle_wire_progress {
+    uint64_t taken; /* The number of delivered records that the program has read. */
 };

@@ -29,6 +29,8 @@ enum shuffle_reason_code {
     SHUFFLE_REFUSED_EXACTLY_ONCE = 12, /* A direct source has a name or an exactly-once stage. */
     /* The receiver has stopped cleanly, so the FAIL that follows loses no acknowledged message. */
     SHUFFLE_REFUSED_PEER_CLOSED = 13,
+    /* The receiver is stopping. Its handle has all messages, but its program may not have them. */
+    SHUFFLE_REFUSED_PEER_LEAVING = 14,
 
     /* A program that cannot start. */
     SHUFFLE_WAIT_OTHER = 32, /* An earlier release has reported a wait without a code. */

@@ -18,7 +18,7 @@ static bool is_weft(uint8_t tag)
     return (tag >= SHUFFLE_TAG_GREET && tag <= SHUFFLE_TAG_WELCOME) ||
            (tag >= SHUFFLE_TAG_CONTROL && tag <= SHUFFLE_TAG_PONG) ||
            (tag >= SHUFFLE_TAG_OPEN && tag <= SHUFFLE_TAG_GROUP_FAIL) ||
-           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_FREE) || tag == SHUFFLE_TAG_CLOSE;
+           (tag >= SHUFFLE_TAG_CALL && tag <= SHUFFLE_TAG_PROGRESS) || tag == SHUFFLE_TAG_CLOSE;
 }
 
 size_t shuffle_wire_payload_max(uint8_t tag, size_t max_frame_bytes)
@@ -291,7 +291,8 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_RECORDS] = {AT(U32, records, rank), AT(BYTES, records, records)},
         [SHUFFLE_TAG_MEET] = {AT(U64, meet, id),
                 CODE_AT(meet, kind, SHUFFLE_MEET_BARRIER, SHUFFLE_MEET_FINAL), REST},
-        [SHUFFLE_TAG_SENDER] = {AT(U64, sender, node), AT(U8, sender, has_envelopes), REST},
+        [SHUFFLE_TAG_SENDER] = {AT(U64, sender, node), AT(U8, sender, has_envelopes),
+                AT(OPTIONAL_U64, sender, incarnation), REST},
         [SHUFFLE_TAG_PEERS] = {AT(U64, peers, self), AT(BYTES, peers, nodes)},
         [SHUFFLE_TAG_ROSTER] = {AT(BYTES, roster, sinks)},
         [SHUFFLE_TAG_CREDIT] = {AT(U64, credit, node), AT(U64, credit, bytes), REST},
@@ -299,6 +300,7 @@ static const struct item layouts[][10] = {
                 AT(U32, area, bytes), REST},
         [SHUFFLE_TAG_SHARED] = {AT(U32, shared, offset), AT(U32, shared, bytes), REST},
         [SHUFFLE_TAG_FREE] = {AT(BYTES, free, offsets)},
+        [SHUFFLE_TAG_PROGRESS] = {AT(U64, progress, taken), REST},
         [SHUFFLE_TAG_GROUP_DATA] = {AT(U64, group_data, run), AT(U64, group_data, number),
                 AT(BYTES, group_data, records)},
         [SHUFFLE_TAG_GROUP_MARK] = {AT(U64, group_mark, run), AT(U64, group_mark, number),

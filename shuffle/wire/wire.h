@@ -65,6 +65,7 @@ enum shuffle_tag {
     SHUFFLE_TAG_AREA = 0x51,
     SHUFFLE_TAG_SHARED = 0x52,
     SHUFFLE_TAG_FREE = 0x53,
+    SHUFFLE_TAG_PROGRESS = 0x54,
     SHUFFLE_TAG_CLOSE = 0xFF,
 };
 
@@ -140,6 +141,8 @@ enum {
     SHUFFLE_FLAG_COMMIT = 8, /* the mark comes from an exactly-once source */
     /* The mark also stands for the sink's unmarked streams on this link, which have no new record. */
     SHUFFLE_FLAG_SHARED = 16,
+    /* With DRAIN, to a peer that is stopping: send DONE only when its program has read everything. */
+    SHUFFLE_FLAG_RECEIPT = 32,
 };
 
 struct shuffle_wire_barrier {
@@ -288,6 +291,11 @@ enum shuffle_grant_flag {
     SHUFFLE_GRANT_LEAVING = 64,
     /* Between nodes: the peer stops cleanly, although its program has not asked to leave. */
     SHUFFLE_GRANT_CLOSING = 128,
+    /* From a handle's sink, and between nodes: the handle sends PROGRESS, and answers a request to
+     * finish even while its program makes no call. */
+    SHUFFLE_GRANT_REPORTS = 256,
+    /* Between nodes: the whole stream has reached the handle, and only its receipt is missing. */
+    SHUFFLE_GRANT_DELIVERED = 512,
 };
 
 /* How a peer stops, as the flags of a GRANT between nodes report it (shuffle/peers/leave.h). */

@@ -46,7 +46,8 @@ static bool may_say(enum local_role role, uint8_t tag)
                tag == SHUFFLE_TAG_POSITION || tag == SHUFFLE_TAG_GRANT;
     case LOCAL_SINK:
         return tag == SHUFFLE_TAG_ATTACH || tag == SHUFFLE_TAG_GRANT || tag == SHUFFLE_TAG_MARK ||
-               tag == SHUFFLE_TAG_DONE || tag == SHUFFLE_TAG_FAIL || tag == SHUFFLE_TAG_CREDIT;
+               tag == SHUFFLE_TAG_DONE || tag == SHUFFLE_TAG_FAIL || tag == SHUFFLE_TAG_CREDIT ||
+               tag == SHUFFLE_TAG_PROGRESS;
     case LOCAL_MEMBER:
         return tag == SHUFFLE_TAG_ATTACH || tag == SHUFFLE_TAG_RECORDS || tag == SHUFFLE_TAG_MEET;
     case LOCAL_FREE:

@@ -178,7 +178,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         try_vnode_data(payload, &w);
         break;
     default:
-        if (data[0] <= SHUFFLE_TAG_FREE) {
+        if (data[0] <= SHUFFLE_TAG_PROGRESS) {
             try_frame(data[0], payload, &w);
         }
         break;

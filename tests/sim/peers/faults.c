@@ -11,6 +11,7 @@ enum {
 
 const char *const peer_event_names[PEER_EVENTS] = {
         [PEER_CRASH] = "crashes of a program",
+        [PEER_LEAVE] = "leaves with silent senders, half of them cut short",
         [PEER_KILL] = "killed nodes and lost hosts",
         [PEER_STOP] = "clean stops of a node",
         [PEER_PAUSE] = "pauses of a node",
@@ -160,6 +161,13 @@ static void begin_fault(struct peer_faults *f, enum peer_event fault, uint64_t n
     switch (fault) {
     case PEER_CRASH:
         handle_kill(f->all.latest[node]);
+        break;
+    case PEER_LEAVE:
+        handle_leave(f->all.latest[node]);
+        if (below(f, 2) == 0) {
+            world_run(w, below(f, SHORT_FAULT_MS));
+            handle_kill(f->all.latest[node]);
+        }
         break;
     case PEER_KILL:
         world_apply(w, node, below(f, 2) == 0 ? WORLD_KILL : WORLD_LOSE);

@@ -15,6 +15,7 @@ enum {
 
 enum peer_event {
     PEER_CRASH,
+    PEER_LEAVE,
     PEER_KILL,
     PEER_STOP,
     PEER_PAUSE,

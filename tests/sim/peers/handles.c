@@ -157,7 +157,16 @@ static void put_grant(const struct handle *h)
     world_put(h->all->w, h->program, SHUFFLE_TAG_GRANT,
             &(struct shuffle_wire_grant){.taken = h->program->taken,
                     .limit = h->program->taken_bytes + CREDIT_BYTES,
-                    .record_max = SHUFFLE_RECORD_MAX});
+                    .record_max = SHUFFLE_RECORD_MAX,
+                    .flags = h->is_leaving ? SHUFFLE_GRANT_LEAVING : 0});
+}
+
+void handle_leave(struct handle *h)
+{
+    if (!h->is_ordinary && !world_has_ended(h->program)) {
+        h->is_leaving = true;
+        put_grant(h);
+    }
 }
 
 static void on_data(struct handle *h, const struct shuffle_wire_data *data)
@@ -188,7 +197,9 @@ static void on_peers(struct handle *h, const struct shuffle_wire_peers *peers)
         expect(h, !nodes.failed && bit > h->listed, "has an unsorted list of peers");
         h->listed |= bit;
     }
-    expect(h, peers->self == h->program->node && (h->listed >> peers->self & 1) != 0,
+    expect(h,
+            peers->self == h->program->node &&
+                    (h->is_leaving || (h->listed >> peers->self & 1) != 0),
             "is missing from its own list");
 }
 
@@ -229,6 +240,10 @@ static bool on_sink_frame(struct handle *h, uint8_t tag, const union message *m)
         on_sink_fail(h, &m->fail);
         return true;
     case SHUFFLE_TAG_MARK:
+        if (h->is_leaving) {
+            world_exit_program(h->all->w, h->program, WORLD_DONE, bytes_text(""));
+            return true;
+        }
         expect(h, h->is_ordinary, "is sent a mark");
         world_put(h->all->w, h->program, SHUFFLE_TAG_MARK, &m->mark);
         return true;

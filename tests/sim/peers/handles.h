@@ -37,6 +37,7 @@ struct handle {
     struct handles *all;
     struct world_program *program; /* The sink. */
     bool is_ordinary; /* The program is an ordinary sink, and sends nothing. */
+    bool is_leaving;
     uint64_t listed; /* The nodes in the latest PEERS, with one bit for each. */
     uint64_t lists; /* The number of PEERS frames. */
     struct shuffle_wire_sender sender;
@@ -61,6 +62,9 @@ void handles_close(struct handles *all);
 
 struct handle *handle_open(struct handles *all, uint64_t node);
 struct handle *handle_open_ordinary(struct handles *all, uint64_t node);
+
+/* Begins a leave. The program exits when its node reports the end of its messages. */
+void handle_leave(struct handle *h);
 
 /* Closes the sink and all sources, as the death of the program does. */
 void handle_kill(struct handle *h);
