@@ -102,7 +102,7 @@ struct weft_poll {
  *     EIO         Messages may have been lost.
  *     ESHUTDOWN   The local node is not running, is stopping, or has refused the handle.
  *     EINVAL      An argument is invalid, or the call is not possible in this state.
- *     ENOMEM      The process lacks memory or another resource.
+ *     ENOMEM      The process or the local node lacks memory or another resource.
  *
  * Any threads may call these functions at the same time, but only one of them may receive. Sends
  * that wait for the same peer proceed in the order of their calls. A signal does not interrupt a

@@ -99,7 +99,7 @@ bool handle_lock(struct weft_peers *p)
         errno = EINVAL;
         return false;
     }
-    linger_lock(&p->linger);
+    (void)pthread_mutex_lock(&p->mutex);
     return true;
 }
 
@@ -111,11 +111,9 @@ int handle_unlock(struct weft_peers *p, int rc)
             [-PEER_LOSS] = EIO,
             [-PEER_NO_MEMORY] = ENOMEM};
 
-    if (p->core.sources.has_unsent && !p->linger.is_due) {
-        linger_schedule(&p->linger);
-    }
+    background_notify(&p->background);
     announce_changes(p);
-    linger_unlock(&p->linger);
+    (void)pthread_mutex_unlock(&p->mutex);
     if (rc < 0) {
         errno = kinds[-rc];
         return WEFT_ERROR;
@@ -123,13 +121,9 @@ int handle_unlock(struct weft_peers *p, int rc)
     return rc;
 }
 
-static bool write_lingering(void *owner)
+static void on_tended(void *owner)
 {
-    struct weft_peers *p = owner;
-
-    peer_sources_write(&p->core.sources);
-    announce_changes(p);
-    return !p->core.sources.has_unsent;
+    announce_changes(owner);
 }
 
 /* --- sleeping --- */
@@ -158,11 +152,11 @@ static void park(struct weft_peers *p, struct sleeper *s, uint64_t until_ms)
     thread_init_condition(&condition);
     s->parked = &condition;
     if (until_ms == UINT64_MAX) {
-        (void)pthread_cond_wait(&condition, &p->linger.mutex);
+        (void)pthread_cond_wait(&condition, &p->mutex);
     } else {
         const struct timespec until = thread_deadline(client_remaining_ms(until_ms));
 
-        (void)pthread_cond_timedwait(&condition, &p->linger.mutex, &until);
+        (void)pthread_cond_timedwait(&condition, &p->mutex, &until);
     }
     s->parked = NULL;
     (void)pthread_cond_destroy(&condition);
@@ -228,11 +222,8 @@ static int prepare_waiting(struct weft_peers *p)
     p->loop_fd = epoll_create1(EPOLL_CLOEXEC);
     p->timer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
     if (p->sockets.fd < 0 || p->loop_fd < 0 || p->timer_fd < 0 || !add_to_loop(p, p->timer_fd) ||
-            !sharing_init(&p->sharing, &p->linger.mutex)) {
+            !sharing_init(&p->sharing, &p->mutex)) {
         return error_set_system(&p->error, PEER_NO_MEMORY, errno, "cannot open the handle");
-    }
-    if (!linger_start(&p->linger)) {
-        return error_set(&p->error, PEER_NO_MEMORY, "cannot start the handle's thread");
     }
     return 0;
 }
@@ -265,7 +256,11 @@ struct weft_peers *weft_peers_open_with(const char *path, const char *stage, uns
     }
     p->sockets.process = getpid();
     p->is_own_process = map_fork_flag();
-    p->linger = (struct linger){.flush = write_lingering, .owner = p};
+    (void)pthread_mutex_init(&p->mutex, NULL);
+    p->background.mutex = &p->mutex;
+    p->background.core = &p->core;
+    p->background.on_tended = on_tended;
+    p->background.owner = p;
     p->timeout_ms = -1;
     p->retry_ms = UINT64_MAX;
     p->timer_ms = UINT64_MAX;
@@ -282,6 +277,10 @@ struct weft_peers *weft_peers_open_with(const char *path, const char *stage, uns
         peer_sink_open(&p->core.sink);
     }
     p->error = p->core.sink.reason;
+    if (p->core.sink.failure == 0 && !background_start(&p->background)) {
+        peer_sink_fail(&p->core.sink, PEER_NO_MEMORY, "cannot start the handle's thread");
+        p->error = p->core.sink.reason;
+    }
     return p;
 }
 
@@ -302,8 +301,9 @@ void weft_peers_close(struct weft_peers *p)
     if (p == NULL) {
         return;
     }
+    background_stop(&p->background, is_inherited(p));
     if (!is_inherited(p)) {
-        linger_close(&p->linger);
+        (void)pthread_mutex_destroy(&p->mutex);
         peer_handle_prepare_close(&p->core);
     }
     peer_handle_close(&p->core);

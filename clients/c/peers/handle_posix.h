@@ -6,7 +6,7 @@
  * timer, which a second epoll set combines with the first. */
 #pragma once
 
-#include "clients/c/linger_posix.h"
+#include "clients/c/peers/background_posix.h"
 #include "clients/c/peers/peer_calls.h"
 #include "clients/c/peers/peer_epoll_posix.h"
 #include "clients/c/sharing_posix.h"
@@ -15,7 +15,7 @@ struct weft_peers {
     /* A flag in a page that the kernel clears in a forked child, or NULL if it cannot. Reading it
      * is much cheaper than getpid. */
     bool *is_own_process;
-    struct linger linger; /* Its mutex is the handle's lock. */
+    pthread_mutex_t mutex;
     struct sharing sharing;
     uint64_t announced_changes;
     int timeout_ms;
@@ -29,6 +29,7 @@ struct weft_peers {
     uint64_t timer_ms; /* When the timer expires, or UINT64_MAX. */
 
     struct peer_handle core;
+    struct background background;
 };
 
 static inline uintptr_t handle_thread(void)

@@ -92,7 +92,7 @@ static int try_flush(struct peer_handle *h, const struct peer_call *call, struct
 {
     int rc = peer_sources_finish(&h->sources, call->last_number, err);
 
-    if (call->last_number == 0 && h->sink.state != PEER_SINK_LEFT) {
+    if (call->last_number == 0 && !h->has_reported_end) {
         rc = peer_handle_check(h, err);
     }
     if (rc != WEFT_OK) {

@@ -8,6 +8,7 @@ enum {
     SERVE_INTERVAL_MS = 4, /* How often the sockets are served while the inbox has a backlog. */
     CLOCK_STRIDE = 16, /* A fast receiver reads the clock only once in this many calls. */
     SWEEP_INTERVAL_MS = 1000,
+    REPORT_INTERVAL_MS = 1000,
 };
 
 /* --- life cycle --- */
@@ -59,6 +60,7 @@ static uint64_t traffic_bytes(const struct peer_handle *h)
 void peer_handle_prepare_close(struct peer_handle *h)
 {
     peer_sources_prepare_close(&h->sources);
+    peer_sink_report_progress(&h->sink);
     if (h->flushed_bytes == traffic_bytes(h)) {
         peer_sink_report_done(&h->sink);
     }
@@ -93,7 +95,7 @@ uint64_t peer_handle_now_ms(const struct peer_handle *h)
     return h->sockets.io.now_ms(h->sockets.io.owner);
 }
 
-bool peer_handle_advance(struct peer_handle *h)
+static size_t serve_sockets(struct peer_handle *h, bool includes_sink)
 {
     uint64_t keys[EVENTS_MAX];
     size_t count;
@@ -101,12 +103,36 @@ bool peer_handle_advance(struct peer_handle *h)
     peer_sources_write(&h->sources);
     count = h->sockets.io.poll(h->sockets.io.owner, keys, EVENTS_MAX);
     for (size_t i = 0; i < count; i++) {
-        if (keys[i] == 0) {
-            peer_sink_advance(&h->sink);
-        } else {
+        if (keys[i] != 0) {
             peer_sources_advance(&h->sources, keys[i]);
+        } else if (includes_sink) {
+            peer_sink_advance(&h->sink);
         }
     }
+    return count;
+}
+
+uint64_t peer_handle_tend(struct peer_handle *h)
+{
+    uint64_t now_ms = peer_handle_now_ms(h);
+
+    (void)serve_sockets(h, false);
+    peer_sources_write(&h->sources);
+    if (h->report_ms == 0) {
+        h->report_ms = now_ms + REPORT_INTERVAL_MS;
+    }
+    if (now_ms < h->report_ms) {
+        return h->report_ms;
+    }
+    peer_sink_report_progress(&h->sink);
+    h->report_ms = 0;
+    return UINT64_MAX;
+}
+
+bool peer_handle_advance(struct peer_handle *h)
+{
+    size_t count = serve_sockets(h, true);
+
     h->served_ms = peer_handle_now_ms(h);
     if (h->served_ms >= h->swept_ms + SWEEP_INTERVAL_MS) {
         h->swept_ms = h->served_ms;
@@ -224,8 +250,8 @@ bool peer_handle_pop(struct peer_handle *h, struct weft_message *message)
 /* True if a peer that leaves can get no further message unless its program resumes a sender. */
 static bool has_reached_end(const struct peer_handle *h)
 {
-    return h->sink.state == PEER_SINK_LEFT ||
-           (h->sink.state == PEER_SINK_LEAVING && peer_inbox_is_full(&h->sink.inbox));
+    return h->sink.state == PEER_SINK_LEAVING &&
+           (h->sink.has_all_messages || peer_inbox_is_full(&h->sink.inbox));
 }
 
 int peer_handle_explain_empty(struct peer_handle *h, struct error *err)
@@ -242,6 +268,9 @@ int peer_handle_explain_empty(struct peer_handle *h, struct error *err)
         return error_set(err, WEFT_END, "this peer has left");
     }
     rc = peer_handle_check(h, err);
+    if (rc == WEFT_OK && has_paused && h->sink.has_all_messages) {
+        rc = error_set(err, PEER_NODE_DOWN, "the local node is shutting down");
+    }
     if (rc == WEFT_OK) {
         return error_set(err, WEFT_AGAIN, "no message has arrived yet");
     }

@@ -25,6 +25,7 @@ struct peer_handle {
     struct peer_sink sink;
     uint64_t served_ms; /* When the sockets were last served. */
     uint64_t swept_ms;
+    uint64_t report_ms; /* When the next progress report is due, or 0 if none is. */
 
     uintptr_t receiver; /* The thread that has received last. */
     uint64_t receives; /* Counts the calls that receive. */
@@ -74,6 +75,11 @@ bool peer_handle_advance(struct peer_handle *h);
 
 /* Serves the sockets until everything that the node has written so far has been read. */
 void peer_handle_catch_up(struct peer_handle *h);
+
+/* Does the work of the handle's own thread: writes the buffers, answers the node on the sources'
+ * connections, and reports progress. It receives no messages. Returns when it must run again, or
+ * UINT64_MAX if only after the next call or an event of a source. */
+uint64_t peer_handle_tend(struct peer_handle *h);
 
 /* Returns WEFT_OK once the handle is attached, WEFT_AGAIN before that, or its failure. */
 int peer_handle_check(const struct peer_handle *h, struct error *err);

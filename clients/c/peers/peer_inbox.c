@@ -81,6 +81,7 @@ static bool open_envelope(struct bytes envelope, struct weft_message *message)
         message->kind = WEFT_MESSAGE_LOST;
         return true;
     case SHUFFLE_ENVELOPE_BARRIER:
+        content.size = MIN(content.size, SHUFFLE_BARRIER_BYTES); /* The format may grow. */
         if (!shuffle_wire_decode(SHUFFLE_TAG_BARRIER, content, &barrier)) {
             return false;
         }
@@ -277,6 +278,9 @@ static inline bool read_message(
     struct peer_chunk *chunk = q->first;
     struct bytes body = read_body(chunk);
 
+    if (chunk->kind == WEFT_MESSAGE_RECORD) {
+        in->taken_records++;
+    }
     if (chunk->at == chunk->size) {
         retire_first(in, q);
     }

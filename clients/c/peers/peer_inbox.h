@@ -46,6 +46,7 @@ struct peer_inbox {
 
     uint64_t received_records; /* The totals that GRANT acknowledges. */
     uint64_t received_bytes;
+    uint64_t taken_records;
     uint64_t taken_bytes;
     size_t queued_bytes; /* The memory of all queued chunks. */
     size_t queued_frames;

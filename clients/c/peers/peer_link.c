@@ -18,10 +18,20 @@ static void set_reason(struct peer_link *link, struct bytes text)
     (void)error_set(&link->reason, 0, "%.*s", (int)text.size, (const char *)text.data);
 }
 
+static void begin_outage(struct peer_link *link, uint64_t now_ms)
+{
+    if (link->absent_until_ms == 0) {
+        link->absent_until_ms = now_ms + PEER_LINK_ABSENT_MS;
+    }
+}
+
 /* --- sends --- */
 
 uint64_t peer_link_deadline_ms(const struct peer_link *link)
 {
+    if (link->state == PEER_LINK_DELIVERED) {
+        return link->absent_until_ms;
+    }
     if (link->state != PEER_LINK_ATTACHING) {
         return UINT64_MAX;
     }
@@ -38,6 +48,9 @@ enum peer_link_verdict peer_link_decide(struct peer_link *link, uint64_t now_ms)
         return PEER_LINK_MUST_FAIL;
     case PEER_LINK_RUNNING:
         return PEER_LINK_MAY_SEND;
+    case PEER_LINK_DELIVERED:
+        begin_outage(link, now_ms);
+        break;
     case PEER_LINK_ATTACHING:
     case PEER_LINK_FINISHING:
         break;
@@ -121,13 +134,18 @@ static enum peer_link_event on_failure(
 enum peer_link_event peer_link_on_disconnect(
         struct peer_link *link, const char *reason, uint64_t sent)
 {
-    return on_failure(link, bytes_text(reason), 0, sent);
+    return on_failure(
+            link, bytes_text(reason), link->state == PEER_LINK_DELIVERED ? sent : 0, sent);
 }
 
 static enum peer_link_event on_reason(struct peer_link *link, uint64_t now_ms, uint8_t code)
 {
     if (link->state == PEER_LINK_RUNNING && code == SHUFFLE_REFUSED_SHUTTING_DOWN) {
         return PEER_LINK_MUST_FINISH;
+    }
+    if (link->state == PEER_LINK_FINISHING && code == SHUFFLE_REFUSED_PEER_LEAVING) {
+        link->state = PEER_LINK_DELIVERED;
+        set_reason(link, bytes_text("that peer is leaving"));
     }
     if (link->state != PEER_LINK_ATTACHING) {
         link->reason_code = code;
@@ -137,8 +155,8 @@ static enum peer_link_event on_reason(struct peer_link *link, uint64_t now_ms, u
         link->connect_until_ms = now_ms + PEER_LINK_CONNECT_MS;
     }
     link->reason_code = code;
-    if (is_absent(link) && link->absent_until_ms == 0) {
-        link->absent_until_ms = now_ms + PEER_LINK_ABSENT_MS;
+    if (is_absent(link)) {
+        begin_outage(link, now_ms);
     }
     return PEER_LINK_NO_EVENT;
 }
@@ -180,6 +198,9 @@ enum peer_link_event peer_link_on_frame(
     union shuffle_wire_frame other;
     uint8_t tag = frame->tag;
 
+    if (link->state == PEER_LINK_DELIVERED && tag == SHUFFLE_TAG_STATE) {
+        return PEER_LINK_NO_EVENT;
+    }
     if (tag == SHUFFLE_TAG_REASON && shuffle_wire_decode(tag, frame->payload, &reason)) {
         return on_reason(link, now_ms, reason.code);
     }

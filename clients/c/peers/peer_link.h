@@ -1,10 +1,10 @@
 /* The state machine of the stream from a handle to one peer. It decides whether a message can be
  * sent, must wait or fails, and which gaps have to be reported.
  *
- *   CLOSED ──open──► ATTACHING ──STATE 0──► RUNNING ──finish──► FINISHING
- *     ▲ ▲                │ STATE 2              │ FAIL              │ DONE or FAIL
- *     │ └─next send── REFUSED                   │                   │
- *     └─────────────────────────────────────────┴───────────────────┘
+ *   CLOSED ──open──► ATTACHING ──STATE 0──► RUNNING ──finish──► FINISHING ──REASON 14──► DELIVERED
+ *     ▲ ▲                │ STATE 2              │ FAIL              │ DONE or FAIL           │
+ *     │ └─next send── REFUSED                   │                   │                        │
+ *     └─────────────────────────────────────────┴───────────────────┴────────────────────────┘
  *
  * An *outage* begins when the node reports that the peer is absent, and ends when a stream starts.
  * Sends wait only during its first PEER_LINK_ABSENT_MS. The source stays attached while sends
@@ -26,6 +26,9 @@ enum peer_link_state {
     PEER_LINK_ATTACHING,
     PEER_LINK_RUNNING,
     PEER_LINK_FINISHING,
+    /* The peer is stopping, and counts as absent. It has all messages, so a flush need not wait,
+     * but the stream still breaks if its program dies before it has read them. */
+    PEER_LINK_DELIVERED,
     PEER_LINK_REFUSED, /* Like CLOSED, but no send has reported the reason yet. */
 };
 

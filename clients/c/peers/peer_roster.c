@@ -15,7 +15,7 @@ static size_t find_departed(const struct peer_roster *r, uint64_t node)
 {
     size_t at = 0;
 
-    while (at < r->departed_count && r->departed[at] != node) {
+    while (at < r->departed_count && r->departed[at].node != node) {
         at++;
     }
     return at;
@@ -26,22 +26,32 @@ bool peer_roster_has_departed(const struct peer_roster *r, uint64_t node)
     return find_departed(r, node) < r->departed_count;
 }
 
-void peer_roster_on_sign_of_life(struct peer_roster *r, uint64_t node)
+static void forget_departure(struct peer_roster *r, size_t at)
 {
-    size_t at = find_departed(r, node);
-
     if (at < r->departed_count) {
         r->departed_count--;
-        memmove(r->departed + at, r->departed + at + 1, (r->departed_count - at) * sizeof(node));
+        memmove(r->departed + at, r->departed + at + 1,
+                (r->departed_count - at) * sizeof(r->departed[0]));
     }
 }
 
-static void note_departure(struct peer_roster *r, uint64_t node)
+void peer_roster_on_message(struct peer_roster *r, const struct shuffle_wire_sender *sender)
+{
+    size_t at = find_departed(r, sender->node);
+    const struct shuffle_sink_id *id = r->departed + at;
+
+    if (at < r->departed_count &&
+            sender->incarnation != shuffle_incarnation(id->generation, id->number)) {
+        forget_departure(r, at);
+    }
+}
+
+static void note_departure(struct peer_roster *r, struct shuffle_sink_id id)
 {
     if (r->departed_count == PEER_DEPARTED_MAX) {
-        peer_roster_on_sign_of_life(r, r->departed[0]);
+        forget_departure(r, 0);
     }
-    r->departed[r->departed_count++] = node;
+    r->departed[r->departed_count++] = id;
 }
 
 /* Reports each sink that is in `these` but not in `others`. */
@@ -58,9 +68,9 @@ static void report_changes(struct peer_roster *r, struct peer_inbox *in,
         }
         peer_inbox_push_notice(in, kind, id.node, bytes_of(NULL, 0));
         if (kind == WEFT_MESSAGE_LEFT) {
-            note_departure(r, id.node);
+            note_departure(r, id);
         } else {
-            peer_roster_on_sign_of_life(r, id.node);
+            forget_departure(r, find_departed(r, id.node));
         }
     }
 }

@@ -16,8 +16,8 @@ struct peer_roster {
     size_t count;
     uint8_t *sinks; /* The latest ROSTER, or NULL if the node runs release 0.9. */
     size_t sinks_bytes;
-    /* The nodes that were reported as LEFT, and have shown no sign of life since. */
-    uint64_t departed[PEER_DEPARTED_MAX];
+    /* The handles that were reported as LEFT, and of which no successor is known. */
+    struct shuffle_sink_id departed[PEER_DEPARTED_MAX];
     size_t departed_count;
 };
 
@@ -28,7 +28,9 @@ void peer_roster_close(struct peer_roster *r);
 bool peer_roster_set_sinks(struct peer_roster *r, struct peer_inbox *in, struct bytes sinks);
 bool peer_roster_set_nodes(struct peer_roster *r, const struct shuffle_wire_peers *peers);
 
-void peer_roster_on_sign_of_life(struct peer_roster *r, uint64_t node);
+/* Handles the arrival of messages. The first messages of a successor may precede its JOINED, and
+ * then permit sends to its node again. The last messages of the departed handle do not. */
+void peer_roster_on_message(struct peer_roster *r, const struct shuffle_wire_sender *sender);
 
 bool peer_roster_lists(const struct peer_roster *r, uint64_t node);
 bool peer_roster_has_departed(const struct peer_roster *r, uint64_t node);

@@ -36,6 +36,11 @@ bool peer_sink_is_node_stopping(const struct peer_sink *sink)
     return sink->reason_code == SHUFFLE_REFUSED_SHUTTING_DOWN;
 }
 
+static bool is_stopping(const struct peer_sink *sink)
+{
+    return sink->state == PEER_SINK_LEAVING || peer_sink_is_node_stopping(sink);
+}
+
 static bool may_read(const struct peer_sink *sink)
 {
     if (sink->failure != 0) {
@@ -54,7 +59,7 @@ static void queue_grant(struct peer_sink *sink)
     struct shuffle_wire_grant grant = {.taken = sink->inbox.received_records,
             .limit = sink->inbox.received_bytes + WINDOW_BYTES,
             .record_max = SHUFFLE_RECORD_MAX,
-            .flags = SHUFFLE_GRANT_PER_SENDER};
+            .flags = SHUFFLE_GRANT_PER_SENDER | SHUFFLE_GRANT_REPORTS};
 
     if (sink->state == PEER_SINK_LEAVING) {
         grant.flags |= SHUFFLE_GRANT_LEAVING;
@@ -80,8 +85,7 @@ void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q)
 static void queue_due_credit(struct peer_sink *sink)
 {
     struct peer_inbox *in = &sink->inbox;
-    bool lends = (sink->state == PEER_SINK_LEAVING || peer_sink_is_node_stopping(sink)) &&
-                 !peer_inbox_is_full(in);
+    bool lends = is_stopping(sink) && !peer_inbox_is_full(in);
 
     if (!lends && !in->owes_credit) {
         return;
@@ -91,12 +95,25 @@ static void queue_due_credit(struct peer_sink *sink)
     }
 }
 
+static void queue_progress(struct peer_sink *sink)
+{
+    const struct shuffle_wire_progress progress = {.taken = sink->inbox.taken_records};
+
+    if (sink->may_report && progress.taken != sink->reported_records) {
+        sink->reported_records = progress.taken;
+        peer_socket_queue(&sink->socket, SHUFFLE_TAG_PROGRESS, &progress);
+    }
+}
+
 void peer_sink_write(struct peer_sink *sink)
 {
     if (sink->inbox.received_records > sink->granted_records) {
         queue_grant(sink);
     }
     queue_due_credit(sink);
+    if (is_stopping(sink) && sink->inbox.queued_frames == 0) {
+        queue_progress(sink); /* The senders are waiting for their receipts. */
+    }
     if (peer_socket_unsent_bytes(&sink->socket) > 0) {
         peer_area_queue_free(&sink->area); /* FREE alone is not worth a write. */
     }
@@ -106,6 +123,12 @@ void peer_sink_write(struct peer_sink *sink)
     if (sink->failure != 0) {
         peer_socket_close(&sink->socket);
     }
+}
+
+void peer_sink_report_progress(struct peer_sink *sink)
+{
+    queue_progress(sink);
+    peer_sink_write(sink);
 }
 
 void peer_sink_open(struct peer_sink *sink)
@@ -183,7 +206,7 @@ static void on_data(struct peer_sink *sink, struct peer_chunk *chunk)
     if (chunk != NULL && !peer_inbox_push_data(&sink->inbox, sink->sender, chunk)) {
         peer_sink_fail(sink, PEER_NODE_DOWN, "the node sent a truncated record");
     }
-    peer_roster_on_sign_of_life(&sink->roster, sink->sender.node);
+    peer_roster_on_message(&sink->roster, &sink->sender);
     peer_sources_on_sign_of_life(sink->sources, sink->sender.node);
 }
 
@@ -266,8 +289,10 @@ static void on_frame(struct peer_sink *sink, uint8_t tag, struct bytes payload)
         require_memory(sink, peer_roster_set_sinks(&sink->roster, &sink->inbox, payload));
     } else if (tag == SHUFFLE_TAG_PEERS && shuffle_wire_decode(tag, payload, &peers)) {
         on_peers(sink, &peers);
-    } else if (tag == SHUFFLE_TAG_MARK && sink->state == PEER_SINK_LEAVING) {
-        sink->state = PEER_SINK_LEFT;
+    } else if (tag == SHUFFLE_TAG_MARK) {
+        sink->has_all_messages = true;
+    } else if (tag == SHUFFLE_TAG_PROGRESS) {
+        sink->may_report = true;
     } else if (tag == SHUFFLE_TAG_REASON && shuffle_wire_decode(tag, payload, &reason)) {
         sink->reason_code = reason.code;
     } else if (tag == SHUFFLE_TAG_STATE && shuffle_wire_decode(tag, payload, &state)) {
@@ -344,7 +369,7 @@ void peer_sink_advance(struct peer_sink *sink)
     uint64_t enough_bytes = sink->inbox.received_bytes + TURN_BYTES;
 
     if (sink->large == NULL && may_read(sink)) {
-        peer_socket_read(&sink->socket, READ_BYTES);
+        (void)peer_socket_read(&sink->socket, READ_BYTES);
         handle_input(sink);
     }
     while (sink->large != NULL && may_read(sink)) {

@@ -1,7 +1,7 @@
 /* The receiving side of a handle: reads the frames of its sink into the inbox and the roster, and
  * returns acknowledgements and credit.
  *
- *   ATTACHING ──PEERS──► ATTACHED ──leave──► LEAVING ──MARK DRAIN──► LEFT
+ *   ATTACHING ──PEERS──► ATTACHED ──leave──► LEAVING
  *
  * Independently of these states, the sink *fails* when its node refuses it or ends the connection.
  * The messages in the inbox can still be read then.
@@ -16,7 +16,6 @@ enum peer_sink_state {
     PEER_SINK_ATTACHING,
     PEER_SINK_ATTACHED,
     PEER_SINK_LEAVING,
-    PEER_SINK_LEFT,
 };
 
 /* Initialize this with zeros, except for the first three fields and the inbox's options. */
@@ -34,6 +33,9 @@ struct peer_sink {
     struct peer_chunk *large; /* A large DATA frame that is being read in place, or NULL. */
     size_t large_read_bytes;
     uint64_t granted_records;
+    bool has_all_messages; /* The peer or its node is stopping, and all senders have finished. */
+    bool may_report; /* The node has invited PROGRESS. */
+    uint64_t reported_records;
     uint64_t changes; /* Counts the frames that have arrived, and the end of the connection. */
 };
 
@@ -42,6 +44,9 @@ void peer_sink_open(struct peer_sink *sink);
 
 /* Tells the node that the program has read everything, and is about to close normally. */
 void peer_sink_report_done(struct peer_sink *sink);
+
+/* Sends PROGRESS, unless it would repeat the previous report. */
+void peer_sink_report_progress(struct peer_sink *sink);
 
 /* Frees the sink. Sends nothing. */
 void peer_sink_close(struct peer_sink *sink);

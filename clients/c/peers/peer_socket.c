@@ -164,13 +164,16 @@ size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size, size
     return size;
 }
 
-void peer_socket_read(struct peer_socket *s, size_t size)
+size_t peer_socket_read(struct peer_socket *s, size_t size)
 {
     uint8_t *room = make_room(s, &s->in, size);
 
-    if (room != NULL) {
-        s->in.end += peer_socket_read_to(s, room, s->in.capacity - s->in.end, 0);
+    if (room == NULL) {
+        return 0;
     }
+    size = peer_socket_read_to(s, room, s->in.capacity - s->in.end, 0);
+    s->in.end += size;
+    return size;
 }
 
 struct bytes peer_socket_input(const struct peer_socket *s)

@@ -64,10 +64,10 @@ size_t peer_socket_write(struct peer_socket *s, struct bytes tail);
 /* Watches for room while there is output, and for input if `wants_input` is set. */
 void peer_socket_watch(struct peer_socket *s, bool wants_input);
 
-/* These read once, into the input buffer with room for at least `size` bytes, or into the caller's
- * memory. The second returns the number of bytes. It also uses `slack` bytes after that memory, and
- * moves what arrives there to the input buffer. */
-void peer_socket_read(struct peer_socket *s, size_t size);
+/* These read once, and return the number of bytes. The first reads into the input buffer, with room
+ * for at least `size` bytes. The second reads into the caller's memory. It also uses `slack` bytes
+ * after that memory, and moves what arrives there to the input buffer. */
+size_t peer_socket_read(struct peer_socket *s, size_t size);
 size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size, size_t slack);
 
 /* Removes the next complete frame from the input, or returns false. The frame is valid until the

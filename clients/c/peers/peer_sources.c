@@ -252,6 +252,7 @@ static void on_disconnect(struct peer_sources *pool, struct peer_source *s)
     perform(pool, s, peer_link_on_disconnect(&s->link, reason, s->packer.records));
 }
 
+/* Reads until the socket is empty, so that no send is decided by an outdated frame. */
 static void serve_socket(struct peer_sources *pool, struct peer_source *s)
 {
     struct frame frame;
@@ -260,7 +261,8 @@ static void serve_socket(struct peer_sources *pool, struct peer_source *s)
         return;
     }
     write_source(pool, s);
-    peer_socket_read(&s->socket, READ_BYTES);
+    while (peer_socket_read(&s->socket, READ_BYTES) >= READ_BYTES) {
+    }
     while (peer_socket_next(&s->socket, &frame)) {
         peer_area_on_frame(&s->area, &frame);
         pool->has_unsent |= peer_socket_unsent_bytes(&s->socket) > 0;
@@ -399,6 +401,17 @@ static void prepare_to_send(struct peer_sources *pool, struct peer_source *s)
     }
 }
 
+static int failure_of(const struct peer_link *link)
+{
+    if (link->reason_code == SHUFFLE_REFUSED_SHUTTING_DOWN) {
+        return PEER_NODE_DOWN;
+    }
+    if (link->reason_code == SHUFFLE_REFUSED_LIMIT) {
+        return PEER_NO_MEMORY;
+    }
+    return PEER_ABSENT;
+}
+
 static int try_send(struct peer_sources *pool, const struct peer_send *send, struct error *err)
 {
     struct peer_source *s = send->source;
@@ -410,8 +423,7 @@ static int try_send(struct peer_sources *pool, const struct peer_send *send, str
     case PEER_LINK_MAY_SEND:
         return send_in_stream(pool, send, err);
     case PEER_LINK_MUST_FAIL:
-        rc = s->link.reason_code == SHUFFLE_REFUSED_SHUTTING_DOWN ? PEER_NODE_DOWN : PEER_ABSENT;
-        return error_set(err, rc, "%s", s->link.reason.text);
+        return error_set(err, failure_of(&s->link), "%s", s->link.reason.text);
     case PEER_LINK_MUST_OPEN:
         rc = open_source(pool, s, err);
         break;
@@ -501,7 +513,8 @@ int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct 
     for (size_t i = 0; i < pool->count; i++) {
         struct peer_source *s = pool->items[i];
 
-        if (s->packer.records == 0 || s->number > last_number) {
+        if (s->packer.records == 0 || s->number > last_number ||
+                s->link.state == PEER_LINK_DELIVERED) {
             continue;
         }
         if (s->link.state == PEER_LINK_RUNNING) {

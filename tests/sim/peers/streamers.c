@@ -44,6 +44,7 @@ void streamer_stop(struct streamers *all, uint64_t node, bool is_crash)
     struct streamer *s = &all->programs[node];
 
     if (s->library != NULL) {
+        memcpy(all->excused[node], all->sent[node], sizeof(all->sent[node]));
         library_close(s->library, is_crash);
         free(s->record);
         *s = (struct streamer){.library = NULL};
@@ -95,6 +96,10 @@ static void check_number(struct streamers *all, struct streamer *s, uint64_t fro
     expect(s, number > *latest, "has a message twice or out of order");
     expect(s, number == *latest + 1 || (all->has_faults && !s->peers[from].has_no_hole),
             "was not told of a gap");
+    expect(s,
+            number <= MAX(*latest, all->excused[from][s->library->node]) + 1 ||
+                    s->peers[from].has_lost,
+            "was not told of what its predecessor had left unread");
     *latest = number;
     s->peers[from].has_no_hole = true;
 }
@@ -159,6 +164,7 @@ static void on_message(struct streamers *all, struct streamer *s, const struct w
     } else {
         expect(s, all->has_faults, "has LOST or RESET without a fault");
         peer->has_no_hole &= m->kind != WEFT_MESSAGE_LOST;
+        peer->has_lost |= m->kind == WEFT_MESSAGE_LOST;
         all->losses++;
     }
     begin_round(all, s, s->round + 1, 0);
@@ -329,8 +335,14 @@ static int begin_call(struct streamers *all, struct streamer *s)
 void streamer_step(struct streamers *all, uint64_t node, unsigned calls)
 {
     struct streamer *s = &all->programs[node];
+    bool is_silent = all->w->now_us < s->silent_until_us;
 
-    peer_sources_write(&s->library->handle.sources); /* This stands for the handle's thread. */
+    if (!is_silent || !s->is_frozen) {
+        (void)peer_handle_tend(&s->library->handle); /* This stands for the handle's thread. */
+    }
+    if (is_silent) {
+        return;
+    }
     for (; calls > 0; calls--) {
         int rc = s->library->is_sleeping ? library_continue(s->library) : begin_call(all, s);
 

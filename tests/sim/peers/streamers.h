@@ -2,6 +2,7 @@
  * check these invariants:
  *
  *   - The messages of a pair arrive in order and at most once, and LOST precedes every hole.
+ *     That includes a hole which a receiver leaves to its successor, unless the sender has exited.
  *   - Nothing of a paused sender is returned, and it gets no loan. Together with the first
  *     invariant, this makes every aligned cut consistent.
  *   - JOINED and LEFT alternate for each node.
@@ -32,12 +33,15 @@ struct streamer_peer {
     bool is_paused;
     uint64_t credit_at_pause;
     bool has_no_hole; /* A message has arrived, and no LOST has followed it. */
+    bool has_lost; /* LOST has arrived. */
 };
 
 struct streamer {
     struct library *library; /* NULL while the program is not running. */
     enum streamer_phase phase;
     bool must_leave;
+    uint64_t silent_until_us; /* The program makes no call before this time. */
+    bool is_frozen; /* Its handle's thread does not run meanwhile either. */
     uint64_t owed_records; /* It sends so many before it receives again. */
     uint64_t round;
     uint64_t bursts; /* The bursts of records that remain before this round's barrier. */
@@ -61,6 +65,8 @@ struct streamers {
     /* The number of the latest message, indexed by the sending and the receiving node. */
     uint64_t sent[HANDLES_NODES_MAX + 1][HANDLES_NODES_MAX + 1];
     uint64_t received[HANDLES_NODES_MAX + 1][HANDLES_NODES_MAX + 1];
+    /* The latest message of a sender that has exited or flushed, and so reports no earlier hole. */
+    uint64_t excused[HANDLES_NODES_MAX + 1][HANDLES_NODES_MAX + 1];
     uint64_t records;
     uint64_t cuts;
     uint64_t losses;

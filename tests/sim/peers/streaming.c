@@ -10,6 +10,8 @@ enum {
 
 const char *const streaming_event_names[STREAMING_EVENTS] = {
         [STREAMING_LEAVE] = "leaves",
+        [STREAMING_SILENCE] = "silent senders of a peer that leaves",
+        [STREAMING_UNREAD_DEATHS] = "deaths during a leave, with unread messages",
         [STREAMING_RECONNECT] = "resets of connections",
         [STREAMING_CRASH] = "crashes of a program",
         [STREAMING_KILL] = "killed nodes",
@@ -134,15 +136,34 @@ static bool has_exited(const struct streaming *t, uint64_t node)
     return t->all.programs[node].library == NULL;
 }
 
+/* Lets the node's peer leave while its predecessor in the ring computes or is frozen. */
+static void silence_sender(struct streaming *t, uint64_t node)
+{
+    struct streamer *sender = &t->all.programs[node == 1 ? nodes_of(t) : node - 1];
+    uint64_t ms = below(t, t->all.has_faults ? LONG_FAULT_MS : 2 * SHORT_FAULT_MS);
+
+    t->all.programs[node].must_leave = true;
+    sender->silent_until_us = t->all.w->now_us + 1000 * ms;
+    sender->is_frozen = below(t, 2) == 0;
+    pass_time(t, ms);
+}
+
 static void begin_event(struct streaming *t, enum streaming_event event, uint64_t node)
 {
     struct world *w = t->all.w;
+    const struct streamer *s = &t->all.programs[node];
 
+    if ((event == STREAMING_CRASH || event == STREAMING_KILL) && s->phase == STREAMER_LEAVING) {
+        t->counts[STREAMING_UNREAD_DEATHS] += s->library->handle.sink.inbox.queued_frames > 0;
+    }
     t->counts[event]++;
     world_trace(w, node, "streaming: %s", streaming_event_names[event]);
     switch (event) {
     case STREAMING_LEAVE:
         t->all.programs[node].must_leave = true;
+        break;
+    case STREAMING_SILENCE:
+        silence_sender(t, node);
         break;
     case STREAMING_RECONNECT:
         world_break(w, node, node % nodes_of(t) + 1);
@@ -176,7 +197,7 @@ static void cause_event(struct streaming *t)
     (void)await(t, has_traffic, node, "has no traffic");
     if (below(t, 3) == 0) {
         begin_event(t, STREAMING_LEAVE, node);
-        pass_time(t, below(t, 100));
+        pass_time(t, below(t, below(t, 2) == 0 ? 100 : 600));
     }
     begin_event(t, (enum streaming_event)below(t, kinds), node);
     pass_time(t, below(t, SHORT_FAULT_MS));

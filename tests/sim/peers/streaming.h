@@ -12,11 +12,13 @@ enum {
 
 enum streaming_event {
     STREAMING_LEAVE,
+    STREAMING_SILENCE,
     STREAMING_RECONNECT, /* This is the last of the events that lose nothing. */
     STREAMING_CRASH,
     STREAMING_KILL,
     STREAMING_STOP,
     STREAMING_SPLIT, /* This is the last of the faults. */
+    STREAMING_UNREAD_DEATHS,
     STREAMING_RECORDS,
     STREAMING_CUTS,
     STREAMING_LOSSES,

@@ -71,7 +71,7 @@ class Inbox(CoreTest):
             Message("record", 2, b""), Message("barrier", 2, b"", Barrier(1, 2, 3)),
             Message("lost", 2, b"gap"), Message("lost", 3, b"gone")])
         self.core.flush()
-        self.assertTrue(self.core.output.endswith(wire.sink_grant(3, 55, flags=32)))
+        self.assertTrue(self.core.output.endswith(wire.sink_grant(3, 55, flags=288)))
 
     def test_records_that_resemble_envelopes_are_unchanged(self):
         records = [PREFIX, PREFIX + b"\0", encode_barrier(1, 2, 3)]

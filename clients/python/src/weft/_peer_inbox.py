@@ -35,6 +35,7 @@ class Chunk:
         self.messages = messages
         self.events_end = events_end
         self.at = 0  # The index of the next message.
+        self.records = 0  # The number of records in the frames, including envelopes.
         # The payload and its `has_envelopes`, if the messages have been dropped to save memory.
         self.encoded: Optional[tuple[bytes, bool]] = None
 
@@ -81,6 +82,17 @@ class Inbox:
         return (any(chunk.size for queue in self.queues.values() for chunk in queue.chunks)
                 or any(message.kind in ("record", "barrier") for message in self._unreturned()))
 
+    @property
+    def is_in_turn(self) -> bool:
+        return length_hint(self.rest) > 0
+
+    def taken_records(self) -> int:
+        """Returns how many of the received records the program has read."""
+        unread = sum(message.kind in ("record", "barrier") for message in self._unreturned())
+        for queue in self.queues.values():
+            unread += sum(chunk.records - chunk.at for chunk in queue.chunks)
+        return self.received[0] - unread
+
     def has_event(self) -> bool:
         """True if the program can receive a message that is not a record."""
         return bool(self.changes) or self._has_unreturned_event() or any(
@@ -111,6 +123,7 @@ class Inbox:
             records += wire.split_data(data, start, end)
             size += end - start - wire.DATA_HEAD_BYTES
         chunk = Chunk(next(self._clock), size, *decode(records, sender, has_envelopes))
+        chunk.records = len(records)
         # Small records need many times their size once they are decoded.
         if self.queued_bytes > WINDOW_BYTES and len(records) * _OBJECT_BYTES > size:
             parts = [data[start + wire.DATA_HEAD_BYTES:end] for start, end in payloads]

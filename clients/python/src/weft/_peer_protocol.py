@@ -19,7 +19,15 @@ from ._atomic import Changes, at_once
 from ._buffers import Buffer
 from ._peer_area import RANGE, SHARED_QUEUE_BYTES, Area
 from ._peer_inbox import CREDIT_STEP_BYTES, Inbox, Queue
-from ._peer_messages import LOST_ENVELOPE, EndOfMessagesError, Message, PausedSendersError
+from ._peer_messages import (
+    LOST_ENVELOPE,
+    AbsentPeerError,
+    EndOfMessagesError,
+    Message,
+    NodeStoppingError,
+    PausedSendersError,
+    PeerError,
+)
 from ._protocol import SourceStream, Stream, StreamError, WeftError
 from ._steps import QUEUE_BYTES
 
@@ -33,7 +41,10 @@ NOTICES_MAX = 1 << 17  # Notices need no credit, so reading stops when this many
 
 # These are reason codes, and flags of GRANT.
 _INVALID, _SHUTTING_DOWN, _NO_SUCH_NODE, _PEER_CLOSED, _NO_SINK, _TARGET_NODE = 1, 3, 11, 13, 34, 47
-_PER_SENDER, _LEAVING = 32, 64
+_LIMIT, _PEER_LEAVING = 4, 14
+_PER_SENDER, _LEAVING, _REPORTS = 32, 64, 256
+_REFUSALS: dict[Optional[int], type[PeerError]] = {_SHUTTING_DOWN: NodeStoppingError,
+                                                   _LIMIT: PeerError}
 _OLDER_NODE = "runs a release before 0.9, which does not support peers; upgrade it"
 _WITHOUT_OPTIONS = ("the local node runs release 0.9, whose peers cannot align, watch or leave; "
                     "upgrade it")
@@ -41,6 +52,7 @@ _ONLY_PAUSED = "only paused senders have messages left, so resume them"
 _pack_length = struct.Struct("<I").pack
 _RUN_BYTES = 200 << 10
 _FRAME_HEAD = struct.Struct(">IB")
+_SENDER = struct.Struct("<Q?Q")
 
 
 class PeerStream(SourceStream):
@@ -62,6 +74,7 @@ class PeerStream(SourceStream):
         self.record_bytes = wire.SAFE_RECORD_BYTES - wire.LENGTH_BYTES
         self.follows_gap: bool = previous is not None and previous.leaves_gap
         self.is_settled = False  # The handle has dealt with the end of this stream.
+        self.is_delivered = False  # See PEER_LINK_DELIVERED in peer_link.h.
         self.refusal = ""  # Why the stream could not start, until a send has reported that.
         # The barriers that were sent to the peer, less the times that the program has resumed it.
         self.open_barriers: int = 0 if previous is None else previous.open_barriers
@@ -74,8 +87,17 @@ class PeerStream(SourceStream):
         self._connect_until = now + CONNECT_S
         self._absent_until: float = math.inf
         self._is_renewed: bool = False
-        if previous is not None and not previous.is_attached:
+        if previous is not None and not previous.has_receiver:
             self._absent_until, self._is_renewed = previous._absent_until, previous._is_renewed
+
+    @property
+    def has_receiver(self) -> bool:
+        """False while the peer is awaited, and once a peer that stops has the whole stream."""
+        return self.is_attached and not self.is_delivered
+
+    @property
+    def is_in_flight(self) -> bool:
+        return not (self.is_settled or self.is_delivered)
 
     @property
     def leaves_gap(self) -> bool:
@@ -99,17 +121,22 @@ class PeerStream(SourceStream):
 
     @property
     def has_outage(self) -> bool:
-        return not self.is_attached and self._absent_until != math.inf
+        return not self.has_receiver and self._absent_until != math.inf
 
     @property
     def deadline(self) -> float:
         """The time from which sends fail instead of waiting."""
         if self.is_attached:
-            return math.inf
+            return self._absent_until
         return self._absent_until if self._is_absent() else self._connect_until
 
     def _is_absent(self) -> bool:
         return self._reason_code in (_NO_SUCH_NODE, _NO_SINK, _TARGET_NODE)
+
+    def note_send(self, now: float) -> None:
+        self.used_at = now
+        if self.is_delivered:
+            self._absent_until = min(self._absent_until, now + ABSENT_S)
 
     def note_sign_of_life(self, now: float) -> None:
         """The first request of a restarted peer can overtake the gossip about its sink. Sends
@@ -212,7 +239,13 @@ class PeerStream(SourceStream):
         if tag == wire.REASON and self._is_absent():
             self._connect_until = self._now + CONNECT_S
         super()._set_state(tag, payload)
-        if self._is_absent():
+        if self.has_receiver:
+            self._absent_until, self._is_renewed = math.inf, False
+        if tag == wire.REASON and self._reason_code == _PEER_LEAVING and self.is_ending:
+            self._acknowledged, self.is_delivered = self.count, True
+        if self.is_delivered:
+            self.waits_for = "that peer is leaving"
+        elif self._is_absent() and not self.is_attached:
             self._absent_until = min(self._absent_until, self._now + ABSENT_S)
         if self.is_attached and self.is_node_stopping:
             self.end()
@@ -233,13 +266,16 @@ class PeerCore(Stream):
         self.area = Area(self.output)
         self.id = 0
         self.peers: list[int] = []
-        self.departed: dict[int, None] = {}  # These have had "left", and no sign of life since.
+        # The incarnation of each peer that was reported as "left", until a successor is known.
+        self.departed: dict[int, int] = {}
         self.streams: dict[int, PeerStream] = {}
         self.loss_count = 0
         self.losses: dict[int, tuple[int, str]] = {}  # The number and reason of a peer's last loss.
-        self.is_leaving = self.has_left = False
+        self.is_leaving = False
+        self._has_all_messages = False  # The peer or its node stops, and all senders have finished.
+        self._progress: Optional[bytes] = None  # The latest PROGRESS, once the node has invited it.
         self._roster: Optional[list[tuple[int, ...]]] = None  # A node of release 0.9 sends none.
-        self._sender, self._has_envelopes = 0, False
+        self._sender, self._has_envelopes, self._incarnation = 0, False, 0
         self._granted = -1, False  # The records and the flag for leaving in the latest GRANT.
         self._has_forgotten_gap = False
 
@@ -255,13 +291,16 @@ class PeerCore(Stream):
         return self._reason_code == _SHUTTING_DOWN
 
     @property
+    def is_stopping(self) -> bool:
+        return self.is_leaving or self._reason_code == _SHUTTING_DOWN
+
+    @property
     def may_read(self) -> bool:
         if self._roster is None:
             return not self.inbox.is_full
         return self.inbox.queued_notices + len(self.inbox.changes) < NOTICES_MAX
 
     def leave(self) -> None:
-        self.check()
         if not self.has_credit:
             raise WeftError(_WITHOUT_OPTIONS)
         self.is_leaving = True
@@ -269,12 +308,13 @@ class PeerCore(Stream):
     def check_empty_inbox(self) -> None:
         """Raises an error if no further message can be received."""
         has_paused = self.inbox.queued_bytes > 0
-        if self.has_left or (self.is_leaving and self.inbox.is_full):
+        if self.is_leaving and (self._has_all_messages or self.inbox.is_full):
             if has_paused:
                 raise PausedSendersError(_ONLY_PAUSED, {})
             raise EndOfMessagesError("this peer has left")
-        if self.reason and has_paused:
-            raise StreamError(f"{_ONLY_PAUSED}; {self.reason}", self.acknowledged())
+        if has_paused and (self.reason or self._has_all_messages):
+            reason = self.reason or "the local node is shutting down"
+            raise StreamError(f"{_ONLY_PAUSED}; {reason}", self.acknowledged())
         self.check()
 
     def resume(self, node: int) -> None:
@@ -295,6 +335,15 @@ class PeerCore(Stream):
                 self._forget_one()
         self.streams[node] = stream
         return stream
+
+    def error_class(self, node: int) -> type[PeerError]:
+        """Returns the kind of error for a send to that node which has failed."""
+        stream = self.streams.get(node)
+        if self.is_node_stopping:
+            return NodeStoppingError
+        if stream is not None and stream.is_refused:
+            return _REFUSALS.get(stream._reason_code, AbsentPeerError)
+        return AbsentPeerError
 
     def _forget_one(self) -> None:
         for node, stream in self.streams.items():
@@ -358,16 +407,25 @@ class PeerCore(Stream):
         inbox = self.inbox
         granted = inbox.received[0], self.is_leaving
         if granted != self._granted:
-            flags = _PER_SENDER | _LEAVING if granted[1] else _PER_SENDER
+            flags = _PER_SENDER | _REPORTS | (_LEAVING if granted[1] else 0)
             self.output += wire.sink_grant(*inbox.received, flags=flags)
             self._granted = granted
         # A peer that stops lends to everyone, so that its senders can finish without waiting.
-        if (self.is_leaving or self._reason_code == _SHUTTING_DOWN) and not inbox.is_full:
+        if self.is_stopping and not inbox.is_full:
             for queue in inbox.queues.values():
                 self.lend(queue)
         for queue in inbox.owed:
             self._send_credit(queue, queue.taken_bytes)
         inbox.owed.clear()
+        if self.is_stopping and not inbox.has_unread_data():
+            self.report_progress()  # The senders are waiting for their receipts.
+
+    def report_progress(self) -> None:
+        """Queues PROGRESS, unless it would repeat the previous report."""
+        progress = struct.pack("<Q", self.inbox.taken_records())
+        if self._progress not in (None, progress):
+            self.output += wire.frame(wire.PROGRESS, progress)
+            self._progress = progress
 
     def report_done(self) -> None:
         """Tells the node that the program has read everything, and is about to close normally."""
@@ -385,7 +443,7 @@ class PeerCore(Stream):
             if len(data) < end:
                 break
             if tag == wire.SHARED:
-                self._note_sign_of_life(self._sender, now)
+                self._note_sign_of_life(self._sender, now, self._incarnation)
                 changes, end = self._handle_shared(end)
             else:
                 changes = self._handle(tag, bytes(data[_FRAME_HEAD.size:end]), now)
@@ -398,14 +456,15 @@ class PeerCore(Stream):
     def _handle(self, tag: int, payload: bytes, now: float) -> Changes:
         """Returns the changes that must be made in the step that removes the frame."""
         if tag == wire.DATA:
-            self._note_sign_of_life(self._sender, now)
+            self._note_sign_of_life(self._sender, now, self._incarnation)
             changes = self.area.requesting(len(payload)) if self.has_credit else []
             return changes + self.inbox.pushing_data(self._sender, self._has_envelopes, payload,
                                                      [(0, len(payload))])
         if tag == wire.AREA:
             return self.area.handling(tag, payload)
         if tag == wire.SENDER:
-            self._sender, self._has_envelopes = struct.unpack_from("<Q?", payload)
+            self._sender, self._has_envelopes, self._incarnation = _SENDER.unpack_from(
+                payload.ljust(_SENDER.size, b"\0"))
             return []
         self.inbox.alerts += 1
         if tag == wire.ROSTER:
@@ -418,7 +477,9 @@ class PeerCore(Stream):
         elif tag == wire.PEERS:
             self._handle_peers(payload, now)
         elif tag == wire.MARK:
-            self.has_left = self.is_leaving
+            self._has_all_messages = True
+        elif tag == wire.PROGRESS:
+            self._progress = payload
         elif tag == wire.REASON:
             self._reason_code = payload[0]
         elif tag == wire.STATE and self._is_older_node(payload[0]):
@@ -445,13 +506,15 @@ class PeerCore(Stream):
         return [*changes, partial(self.output.extend, wire.frame(wire.FREE, offsets))], at
 
     def _handle_roster(self, roster: list[tuple[int, ...]]) -> Changes:
-        before, changes = set(self._roster or ()), []
+        before, changes, departed = set(self._roster or ()), [], dict(self.departed)
         if self.inbox.watches:
-            changes = [Message("left", sink[0], b"") for sink in sorted(before.difference(roster))]
+            for node, generation, number in sorted(before.difference(roster)):
+                changes.append(Message("left", node, b""))
+                departed[node] = ((generation << 20) + number) % 2**64  # See peer_frames.h.
             changes += [Message("joined", sink[0], b"") for sink in roster if sink not in before]
-        listed = {sink[0] for sink in roster}
-        departed = [*self.departed, *(change.sender for change in changes)]
-        self.departed = dict.fromkeys([n for n in departed if n not in listed][-DEPARTED_MAX:])
+        for sink in roster:
+            departed.pop(sink[0], None)
+        self.departed = dict(list(departed.items())[-DEPARTED_MAX:])
         return [partial(self.inbox.changes.extend, changes),
                 partial(setattr, self, "_roster", roster)]
 
@@ -469,7 +532,8 @@ class PeerCore(Stream):
             return self._reason_code in (None, _INVALID)
         return state == wire.ATTACHED and self.id == 0
 
-    def _note_sign_of_life(self, node: int, now: float) -> None:
-        self.departed.pop(node, None)
-        if (stream := self.streams.get(node)) and not stream.is_attached:
+    def _note_sign_of_life(self, node: int, now: float, incarnation: int = 0) -> None:
+        if self.departed.get(node, incarnation) != incarnation:
+            del self.departed[node]  # The message is from a successor.
+        if (stream := self.streams.get(node)) and not stream.has_receiver:
             stream.note_sign_of_life(now)

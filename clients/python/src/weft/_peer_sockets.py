@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import queue
+import math
 import select
 import time
 from typing import Callable, Union
@@ -10,20 +10,24 @@ from typing import Callable, Union
 from ._link import Link, connect
 from ._peer_protocol import PeerCore, PeerStream
 from ._steps import QUEUE_BYTES
+from ._threads import PollWakeup
 
 READS_MAX = 64  # This many reads are enough to empty the sink's window.
 SWEEP_S = 1
+REPORT_S = 1
 
 AnyStream = Union[PeerCore, PeerStream]
 
 
 class PeerSockets:
-    """`on_change` is called for a stream that has had input, or has room again. `must_write` gets
-    an item when a delayed write is due."""
+    """`on_change` is called for a stream that has had input, or has room again. `wakeup` is
+    notified when the handle's background thread must call `tend`."""
 
     def __init__(self, path: str, core: PeerCore, on_change: Callable[[AnyStream], None]) -> None:
         self.epoll = select.epoll()
-        self.must_write: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self.wakeup = PollWakeup()
+        self.is_thread_due = False
+        self.report_at = math.inf  # When the next progress report is due.
         self.links: dict[AnyStream, Link] = {}
         self.written_bytes = 0  # This counts only the streams to peers.
         self.served_at = 0.0
@@ -60,7 +64,7 @@ class PeerSockets:
             self.write(stream)
             self._drop(stream)
         self._on_change = lambda _: None  # A cycle of references would keep the epoll set open.
-        self.must_write.put(None)
+        self.wakeup.notify()
 
     def _watch(self, stream: AnyStream, events: int) -> None:
         if self._events.get(stream) == events:
@@ -101,8 +105,9 @@ class PeerSockets:
             self._on_change(stream)
         events = select.EPOLLIN if self._may_read(stream) else 0
         if link.can_send:
+            if not self._events.get(stream, 0) & select.EPOLLOUT:
+                self.wake_thread()  # The thread must begin to watch for room too.
             self._watch(stream, events | select.EPOLLOUT)
-            self.write_soon(stream)
         else:
             self._watch(stream, events)
             self._unsent.discard(stream)
@@ -112,8 +117,40 @@ class PeerSockets:
 
     def write_soon(self, stream: AnyStream) -> None:
         self._unsent.add(stream)
-        if self.must_write.empty():
-            self.must_write.put(None)
+        self.wake_thread()
+
+    def wake_thread(self) -> None:
+        if not self.is_thread_due:
+            self.wakeup.notify()
+            self.is_thread_due = True
+
+    def tend(self) -> select.poll:
+        """Does the background thread's work, like peer_handle_tend in C. Returns the events for
+        which the thread must then wait."""
+        self.write_all()
+        self.serve_events([event for event in self.epoll.poll(0, 64)
+                           if self._by_descriptor.get(event[0]) is not self._core])
+        now = time.monotonic()
+        self.report_at = min(self.report_at, now + REPORT_S)
+        if now >= self.report_at:
+            # The program takes the messages of a turn without a call that would wake the thread.
+            self.report_at = now + REPORT_S if self._core.inbox.is_in_turn else math.inf
+            self.report_progress()
+        self.is_thread_due = False
+        poll = select.poll()
+        poll.register(self.wakeup, select.POLLIN)
+        for stream, link in self.links.items():
+            events = select.POLLOUT if link.can_send else 0
+            if stream is not self._core:
+                events |= select.POLLIN
+            if events:
+                poll.register(link, events)
+        return poll
+
+    def report_progress(self) -> None:
+        self._core.flush()  # The report must not count more than is acknowledged.
+        self._core.report_progress()
+        self.write_all()
 
     @property
     def is_settled(self) -> bool:

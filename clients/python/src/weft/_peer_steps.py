@@ -11,6 +11,7 @@ Each either does what the general path would do, or returns False."""
 from __future__ import annotations
 
 import atexit
+import math
 import select
 import threading
 import time
@@ -20,7 +21,7 @@ from typing import Callable, Optional, SupportsIndex, TypeVar
 
 from ._buffers import Buffer
 from ._link import fork_flag, left_to_parent
-from ._peer_messages import PREFIX, AbsentPeerError, LostMessagesError, NodeStoppingError, to_u64
+from ._peer_messages import PREFIX, LostMessagesError, to_u64
 from ._peer_protocol import UNUSED_S, PeerCore, PeerStream
 from ._peer_sockets import READS_MAX, PeerSockets
 from ._peer_waits import Call, Caller, PeerWaits, Wait, Waits
@@ -54,7 +55,7 @@ class PeerSteps:
         self._reported_losses = 0
         self._flushed_bytes: Optional[int] = None  # See struct peer_handle in peer_handle.h.
         left_to_parent.add(self)
-        threading.Thread(target=self._write_often, name="weft", daemon=True).start()
+        threading.Thread(target=self._tend_often, name="weft", daemon=True).start()
         weakref.finalize(handle, self._drop).atexit = False
         atexit.register(self._finish_at_exit)
 
@@ -71,9 +72,12 @@ class PeerSteps:
             return self._lock.call(function, argument)
         except BaseException:
             if not self._sockets.is_settled:
-                self._sockets.write_soon(self.core)  # The thread completes an interrupted write.
+                self._sockets.write_at_next_call(self.core)
+                self._sockets.wakeup.notify()  # The thread completes an interrupted write.
             raise
         finally:
+            if self._sockets.report_at == math.inf and not self._sockets.is_thread_due:
+                self._sockets.wakeup.notify()  # The call may have changed the progress.
             if self.is_closed:
                 self.close()
 
@@ -81,12 +85,15 @@ class PeerSteps:
         if self.is_closed:
             raise WeftError("the handle is closed")
 
-    def _write_often(self) -> None:
-        """Runs in a background thread, and writes the buffers while the program does other work."""
+    def _tend_often(self) -> None:
+        """Runs in a background thread, and tends the sockets while the program does other work."""
+        sockets = self._sockets
         while not self.is_closed:
-            self._sockets.must_write.get()
-            time.sleep(LINGER_S)
-            self._lock.call(PeerSockets.write_all, self._sockets)
+            poll = self._lock.call(PeerSockets.tend, sockets)
+            if not self.is_closed:
+                sockets.wakeup.wait(poll, sockets.report_at - time.monotonic())
+                sockets.is_thread_due = True
+                time.sleep(LINGER_S)
         self.close()  # The garbage collector may have closed the handle during the last write.
 
     # --- the end of the handle ---
@@ -109,11 +116,12 @@ class PeerSteps:
         return self._waits.accepted_bytes + self.inbox.received[1]
 
     def _disconnect(self) -> None:
-        self.inbox.rest = iter(())
+        self._sockets.report_progress()
         if self._flushed_bytes == self._traffic_bytes():
             self._flushed_bytes = None
             self.core.report_done()
         self._sockets.close()
+        self.inbox.rest = iter(())
         self._waits.wake_all()
 
     def abort(self, error: BaseException) -> None:
@@ -146,7 +154,7 @@ class PeerSteps:
         """The handle stays open, because other threads and exit handlers may still use it."""
         self._warn_if_unflushed()
         if not self.is_inherited:
-            self._lock.call(PeerSockets.write_all, self._sockets)
+            self._lock.call(PeerSockets.report_progress, self._sockets)
 
     # --- running a call ---
 
@@ -232,9 +240,10 @@ class PeerSteps:
 
     def leave(self) -> None:
         """If a signal handler calls this during another call, the handle's thread does the work."""
-        self._check_open()
+        if self.is_closed or self.core.is_over:
+            return
         self.core.leave()
-        self._sockets.must_write.put(None)
+        self._sockets.wakeup.notify()
         if not self._lock.is_owned:
             self._locked(PeerSockets.write_all, self._sockets)
 
@@ -335,13 +344,13 @@ class PeerSteps:
         now, stream = time.monotonic(), self.core.streams.get(node)
         if stream is None or stream.is_over:
             stream = self.core.open_stream(node, now)
-        stream.used_at = now
+        stream.note_send(now)
         if now >= stream.deadline and stream in self._sockets.links:
             failed[node] = stream.waits_for
             return None
         if not self._sockets.connect(stream):
             return Wait(_BUSY, now + PAUSE_S)
-        if not stream.is_attached:
+        if not stream.has_receiver:
             return Wait(stream.waits_for, min(stream.deadline, now + UNUSED_S / 2))
         if stream.is_ending or (stream.is_full and not call.may_overdraw):
             return Wait(stream.waits_for)
@@ -379,16 +388,14 @@ class PeerSteps:
 
     def _raise_failure(self, failed: dict[int, str], timed_out: list[int]) -> None:
         node, reason = next(iter(failed.items()))
-        stream = self.core.streams.get(node)
-        is_refused = stream is not None and stream.is_refused and stream.is_node_stopping
-        kind = NodeStoppingError if is_refused or self.core.is_node_stopping else AbsentPeerError
+        kind = self.core.error_class(node)
         error = kind(f"nothing was sent to {_name([*failed, *timed_out])}: {reason}", failed)
         error.timed_out = timed_out
         raise error
 
     def _open_streams(self) -> list[PeerStream]:
         return [stream for stream in list(self.core.streams.values())
-                if stream.count > 0 and not stream.is_settled]
+                if stream.count > 0 and stream.is_in_flight]
 
     def _losses_after(self, known: int) -> dict[int, str]:
         return {node: reason for node, (number, reason) in list(self.core.losses.items())
@@ -412,7 +419,7 @@ class PeerSteps:
         self._waits.flushing.discard(call)
         for stream in streams:
             call.nodes = [stream.node]
-            while not stream.is_settled:
+            while stream.is_in_flight:
                 yield Wait(f"waiting for node {stream.node}: {stream.waits_for}")
         losses = self._losses_after(call.caller.known_losses or 0)
         call.caller.known_losses, self._reported_losses = None, self.core.loss_count
@@ -429,7 +436,7 @@ class PeerSteps:
         if self.inbox.is_full or not self.core.may_read:
             self._sockets.write_soon(self.core)  # This resumes reading once there is room.
         count = fill()
-        if self.inbox.owed:
+        if self.inbox.owed or self.core.is_stopping:
             self._sockets.write(self.core)
         if not count:
             self.core.check_empty_inbox()

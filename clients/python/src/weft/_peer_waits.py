@@ -179,7 +179,7 @@ class PeerWaits:
 
     def _is_backed_up(self, node: int) -> bool:
         stream = self.core.streams.get(node)
-        return stream is not None and not stream.is_over and (stream.is_ending or stream.is_full)
+        return stream is not None and stream.is_in_flight and (stream.is_ending or stream.is_full)
 
     def lend(self, plan: Plan, now: float) -> float:
         """Makes the loans that are due, and returns the time of the next one."""

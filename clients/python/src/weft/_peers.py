@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import builtins
-import contextlib
 import itertools
-import math
 import select
-import socket
 import threading
-import weakref
 from time import monotonic
 from typing import Iterable, Optional, SupportsIndex, Union
 
@@ -27,7 +23,7 @@ from ._peer_protocol import PeerCore
 from ._peer_steps import PeerSteps
 from ._peer_waits import Call, Caller, Kind, Waits
 from ._protocol import FRAME_BYTES, WeftError
-from ._threads import Wakeup
+from ._threads import PollWakeup, Wakeup
 
 # A receive takes the shortcut for this long. A second thread may be noticed this late.
 BRIEF_S = 0.05
@@ -39,29 +35,19 @@ class _Thread(threading.local):
         threads.add(threading.get_ident())
 
 
-class _Sleeper:
+class _Sleeper(PollWakeup):
     """Lets one call sleep until a descriptor is readable, or until another thread wakes it."""
 
     def __init__(self, descriptor: int) -> None:
-        self._reader, self._writer = socket.socketpair()
-        for end in self._reader, self._writer:
-            end.setblocking(False)
-            weakref.finalize(self, end.close).atexit = False
+        super().__init__()
         self._parked_poll = select.poll()
-        self._parked_poll.register(self._reader, select.POLLIN)
+        self._parked_poll.register(self, select.POLLIN)
         self._poll = select.poll()
         self._poll.register(descriptor, select.POLLIN)
-        self._poll.register(self._reader, select.POLLIN)
-
-    def wake(self) -> None:
-        with contextlib.suppress(BlockingIOError):
-            self._writer.send(b"!", socket.MSG_NOSIGNAL)
+        self._poll.register(self, select.POLLIN)
 
     def sleep(self, seconds: float, is_parked: bool) -> None:
-        poll = self._parked_poll if is_parked else self._poll
-        timeout_ms = math.ceil(min(seconds, Wakeup.SLEEP_MAX_S) * 1000)
-        if self._reader.fileno() in dict(poll.poll(timeout_ms)):
-            self._reader.recv(4096)
+        self.wait(self._parked_poll if is_parked else self._poll, min(seconds, Wakeup.SLEEP_MAX_S))
 
 
 class Peers:
@@ -103,7 +89,7 @@ class Peers:
             sleeper = self._sleepers.pop()
         except IndexError:
             sleeper = _Sleeper(self._steps.descriptor)
-        call.waits, call.wake = waits, sleeper.wake
+        call.waits, call.wake = waits, sleeper.notify
         try:
             while (seconds := self._steps.step(call)) is not None:
                 sleeper.sleep(seconds, call.is_parked)
@@ -193,7 +179,8 @@ class Peers:
 
     def leave(self) -> None:
         """Begins a [planned stop](peers.md#leaving), and does not wait for it. Keep receiving until
-        the iteration ends, or until `recv()` or `drain()` raises `EndOfMessagesError`.
+        the iteration ends, or until `recv()` or `drain()` raises `EndOfMessagesError`. The call
+        does nothing if the handle is closed or has failed, so a signal may arrive at any time.
 
             with node.peers("mesh") as peers:
                 signal.signal(signal.SIGTERM, lambda *_: peers.leave())

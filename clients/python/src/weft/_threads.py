@@ -10,8 +10,11 @@ import collections
 import contextlib
 import math
 import queue
+import select
+import socket
 import threading
 import time
+import weakref
 from typing import Any, Callable, Optional, TypeVar
 
 _Argument = TypeVar("_Argument")
@@ -94,6 +97,28 @@ class Wakeup:
             with contextlib.suppress(queue.Empty):
                 return self._queue.get(timeout=min(seconds, self.SLEEP_MAX_S))
             seconds -= time.monotonic() - began
+
+
+class PollWakeup:
+    """Lets any thread end another thread's `poll`, which must include this object."""
+
+    def __init__(self) -> None:
+        self._reader, self._writer = socket.socketpair()
+        for end in self._reader, self._writer:
+            end.setblocking(False)
+            weakref.finalize(self, end.close).atexit = False
+
+    def fileno(self) -> int:
+        return self._reader.fileno()
+
+    def notify(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            self._writer.send(b"!", socket.MSG_NOSIGNAL)
+
+    def wait(self, poll: select.poll, seconds: float) -> None:
+        timeout_ms = None if seconds == math.inf else math.ceil(max(seconds, 0) * 1000)
+        if self.fileno() in dict(poll.poll(timeout_ms)):
+            self._reader.recv(4096)
 
 
 class Lock:

@@ -783,7 +783,8 @@ class Peers:
 
     async def leave(self) -> None:
         """The asyncio version of [`weft.Peers.leave`](#weftpeersleave)."""
-        await self._run(self._call("list", None), self._steps.open())
+        if not self._steps.is_closed:
+            await self._run(self._call("list", None), self._steps.open())
         self._steps.leave()
 
     async def flush(self, timeout: Optional[float] = None) -> None:

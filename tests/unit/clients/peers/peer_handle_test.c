@@ -75,7 +75,7 @@ static void deliver_cut(struct shuffle_wire_sender sender, struct bytes record, 
 
 static void deliver(uint64_t from, struct bytes record)
 {
-    deliver_cut((struct shuffle_wire_sender){from, true}, record, 0);
+    deliver_cut((struct shuffle_wire_sender){from, true, 0}, record, 0);
 }
 
 /* Returns how many frames with this tag the handle has written since the previous call. */
@@ -174,7 +174,7 @@ HANDLE_TEST(envelopes_have_a_meaning_only_in_streams_from_a_handle)
     deliver(2, BYTES(PREFIX "\001truncated"));
     deliver(2, BARRIER);
     deliver(2, BYTES(PREFIX "\002gap"));
-    deliver_cut((struct shuffle_wire_sender){3, false}, BYTES(PREFIX "\002gap"), 0);
+    deliver_cut((struct shuffle_wire_sender){3, false, 0}, BYTES(PREFIX "\002gap"), 0);
 
     expect(WEFT_MESSAGE_RECORD, 2, BYTES(PREFIX "\002"));
     expect(WEFT_MESSAGE_RECORD, 2, BYTES(PREFIX));
@@ -228,7 +228,7 @@ TEST(every_truncation_of_a_frame_fails_the_handle)
 {
     for (size_t missing = 1; missing <= 20; missing++) {
         attach(0);
-        deliver_cut((struct shuffle_wire_sender){2, true}, BYTES("loom"), missing);
+        deliver_cut((struct shuffle_wire_sender){2, true, 0}, BYTES("loom"), missing);
         assert_int_equal(receive(), PEER_NODE_DOWN);
         fake_node_close(&node, &h);
     }
@@ -244,6 +244,7 @@ HANDLE_TEST(left_overtakes_records_and_fails_sends_until_a_sign_of_life)
     }
     expect(WEFT_MESSAGE_LEFT, 3, BYTES(""));
     expect(WEFT_MESSAGE_RECORD, 3, BYTES("last"));
+    deliver_cut((struct shuffle_wire_sender){3, true, shuffle_incarnation(1, 1)}, BYTES("late"), 0);
     assert_int_equal(send_within(-1, 3, BYTES("x")), PEER_ABSENT);
     deliver(3, BYTES("back"));
     assert_int_equal(send_within(0, 3, BYTES("x")), WEFT_AGAIN);
@@ -383,7 +384,60 @@ HANDLE_TEST(invalid_send_or_busy_node_leaves_the_handle_usable)
     assert_int_equal(send_within(0, 2, bytes_of(mebibyte, 3 << 20)), PEER_INVALID);
 }
 
+HANDLE_TEST(send_reads_all_status_frames_that_have_piled_up)
+{
+    attach(0);
+    assert_int_equal(send_within(0, 2, BYTES("x")), WEFT_AGAIN);
+    feed(2, reason_frame(SHUFFLE_WAIT_NO_SINK));
+    node.connections[2].events = 0; /* The handle does not notice the next frames. */
+    for (int i = 0; i < 1000; i++) {
+        feed(2, state_frame(SHUFFLE_STATE_WAITING, "that peer has not started"));
+    }
+    feed(2, state_frame(SHUFFLE_STATE_ATTACHED, ""));
+    node.now_ms += 800000;
+    assert_int_equal(send_within(0, 2, BYTES("x")), WEFT_OK);
+}
+
+HANDLE_TEST(full_node_is_not_reported_as_an_absent_peer)
+{
+    attach(0);
+    assert_int_equal(send_within(0, 2, BYTES("x")), WEFT_AGAIN);
+    feed(2, reason_frame(SHUFFLE_REFUSED_LIMIT));
+    feed(2, state_frame(SHUFFLE_STATE_REFUSED, "full"));
+    assert_int_equal(send_within(0, 2, BYTES("x")), PEER_NO_MEMORY);
+}
+
 /* --- the end --- */
+
+HANDLE_TEST(stream_to_a_leaving_peer_is_flushed_on_delivery_and_can_still_break)
+{
+    attach(0);
+    start_stream(2);
+    feed(2, reason_frame(SHUFFLE_REFUSED_SHUTTING_DOWN));
+    assert_int_equal(flush(1), WEFT_AGAIN);
+    feed(2, reason_frame(SHUFFLE_REFUSED_PEER_LEAVING));
+    assert_int_equal(flush(1), WEFT_OK);
+    assert_int_equal(send_within(0, 2, BYTES("x")), WEFT_AGAIN);
+    node.now_ms += PEER_LINK_ABSENT_MS;
+    assert_int_equal(send_within(0, 2, BYTES("x")), PEER_ABSENT);
+    feed(2, fail_frame(1, SHUFFLE_FAIL_SINK_LEFT, "killed"));
+    expect(WEFT_MESSAGE_RESET, 2, BYTES("killed"));
+}
+
+HANDLE_TEST(progress_is_reported_once_a_second_and_only_after_a_change)
+{
+    attach(0);
+    feed(0, frame_of(SHUFFLE_TAG_PROGRESS, &(struct shuffle_wire_progress){.taken = 0}));
+    deliver(2, BYTES("x"));
+    expect(WEFT_MESSAGE_RECORD, 2, BYTES("x"));
+    for (int second = 0; second < 2; second++) {
+        assert_int_equal(peer_handle_tend(&h), node.now_ms + 1000);
+        assert_int_equal(count_written(0, SHUFFLE_TAG_PROGRESS), 0);
+        node.now_ms += 1000;
+        assert_int_equal(peer_handle_tend(&h), UINT64_MAX);
+        assert_int_equal(count_written(0, SHUFFLE_TAG_PROGRESS), second == 0);
+    }
+}
 
 HANDLE_TEST(queue_and_source_of_a_peer_that_has_gone_are_freed)
 {

@@ -177,24 +177,28 @@ class History:
 
     def deliver(self, node):
         records = [encode_record(self.body()) for _ in range(self.chance.choice([0, 0, 1, 40]))]
-        odd = [encode_barrier(self.now_ms, 0, 0), LOST_ENVELOPE + b"gap", *[bytes(150_000)] * 3]
+        barrier = encode_barrier(self.now_ms, 0, 0) + self.chance.choice([b"", b"a later field"])
+        odd = [barrier, LOST_ENVELOPE + b"gap", *[bytes(150_000)] * 3]
         records.insert(self.chance.randint(0, len(records)), self.chance.choice(odd))
         frame = wire.frame(wire.DATA,
                            bytes(12) + b"".join(struct.pack("<I", len(r)) + r for r in records))
         if self.chance.random() < 0.1:
             frame = failure(0, wire.SOURCE_LOST)
-        self.both("<", 0, wire.frame(wire.SENDER, struct.pack("<Q?", node, True)) + frame)
+        sender = struct.pack("<Q?Q", node, True, self.chance.choice([0, (1 << 20) + 1]))
+        self.both("<", 0, wire.frame(wire.SENDER, sender) + frame)
 
     def answer(self, node):
         count = self.counts[node]
         breaks = [(failure(0, wire.NODE_LOST), None), (failure(count, wire.NODE_LOST), None),
                   (reason(13) + failure(count, wire.NODE_LOST), None)]
+        done = wire.frame(wire.DONE, struct.pack("<IQ", 0, count)), None
         answers = {
             "attaching": [*[(STARTED, "running")] * 3,
                           (reason(34) + wire.frame(wire.STATE, b"\1absent"), "attaching"),
                           (reason(10) + wire.frame(wire.STATE, b"\2refused"), None)],
             "running": [*breaks, (reason(3), "running"), *[(STARTED, "running")] * 4],
-            "ending": [*breaks, *[(wire.frame(wire.DONE, struct.pack("<IQ", 0, count)), None)] * 4]}
+            "ending": [*breaks, *[done] * 4, *[(reason(14), "delivered")] * 2],
+            "delivered": [*breaks[1:], done, (STARTED, "delivered")]}
         if state := self.states.get(node):
             frames, self.states[node] = self.chance.choice(answers[state])
             self.both("<", node, frames)

@@ -1,0 +1,37 @@
+/* The background thread of a peer's handle, which works while the program is busy elsewhere.
+ *
+ * The thread sleeps until a call wakes it, a source's socket is ready, or a report is due. It then
+ * waits for LINGER_MS, so that small records are collected, and does the work that peer_handle_tend
+ * describes. An idle handle never wakes it. A forked child has no such thread. */
+#pragma once
+
+#include <poll.h>
+#include <pthread.h>
+
+#include "clients/c/peers/peer_handle.h"
+
+enum background_state {
+    BACKGROUND_STOPPED,
+    BACKGROUND_IDLE, /* The thread sleeps without a timeout. */
+    BACKGROUND_TIMED, /* It sleeps at most until the next report. */
+    BACKGROUND_DUE, /* It is about to do its work. */
+};
+
+/* Initialize this with zeros, except for the first four fields. */
+struct background {
+    pthread_mutex_t *mutex;
+    struct peer_handle *core;
+    void (*on_tended)(void *owner); /* The thread calls this with the lock, after its work. */
+    void *owner;
+    enum background_state state;
+    pthread_t thread;
+    int wake_fd;
+    struct pollfd watched[1 + PEER_SOURCES_MAX]; /* Only the thread uses this array. */
+};
+
+/* The caller of these two must not hold the lock. The first returns false if resources lack. */
+bool background_start(struct background *b);
+void background_stop(struct background *b, bool is_inherited);
+
+/* Wakes the thread if a call may have left work for it. The caller holds the lock. */
+void background_notify(struct background *b);
