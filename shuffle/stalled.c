@@ -269,6 +269,9 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
                 is_stalled_since(st, s->cut.awaited_ms)) {
             add_wait(st, &found, s->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
         }
+        if (s->progress.wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+            add_wait(st, &found, s->stage, SHUFFLE_WAIT_OTHER_HANDLE, st->options.id);
+        }
     }
     for (struct shuffle_source *s = st->sources; s != NULL; s = s->next) {
         update_source(st, s, &found);

@@ -247,7 +247,7 @@ bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms
         is_ok = shuffle_named_position(program->source, payload);
     } else if (program != NULL && program->sink != NULL && tag == SHUFFLE_TAG_CREDIT) {
         shuffle_program_make_due(st, program);
-        is_ok = shuffle_credit_receive(program->sink, payload);
+        is_ok = shuffle_credit_receive(st, program->sink, payload);
     } else if (program != NULL && program->sink != NULL && tag == SHUFFLE_TAG_PROGRESS) {
         shuffle_program_make_due(st, program);
         is_ok = shuffle_progress_receive(st, program->sink, payload);

@@ -229,6 +229,8 @@ void shuffle_instream_report(
     }
     if (in->is_from_handle) {
         grant.stored = (uint32_t)(in->received_records - in->acked_records);
+        grant.pace_serial = in->pace.serial;
+        grant.pace_limit = in->pace.limit;
     }
     shuffle_send(st, link, SHUFFLE_TAG_GRANT, &grant);
 }

@@ -24,6 +24,13 @@ enum shuffle_instream_state {
     SHUFFLE_IN_FAILED, /* FAIL was sent, and only the result is remembered */
 };
 
+/* The pace that a handle has set for the stream's sender (shuffle/peers/credit.h). */
+struct shuffle_instream_pace {
+    uint64_t charged_bytes; /* What this stream has added to the sender's account. */
+    uint64_t limit;
+    uint32_t serial;
+};
+
 struct shuffle_sink;
 struct shuffle_streams;
 
@@ -62,6 +69,7 @@ struct shuffle_instream {
     uint64_t placement_id; /* from the latest OPEN */
     /* The number of the sink's streams that must end before this one is delivered. */
     uint32_t predecessors;
+    struct shuffle_instream_pace pace;
     uint64_t incarnation; /* The incarnation of the sending handle, or 0 if it is not known. */
     bool needs_receipt; /* DONE waits until the program has read everything (peers/leave.h). */
     uint64_t total_records; /* the total number of records; valid if `has_end` is set */

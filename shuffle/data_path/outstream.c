@@ -544,6 +544,30 @@ bool shuffle_outstream_has_credit(
     return has_credit(st, out, out->full != NULL ? out->full->size : filling_bytes(out));
 }
 
+/* A handle that has reached its pace waits just as if it lacked credit, and is reported alike. */
+static void note_pace_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
+{
+    if (out->pace_limit != 0 && out->sent_bytes >= out->pace_limit && out->no_credit_ms == 0) {
+        out->no_credit_ms = st->now_ms + 1;
+    }
+}
+
+void shuffle_outstream_renew_pace(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_grant *grant)
+{
+    if (grant->pace_serial == out->pace_serial || !out->source->always_answers) {
+        return;
+    }
+    out->pace_serial = grant->pace_serial;
+    out->pace_limit = grant->pace_limit;
+    if (out->sent_bytes < out->pace_limit && out->full == NULL &&
+            out->source->input.announced_bytes == 0) {
+        end_credit_wait(st, out);
+    }
+    shuffle_notify(st, out->source->program.client, SHUFFLE_TAG_CREDIT,
+            &(struct shuffle_wire_credit){.node = out->sink.node, .bytes = out->pace_limit});
+}
+
 /* Sends a block of records as DATA, and keeps it if it may have to be resent. */
 static void send_records(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
@@ -566,6 +590,7 @@ static void send_records(
     if (out->link != SHUFFLE_LINK_SELF || out->source->mode->retains_records) {
         keep_sent(st, out, block, first);
     }
+    note_pace_wait(st, out);
     shuffle_streams_emit(st, &action);
 }
 

@@ -78,6 +78,8 @@ struct shuffle_outstream {
     uint64_t acked_records;
     uint64_t progress_ms; /* when `acked_records` last increased */
     uint64_t credit_limit; /* the limit for `sent_bytes` */
+    uint64_t pace_limit; /* The value of `sent_bytes` at which a paced handle waits, or 0. */
+    uint32_t pace_serial;
     uint64_t returned_bytes; /* the credit that was returned, and that `credit_limit` omits */
     uint64_t period_bytes; /* `sent_bytes` when the use of the credit was last reviewed */
     uint64_t opened_ms;
@@ -215,6 +217,10 @@ size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shu
  * records, or for its stage to keep less memory. */
 bool shuffle_outstream_has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out);
+
+/* If the GRANT renews the receiver's pace, passes that on to the sending handle. */
+void shuffle_outstream_renew_pace(struct shuffle_streams *st, struct shuffle_outstream *out,
+        const struct shuffle_wire_grant *grant);
 
 /* Returns the bytes that are routed to the stream but not sent yet. */
 size_t shuffle_outstream_waiting_bytes(const struct shuffle_outstream *out);

@@ -95,12 +95,15 @@ struct shuffle_sink_output {
 struct shuffle_sink_peers {
     uint64_t hash; /* The hash of its list, or 0 before the first frame. */
     uint64_t acked_records; /* What the client had acknowledged at that time. */
+    size_t count; /* The length of the list. */
 };
 
 /* The delivered bytes of each sender for which a handle has not sent CREDIT yet. */
 struct shuffle_sink_accounts {
     bool are_kept; /* False for an ordinary sink, and for a handle of release 0.9. */
-    struct shuffle_wire_credit *items; /* They are sorted by node, and none has 0 bytes. */
+    bool are_paced;
+    /* These are sorted by node. An account with neither bytes nor a window is not stored. */
+    struct shuffle_wire_credit *items;
     size_t count;
 };
 
@@ -108,6 +111,7 @@ struct shuffle_sink_accounts {
 struct shuffle_sink_progress {
     bool is_reported; /* False for an ordinary sink, and for a handle before release 0.11. */
     uint64_t taken_records;
+    uint8_t wait; /* An enum shuffle_peer_wait. */
 };
 
 /* The sink's part in checkpoints and epochs. */

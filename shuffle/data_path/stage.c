@@ -187,6 +187,7 @@ static const char *const texts[] = {
                 "waiting for the sink on node $N to write its records to disk",
         [SHUFFLE_WAIT_SOURCE_UNMARKED] =
                 "waiting for a source on node $N to reach the commit point",
+        [SHUFFLE_WAIT_OTHER_HANDLE] = "the peer on node $N " SHUFFLE_OTHER_HANDLE_TEXT,
         [SHUFFLE_WAIT_SINK_NOT_READING] =
                 "waiting for the sink of stage $S on node $N, which is not reading its records",
         [SHUFFLE_WAIT_SINK_UNREACHABLE] =

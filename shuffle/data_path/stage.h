@@ -36,6 +36,11 @@ struct shuffle_stage_demand {
     uint64_t overlapped_cut; /* the cut during which the next one was requested */
 };
 
+/* This completes the sentence "the peer on node 2 …". */
+#define SHUFFLE_OTHER_HANDLE_TEXT                                                                  \
+    "does not read, because its thread waits in another stage; use a thread for each handle, "     \
+    "or one event loop"
+
 struct shuffle_stage {
     struct shuffle_stage *next;
     struct shuffle_stage *next_in_bucket;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/macros.h"
 #include "base/sort.h"
 
 static size_t position_of(const struct shuffle_sink_accounts *all, uint64_t node)
@@ -10,14 +11,20 @@ static size_t position_of(const struct shuffle_sink_accounts *all, uint64_t node
     return sort_position(&node, all->items, all->count, sizeof(*all->items), sort_compare_id);
 }
 
-static uint64_t balance_of(const struct shuffle_sink_accounts *all, uint64_t node)
+static struct shuffle_wire_credit account_of(const struct shuffle_sink *sink, uint64_t node)
 {
+    const struct shuffle_sink_accounts *all = &sink->accounts;
     size_t at = position_of(all, node);
 
     if (at == all->count || all->items[at].node != node) {
-        return 0;
+        return (struct shuffle_wire_credit){.node = node};
     }
-    return all->items[at].bytes;
+    return all->items[at];
+}
+
+static bool is_blank(struct shuffle_wire_credit account)
+{
+    return account.bytes == 0 && account.window == 0;
 }
 
 static void hold_streams(const struct shuffle_sink *sink, uint64_t node, bool is_held)
@@ -29,30 +36,59 @@ static void hold_streams(const struct shuffle_sink *sink, uint64_t node, bool is
     }
 }
 
-static void change_balance(struct shuffle_sink *sink, uint64_t node, uint64_t from, uint64_t to)
+static void store_account(struct shuffle_sink *sink, struct shuffle_wire_credit account)
 {
     struct shuffle_sink_accounts *all = &sink->accounts;
-    size_t at = position_of(all, node);
-    bool is_held = to >= SHUFFLE_SENDER_WINDOW_BYTES;
+    struct shuffle_wire_credit before = account_of(sink, account.node);
+    size_t at = position_of(all, account.node);
+    bool is_held = account.bytes >= SHUFFLE_SENDER_WINDOW_BYTES;
 
-    if (from == 0) {
+    if (is_blank(before)) {
+        if (account.bytes == 0 && all->count >= SHUFFLE_SINKS_MAX) {
+            return; /* A client must not fill the node's memory with windows for arbitrary ids. */
+        }
         all->items = array_grow(all->items, all->count, sizeof(*all->items));
         memmove(&all->items[at + 1], &all->items[at], (all->count - at) * sizeof(*all->items));
         all->count++;
     }
-    all->items[at] = (struct shuffle_wire_credit){node, to};
-    if (to == 0) {
+    all->items[at] = account;
+    if (is_blank(account)) {
         all->count--;
         memmove(&all->items[at], &all->items[at + 1], (all->count - at) * sizeof(*all->items));
     }
-    if (is_held != (from >= SHUFFLE_SENDER_WINDOW_BYTES)) {
-        hold_streams(sink, node, is_held);
+    if (is_held != (before.bytes >= SHUFFLE_SENDER_WINDOW_BYTES)) {
+        hold_streams(sink, account.node, is_held);
     }
 }
 
-void shuffle_credit_enable(struct shuffle_sink *sink)
+/* The account includes the sender's earlier streams, so a flush does not evade the pace. The limit
+ * is at least 1, which lets every stream send its first record. */
+static void set_pace(struct shuffle_instream *in, struct shuffle_wire_credit account)
+{
+    uint64_t allowed_bytes = in->pace.charged_bytes + account.window;
+
+    in->pace.limit = MAX(allowed_bytes, account.bytes + 1) - account.bytes;
+    in->pace.serial++;
+}
+
+static void renew_pace(struct shuffle_streams *st, const struct shuffle_sink *sink,
+        struct shuffle_wire_credit account)
+{
+    for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        if (in->source.node != account.node || !in->is_from_handle || in->has_end) {
+            continue;
+        }
+        set_pace(in, account);
+        if (in->link != 0) {
+            shuffle_instream_report(st, in, in->link);
+        }
+    }
+}
+
+void shuffle_credit_enable(struct shuffle_sink *sink, bool is_paced)
 {
     sink->accounts.are_kept = true;
+    sink->accounts.are_paced = is_paced;
 }
 
 void shuffle_credit_close(struct shuffle_sink *sink)
@@ -62,30 +98,46 @@ void shuffle_credit_close(struct shuffle_sink *sink)
 
 void shuffle_credit_on_stream_added(struct shuffle_instream *in)
 {
-    in->is_held = balance_of(&in->sink->accounts, in->source.node) >= SHUFFLE_SENDER_WINDOW_BYTES;
-}
+    struct shuffle_wire_credit account = account_of(in->sink, in->source.node);
 
-void shuffle_credit_charge(struct shuffle_sink *sink, uint64_t node, size_t bytes)
-{
-    if (sink->accounts.are_kept) {
-        uint64_t balance = balance_of(&sink->accounts, node);
-
-        change_balance(sink, node, balance, balance + bytes);
+    in->is_held = account.bytes >= SHUFFLE_SENDER_WINDOW_BYTES;
+    if (account.window == 0) {
+        account.window = (uint32_t)(SHUFFLE_PACE_START_BYTES / MAX(in->sink->peers.count, 1));
+    }
+    if (in->sink->accounts.are_paced) {
+        set_pace(in, account);
     }
 }
 
-bool shuffle_credit_receive(struct shuffle_sink *sink, struct bytes payload)
+void shuffle_credit_charge(struct shuffle_instream *in, size_t bytes)
+{
+    if (in->sink->accounts.are_kept) {
+        struct shuffle_wire_credit account = account_of(in->sink, in->source.node);
+
+        in->pace.charged_bytes += bytes;
+        account.bytes += bytes;
+        store_account(in->sink, account);
+    }
+}
+
+bool shuffle_credit_receive(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload)
 {
     struct shuffle_wire_credit credit;
-    uint64_t balance;
+    struct shuffle_wire_credit account;
 
     if (!sink->accounts.are_kept || !shuffle_wire_decode(SHUFFLE_TAG_CREDIT, payload, &credit)) {
         return false;
     }
-    balance = balance_of(&sink->accounts, credit.node);
-    if (credit.bytes > balance) {
+    account = account_of(sink, credit.node);
+    if (credit.bytes > account.bytes) {
         return false;
     }
-    change_balance(sink, credit.node, balance, balance - credit.bytes);
+    account.bytes -= credit.bytes;
+    account.window = credit.window;
+    store_account(sink, account);
+    if (credit.window != 0) {
+        renew_pace(st, sink, account);
+    }
     return true;
 }

@@ -7,21 +7,26 @@
  * socket, and no sender's backlog delays another sender or the list of peers.
  *
  * A window may be exceeded by one frame, or by a large record that already has its memory and by
- * the records before it. */
+ * the records before it.
+ *
+ * A handle may also *pace* its senders with much smaller windows (clients/c/peers/peer_pace.h). The
+ * nodes do not enforce those. They only translate each one into a position in the sender's stream,
+ * and pass that position on to the sending handle. */
 #pragma once
 
 #include "shuffle/data_path/sink_state.h"
 
 /* Starts keeping accounts, because the handle has promised to send CREDIT. */
-void shuffle_credit_enable(struct shuffle_sink *sink);
+void shuffle_credit_enable(struct shuffle_sink *sink, bool is_paced);
 
 void shuffle_credit_close(struct shuffle_sink *sink);
 
-/* Holds a new stream if its sender has used up its window. */
+/* Holds a new stream if its sender has used up its window, and sets its first pace. */
 void shuffle_credit_on_stream_added(struct shuffle_instream *in);
 
 /* Counts delivered bytes against their sender's window. */
-void shuffle_credit_charge(struct shuffle_sink *sink, uint64_t node, size_t bytes);
+void shuffle_credit_charge(struct shuffle_instream *in, size_t bytes);
 
 /* Handles CREDIT. Returns false if it is malformed, or returns more than was delivered. */
-bool shuffle_credit_receive(struct shuffle_sink *sink, struct bytes payload);
+bool shuffle_credit_receive(
+        struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload);

@@ -124,7 +124,8 @@ static void notify_peers(struct shuffle_streams *st, struct shuffle_sink *sink, 
         shuffle_streams_arm(st, st->now_ms + UNREAD_RETRY_MS);
         return;
     }
-    sink->peers = (struct shuffle_sink_peers){hash, sink->output.acked_records};
+    sink->peers = (struct shuffle_sink_peers){
+            hash, sink->output.acked_records, roster.size / SHUFFLE_SINK_BYTES};
     send_list(st, sink->program.client, roster);
 }
 

@@ -23,6 +23,7 @@ bool shuffle_progress_receive(
         return false;
     }
     sink->progress.taken_records = frame.taken;
+    sink->progress.wait = frame.wait;
     /* The receipts cannot wait for the end of the turn, because the program may exit before it. */
     shuffle_leave_send_receipts(st, sink);
     return true;

@@ -289,7 +289,7 @@ void shuffle_sink_on_handle_flags(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t flags)
 {
     if ((flags & SHUFFLE_GRANT_PER_SENDER) != 0) {
-        shuffle_credit_enable(sink);
+        shuffle_credit_enable(sink, (flags & SHUFFLE_GRANT_PACED) != 0);
     }
     if ((flags & SHUFFLE_GRANT_REPORTS) != 0) {
         shuffle_progress_invite(st, sink);

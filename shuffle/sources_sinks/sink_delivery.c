@@ -206,7 +206,7 @@ static void hand_over(struct shuffle_streams *st, struct shuffle_sink *sink,
 
     shuffle_sink_add_delivery(sink, &delivery);
     count_delivered(st, sink, delivery.records, handed_bytes);
-    shuffle_credit_charge(sink, delivery.in->source.node, handed_bytes);
+    shuffle_credit_charge(delivery.in, handed_bytes);
     if (handed_bytes == 0) {
         /* The block may hold only a header, which no worker acknowledges. */
         shuffle_shares_grant(st, sink);

@@ -659,6 +659,7 @@ bool shuffle_source_granted(struct shuffle_streams *st, struct shuffle_outstream
     out->may_return_credit = (grant->flags & SHUFFLE_GRANT_RETURNABLE) != 0;
     out->is_to_handle |= (grant->flags & SHUFFLE_GRANT_HANDLE) != 0;
     shuffle_leave_on_grant(st, out->source, grant->flags);
+    shuffle_outstream_renew_pace(st, out, grant);
     out->record_max = grant->record_max;
     out->interval_ms = grant->interval_ms;
     out->is_paused = grant->is_paused != 0;

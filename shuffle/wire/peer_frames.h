@@ -24,6 +24,7 @@ enum {
     SHUFFLE_ENVELOPE_HEAD_BYTES = sizeof(SHUFFLE_ENVELOPE_PREFIX) + 1,
     /* The node holds a sender back once it has delivered this many bytes without getting CREDIT. */
     SHUFFLE_SENDER_WINDOW_BYTES = 1 << 20,
+    SHUFFLE_PACE_START_BYTES = 16 << 10, /* All senders of a paced handle share this at first. */
 };
 
 /* A receiver skips an envelope of any other kind. */
@@ -82,14 +83,24 @@ struct shuffle_wire_roster {
     struct bytes sinks; /* The node, generation and number of each sink, in the order of PEERS. */
 };
 
-/* CREDIT returns a part of one sender's window to the node. */
+/* CREDIT returns a part of one sender's window to the node. When the node sends it to a handle's
+ * source, `bytes` is instead the size of the stream at which the receiver wants sends to wait. */
 struct shuffle_wire_credit {
     uint64_t node;
     uint64_t bytes;
+    uint32_t window; /* Unless it is 0, the sender should get only this far ahead of its credit. */
+};
+
+/* What a handle's program is waiting for. */
+enum shuffle_peer_wait {
+    SHUFFLE_PEER_WAIT_NONE = 0,
+    /* The inbox is full, because its thread sleeps in a call on the handle of another stage. */
+    SHUFFLE_PEER_WAIT_OTHER_HANDLE = 1,
 };
 
 /* PROGRESS tells the node what a handle's program has done. Older nodes would end the connection,
  * so the node invites these frames by sending one itself. */
 struct shuffle_wire_progress {
     uint64_t taken; /* The number of delivered records that the program has read. */
+    uint8_t wait; /* An enum shuffle_peer_wait, or a value of a later release. */
 };

@@ -71,6 +71,7 @@ enum shuffle_reason_code {
     SHUFFLE_WAIT_NEW_SINKS = 67,
     SHUFFLE_WAIT_BUFFER_FULL = 68, /* Only for the stage `laminar`. */
     SHUFFLE_WAIT_PEER_NOT_ACCEPTING = 69, /* Only for the stage `laminar`. */
+    SHUFFLE_WAIT_OTHER_HANDLE = 70, /* A peer's thread sleeps in the handle of another stage. */
 };
 
 struct shuffle_reason {

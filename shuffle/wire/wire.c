@@ -239,7 +239,7 @@ struct item {
 
 /* The fields of each payload in wire order, terminated by END. The payload of HELLO and PING is
  * a single uint64_t. */
-static const struct item layouts[][10] = {
+static const struct item layouts[][12] = {
         [SHUFFLE_TAG_BARRIER] = {AT(U64, barrier, cut_id), AT(U64, barrier, epoch),
                 AT(U64, barrier, flags)},
         [SHUFFLE_TAG_HELLO] = {{U64, 0, 0, 0}},
@@ -261,7 +261,8 @@ static const struct item layouts[][10] = {
         [SHUFFLE_TAG_GRANT] = {AT(U32, grant, stream), AT(U64, grant, taken), AT(U64, grant, limit),
                 AT(OPTIONAL_U8, grant, is_paused), AT(OPTIONAL_U32, grant, record_max),
                 AT(OPTIONAL_U32, grant, interval_ms), AT(OPTIONAL_U32, grant, flags),
-                AT(OPTIONAL_U32, grant, stored), REST},
+                AT(OPTIONAL_U32, grant, stored), AT(OPTIONAL_U32, grant, pace_serial),
+                AT(OPTIONAL_U64, grant, pace_limit), REST},
         [SHUFFLE_TAG_NEED] = {AT(U32, need, stream), AT(U64, need, limit),
                 AT(OPTIONAL_U64, need, returned), REST},
         [SHUFFLE_TAG_MARK] = {AT(U32, mark, stream), AT(U64, mark, records_before),
@@ -295,12 +296,13 @@ static const struct item layouts[][10] = {
                 AT(OPTIONAL_U64, sender, incarnation), REST},
         [SHUFFLE_TAG_PEERS] = {AT(U64, peers, self), AT(BYTES, peers, nodes)},
         [SHUFFLE_TAG_ROSTER] = {AT(BYTES, roster, sinks)},
-        [SHUFFLE_TAG_CREDIT] = {AT(U64, credit, node), AT(U64, credit, bytes), REST},
+        [SHUFFLE_TAG_CREDIT] = {AT(U64, credit, node), AT(U64, credit, bytes),
+                AT(OPTIONAL_U32, credit, window), REST},
         [SHUFFLE_TAG_AREA] = {CODE_AT(area, code, SHUFFLE_AREA_WANT, SHUFFLE_AREA_RECALL),
                 AT(U32, area, bytes), REST},
         [SHUFFLE_TAG_SHARED] = {AT(U32, shared, offset), AT(U32, shared, bytes), REST},
         [SHUFFLE_TAG_FREE] = {AT(BYTES, free, offsets)},
-        [SHUFFLE_TAG_PROGRESS] = {AT(U64, progress, taken), REST},
+        [SHUFFLE_TAG_PROGRESS] = {AT(U64, progress, taken), AT(U8, progress, wait), REST},
         [SHUFFLE_TAG_GROUP_DATA] = {AT(U64, group_data, run), AT(U64, group_data, number),
                 AT(BYTES, group_data, records)},
         [SHUFFLE_TAG_GROUP_MARK] = {AT(U64, group_mark, run), AT(U64, group_mark, number),
@@ -320,7 +322,8 @@ static bool has_optional_u32(const struct item *item, const void *frame)
             return true;
         }
     }
-    return false;
+    return item->field == OPTIONAL_U64 &&
+           *(const uint64_t *)((const uint8_t *)frame + item->at) != 0;
 }
 
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)

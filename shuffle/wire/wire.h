@@ -296,6 +296,8 @@ enum shuffle_grant_flag {
     SHUFFLE_GRANT_REPORTS = 256,
     /* Between nodes: the whole stream has reached the handle, and only its receipt is missing. */
     SHUFFLE_GRANT_DELIVERED = 512,
+    /* From a handle's sink: it paces its senders (shuffle/peers/credit.h). */
+    SHUFFLE_GRANT_PACED = 1024,
 };
 
 /* How a peer stops, as the flags of a GRANT between nodes report it (shuffle/peers/leave.h). */
@@ -327,6 +329,10 @@ struct shuffle_wire_grant {
     uint32_t flags; /* A set of enum shuffle_grant_flag. Releases up to 0.5 send none. */
     /* Between the nodes of peers: how many records beyond `taken` the sink's node has received. */
     uint32_t stored;
+    /* Between the nodes of peers: the size of the stream at which the sending handle should wait.
+     * Each renewal of that limit has a new serial number. Both are 0 without a pace. */
+    uint32_t pace_serial;
+    uint64_t pace_limit;
 };
 
 /* NEED asks for more credit: the next record can only be sent once the stream's limit reaches

@@ -177,6 +177,15 @@ static void log_wait_end(struct node *n, const struct stage_reason *wait)
             (const char *)wait->stage.data, format_ms(n->now_ms - wait->since_ms, took));
 }
 
+/* A stall is logged once, and again if it turns out that only a change of the program can end it. */
+static bool is_news(const struct node *n, const struct stage_reason *wait)
+{
+    const struct stage_reason *logged = stage_reasons_find(&n->waits.logged, wait->stage);
+
+    return logged == NULL ||
+           (wait->code == SHUFFLE_WAIT_OTHER_HANDLE && logged->code != wait->code);
+}
+
 void node_check_waits(struct node *n)
 {
     const struct stage_reasons *waits = &n->streams.waits;
@@ -194,7 +203,7 @@ void node_check_waits(struct node *n)
         if (n->now_ms < wait->since_ms + SHUFFLE_STALLED_REPORT_MS) {
             continue;
         }
-        if (stage_reasons_find(&n->waits.logged, wait->stage) == NULL) {
+        if (is_news(n, wait)) {
             log_wait(n, wait);
         }
         stage_reasons_copy(&reported, wait);

@@ -63,6 +63,7 @@ static void write_peer(
         struct json_object *peer, const struct node *n, const struct shuffle_sink *sink)
 {
     json_add_flag(peer, "is_leaving", sink->departure != SHUFFLE_DEPARTURE_NONE);
+    json_add_number(peer, "wait", sink->progress.wait);
     if (sink->output.acked_records < sink->output.delivered_records) {
         json_add_number(peer, "silent_ms", n->now_ms - sink->output.progress_ms);
     }
@@ -155,6 +156,7 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
         return;
     }
     peer->is_attached = true;
+    peer->wait = json_number(own, "wait");
     peer->is_leaving = json_flag(own, "is_leaving");
     peer->generation = node->generation;
     peer->sent = node->counters.records_in;
@@ -167,7 +169,7 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
 
 static enum peer_state state_of(const struct pipeline_peer *peer)
 {
-    if (peer->silent_ms >= PIPELINE_LONG_WAIT_MS) {
+    if (peer->silent_ms >= PIPELINE_LONG_WAIT_MS || peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
         return PEER_UNRESPONSIVE;
     }
     if (peer->waiting_percent >= SLOW_PERCENT) {
@@ -190,7 +192,10 @@ static void add_note(
     char count[FORMAT_TEXT_BYTES];
     char time[FORMAT_TEXT_BYTES];
 
-    if (state_of(peer) == PEER_UNRESPONSIVE) {
+    if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+        (void)error_set(
+                &note, 0, "the peer on node %" PRIu64 " " SHUFFLE_OTHER_HANDLE_TEXT, peer->node);
+    } else if (state_of(peer) == PEER_UNRESPONSIVE) {
         (void)error_set(&note, 0, "the peer on node %" PRIu64 " has not read its messages for %s",
                 peer->node, format_ms(peer->silent_ms, time));
     } else if (state_of(peer) == PEER_SLOW) {

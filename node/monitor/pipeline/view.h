@@ -70,7 +70,8 @@ struct pipeline_node {
 /* The peer of a stage on one node, as that node and its senders report it. */
 struct pipeline_peer {
     uint64_t node;
-    bool is_attached; /* Its own node has reported it, with the next five fields. */
+    bool is_attached; /* Its own node has reported it, with the next six fields. */
+    uint64_t wait; /* An enum shuffle_peer_wait. */
     bool is_leaving;
     uint64_t generation;
     uint64_t sent;
