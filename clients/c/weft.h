@@ -92,7 +92,8 @@ struct weft_poll {
  * handle receives only inside its calls, and a sender can be only a few MiB ahead of the program.
  * So that peers can send to each other before they receive, a call that waits accepts more, into an
  * inbox of 64 MiB. If the inbox is full and nothing moves for ten seconds, the call returns
- * WEFT_AGAIN even without a timeout.
+ * WEFT_AGAIN even without a timeout. A call that sleeps also receives, more slowly, for the handles
+ * that its thread has in other stages.
  *
  * An error concerns one call, and leaves the handle usable. A handle fails for good only if its own
  * node refuses it or stops, and weft_peers_recv and weft_peers_drain then return WEFT_ERROR. After
@@ -131,7 +132,11 @@ enum weft_peers_option {
     WEFT_PEERS_ALIGN = 1,
     /* JOINED and LEFT report each change of the list, beginning with the peers that are present.
      * They overtake all other messages. After LEFT, a send to that peer fails at once. */
-    WEFT_PEERS_WATCH = 2
+    WEFT_PEERS_WATCH = 2,
+    /* Senders get only about 0.4 seconds of this program's work ahead, instead of a few MiB each,
+     * so that barriers and a leave stay quick under back-pressure. A sender is not paced if its
+     * library or one of the two nodes is older than release 0.11. */
+    WEFT_PEERS_PACE = 4
 };
 
 struct weft_message {

@@ -87,8 +87,7 @@ void background_notify(struct background *b)
     }
 }
 
-/* Returns false if the thread has never started. */
-static bool join_thread(struct background *b)
+void background_stop(struct background *b)
 {
     bool is_running;
 
@@ -98,12 +97,15 @@ static bool join_thread(struct background *b)
         wake_for(b, BACKGROUND_STOPPED);
     }
     (void)pthread_mutex_unlock(b->mutex);
-    return is_running && pthread_join(b->thread, NULL) == 0;
+    if (is_running) {
+        (void)pthread_join(b->thread, NULL);
+        (void)close(b->wake_fd);
+    }
 }
 
-void background_stop(struct background *b, bool is_inherited)
+void background_abandon(const struct background *b)
 {
-    if (is_inherited ? b->state != BACKGROUND_STOPPED : join_thread(b)) {
+    if (b->state != BACKGROUND_STOPPED) {
         (void)close(b->wake_fd);
     }
 }

@@ -29,9 +29,12 @@ struct background {
     struct pollfd watched[1 + PEER_SOURCES_MAX]; /* Only the thread uses this array. */
 };
 
-/* The caller of these two must not hold the lock. The first returns false if resources lack. */
+/* The caller of these two must not hold the lock. The first returns false if it fails. */
 bool background_start(struct background *b);
-void background_stop(struct background *b, bool is_inherited);
+void background_stop(struct background *b);
+
+/* Takes the place of background_stop in a forked child. */
+void background_abandon(const struct background *b);
 
 /* Wakes the thread if a call may have left work for it. The caller holds the lock. */
 void background_notify(struct background *b);

@@ -162,17 +162,26 @@ static void park(struct weft_peers *p, struct sleeper *s, uint64_t until_ms)
     (void)pthread_cond_destroy(&condition);
 }
 
+static void visit_handle(struct weft_peers *other, const struct peer_call *call)
+{
+    if (pthread_mutex_trylock(&other->mutex) == 0) {
+        peer_calls_visit(&other->core, call);
+        (void)handle_unlock(other, WEFT_OK);
+    }
+}
+
 static void sleep_call(struct weft_peers *p, const struct peer_call *call)
 {
     struct sleeper *s = call->outcome.sleeper;
+    uint64_t visit_ms = siblings_visit(&p->sibling, call, visit_handle);
+    uint64_t until_ms = MIN(call->outcome.retry_ms, visit_ms);
 
     announce_changes(p);
     s->is_sleeping = true;
     if (call->is_parked) {
-        park(p, s, call->outcome.retry_ms);
+        park(p, s, until_ms);
     } else {
-        (void)sharing_wait(
-                &p->sharing, (struct weft_poll){p->sockets.fd, POLLIN}, call->outcome.retry_ms);
+        (void)sharing_wait(&p->sharing, (struct weft_poll){p->sockets.fd, POLLIN}, until_ms);
     }
     s->is_sleeping = false;
 }
@@ -186,6 +195,7 @@ int handle_run(struct weft_peers *p, struct peer_call *call)
     call->timeout_ms = p->timeout_ms;
     call->outcome.wake = wake_call;
     call->outcome.sleeper = &sleeper;
+    siblings_note_call(&p->sibling, call->thread, false);
     rc = peer_calls_begin(&p->core, call);
     while (rc == PEER_CALL_SLEEPS) {
         sleep_call(p, call);
@@ -281,6 +291,11 @@ struct weft_peers *weft_peers_open_with(const char *path, const char *stage, uns
         peer_sink_fail(&p->core.sink, PEER_NO_MEMORY, "cannot start the handle's thread");
         p->error = p->core.sink.reason;
     }
+    p->sibling = (struct sibling){.handle = p,
+            .stage = p->core.sockets.stage,
+            .opener = handle_thread(),
+            .owner = handle_thread()};
+    siblings_add(&p->sibling);
     return p;
 }
 
@@ -301,8 +316,11 @@ void weft_peers_close(struct weft_peers *p)
     if (p == NULL) {
         return;
     }
-    background_stop(&p->background, is_inherited(p));
-    if (!is_inherited(p)) {
+    if (is_inherited(p)) {
+        background_abandon(&p->background);
+    } else {
+        siblings_remove(&p->sibling);
+        background_stop(&p->background);
         (void)pthread_mutex_destroy(&p->mutex);
         peer_handle_prepare_close(&p->core);
     }

@@ -9,6 +9,7 @@
 #include "clients/c/peers/background_posix.h"
 #include "clients/c/peers/peer_calls.h"
 #include "clients/c/peers/peer_epoll_posix.h"
+#include "clients/c/peers/siblings_posix.h"
 #include "clients/c/sharing_posix.h"
 
 struct weft_peers {
@@ -17,6 +18,7 @@ struct weft_peers {
     bool *is_own_process;
     pthread_mutex_t mutex;
     struct sharing sharing;
+    struct sibling sibling;
     uint64_t announced_changes;
     int timeout_ms;
     struct error error;

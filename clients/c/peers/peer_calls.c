@@ -129,6 +129,7 @@ static void describe_queues(const struct peer_handle *h, struct peer_wait *wait)
     const struct peer_inbox *in = &h->sink.inbox;
     const struct peer_roster *roster = &h->sink.roster;
 
+    wait->unsent_bytes = peer_sources_unsent_bytes(&h->sources);
     wait->has_event = in->changes.events > 0;
     for (size_t i = 0; i < in->count; i++) {
         const struct peer_queue *q = in->queues[i];
@@ -151,13 +152,13 @@ static void describe_queues(const struct peer_handle *h, struct peer_wait *wait)
 static void describe_sends(
         const struct peer_handle *h, const struct peer_call *call, struct peer_wait *wait)
 {
-    wait->unsent_bytes = peer_sources_unsent_bytes(&h->sources);
     for (size_t i = 0; i < call->sends_count; i++) {
         const struct peer_source *s = call->sends[i].source;
         const struct peer_queue *q = peer_inbox_find(&h->sink.inbox, call->sends[i].node);
 
         if (s != NULL && q != NULL && q->received_bytes > 0) {
             wait->awaits_sender = true;
+            wait->is_mutual |= peer_queue_is_full(q);
             wait->has_open_barrier |= s->open_barriers > 0;
         }
     }
@@ -166,7 +167,8 @@ static void describe_sends(
 /* Threads that merely take turns with the handle do not count as receiving for each other. */
 static bool note_receiver(struct peer_handle *h, const struct peer_call *call)
 {
-    bool has_overlapped = h->waiting_receives > 0 || h->receives != call->earlier_receives;
+    bool has_overlapped =
+            h->waiting_receives > 0 || h->sink.inbox.receives != call->earlier_receives;
     struct peer_thread *entry;
 
     if (call->kind == PEER_CALL_LIST || call->kind == PEER_CALL_RECEIVE) {
@@ -177,32 +179,62 @@ static bool note_receiver(struct peer_handle *h, const struct peer_call *call)
     return entry->has_receiver;
 }
 
-static struct peer_plan make_plan(struct peer_handle *h, struct peer_call *call, uint64_t now_ms)
+static bool holds_sender(const struct peer_handle *h, uintptr_t thread)
+{
+    if (h->receiver != 0 && h->receiver != thread) {
+        return false;
+    }
+    for (size_t i = 0; i < h->sink.inbox.count; i++) {
+        const struct peer_queue *q = h->sink.inbox.queues[i];
+
+        if (!q->is_paused && peer_queue_holds_sender(q)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void note_blocked(struct peer_handle *h, uint64_t now_ms)
 {
     uint64_t moved_bytes = h->sources.written_bytes + h->sink.inbox.taken_bytes;
-    struct peer_wait wait;
 
     if (h->blocked_ms == 0) {
         h->blocked_ms = now_ms;
         h->lent_ms = now_ms;
     }
-    if (call->moved_ms == 0 || call->moved_bytes != moved_bytes) {
-        call->moved_ms = now_ms;
-        call->moved_bytes = moved_bytes;
+    if (h->moved_bytes != moved_bytes) {
+        h->moved_ms = now_ms;
+        h->moved_bytes = moved_bytes;
+    }
+}
+
+static struct peer_plan make_plan(struct peer_handle *h, struct peer_call *call, uint64_t now_ms)
+{
+    const struct peer_inbox *in = &h->sink.inbox;
+    struct peer_wait wait;
+
+    note_blocked(h, now_ms);
+    if (call->blocked_ms == 0) {
+        call->blocked_ms = now_ms;
     }
     wait = (struct peer_wait){.is_send = call->kind == PEER_CALL_SEND,
             .is_flush = call->kind == PEER_CALL_FLUSH,
             .may_sleep = call->timeout_ms != 0,
             .has_receiver = note_receiver(h, call),
+            .has_options = in->options != 0,
+            .is_working = h->is_working,
+            .holds_sender = holds_sender(h, call->thread),
             .blocked_ms = h->blocked_ms,
             .lent_ms = h->lent_ms,
-            .moved_ms = call->moved_ms,
+            .moved_ms = MAX(h->moved_ms, call->blocked_ms),
+            .stalled_ms = MAX(h->moved_ms, h->blocked_ms),
             .surplus_bytes = peer_handle_surplus_bytes(h),
             .burst_bytes = peer_handle_surplus_bytes(h) - h->earlier_surplus_bytes,
-            .queued_bytes = h->sink.inbox.queued_bytes};
-    if (peer_inbox_aligns(&h->sink.inbox)) {
+            .backlog_bytes = in->received_bytes - in->taken_bytes,
+            .queued_bytes = in->queued_bytes - MIN(h->visited_bytes, in->queued_bytes)};
+    describe_sends(h, call, &wait);
+    if (peer_inbox_aligns(in)) {
         describe_queues(h, &wait);
-        describe_sends(h, call, &wait);
     }
     return peer_flow_plan(&wait);
 }
@@ -242,6 +274,12 @@ static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_
     uint64_t *retry_ms = &call->outcome.retry_ms;
     uint64_t loan_ms;
 
+    if (plan.ignores_pace && !h->sources.ignores_pace) {
+        h->sources.ignores_pace = true;
+        if (try_sends(h, call, false) == WEFT_OK) {
+            return WEFT_OK;
+        }
+    }
     if (now_ms < plan.overdraft_ms) {
         *retry_ms = MIN(*retry_ms, plan.overdraft_ms);
     } else if (try_sends(h, call, true) == WEFT_OK) {
@@ -254,6 +292,30 @@ static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_
     }
     *retry_ms = MIN(*retry_ms, plan.give_up_ms);
     return PEER_CALL_SLEEPS;
+}
+
+/* The handle's own calls disregard what arrives here, so that no visit makes them give up. */
+void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
+{
+    const struct peer_inbox *in = &h->sink.inbox;
+    bool is_forwarding = h->is_working && call->kind == PEER_CALL_SEND;
+    size_t queued_bytes = in->queued_bytes;
+    struct peer_plan plan;
+
+    /* Without credit, reading would fill the inbox at once. */
+    if (h->sink.state != PEER_SINK_ATTACHING && !peer_sink_has_credit(&h->sink)) {
+        return;
+    }
+    peer_handle_catch_up(h);
+    h->visited_bytes += in->queued_bytes - queued_bytes;
+    h->sink.is_neglected = peer_inbox_is_full(in);
+    if (h->sink.is_neglected) {
+        return;
+    }
+    note_blocked(h, h->served_ms);
+    plan.loan_ms = peer_flow_visit_loan_ms(h->blocked_ms, h->lent_ms, is_forwarding);
+    plan.mutual_loan_ms = plan.loan_ms;
+    (void)lend(h, &plan, h->served_ms);
 }
 
 /* --- steps --- */
@@ -321,7 +383,7 @@ int peer_calls_begin(struct peer_handle *h, struct peer_call *call)
         call->deadline_ms = peer_handle_now_ms(h) + (uint64_t)call->timeout_ms;
     }
     call->last_number = h->sources.last_number;
-    call->earlier_receives = h->receives;
+    call->earlier_receives = h->sink.inbox.receives;
     for (size_t i = 0; i < call->sends_count; i++) {
         call->sends[i].outcome = &call->outcome;
         call->sends[i].result = WEFT_AGAIN;

@@ -15,6 +15,7 @@
 
 enum {
     PEER_CALL_SLEEPS = WEFT_AGAIN + 1,
+    PEER_VISIT_MS = 100,
 };
 
 enum peer_call_kind {
@@ -41,10 +42,14 @@ struct peer_call {
     uint64_t deadline_ms;
     uint64_t last_number; /* FLUSH waits for the streams up to this number. */
     uint64_t earlier_receives;
-    uint64_t moved_bytes;
-    uint64_t moved_ms;
+    uint64_t blocked_ms; /* When this call first had to wait, or 0. */
 };
 
 /* These return PEER_CALL_SLEEPS, or the call's result with its reason in the outcome. */
 int peer_calls_begin(struct peer_handle *h, struct peer_call *call);
 int peer_calls_resume(struct peer_handle *h, struct peer_call *call);
+
+/* Serves a handle whose thread sleeps in `call` on another handle, and lends by time alone. Without
+ * this, two peers could each wait in the stage that the other does not read. The owner calls it
+ * every PEER_VISIT_MS. The messages that the program holds stay valid. */
+void peer_calls_visit(struct peer_handle *h, const struct peer_call *call);

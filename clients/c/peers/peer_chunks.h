@@ -20,6 +20,9 @@ struct peer_chunk {
     size_t at; /* The offset of the next unread record, or 0 if none has been read. */
     size_t size;
     size_t capacity;
+    size_t records;
+    size_t read_records;
+    size_t taken_bytes; /* The part of the records that counts as taken (peer_inbox.h). */
     uint8_t *data;
     struct peer_area *area; /* The shared memory that contains `data`. If NULL, `data` follows. */
 };

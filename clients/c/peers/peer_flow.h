@@ -1,13 +1,14 @@
 /* Deadlock avoidance: what a call does while it waits, and its program therefore does not receive.
  *
- * Back-pressure stops a cycle of peers whose programs all send before they receive. There are three
+ * Back-pressure stops a cycle of peers whose programs all send before they receive. There are four
  * remedies, each of which is withheld for as long as the wait may be ordinary back-pressure:
  *
+ *  - A send ignores its receiver's pace, if other senders are waiting for this very thread.
  *  - A *loan* gives a sender credit for messages that the program has not taken yet. A paused
  *    sender gets none.
  *  - An *overdraft* lets a send exceed its buffer. No loan helps if the receiver has paused this
  *    handle until a barrier arrives that depends on this program, so the send must return.
- *  - If neither is possible and nothing moves, the call gives up with WEFT_AGAIN.
+ *  - If none of these is possible and nothing moves, the call gives up with WEFT_AGAIN.
  *
  * _peer_flow.py is the counterpart in Python. Times are monotonic milliseconds. */
 #pragma once
@@ -20,20 +21,26 @@ struct peer_wait {
     bool is_flush;
     bool may_sleep; /* The call's timeout is not 0. */
     bool has_receiver; /* Another thread receives while this thread sends. */
+    bool has_options;
+    bool is_working; /* The latest receive has returned a record, which a send may be forwarding. */
+    bool holds_sender; /* A sender that is not paused is waiting for this thread to receive. */
+    bool awaits_sender; /* The call sends to a peer that also sends to this handle. */
+    bool is_mutual; /* The queue of that peer is full. */
 
     uint64_t blocked_ms; /* When a call first had to wait since the program last received. */
     /* The later of `blocked_ms` and the time at which all senders last got a loan. */
     uint64_t lent_ms;
     uint64_t moved_ms; /* When this call last saw that bytes were written or taken. */
+    uint64_t stalled_ms; /* When any call last saw that, or `blocked_ms` if that is later. */
 
     int64_t surplus_bytes; /* How much more the program has sent than it has taken. */
     int64_t burst_bytes; /* The growth of the surplus since the program last began to receive. */
-    uint64_t queued_bytes;
+    uint64_t backlog_bytes; /* The size of the messages that the program has not taken. */
+    uint64_t queued_bytes; /* Their memory, except for what the calls of other handles let in. */
 
     /* The other fields are set only with WEFT_PEERS_ALIGN. */
     uint64_t unsent_bytes;
-    bool awaits_sender; /* The call sends to a peer that also sends to this handle. */
-    bool has_open_barrier; /* That peer was sent a barrier, and has not been resumed since. */
+    bool has_open_barrier; /* Such a peer was sent a barrier, and has not been resumed since. */
     bool has_event; /* A barrier or notice is in a queue that is not paused. */
     bool has_full_queue; /* A queue that is not paused is full. */
     bool holds_paused; /* A paused queue is full. */
@@ -46,7 +53,11 @@ struct peer_plan {
     uint64_t mutual_loan_ms; /* The time for a full queue whose sender holds this handle back. */
     uint64_t overdraft_ms;
     uint64_t give_up_ms;
+    bool ignores_pace;
     const char *advice; /* The beginning of the reason if the call gives up or times out. */
 };
 
 struct peer_plan peer_flow_plan(const struct peer_wait *wait);
+
+/* Returns the time of the next loan for a handle whose thread sleeps in another handle's call. */
+uint64_t peer_flow_visit_loan_ms(uint64_t blocked_ms, uint64_t lent_ms, bool is_forwarding);

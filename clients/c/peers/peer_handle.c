@@ -23,9 +23,10 @@ static int check_arguments(const char *stage, unsigned options, struct error *er
     if (strcmp(stage, "laminar") == 0) {
         return error_set(err, PEER_INVALID, "the stage laminar is reserved; choose another name");
     }
-    if ((options & ~(unsigned)(WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH)) != 0) {
+    if ((options & ~(unsigned)(WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH | WEFT_PEERS_PACE)) != 0) {
         return error_set(err, PEER_INVALID,
-                "the options are %u, but only WEFT_PEERS_ALIGN and WEFT_PEERS_WATCH are known",
+                "the options are %u, but only WEFT_PEERS_ALIGN, WEFT_PEERS_WATCH and "
+                "WEFT_PEERS_PACE are known",
                 options);
     }
     return WEFT_OK;
@@ -223,6 +224,27 @@ static void serve_during_backlog(struct peer_handle *h)
     }
 }
 
+/* Adds the time up to `now_ms` to the program's work, which may complete a period of the pace. */
+static void count_work(struct peer_handle *h, uint64_t now_ms)
+{
+    h->worked_ms += now_ms - h->work_began_ms;
+    h->work_began_ms = now_ms;
+    if (h->worked_ms >= PEER_PACE_PERIOD_MS) {
+        peer_inbox_end_period(&h->sink.inbox, h->worked_ms);
+        h->worked_ms = 0;
+    }
+}
+
+static void set_working(struct peer_handle *h, bool is_working)
+{
+    h->is_working = is_working;
+    if (!is_working) {
+        h->work_began_ms = 0;
+    } else if (h->work_began_ms == 0 && peer_inbox_paces(&h->sink.inbox)) {
+        h->work_began_ms = peer_handle_now_ms(h);
+    }
+}
+
 void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread)
 {
     int64_t surplus = peer_handle_surplus_bytes(h);
@@ -230,10 +252,20 @@ void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread)
     h->earlier_surplus_bytes = MIN(MAX(surplus, 0), PEER_INBOX_BYTES);
     h->ignored_bytes += surplus - h->earlier_surplus_bytes;
     h->receiver = thread;
-    h->receives++;
+    h->sink.inbox.receives++;
+    h->sink.is_neglected = false;
+    h->sources.ignores_pace = false;
+    h->visited_bytes = MIN(h->visited_bytes, h->sink.inbox.queued_bytes);
     h->blocked_ms = 0;
     peer_chunks_release(&h->sink.inbox.chunks);
     serve_during_backlog(h);
+    /* The clock is too slow to read for every message, so it is read between turns, and whenever
+     * the sockets were served. */
+    if (h->work_began_ms != 0 &&
+            (h->sink.inbox.current == NULL || h->served_ms > h->work_began_ms)) {
+        count_work(h, peer_handle_now_ms(h));
+    }
+    h->is_working = false;
 }
 
 bool peer_handle_pop(struct peer_handle *h, struct weft_message *message)
@@ -241,6 +273,9 @@ bool peer_handle_pop(struct peer_handle *h, struct weft_message *message)
     size_t queued_bytes = h->sink.inbox.queued_bytes;
     bool is_found = peer_inbox_pop(&h->sink.inbox, message);
 
+    if (!h->is_working) {
+        set_working(h, is_found && message->kind == WEFT_MESSAGE_RECORD);
+    }
     if (h->sink.inbox.owes_credit || h->sink.inbox.queued_bytes != queued_bytes) {
         peer_sink_write(&h->sink);
     }

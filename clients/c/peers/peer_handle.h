@@ -28,7 +28,9 @@ struct peer_handle {
     uint64_t report_ms; /* When the next progress report is due, or 0 if none is. */
 
     uintptr_t receiver; /* The thread that has received last. */
-    uint64_t receives; /* Counts the calls that receive. */
+    bool is_working; /* The latest call that receives has returned a record (peer_pace.h). */
+    uint64_t work_began_ms; /* 0 while the clock of a paced handle's work is stopped. */
+    uint64_t worked_ms; /* The earlier work in the current period. */
     /* Counts the receiving calls since the sockets were last served for a backlog. */
     unsigned quick_receives;
     size_t waiting_receives;
@@ -40,6 +42,9 @@ struct peer_handle {
     int64_t earlier_surplus_bytes;
     uint64_t blocked_ms; /* 0 if no call has waited since the program last received. */
     uint64_t lent_ms;
+    uint64_t moved_bytes; /* The bytes that were written and taken when a call last looked. */
+    uint64_t moved_ms; /* When that number last changed. */
+    uint64_t visited_bytes; /* The part of the inbox that peer_calls_visit has let in. */
 
     uint64_t reported_losses;
     /* The bytes that had been accepted and received when the latest flush succeeded with nothing

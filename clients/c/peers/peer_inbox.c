@@ -49,6 +49,7 @@ static struct peer_queue *find_or_add(struct peer_inbox *in, uint64_t node)
         return NULL;
     }
     q->node = node;
+    q->pace.window_bytes = in->first_window_bytes;
     at = position_of(in, node);
     memmove(&queues[at + 1], &queues[at], (in->count - at) * sizeof(queues[0]));
     queues[at] = q;
@@ -150,6 +151,7 @@ bool peer_inbox_push_data(
     }
     chunk->kind = WEFT_MESSAGE_RECORD;
     chunk->sender = sender;
+    chunk->records = count;
     in->queued_frames++;
     in->received_records += count;
     in->received_bytes += data.records.size;
@@ -179,6 +181,83 @@ void peer_inbox_push_notice(
     if (peer_inbox_aligns(in)) {
         q->events++;
     }
+}
+
+/* --- credit and pace --- */
+
+static bool is_credit_due(const struct peer_queue *q)
+{
+    return q->taken_bytes >= q->credited_bytes + PEER_CREDIT_STEP_BYTES ||
+           (q->received_bytes > 0 && peer_pace_is_outdated(&q->pace, q->taken_bytes));
+}
+
+struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q)
+{
+    struct shuffle_wire_credit credit = {.node = q->node};
+
+    in->owes_credit = false;
+    if (!is_credit_due(q)) {
+        return credit;
+    }
+    credit.bytes = MAX(q->taken_bytes, q->credited_bytes) - q->credited_bytes;
+    q->credited_bytes += credit.bytes;
+    if (peer_inbox_paces(in)) {
+        credit.window = peer_pace_renew(&q->pace, q->taken_bytes, q->credited_bytes);
+    }
+    return credit;
+}
+
+/* A loan does not renew the pace, which would stop the sender again. */
+struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q)
+{
+    struct shuffle_wire_credit credit = {.node = q->node};
+
+    if (q->received_bytes >= q->credited_bytes + PEER_CREDIT_STEP_BYTES) {
+        credit.bytes = q->received_bytes - q->credited_bytes;
+        q->credited_bytes = q->received_bytes;
+        q->pace.limit = 0;
+    }
+    return credit;
+}
+
+/* True if the program is working off a backlog that far exceeds its sender's window. */
+static bool is_catching_up(const struct peer_inbox *in)
+{
+    for (size_t i = 0; i < in->count; i++) {
+        const struct peer_queue *q = in->queues[i];
+
+        if (!q->is_paused && q->received_bytes - q->taken_bytes > 2 * q->pace.window_bytes) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The pace of a waiting sender is renewed, so that it does not lapse. A paused sender may have to
+ * continue before the missing barrier can be sent, so its pace is renewed only while a backlog
+ * explains the delay. Without that, each slow alignment would fill the buffers for the next one. */
+void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms)
+{
+    bool renews_paused = is_catching_up(in);
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < in->count; i++) {
+        bytes += in->queues[i]->taken_bytes - in->queues[i]->pace.period_start;
+    }
+    for (size_t i = 0; i < in->count; i++) {
+        struct peer_queue *q = in->queues[i];
+
+        if (q->is_paused) {
+            q->pace.period_start = q->taken_bytes; /* It keeps its window for the next round. */
+        } else {
+            peer_pace_resize(
+                    &q->pace, q->taken_bytes, (struct peer_period){worked_ms, bytes / in->count});
+        }
+        if (peer_queue_holds_sender(q) && (!q->is_paused || renews_paused)) {
+            q->pace.limit = 0;
+        }
+    }
+    in->owes_credit = true;
 }
 
 /* --- turns --- */
@@ -212,6 +291,43 @@ bool peer_inbox_is_ready(const struct peer_inbox *in)
            (in->queued_bytes > 0 && find_next(in) != NULL);
 }
 
+/* Shortens the turn of a paced sender, and returns how much of the chunk is taken after it. The
+ * records are assumed to have equal sizes. */
+static size_t plan_paced_turn(struct peer_inbox *in, struct peer_queue *q, uint64_t chunk_bytes)
+{
+    const struct peer_chunk *chunk = q->first;
+    uint64_t fitting;
+    uint64_t end;
+
+    /* What an earlier turn of the same drain has taken says nothing about the program's speed. */
+    if (q->receive != in->receives) {
+        q->receive = in->receives;
+        peer_pace_grow(&q->pace, q->taken_bytes);
+    }
+    fitting = q->pace.window_bytes / 4 * chunk->records / chunk_bytes;
+    in->turn_messages = (size_t)MIN(fitting + 1, PEER_TURN_MESSAGES);
+    end = MIN(chunk->read_records + in->turn_messages, chunk->records);
+    return (size_t)MAX(chunk_bytes * end / chunk->records, chunk->taken_bytes);
+}
+
+static void take_records(struct peer_inbox *in, struct peer_queue *q)
+{
+    struct peer_chunk *chunk = q->first;
+    size_t taken_bytes = chunk->size - SHUFFLE_DATA_HEAD_BYTES;
+
+    if (chunk->at == 0 && chunk->area != NULL) {
+        peer_area_pin(chunk->area, chunk->data, chunk->size);
+    }
+    chunk->at = MAX(chunk->at, SHUFFLE_DATA_HEAD_BYTES);
+    if (peer_inbox_paces(in)) {
+        taken_bytes = plan_paced_turn(in, q, taken_bytes);
+    }
+    q->taken_bytes += taken_bytes - chunk->taken_bytes;
+    in->taken_bytes += taken_bytes - chunk->taken_bytes;
+    chunk->taken_bytes = taken_bytes;
+    in->owes_credit |= is_credit_due(q);
+}
+
 static bool begin_turn(struct peer_inbox *in)
 {
     struct peer_queue *q = find_next(in);
@@ -220,18 +336,13 @@ static bool begin_turn(struct peer_inbox *in)
         return false;
     }
     in->current = q;
-    in->turn_messages = 0;
+    in->turn_messages = SIZE_MAX;
     if (in->options != 0) {
+        in->turn_messages = PEER_TURN_MESSAGES;
         q->turn = ++in->clock;
     }
-    if (q->first->kind == WEFT_MESSAGE_RECORD && q->first->at == 0) {
-        if (q->first->area != NULL) {
-            peer_area_pin(q->first->area, q->first->data, q->first->size);
-        }
-        q->first->at = SHUFFLE_DATA_HEAD_BYTES;
-        q->taken_bytes += q->first->size - SHUFFLE_DATA_HEAD_BYTES;
-        in->taken_bytes += q->first->size - SHUFFLE_DATA_HEAD_BYTES;
-        in->owes_credit |= q->taken_bytes >= q->credited_bytes + PEER_CREDIT_STEP_BYTES;
+    if (q->first->kind == WEFT_MESSAGE_RECORD) {
+        take_records(in, q);
     }
     return true;
 }
@@ -280,6 +391,7 @@ static inline bool read_message(
 
     if (chunk->kind == WEFT_MESSAGE_RECORD) {
         in->taken_records++;
+        chunk->read_records++;
     }
     if (chunk->at == chunk->size) {
         retire_first(in, q);
@@ -303,15 +415,20 @@ bool peer_inbox_pop(struct peer_inbox *in, struct weft_message *message)
     if (in->changes.first != NULL) {
         return read_message(in, &in->changes, message);
     }
-    do {
+    for (;;) {
+        struct peer_queue *q;
+
         if (in->current == NULL && !begin_turn(in)) {
             return false;
         }
-    } while (!read_message(in, in->current, message));
-    if (in->options != 0 && ++in->turn_messages == PEER_TURN_MESSAGES) {
-        in->current = NULL;
+        q = in->current;
+        if (--in->turn_messages == 0) {
+            end_turn(in, q);
+        }
+        if (read_message(in, q, message)) {
+            return true;
+        }
     }
-    return true;
 }
 
 bool peer_inbox_resume(struct peer_queue *q)
@@ -320,18 +437,6 @@ bool peer_inbox_resume(struct peer_queue *q)
 
     q->is_paused = false;
     return was_paused;
-}
-
-uint64_t peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q, bool is_loan)
-{
-    uint64_t before = q->credited_bytes;
-    uint64_t total = is_loan ? q->received_bytes : q->taken_bytes;
-
-    in->owes_credit = false;
-    if (total >= before + PEER_CREDIT_STEP_BYTES) {
-        q->credited_bytes = total;
-    }
-    return q->credited_bytes - before;
 }
 
 static void clear_queue(struct peer_inbox *in, struct peer_queue *q)

@@ -9,10 +9,13 @@
  * turn, and a barrier also pauses its queue.
  *
  * Credit bounds the queues (shuffle/peers/credit.h). A chunk counts as taken once the program has
- * its first message. _peer_inbox.py is the counterpart in Python. */
+ * its first message. With WEFT_PEERS_PACE, only the messages of the current turn count, and a turn
+ * covers about a quarter of its sender's window. _peer_inbox.py is the counterpart in Python. */
 #pragma once
 
+#include "base/macros.h"
 #include "clients/c/peers/peer_chunks.h"
+#include "clients/c/peers/peer_pace.h"
 
 enum {
     PEER_INBOX_BYTES = 64 << 20,
@@ -29,6 +32,8 @@ struct peer_queue {
     uint64_t taken_bytes;
     uint64_t credited_bytes; /* After a loan, this exceeds `taken_bytes`. */
     uint64_t turn; /* When its latest turn began, by the logical clock. */
+    uint64_t receive; /* The number of the call in which that turn began. */
+    struct peer_pace pace;
     size_t events;
     bool is_paused;
 };
@@ -36,11 +41,13 @@ struct peer_queue {
 /* Initialize this with zeros, except for the options. */
 struct peer_inbox {
     unsigned options;
+    size_t first_window_bytes; /* The pace of a new sender, or 0 without WEFT_PEERS_PACE. */
     struct peer_queue **queues; /* They are sorted by node. */
     size_t count;
     struct peer_queue changes; /* JOINED and LEFT. */
     struct peer_queue *current; /* The queue whose turn it is, or NULL between turns. */
-    unsigned turn_messages;
+    size_t turn_messages; /* The number of messages that remain in the turn. */
+    uint64_t receives; /* Counts the calls that receive. */
     uint64_t clock; /* Counts the arrivals of chunks, and the turns. */
     struct peer_chunks chunks;
 
@@ -79,9 +86,19 @@ bool peer_inbox_is_ready(const struct peer_inbox *in);
 /* Ends the queue's pause. Returns false if it had none. */
 bool peer_inbox_resume(struct peer_queue *q);
 
-/* Returns the credit that the caller must send for the queue, or 0. A *loan* also covers the
- * messages that the program has not taken. */
-uint64_t peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q, bool is_loan);
+/* Adjusts the senders' pace after this much work. */
+void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms);
+
+/* Returns the CREDIT that the caller must send for the queue, unless both its amounts are 0. */
+struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q);
+
+/* Returns a *loan*, which is credit for messages that the program has not taken. */
+struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q);
+
+static inline bool peer_inbox_paces(const struct peer_inbox *in)
+{
+    return (in->options & WEFT_PEERS_PACE) != 0;
+}
 
 static inline bool peer_inbox_aligns(const struct peer_inbox *in)
 {
@@ -98,4 +115,11 @@ static inline bool peer_queue_is_full(const struct peer_queue *q)
 {
     return q->received_bytes - q->credited_bytes >= SHUFFLE_SENDER_WINDOW_BYTES ||
            q->received_bytes - q->taken_bytes >= SHUFFLE_SENDER_WINDOW_BYTES;
+}
+
+/* True if the queue is full, or its sender has reached its pace. */
+static inline bool peer_queue_holds_sender(const struct peer_queue *q)
+{
+    return peer_queue_is_full(q) ||
+           (q->pace.window_bytes != 0 && q->received_bytes >= MAX(q->pace.limit, 1));
 }

@@ -58,12 +58,28 @@ enum peer_link_verdict peer_link_decide(struct peer_link *link, uint64_t now_ms)
     return now_ms < peer_link_deadline_ms(link) ? PEER_LINK_MUST_WAIT : PEER_LINK_MUST_FAIL;
 }
 
+bool peer_link_awaits_pace(struct peer_link *link, uint64_t now_ms)
+{
+    if (!peer_link_is_ahead(link)) {
+        return false;
+    }
+    if (link->pace.lapse_ms == 0) {
+        link->pace.lapse_ms = now_ms + PEER_LINK_PACE_MS;
+    }
+    if (now_ms < link->pace.lapse_ms) {
+        return true;
+    }
+    link->pace.limit = UINT64_MAX;
+    return false;
+}
+
 void peer_link_open(struct peer_link *link, uint64_t now_ms)
 {
     assert(link->state == PEER_LINK_CLOSED);
     link->state = PEER_LINK_ATTACHING;
     link->reason_code = SHUFFLE_REASON_UNKNOWN;
     link->record_max = SHUFFLE_RECORD_COMMON_MAX;
+    link->pace = (struct peer_link_pace){.limit = UINT64_MAX};
     link->connect_until_ms = now_ms + PEER_LINK_CONNECT_MS;
     set_reason(link, bytes_text("the connection has not been made yet"));
 }
@@ -195,6 +211,7 @@ enum peer_link_event peer_link_on_frame(
 {
     struct shuffle_wire_reason reason;
     struct shuffle_wire_state state;
+    struct shuffle_wire_credit credit;
     union shuffle_wire_frame other;
     uint8_t tag = frame->tag;
 
@@ -212,6 +229,10 @@ enum peer_link_event peer_link_on_frame(
     }
     if (tag == SHUFFLE_TAG_FAIL && shuffle_wire_decode(tag, frame->payload, &other.fail)) {
         return on_failure(link, other.fail.text, other.fail.taken, sent);
+    }
+    if (tag == SHUFFLE_TAG_CREDIT && shuffle_wire_decode(tag, frame->payload, &credit)) {
+        link->pace.limit = credit.bytes;
+        link->pace.lapse_ms = 0;
     }
     if (tag == SHUFFLE_TAG_GRANT && shuffle_wire_decode(tag, frame->payload, &other.grant)) {
         link->record_max = MAX(other.grant.record_max, SHUFFLE_RECORD_COMMON_MAX);

@@ -19,6 +19,7 @@
 enum {
     PEER_LINK_ABSENT_MS = 3000,
     PEER_LINK_CONNECT_MS = 30000, /* How long sends wait for a live peer that does not answer. */
+    PEER_LINK_PACE_MS = 2000, /* How long sends wait for a pace that is not renewed. */
 };
 
 enum peer_link_state {
@@ -32,6 +33,13 @@ enum peer_link_state {
     PEER_LINK_REFUSED, /* Like CLOSED, but no send has reported the reason yet. */
 };
 
+/* The receiver's pace (peer_pace.h), as its sender sees it. */
+struct peer_link_pace {
+    uint64_t sent_bytes; /* The size of the stream so far. */
+    uint64_t limit; /* Records wait once the stream has this size. UINT64_MAX means no limit. */
+    uint64_t lapse_ms; /* When the limit lapses or has lapsed, or 0 if no send has waited for it. */
+};
+
 /* A link that is initialized with zeros is closed. */
 struct peer_link {
     enum peer_link_state state;
@@ -40,6 +48,7 @@ struct peer_link {
     size_t record_max; /* The limit for a record with its header. Valid while RUNNING. */
     uint64_t connect_until_ms;
     uint64_t absent_until_ms; /* 0 unless there is an outage. */
+    struct peer_link_pace pace;
     bool is_renewed; /* A sign of life has renewed the wait in this outage. */
     bool owes_lost; /* A stream has broken, so the next one must begin with LOST. */
 };
@@ -66,6 +75,14 @@ enum peer_link_verdict peer_link_decide(struct peer_link *link, uint64_t now_ms)
 
 /* Returns the time at which a send that must wait fails, or UINT64_MAX. */
 uint64_t peer_link_deadline_ms(const struct peer_link *link);
+
+static inline bool peer_link_is_ahead(const struct peer_link *link)
+{
+    return link->pace.sent_bytes >= link->pace.limit;
+}
+
+/* True if a record should wait for the receiver's pace, at most until `pace.lapse_ms`. */
+bool peer_link_awaits_pace(struct peer_link *link, uint64_t now_ms);
 
 /* These record that the caller has sent ATTACH, the envelope LOST, or MARK with DRAIN. */
 void peer_link_open(struct peer_link *link, uint64_t now_ms);

@@ -6,7 +6,7 @@
 
 #define WITHOUT_PEERS "runs a release before 0.9, which does not support peers; upgrade it"
 #define WITHOUT_OPTIONS                                                                            \
-    "the local node runs release 0.9, whose peers cannot align, watch or leave; upgrade it"
+    "the local node runs release 0.9, whose peers cannot align, watch, pace or leave; upgrade it"
 
 enum {
     WINDOW_BYTES = 4 << 20, /* The node may send this many bytes beyond the acknowledged records. */
@@ -64,43 +64,52 @@ static void queue_grant(struct peer_sink *sink)
     if (sink->state == PEER_SINK_LEAVING) {
         grant.flags |= SHUFFLE_GRANT_LEAVING;
     }
+    if (peer_inbox_paces(&sink->inbox)) {
+        grant.flags |= SHUFFLE_GRANT_PACED;
+    }
     sink->granted_records = grant.taken;
     peer_socket_queue(&sink->socket, SHUFFLE_TAG_GRANT, &grant);
 }
 
-static void queue_credit(struct peer_sink *sink, uint64_t node, uint64_t bytes)
+static void queue_credit(struct peer_sink *sink, struct shuffle_wire_credit credit)
 {
-    if (bytes > 0 && peer_sink_has_credit(sink)) {
-        peer_socket_queue(
-                &sink->socket, SHUFFLE_TAG_CREDIT, &(struct shuffle_wire_credit){node, bytes});
+    if ((credit.bytes > 0 || credit.window > 0) && peer_sink_has_credit(sink)) {
+        peer_socket_queue(&sink->socket, SHUFFLE_TAG_CREDIT, &credit);
     }
 }
 
 void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q)
 {
-    queue_credit(sink, q->node, peer_inbox_take_credit(&sink->inbox, q, true));
+    queue_credit(sink, peer_inbox_take_loan(q));
 }
 
 /* A peer that stops lends to everyone, so that its senders can finish without waiting for it. */
 static void queue_due_credit(struct peer_sink *sink)
 {
     struct peer_inbox *in = &sink->inbox;
-    bool lends = is_stopping(sink) && !peer_inbox_is_full(in);
 
-    if (!lends && !in->owes_credit) {
-        return;
+    if (is_stopping(sink) && !peer_inbox_is_full(in)) {
+        for (size_t i = 0; i < in->count; i++) {
+            peer_sink_lend(sink, in->queues[i]);
+        }
     }
-    for (size_t i = 0; i < in->count; i++) {
-        queue_credit(sink, in->queues[i]->node, peer_inbox_take_credit(in, in->queues[i], lends));
+    if (in->owes_credit) {
+        for (size_t i = 0; i < in->count; i++) {
+            queue_credit(sink, peer_inbox_take_credit(in, in->queues[i]));
+        }
     }
 }
 
 static void queue_progress(struct peer_sink *sink)
 {
-    const struct shuffle_wire_progress progress = {.taken = sink->inbox.taken_records};
+    struct shuffle_wire_progress progress = {.taken = sink->inbox.taken_records};
 
-    if (sink->may_report && progress.taken != sink->reported_records) {
-        sink->reported_records = progress.taken;
+    if (sink->is_neglected) {
+        progress.wait = SHUFFLE_PEER_WAIT_OTHER_HANDLE;
+    }
+    if (sink->may_report &&
+            (progress.taken != sink->reported.taken || progress.wait != sink->reported.wait)) {
+        sink->reported = progress;
         peer_socket_queue(&sink->socket, SHUFFLE_TAG_PROGRESS, &progress);
     }
 }
@@ -158,14 +167,23 @@ int peer_sink_leave(struct peer_sink *sink, struct error *err)
     return WEFT_OK;
 }
 
-/* The rest of a sender's credit is returned too, so that the node can close its account. */
+/* The node closes an account that has neither a balance nor a window. */
+static void close_account(struct peer_sink *sink, const struct peer_queue *q)
+{
+    const struct shuffle_wire_credit rest = {q->node, q->received_bytes - q->credited_bytes, 0};
+
+    if (q->received_bytes > 0 && peer_sink_has_credit(sink)) {
+        peer_socket_queue(&sink->socket, SHUFFLE_TAG_CREDIT, &rest);
+    }
+}
+
 void peer_sink_sweep(struct peer_sink *sink)
 {
     for (size_t i = sink->inbox.count; i > 0; i--) {
         const struct peer_queue *q = sink->inbox.queues[i - 1];
 
         if (q->first == NULL && !q->is_paused && !peer_roster_lists(&sink->roster, q->node)) {
-            queue_credit(sink, q->node, q->received_bytes - q->credited_bytes);
+            close_account(sink, q);
             peer_inbox_remove(&sink->inbox, i - 1);
         }
     }
@@ -227,6 +245,9 @@ static void on_peers(struct peer_sink *sink, const struct shuffle_wire_peers *pe
     require_memory(sink, peer_roster_set_nodes(&sink->roster, peers));
     if (sink->inbox.options != 0 && !peer_sink_has_credit(sink)) {
         peer_sink_fail(sink, PEER_INVALID, WITHOUT_OPTIONS);
+    }
+    if (peer_inbox_paces(&sink->inbox)) {
+        sink->inbox.first_window_bytes = SHUFFLE_PACE_START_BYTES / MAX(sink->roster.count, 1);
     }
     if (sink->state == PEER_SINK_ATTACHING) {
         sink->state = PEER_SINK_ATTACHED;

@@ -35,7 +35,8 @@ struct peer_sink {
     uint64_t granted_records;
     bool has_all_messages; /* The peer or its node is stopping, and all senders have finished. */
     bool may_report; /* The node has invited PROGRESS. */
-    uint64_t reported_records;
+    struct shuffle_wire_progress reported;
+    bool is_neglected; /* See SHUFFLE_PEER_WAIT_OTHER_HANDLE. */
     uint64_t changes; /* Counts the frames that have arrived, and the end of the connection. */
 };
 

@@ -13,6 +13,9 @@ enum {
     QUEUE_BYTES = 256 << 10, /* A send waits while a peer's buffer holds this many bytes. */
     /* The limit for shared memory is higher, because it also replaces the socket's buffer. */
     SHARED_QUEUE_BYTES = 768 << 10,
+    /* A paced stream starts with small frames, which fill the buffers less well. When its pace has
+     * lapsed, it gets this much more, so that it accepts as much as a stream without a pace. */
+    LAPSE_EXTRA_BYTES = 512 << 10,
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
     /* A source stops waiting for its peer when no send has tried for this long. */
@@ -27,8 +30,15 @@ static uint64_t read_clock_ms(const struct peer_sources *pool)
 
 static bool is_buffer_full(const struct peer_source *s)
 {
-    return peer_socket_unsent_bytes(&s->socket) >= QUEUE_BYTES ||
-           s->area.sent.used_bytes >= SHARED_QUEUE_BYTES;
+    size_t extra_bytes = s->link.pace.lapse_ms != 0 ? LAPSE_EXTRA_BYTES : 0;
+
+    return peer_socket_unsent_bytes(&s->socket) >= QUEUE_BYTES + extra_bytes ||
+           s->area.sent.used_bytes >= SHARED_QUEUE_BYTES + extra_bytes;
+}
+
+static bool is_at_pace(const struct peer_sources *pool, const struct peer_source *s)
+{
+    return peer_link_is_ahead(&s->link) && !pool->ignores_pace;
 }
 
 /* --- the table --- */
@@ -308,9 +318,10 @@ bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes 
     struct peer_source *s = find(pool, node);
 
     if (s == NULL || s->packer.capacity == 0 || s->line != NULL || shuffle_is_envelope(record) ||
-            !packer_add_whole(&s->packer, record)) {
+            is_at_pace(pool, s) || !packer_add_whole(&s->packer, record)) {
         return false;
     }
+    s->link.pace.sent_bytes += SHUFFLE_WHOLE_HEAD_BYTES + record.size;
     pool->accepted_bytes += SHUFFLE_WHOLE_HEAD_BYTES + record.size;
     return true;
 }
@@ -345,6 +356,7 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
     if (envelope > 0) {
         shuffle_envelope_put_head(&w, kind);
     }
+    s->link.pace.sent_bytes += head + content.size;
     pool->accepted_bytes += head + content.size;
     if (room > PACKER_ROOM_BYTES && s->area.open_frame == NULL) {
         write_with_tail(pool, s, content);
@@ -372,6 +384,11 @@ static int send_in_stream(
                 "two nodes allow only %zu",
                 send->content.size, size_max);
     }
+    if (send->kind == SHUFFLE_ENVELOPE_RECORD && !pool->ignores_pace &&
+            peer_link_awaits_pace(&s->link, s->used_ms)) {
+        send->outcome->retry_ms = MIN(send->outcome->retry_ms, s->link.pace.lapse_ms);
+        return error_set(err, WEFT_AGAIN, "%s", s->link.reason.text);
+    }
     if (is_buffer_full(s) && !send->may_overdraw) {
         return error_set(err, WEFT_AGAIN, "%s", s->link.reason.text);
     }
@@ -396,7 +413,7 @@ static void prepare_to_send(struct peer_sources *pool, struct peer_source *s)
     s->used_ms = read_clock_ms(pool);
     close_frame(s);
     if (peer_socket_unsent_bytes(&s->socket) == 0 || s->unwritten_bytes >= QUEUE_BYTES ||
-            is_buffer_full(s)) {
+            is_buffer_full(s) || is_at_pace(pool, s)) {
         serve_socket(pool, s);
     }
 }

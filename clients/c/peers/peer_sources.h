@@ -63,6 +63,7 @@ struct peer_sources {
     uint64_t accepted_bytes; /* The total size of the messages whose sends have succeeded. */
     uint64_t written_bytes;
     uint64_t changes; /* Counts the events after which a call that waits should try again. */
+    bool ignores_pace; /* This lasts until the program next receives. */
     bool may_share; /* The node supports shared memory. */
     bool has_unsent; /* A source may have bytes in its buffer. */
     bool has_forgotten_break; /* A forgotten peer was owed LOST, so every new peer is sent one. */

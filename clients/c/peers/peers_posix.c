@@ -203,12 +203,18 @@ int weft_peers_flush(struct weft_peers *p)
 
 /* --- receiving --- */
 
+static void begin_receive(struct weft_peers *p)
+{
+    siblings_note_call(&p->sibling, handle_thread(), true);
+    peer_handle_begin_receive(&p->core, handle_thread());
+}
+
 int weft_peers_recv(struct weft_peers *p, struct weft_message *message)
 {
     if (!handle_lock(p)) {
         return WEFT_ERROR;
     }
-    peer_handle_begin_receive(&p->core, handle_thread());
+    begin_receive(p);
     if (peer_handle_pop(&p->core, message)) {
         return handle_unlock(p, WEFT_OK);
     }
@@ -228,7 +234,7 @@ int weft_peers_drain(
         return WEFT_ERROR;
     }
     handle_acknowledge_timer(p);
-    peer_handle_begin_receive(&p->core, handle_thread());
+    begin_receive(p);
     *count = peer_handle_drain(&p->core, messages, capacity);
     if (*count == 0 && !peer_inbox_is_ready(&p->core.sink.inbox)) {
         rc = peer_handle_explain_empty(&p->core, &reason);

@@ -209,7 +209,7 @@ class Node:
         return Batches(reader, timeout)
 
     def peers(self, stage: str, timeout: Optional[float] = None, *, align: bool = False,
-              watch: bool = False) -> Peers:
+              watch: bool = False, pace: bool = False) -> Peers:
         """Opens [`Peers`](#weftpeers), which exchanges messages with the programs that have opened
         this stage on other nodes. It must be the only reader of the stage on its own node.
 
@@ -219,8 +219,9 @@ class Node:
 
         `timeout` is the default time limit of the handle's calls. With `align`, each barrier
         [pauses its sender](peers.md#aligning-barriers) until `resume()`. With `watch`, the messages
-        "joined" and "left" [report each change](peers.md#watching-the-list) of the list."""
-        return Peers(self.path, PeerCore(stage, align, watch), timeout, self.timeout)
+        "joined" and "left" [report each change](peers.md#watching-the-list) of the list. With
+        `pace`, senders [stay close](peers.md#pacing) to this program, so that barriers are quick."""
+        return Peers(self.path, PeerCore(stage, align, watch, pace), timeout, self.timeout)
 
     def register_peer(self, node: NodeId, address: str,
                       timeout: Optional[float] = None) -> None:

@@ -11,6 +11,7 @@ from ._peer_inbox import INBOX_BYTES, WINDOW_BYTES
 SHORT_S = 0.01
 LONG_S = 1
 STUCK_S = 10
+RELAY_STUCK_S = 75
 
 
 class Facts(NamedTuple):
@@ -18,14 +19,20 @@ class Facts(NamedTuple):
     is_flush: bool
     may_sleep: bool
     has_receiver: bool
+    has_options: bool
+    is_working: bool
+    holds_sender: bool
+    awaits_sender: bool
+    is_mutual: bool
     blocked_at: float
     lent_at: float
     moved_at: float
+    stalled_at: float
     surplus_bytes: int
     burst_bytes: int
+    backlog_bytes: int
     queued_bytes: int
     unsent_bytes: int = 0
-    awaits_sender: bool = False
     has_open_barrier: bool = False
     has_event: bool = False
     has_full_queue: bool = False
@@ -38,7 +45,20 @@ class Plan(NamedTuple):
     mutual_loan_at: float
     overdraft_at: float
     give_up_at: float
+    ignores_pace: bool
     advice: str
+
+
+def _must_ignore_pace(facts: Facts) -> bool:
+    if not (facts.is_send and facts.may_sleep and facts.holds_sender):
+        return False
+    return not facts.is_working or facts.awaits_sender or facts.surplus_bytes >= facts.backlog_bytes
+
+
+def _patience(facts: Facts) -> float:
+    only_forwards = (facts.is_send and not facts.is_mutual and facts.burst_bytes < WINDOW_BYTES
+                     and facts.surplus_bytes < INBOX_BYTES)
+    return RELAY_STUCK_S if only_forwards and not facts.has_options else STUCK_S
 
 
 def _plan_loans(facts: Facts) -> tuple[float, float]:
@@ -48,6 +68,8 @@ def _plan_loans(facts: Facts) -> tuple[float, float]:
         loan_at = min(loan_at, start + SHORT_S)
     if facts.may_sleep and facts.surplus_bytes > facts.queued_bytes:
         loan_at = min(loan_at, start)
+    if not facts.has_options:
+        loan_at = min(loan_at, facts.stalled_at + LONG_S)
     return loan_at, min(loan_at, start + SHORT_S)
 
 
@@ -71,7 +93,7 @@ def make_plan(facts: Facts) -> Plan:
     if facts.queued_bytes < INBOX_BYTES:
         loans = _plan_loans(facts)
     else:
-        give_up_at = facts.moved_at + STUCK_S
+        give_up_at = facts.moved_at + _patience(facts)
         advice = "64 MiB of messages are waiting for this program, so receive them first; "
     if _may_be_paused_forever(facts):
         give_up_at = facts.moved_at + STUCK_S
@@ -80,4 +102,10 @@ def make_plan(facts: Facts) -> Plan:
         give_up_at = facts.moved_at + (LONG_S if overdraft_at == 0 else STUCK_S)
         overdraft_at = math.inf
         advice = "64 MiB are unsent, and other peers may be waiting, so receive first; "
-    return Plan(*loans, overdraft_at, give_up_at, advice)
+    return Plan(*loans, overdraft_at, give_up_at, _must_ignore_pace(facts), advice)
+
+
+def plan_visit_loan(blocked_at: float, lent_at: float, is_forwarding: bool) -> float:
+    if is_forwarding:
+        return max(lent_at + LONG_S, blocked_at + STUCK_S)
+    return lent_at + LONG_S

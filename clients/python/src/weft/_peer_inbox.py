@@ -16,6 +16,7 @@ from typing import Iterator, Optional, Union
 from . import _protocol as wire
 from ._atomic import Changes, at_once
 from ._peer_messages import Message, decode
+from ._peer_pace import PERIOD_MS, Pace
 
 INBOX_BYTES = 64 << 20
 WINDOW_BYTES = 1 << 20
@@ -36,29 +37,47 @@ class Chunk:
         self.events_end = events_end
         self.at = 0  # The index of the next message.
         self.records = 0  # The number of records in the frames, including envelopes.
+        self.taken_bytes = 0
         # The payload and its `has_envelopes`, if the messages have been dropped to save memory.
         self.encoded: Optional[tuple[bytes, bool]] = None
 
 
 class Queue:
-    def __init__(self, node: int) -> None:
+    def __init__(self, node: int, window_bytes: int) -> None:
         self.node = node
         self.chunks: deque[Chunk] = deque()
         self.received_bytes = self.taken_bytes = self.credited_bytes = 0
         self.turn = 0
+        self.receive = 0  # The number of the call in which its latest turn began.
+        self.pace = Pace(window_bytes)
         self.is_stopped = False  # Its barrier is in `rest`, or has been returned.
 
     @property
     def is_full(self) -> bool:
         return self.received_bytes - min(self.taken_bytes, self.credited_bytes) >= WINDOW_BYTES
 
+    @property
+    def holds_sender(self) -> bool:
+        return self.is_full or (self.pace.window_bytes > 0
+                                and self.received_bytes >= max(self.pace.limit, 1))
+
+    def is_credit_due(self, taken: int) -> bool:
+        return (taken >= self.credited_bytes + CREDIT_STEP_BYTES
+                or (self.received_bytes > 0 and self.pace.is_outdated(taken)))
+
     def waiting_since(self) -> int:
         return max(self.chunks[0].arrival, self.turn)
 
 
 class Inbox:
-    def __init__(self, align: bool, watch: bool) -> None:
-        self.aligns, self.watches, self.has_options = align, watch, align or watch
+    def __init__(self, align: bool, watch: bool, pace: bool) -> None:
+        self.aligns, self.watches, self.paces = align, watch, pace
+        self.has_options = align or watch or pace
+        self.first_window_bytes = 0  # The pace of a new sender.
+        self.receives = 0  # Counts the calls that receive, unless they only take from `rest`.
+        self._is_idle = True  # The latest such call has found no message.
+        self._work_began_at: Optional[float] = None
+        self._worked_s = 0.0
         self.queues: dict[int, Queue] = {}
         self.changes: list[Message] = []
         self.rest: Iterator[Message] = iter(())
@@ -66,7 +85,7 @@ class Inbox:
         self.taken_bytes = 0
         self.queued_bytes = 0
         self.queued_notices = 0
-        self.owed: set[Queue] = set()  # These queues may have earned credit.
+        self.owes_credit = False  # A queue may have earned credit.
         self.alerts = 0  # Counts the arrivals that can matter to a call that does not receive.
         self._batch: list[Message] = []  # The list that `rest` iterates over.
         self._clock = itertools.count(1)
@@ -104,10 +123,50 @@ class Inbox:
         left = length_hint(self.rest)
         return left > 0 and not self._batch[-left].kind == self._batch[-1].kind == "record"
 
+    # --- the program's work, which sets the pace ---
+
+    @property
+    def is_working(self) -> bool:
+        """True if the latest receive has returned a record."""
+        returned = len(self._batch) - length_hint(self.rest)
+        return not self._is_idle and returned > 0 and self._batch[returned - 1].kind == "record"
+
+    def note_result(self, count: int, now: float) -> None:
+        """Notes that a receive is about to return this many messages of `rest`."""
+        self._is_idle = not count
+        if self.paces:
+            is_record = count and self._batch[-length_hint(self.rest)].kind == "record"
+            self._work_began_at = now if is_record else None
+
+    def count_work(self, now: float) -> None:
+        """Begins a receive, which may complete a period of the pace."""
+        self.receives += 1
+        began_at, self._work_began_at = self._work_began_at, None
+        if began_at is not None:
+            self._worked_s += now - began_at
+            if (worked_ms := round(1000 * self._worked_s)) >= PERIOD_MS:
+                self._worked_s = 0
+                self._end_period(worked_ms)
+
+    def _end_period(self, worked_ms: int) -> None:
+        """See peer_inbox_end_period in peer_inbox.c."""
+        self.owes_credit, queues = True, self.queues.values()
+        total = sum(queue.taken_bytes - queue.pace.period_start for queue in queues)
+        renews_paused = any(queue.received_bytes - queue.taken_bytes > 2 * queue.pace.window_bytes
+                            for queue in queues if not self.is_paused(queue))
+        for queue in queues:
+            if self.is_paused(queue):
+                queue.pace.period_start = queue.taken_bytes
+            else:
+                queue.pace.resize(queue.taken_bytes, worked_ms, total // len(queues))
+            if queue.holds_sender and (renews_paused or not self.is_paused(queue)):
+                queue.pace.limit = 0
+
     # --- arrivals, which return the changes for the step that consumes their cause ---
 
     def _queue_of(self, node: int) -> Queue:
-        return self.queues.get(node) or self.queues.setdefault(node, Queue(node))
+        return self.queues.get(node) or self.queues.setdefault(
+            node, Queue(node, self.first_window_bytes))
 
     def _pushing(self, queue: Queue, chunk: Chunk) -> Changes:
         if chunk.events_end and self.aligns:
@@ -130,7 +189,8 @@ class Inbox:
             chunk.encoded = b"".join([bytes(wire.DATA_HEAD_BYTES), *parts]), has_envelopes
             chunk.messages = []
         total = queue.received_bytes + size
-        if total - min(queue.taken_bytes, queue.credited_bytes) >= WINDOW_BYTES:
+        is_at_pace = self.paces and total >= queue.pace.limit
+        if is_at_pace or total - min(queue.taken_bytes, queue.credited_bytes) >= WINDOW_BYTES:
             self.alerts += 1
         received = self.received[0] + len(records), self.received[1] + size
         return [*self._pushing(queue, chunk), partial(setattr, queue, "received_bytes", total),
@@ -147,24 +207,36 @@ class Inbox:
         return [partial(setattr, self, "_batch", batch),
                 partial(setattr, self, "rest", iter(batch))]
 
-    def _end_of_turn(self, chunk: Chunk) -> int:
+    def _plan_turn(self, queue: Queue, chunk: Chunk) -> tuple[int, int]:
+        """Returns the most messages in the turn, and how much of the chunk is taken after it."""
         if not self.has_options:
-            return len(chunk.messages)
-        end = min(chunk.at + TURN_MESSAGES, len(chunk.messages))
+            return len(chunk.messages), chunk.size
+        if not (self.paces and chunk.size):
+            return TURN_MESSAGES, chunk.size
+        if queue.receive != self.receives:
+            queue.receive = self.receives
+            queue.pace.grow(queue.taken_bytes)
+        count = min(queue.pace.window_bytes // 4 * chunk.records // chunk.size + 1, TURN_MESSAGES)
+        if chunk.at + count >= len(chunk.messages):
+            return count, chunk.size
+        return count, max(chunk.size * (chunk.at + count) // chunk.records, chunk.taken_bytes)
+
+    def _end_of_turn(self, chunk: Chunk, count: int) -> int:
+        end = min(chunk.at + count, len(chunk.messages))
         if self.aligns and chunk.at < chunk.events_end:
             for at in range(chunk.at, end):
                 if chunk.messages[at].kind != "record":
                     return at + 1
         return end
 
-    def _consuming(self, queue: Queue, chunk: Chunk, end: int) -> Changes:
+    def _consuming(self, queue: Queue, chunk: Chunk, end: int, taken_bytes: int) -> Changes:
         changes: Changes = [partial(setattr, chunk, "at", end)]
-        if chunk.at == 0:
-            taken = queue.taken_bytes + chunk.size
-            changes += [partial(setattr, queue, "taken_bytes", taken),
-                        partial(setattr, self, "taken_bytes", self.taken_bytes + chunk.size)]
-            if taken >= queue.credited_bytes + CREDIT_STEP_BYTES:
-                changes.append(partial(self.owed.add, queue))
+        if more := taken_bytes - chunk.taken_bytes:
+            changes += [partial(setattr, chunk, "taken_bytes", taken_bytes),
+                        partial(setattr, queue, "taken_bytes", queue.taken_bytes + more),
+                        partial(setattr, self, "taken_bytes", self.taken_bytes + more)]
+        if chunk.size and (more or self.paces) and queue.is_credit_due(queue.taken_bytes + more):
+            self.owes_credit = True
         if end == len(chunk.messages):
             queued = self.queued_bytes - _OBJECT_BYTES - chunk.size
             changes += partial(queue.chunks.popleft), partial(setattr, self, "queued_bytes", queued)
@@ -185,8 +257,10 @@ class Inbox:
             chunk.encoded = None
         if self.has_options:
             queue.turn = next(self._clock)
-        end = self._end_of_turn(chunk)
-        messages, changes = chunk.messages[chunk.at:end], self._consuming(queue, chunk, end)
+        count, taken_bytes = self._plan_turn(queue, chunk)
+        end = self._end_of_turn(chunk, count)
+        messages = chunk.messages[chunk.at:end]
+        changes = self._consuming(queue, chunk, end, taken_bytes)
         if self.aligns and messages and messages[-1].kind == "barrier":
             changes.append(partial(setattr, queue, "is_stopped", True))
         if length_hint(self.rest):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import math
+import operator
 import re
 import struct
 from collections import deque
@@ -28,11 +29,14 @@ from ._peer_messages import (
     PausedSendersError,
     PeerError,
 )
+from ._peer_pace import START_BYTES
 from ._protocol import SourceStream, Stream, StreamError, WeftError
 from ._steps import QUEUE_BYTES
 
 ABSENT_S = 3  # How long sends wait for an absent peer in each outage.
 CONNECT_S = 30  # How long sends wait for a live peer that does not answer.
+PACE_S = 2  # How long sends wait for a pace that is not renewed.
+LAPSE_EXTRA_BYTES = 512 << 10  # The buffer of a stream grows by this much when its pace lapses.
 UNUSED_S = 5  # A stream stops waiting for its peer when no send has tried for this long.
 OUTAGE_MEMORY_S = 600  # Its outage is forgotten after this time.
 STREAMS_MAX = 4096  # A handle that knows this many peers forgets one whose stream has ended.
@@ -42,15 +46,18 @@ NOTICES_MAX = 1 << 17  # Notices need no credit, so reading stops when this many
 # These are reason codes, and flags of GRANT.
 _INVALID, _SHUTTING_DOWN, _NO_SUCH_NODE, _PEER_CLOSED, _NO_SINK, _TARGET_NODE = 1, 3, 11, 13, 34, 47
 _LIMIT, _PEER_LEAVING = 4, 14
-_PER_SENDER, _LEAVING, _REPORTS = 32, 64, 256
+_PER_SENDER, _LEAVING, _REPORTS, _PACED = 32, 64, 256, 1024
 _REFUSALS: dict[Optional[int], type[PeerError]] = {_SHUTTING_DOWN: NodeStoppingError,
                                                    _LIMIT: PeerError}
 _OLDER_NODE = "runs a release before 0.9, which does not support peers; upgrade it"
-_WITHOUT_OPTIONS = ("the local node runs release 0.9, whose peers cannot align, watch or leave; "
-                    "upgrade it")
+_WITHOUT_OPTIONS = ("the local node runs release 0.9, whose peers cannot align, watch, pace or "
+                    "leave; upgrade it")
 _ONLY_PAUSED = "only paused senders have messages left, so resume them"
+_GAP = LOST_ENVELOPE + b"an earlier stream from that node has broken"
 _pack_length = struct.Struct("<I").pack
 _RUN_BYTES = 200 << 10
+_NO_LIMIT = 1 << 64
+_ACCEPTED_BYTES = operator.attrgetter("accepted_bytes")
 _FRAME_HEAD = struct.Struct(">IB")
 _SENDER = struct.Struct("<Q?Q")
 
@@ -69,6 +76,8 @@ class PeerStream(SourceStream):
         self.area = Area(self.output)
         self.may_share = False  # The node knows shared memory.
         self.unwritten_bytes = 0  # The size of the frames that were closed since the latest write.
+        # See struct peer_link_pace in peer_link.h.
+        self.accepted_bytes, self.pace_limit, self.lapse_at = 0, _NO_LIMIT, math.inf
         self.read_at = -math.inf
         self.waits_for = "the connection has not been made yet"
         self.record_bytes = wire.SAFE_RECORD_BYTES - wire.LENGTH_BYTES
@@ -113,7 +122,19 @@ class PeerStream(SourceStream):
 
     @property
     def is_full(self) -> bool:
-        return len(self.output) >= QUEUE_BYTES or self.area.used_bytes >= SHARED_QUEUE_BYTES
+        extra = 0 if self.lapse_at == math.inf else LAPSE_EXTRA_BYTES
+        return (len(self.output) >= QUEUE_BYTES + extra
+                or self.area.used_bytes >= SHARED_QUEUE_BYTES + extra)
+
+    def awaits_pace(self, now: float) -> bool:
+        """True if a record should wait for the receiver's pace, at most until `lapse_at`."""
+        if self.accepted_bytes < self.pace_limit:
+            return False
+        self.lapse_at = min(self.lapse_at, now + PACE_S)
+        if now < self.lapse_at:
+            return True
+        self.pace_limit = _NO_LIMIT
+        return False
 
     @property
     def has_deferred(self) -> bool:
@@ -152,7 +173,8 @@ class PeerStream(SourceStream):
             raise ValueError(f"the record has {len(body):,} bytes, but shuffle.max_frame and "
                              f"shuffle.memory_budget of the nodes allow only {self.record_bytes:,}")
         if self.follows_gap and self.count == 0:
-            self.add(LOST_ENVELOPE + b"an earlier stream from that node has broken")
+            self.add(_GAP)
+            self.accepted_bytes += wire.LENGTH_BYTES + len(_GAP)
         if len(body) < wire.FRAME_BYTES // 2 and (self._packed or not is_last):
             self.add(bytes(body))
             return
@@ -233,6 +255,9 @@ class PeerStream(SourceStream):
             super()._handle(tag, payload, remove)
 
     def _set_state(self, tag: int, payload: bytes) -> None:
+        if tag == wire.CREDIT:
+            self.pace_limit, self.lapse_at = struct.unpack_from("<QQ", payload)[1], math.inf
+            return
         if tag == wire.GRANT:
             self.record_bytes = wire.granted_record_bytes(payload) - wire.LENGTH_BYTES
             return
@@ -256,19 +281,22 @@ class PeerCore(Stream):
 
     default_waits_for = "no message has arrived yet"
 
-    def __init__(self, stage: str, align: bool = False, watch: bool = False) -> None:
+    def __init__(self, stage: str, align: bool = False, watch: bool = False,
+                 pace: bool = False) -> None:
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", wire.check_text(stage)) or stage == "laminar":
             raise ValueError(f"the stage is {stage!r}, but its name must have 1 to 64 characters "
                              "from A-Z a-z 0-9 . _ - and must not be laminar")
         super().__init__(wire.SINK, stage, wire.WHOLE, 0, None, None, "peer")
         self.input = bytearray()
-        self.inbox = Inbox(align, watch)
+        self.inbox = Inbox(align, watch, pace)
+        self.is_neglected = False  # The inbox is full, and its thread sleeps in another handle.
         self.area = Area(self.output)
         self.id = 0
         self.peers: list[int] = []
         # The incarnation of each peer that was reported as "left", until a successor is known.
         self.departed: dict[int, int] = {}
         self.streams: dict[int, PeerStream] = {}
+        self._settled_bytes = 0  # The size of the streams that have ended.
         self.loss_count = 0
         self.losses: dict[int, tuple[int, str]] = {}  # The number and reason of a peer's last loss.
         self.is_leaving = False
@@ -281,6 +309,11 @@ class PeerCore(Stream):
 
     def acknowledged(self) -> int:
         return self.inbox.received[0]
+
+    @property
+    def accepted_bytes(self) -> int:
+        """The total size of the messages whose sends have succeeded."""
+        return sum(map(_ACCEPTED_BYTES, self.streams.values()), self._settled_bytes)
 
     @property
     def has_credit(self) -> bool:
@@ -367,14 +400,18 @@ class PeerCore(Stream):
                 self.losses[stream.node] = self.loss_count, stream.reason
         stream.flush()
         stream.output.clear()
-        at_once(*changes, partial(setattr, stream, "is_settled", True))
+        settled_bytes = self._settled_bytes + stream.accepted_bytes
+        at_once(*changes, partial(setattr, stream, "is_settled", True),
+                partial(setattr, stream, "accepted_bytes", 0),
+                partial(setattr, self, "_settled_bytes", settled_bytes))
 
     def sweep(self, now: float) -> list[PeerStream]:
         """Frees what is left of peers that have gone. Returns the streams that wait in vain."""
         for node in sorted(self.inbox.queues.keys() - self.peers):
             queue = self.inbox.queues[node]
             if not (queue.chunks or queue.is_stopped):
-                self._send_credit(queue, queue.received_bytes, 1)
+                if queue.received_bytes:
+                    self._send_credit(queue, queue.received_bytes)  # This closes its account.
                 del self.inbox.queues[node]
         unused = [self.streams[node] for node in self.streams.keys() - self.peers
                   if now >= self.streams[node].used_at + UNUSED_S]
@@ -386,20 +423,29 @@ class PeerCore(Stream):
 
     # --- to the node ---
 
-    def _send_credit(self, queue: Queue, total: int, least: int = CREDIT_STEP_BYTES) -> None:
-        if total < queue.credited_bytes + least:
-            return
-        amount = total - queue.credited_bytes
-        credit = wire.frame(wire.CREDIT, struct.pack("<QQ", queue.node, amount))
-        at_once(partial(self.output.extend, credit if self.has_credit else b""),
+    def _send_credit(self, queue: Queue, total: int, limit: int = 0) -> None:
+        """Raises the sender's credit to `total`, and renews its pace unless `limit` is 0."""
+        credit = struct.pack("<QQ", queue.node, total - queue.credited_bytes)
+        if limit:
+            credit += _pack_length(max(limit - total, 1))
+        frame = wire.frame(wire.CREDIT, credit) if self.has_credit else b""
+        at_once(partial(self.output.extend, frame), partial(setattr, queue.pace, "limit", limit),
                 partial(setattr, queue, "credited_bytes", total))
 
     def lend(self, queue: Queue) -> None:
-        self._send_credit(queue, queue.received_bytes)
+        if queue.received_bytes >= queue.credited_bytes + CREDIT_STEP_BYTES:
+            self._send_credit(queue, queue.received_bytes)
+
+    def _send_due_credit(self) -> None:
+        for queue in self.inbox.queues.values():
+            if queue.is_credit_due(taken := queue.taken_bytes):
+                limit = taken + queue.pace.window_bytes if self.inbox.paces else 0
+                self._send_credit(queue, max(taken, queue.credited_bytes), limit)
+        self.inbox.owes_credit = False
 
     @property
     def must_flush(self) -> bool:
-        return (bool(self.output or self.inbox.owed)
+        return (bool(self.output or self.inbox.owes_credit)
                 or self._granted != (self.inbox.received[0], self.is_leaving))
 
     def flush(self) -> None:
@@ -407,22 +453,21 @@ class PeerCore(Stream):
         inbox = self.inbox
         granted = inbox.received[0], self.is_leaving
         if granted != self._granted:
-            flags = _PER_SENDER | _REPORTS | (_LEAVING if granted[1] else 0)
+            flags = _PER_SENDER | _REPORTS | _LEAVING * granted[1] | _PACED * inbox.paces
             self.output += wire.sink_grant(*inbox.received, flags=flags)
             self._granted = granted
         # A peer that stops lends to everyone, so that its senders can finish without waiting.
         if self.is_stopping and not inbox.is_full:
             for queue in inbox.queues.values():
                 self.lend(queue)
-        for queue in inbox.owed:
-            self._send_credit(queue, queue.taken_bytes)
-        inbox.owed.clear()
+        if inbox.owes_credit:
+            self._send_due_credit()
         if self.is_stopping and not inbox.has_unread_data():
             self.report_progress()  # The senders are waiting for their receipts.
 
     def report_progress(self) -> None:
         """Queues PROGRESS, unless it would repeat the previous report."""
-        progress = struct.pack("<Q", self.inbox.taken_records())
+        progress = struct.pack("<QB", self.inbox.taken_records(), self.is_neglected)
         if self._progress not in (None, progress):
             self.output += wire.frame(wire.PROGRESS, progress)
             self._progress = progress
@@ -523,6 +568,8 @@ class PeerCore(Stream):
             self.fail(_WITHOUT_OPTIONS)
             return
         self.id, *self.peers = struct.unpack_from(f"<{len(payload) // 8}Q", payload)
+        if self.inbox.paces:
+            self.inbox.first_window_bytes = START_BYTES // max(len(self.peers), 1)
         for node in self.peers:
             self._note_sign_of_life(node, now)
 

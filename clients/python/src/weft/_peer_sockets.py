@@ -97,12 +97,13 @@ class PeerSockets:
         if isinstance(stream, PeerCore) or stream.has_open_frame:
             stream.flush()
         before = len(stream.output)
+        was_full = before >= QUEUE_BYTES and isinstance(stream, PeerStream) and stream.is_full
         link.send()
         if isinstance(stream, PeerStream):
             stream.unwritten_bytes = 0
             self.written_bytes += before - len(stream.output)
-        if len(stream.output) < QUEUE_BYTES <= before:
-            self._on_change(stream)
+            if was_full and not stream.is_full:
+                self._on_change(stream)
         events = select.EPOLLIN if self._may_read(stream) else 0
         if link.can_send:
             if not self._events.get(stream, 0) & select.EPOLLOUT:

@@ -23,6 +23,7 @@ from ._buffers import Buffer
 from ._link import fork_flag, left_to_parent
 from ._peer_messages import PREFIX, LostMessagesError, to_u64
 from ._peer_protocol import UNUSED_S, PeerCore, PeerStream
+from ._peer_siblings import Sibling
 from ._peer_sockets import READS_MAX, PeerSockets
 from ._peer_waits import Call, Caller, PeerWaits, Wait, Waits
 from ._protocol import LENGTH_BYTES, WeftError
@@ -54,6 +55,7 @@ class PeerSteps:
         self._slept_at = 0.0
         self._reported_losses = 0
         self._flushed_bytes: Optional[int] = None  # See struct peer_handle in peer_handle.h.
+        self._sibling = Sibling(core.stage, self._visit)
         left_to_parent.add(self)
         threading.Thread(target=self._tend_often, name="weft", daemon=True).start()
         weakref.finalize(handle, self._drop).atexit = False
@@ -100,6 +102,7 @@ class PeerSteps:
 
     def leave_to_parent(self) -> None:
         self.is_inherited = True
+        self._sibling.remove()
         for stream in self._sockets.links:
             stream.area.close()
         self.inbox.rest = iter(())
@@ -108,12 +111,13 @@ class PeerSteps:
         """If a signal handler calls this during another call, that call completes the work."""
         left_to_parent.detect_fork()
         self.is_closed = True
+        self._sibling.remove()
         atexit.unregister(self._finish_at_exit)
         if not self.is_inherited and not self._lock.is_owned:
             self._lock.call(PeerSteps._disconnect, self)
 
     def _traffic_bytes(self) -> int:
-        return self._waits.accepted_bytes + self.inbox.received[1]
+        return self.core.accepted_bytes + self.inbox.received[1]
 
     def _disconnect(self) -> None:
         self._sockets.report_progress()
@@ -164,6 +168,7 @@ class PeerSteps:
 
     def _begin(self, call: Call) -> None:
         self._waits.add(call)
+        self._sibling.note_call(call.caller.owner)
         if call.kind in ("send", "flush") and call.caller.known_losses is None:
             call.caller.known_losses = self._reported_losses
 
@@ -179,7 +184,16 @@ class PeerSteps:
 
     def step(self, call: Call) -> Optional[float]:
         """Returns None if the call has finished, and otherwise how many seconds it may sleep."""
-        return self._locked(self._step, call)
+        until = self._locked(self._step, call)
+        if until is None:
+            return None
+        now = time.monotonic()
+        visit_at = self._sibling.visit_others(call.caller.owner, call.kind == "send", now)
+        return max(min(until, visit_at) - now, 0)
+
+    def _visit(self, may_forward: bool) -> None:
+        if not (self.is_closed or self._lock.is_owned):
+            self._locked(self._waits.visit, may_forward)
 
     def _step(self, call: Call) -> Optional[float]:
         waits = self._waits
@@ -202,11 +216,15 @@ class PeerSteps:
         if now >= call.deadline:
             call.waits.throw(call.timeout_error(f"timed out: {wait.reason}"))
         self._slept_at = now
-        return max(0, min(call.deadline, wait.until) - now)
+        return min(call.deadline, wait.until)
 
     def _apply_remedies(self, call: Call, wait: Wait, now: float) -> Optional[Wait]:
         plan = self._waits.plan(call, now)
         until = min(wait.until, plan.give_up_at)
+        if plan.ignores_pace and not self._waits.ignores_pace:
+            self._waits.ignores_pace = True
+            if next(call.waits, None) is None:
+                return None
         if now < plan.overdraft_at:
             until = min(until, plan.overdraft_at)
         else:
@@ -216,7 +234,8 @@ class PeerSteps:
             call.may_overdraw = False
         if now >= plan.give_up_at:
             call.deadline = now
-        return Wait(plan.advice + wait.reason, min(until, self._waits.lend(plan, now)))
+        loan_at = self._waits.lend(plan.loan_at, plan.mutual_loan_at, now)
+        return Wait(plan.advice + wait.reason, min(until, loan_at))
 
     # --- membership ---
 
@@ -257,6 +276,8 @@ class PeerSteps:
         stream, lock, waits = self.core.streams.get(node), self._lock.inner, self._waits
         if stream is None or not stream.is_collecting or record.startswith(PREFIX):
             return False
+        if stream.accepted_bytes >= stream.pace_limit and not waits.ignores_pace:
+            return False
         if not self._is_own_process[0] or lock._is_owned():
             return False
         if caller.known_losses is None:
@@ -270,7 +291,7 @@ class PeerSteps:
             else:
                 is_added = stream.append(record)
             if is_added:
-                waits.accepted_bytes += LENGTH_BYTES + len(record)
+                stream.accepted_bytes += LENGTH_BYTES + len(record)
             lock.release()
         except BaseException:
             try:
@@ -301,6 +322,8 @@ class PeerSteps:
             stream.read_at = now
         if not stream.is_attached or stream.is_over or stream.is_ending or stream.is_full:
             return False
+        if not self._waits.ignores_pace and stream.accepted_bytes >= stream.pace_limit:
+            return False
         stream.used_at = now
         self._add(stream, body, False)
         return True
@@ -312,7 +335,7 @@ class PeerSteps:
         is_urgent = is_barrier or stream.written_at < max(now - LINGER_S, self._slept_at)
         self._sockets.write_at_next_call(stream)
         stream.add_message(body, is_urgent)
-        self._waits.accepted_bytes += LENGTH_BYTES + len(body)
+        stream.accepted_bytes += LENGTH_BYTES + len(body)
         stream.open_barriers += is_barrier
         stream.written_at = now
         if is_urgent or stream.unwritten_bytes >= QUEUE_BYTES:
@@ -352,6 +375,9 @@ class PeerSteps:
             return Wait(_BUSY, now + PAUSE_S)
         if not stream.has_receiver:
             return Wait(stream.waits_for, min(stream.deadline, now + UNUSED_S / 2))
+        keeps_pace = not (stream.is_ending or is_barrier or self._waits.ignores_pace)
+        if keeps_pace and stream.awaits_pace(now):
+            return Wait(stream.waits_for, stream.lapse_at)
         if stream.is_ending or (stream.is_full and not call.may_overdraw):
             return Wait(stream.waits_for)
         self._add(stream, body, is_barrier)
@@ -436,7 +462,8 @@ class PeerSteps:
         if self.inbox.is_full or not self.core.may_read:
             self._sockets.write_soon(self.core)  # This resumes reading once there is room.
         count = fill()
-        if self.inbox.owed or self.core.is_stopping:
+        self.inbox.note_result(count, time.monotonic())
+        if self.inbox.owes_credit or self.core.is_stopping:
             self._sockets.write(self.core)
         if not count:
             self.core.check_empty_inbox()
@@ -446,17 +473,21 @@ class PeerSteps:
         """Begins a receive. Returns False if it needs `receive`, because no message is queued."""
         return self._locked(self._fill, caller)
 
-    def _fill(self, caller: Caller) -> bool:
+    def _begin_receive(self, caller: Caller, now: float) -> None:
         self._check_open()
-        self._waits.note_receive(caller)
+        self._sibling.owner, self._sibling.is_read = caller.owner, True
+        self._waits.note_receive(caller, now)
+
+    def _fill(self, caller: Caller) -> bool:
         now = time.monotonic()
+        self._begin_receive(caller, now)
         # Other senders and the notices must not wait for a backlog.
         if now >= self._sockets.served_at + SERVE_S and self.core.has_credit:
             self._sockets.advance(READS_MAX)
         self.fresh_until = now + SERVE_S
         return bool(self._take(self.inbox.fill))
 
-    def await_briefly(self, until: float) -> bool:
+    def await_briefly(self, caller: Caller, until: float) -> bool:
         """Works like `receive` after `fill`, but sleeps directly in epoll. Nothing else can wake
         it, so it suits only a handle with a single thread."""
         if not self._sockets.is_settled:
@@ -465,6 +496,7 @@ class PeerSteps:
                 return True
         self._slept_at = now = time.monotonic()
         while now < until:
+            self._sibling.visit_others(caller.owner, False, now)
             if self._locked(self._fill_from, self._sockets.epoll.poll(until - now, 16)):
                 return True
             now = time.monotonic()
@@ -486,8 +518,7 @@ class PeerSteps:
         return self._locked(self._drain, caller)
 
     def _drain(self, caller: Caller) -> int:
-        self._check_open()
-        self._waits.note_receive(caller)
+        self._begin_receive(caller, time.monotonic())
         self._sockets.connect(self.core)
         self._sockets.advance(READS_MAX)
         return self._take(self.inbox.fill_for_drain)

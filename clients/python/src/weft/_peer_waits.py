@@ -10,10 +10,11 @@ from collections import OrderedDict
 from typing import Callable, Generator, Literal, NamedTuple, Optional
 
 from ._blocking import deadline_of
-from ._peer_flow import Facts, Plan, make_plan
+from ._peer_flow import Facts, Plan, make_plan, plan_visit_loan
 from ._peer_inbox import INBOX_BYTES
 from ._peer_protocol import PeerCore, PeerStream
-from ._peer_sockets import AnyStream, PeerSockets
+from ._peer_siblings import Owner
+from ._peer_sockets import READS_MAX, AnyStream, PeerSockets
 
 Kind = Literal["list", "send", "flush", "receive"]
 
@@ -33,6 +34,9 @@ class Caller:
     has_receiver = False
     call: Optional[Call] = None  # Its send or flush that has not been ended.
 
+    def __init__(self, owner: Owner) -> None:
+        self.owner = owner
+
 
 class Call:
     waits: Waits
@@ -42,7 +46,7 @@ class Call:
     is_parked = False  # Each send of this call waits for an earlier call, so it need not poll.
     may_overdraw = False
     earlier_receives = 0
-    moved = -1, 0.0  # The bytes that had been written and taken, and when that last changed.
+    blocked_at = math.inf  # When it first had to wait.
 
     def __init__(self, kind: Kind, caller: Caller, timeout: Optional[float]) -> None:
         self.kind = kind
@@ -60,10 +64,11 @@ class PeerWaits:
         self.sleeping: set[Call] = set()  # Parked calls are only in their lines.
         self.flushing: set[Call] = set()
         self.last_number = 0
-        self.accepted_bytes = 0
         self._receiving: set[Call] = set()
         self._receiver: Optional[Caller] = None
-        self._receives = 0
+        self.ignores_pace = False  # This lasts until the program next receives.
+        self._moved = 0, 0.0  # The bytes that were written and taken, and when that last changed.
+        self._visited_bytes = 0  # The part of the inbox that `visit` has let in.
         self._alerts = 0
         self._ignored_bytes = self._earlier_surplus = 0
         self._blocked_at: Optional[float] = None
@@ -73,7 +78,7 @@ class PeerWaits:
 
     def add(self, call: Call) -> None:
         self.last_number = call.number = self.last_number + 1
-        call.earlier_receives = self._receives
+        call.earlier_receives = self.core.inbox.receives
         if call.kind == "receive":
             self._receiving.add(call)
         elif call.kind != "list":
@@ -137,62 +142,97 @@ class PeerWaits:
     # --- the remedies of _peer_flow.py ---
 
     def _surplus_bytes(self) -> int:
-        return self.accepted_bytes - self.core.inbox.taken_bytes - self._ignored_bytes
+        return self.core.accepted_bytes - self.core.inbox.taken_bytes - self._ignored_bytes
 
-    def note_receive(self, caller: Caller) -> None:
+    def note_receive(self, caller: Caller, now: float) -> None:
         surplus = self._surplus_bytes()
         self._earlier_surplus = min(max(surplus, 0), INBOX_BYTES)
         self._ignored_bytes += surplus - self._earlier_surplus
         self._receiver, self._blocked_at = caller, None
-        self._receives += 1
+        self.ignores_pace = self.core.is_neglected = False
+        if self._visited_bytes:
+            self._visited_bytes = min(self._visited_bytes, self.core.inbox.queued_bytes)
+        self.core.inbox.count_work(now)
 
     def note_overlap(self, call: Call) -> None:
         """Callers that merely take turns with the handle do not receive for each other."""
         if self._receiver is call.caller:
             call.caller.has_receiver = False
-        elif self._receiving or self._receives != call.earlier_receives:
+        elif self._receiving or self.core.inbox.receives != call.earlier_receives:
             call.caller.has_receiver = True
 
-    def _add_alignment(self, call: Call, facts: Facts) -> Facts:
+    def _add_alignment(self, awaited: list[int], facts: Facts) -> Facts:
         core, inbox = self.core, self.core.inbox
         paused = {node for node, queue in inbox.queues.items() if inbox.is_paused(queue)}
         full = {node for node, queue in inbox.queues.items() if queue.is_full}
-        awaited = [core.streams[node] for node in core.streams.keys() & call.nodes
-                   if facts.is_send and node in inbox.queues and inbox.queues[node].received_bytes]
         return facts._replace(
             unsent_bytes=sum(len(stream.output) for stream in core.streams.values()),
-            awaits_sender=bool(awaited),
-            has_open_barrier=any(stream.open_barriers for stream in awaited),
+            has_open_barrier=any(core.streams[node].open_barriers for node in awaited),
             has_event=inbox.has_event(), has_full_queue=bool(full - paused),
             holds_paused=bool(full & paused), are_all_paused={*core.peers} <= {core.id, *paused})
 
-    def plan(self, call: Call, now: float) -> Plan:
-        inbox, surplus = self.core.inbox, self._surplus_bytes()
+    def _note_blocked(self, now: float) -> float:
+        """Returns when a call first had to wait since the program last received."""
+        if self._moved[0] != (moved := self.sockets.written_bytes + self.core.inbox.taken_bytes):
+            self._moved = moved, now
         if self._blocked_at is None:
             self._lent_at = self._blocked_at = now
-        if call.moved[0] != (moved := self.sockets.written_bytes + inbox.taken_bytes):
-            call.moved = moved, now
-        facts = Facts(call.kind == "send", call.kind == "flush", call.may_sleep,
-                      call.caller.has_receiver, self._blocked_at, self._lent_at, call.moved[1],
-                      surplus, surplus - self._earlier_surplus, inbox.queued_bytes)
-        return make_plan(self._add_alignment(call, facts) if inbox.aligns else facts)
+        return self._blocked_at
+
+    def _holds_sender(self, caller: Caller) -> bool:
+        inbox = self.core.inbox
+        return self._receiver in (None, caller) and any(
+            queue.holds_sender and not inbox.is_paused(queue) for queue in inbox.queues.values())
+
+    def plan(self, call: Call, now: float) -> Plan:
+        inbox, surplus, blocked_at = self.core.inbox, self._surplus_bytes(), self._note_blocked(now)
+        call.blocked_at = min(call.blocked_at, now)
+        awaited = [node for node in call.nodes if call.kind == "send" and node in self.core.streams
+                   and node in inbox.queues and inbox.queues[node].received_bytes]
+        facts = Facts(
+            is_send=call.kind == "send", is_flush=call.kind == "flush", may_sleep=call.may_sleep,
+            has_receiver=call.caller.has_receiver, has_options=inbox.has_options,
+            is_working=inbox.is_working, holds_sender=self._holds_sender(call.caller),
+            awaits_sender=bool(awaited),
+            is_mutual=any(inbox.queues[node].is_full for node in awaited),
+            blocked_at=blocked_at, lent_at=self._lent_at,
+            moved_at=max(self._moved[1], call.blocked_at),
+            stalled_at=max(self._moved[1], blocked_at),
+            surplus_bytes=surplus, burst_bytes=surplus - self._earlier_surplus,
+            backlog_bytes=inbox.received[1] - inbox.taken_bytes,
+            queued_bytes=max(inbox.queued_bytes - self._visited_bytes, 0))
+        return make_plan(self._add_alignment(awaited, facts) if inbox.aligns else facts)
+
+    def visit(self, may_forward: bool) -> None:
+        """See peer_calls_visit in peer_calls.h."""
+        if not self.core.has_credit:
+            return
+        inbox, queued_bytes = self.core.inbox, self.core.inbox.queued_bytes
+        self.sockets.advance(READS_MAX)
+        self._visited_bytes += inbox.queued_bytes - queued_bytes
+        self.core.is_neglected = inbox.is_full
+        if not inbox.is_full:
+            now = self.sockets.served_at
+            blocked_at = self._note_blocked(now)
+            loan_at = plan_visit_loan(blocked_at, self._lent_at, may_forward and inbox.is_working)
+            self.lend(loan_at, loan_at, now)
 
     def _is_backed_up(self, node: int) -> bool:
         stream = self.core.streams.get(node)
         return stream is not None and stream.is_in_flight and (stream.is_ending or stream.is_full)
 
-    def lend(self, plan: Plan, now: float) -> float:
+    def lend(self, loan_at: float, mutual_loan_at: float, now: float) -> float:
         """Makes the loans that are due, and returns the time of the next one."""
         next_at = math.inf
         for node, queue in self.core.inbox.queues.items():
             if not queue.is_full or self.core.inbox.is_paused(queue):
                 continue
-            due_at = plan.mutual_loan_at if self._is_backed_up(node) else plan.loan_at
+            due_at = mutual_loan_at if self._is_backed_up(node) else loan_at
             if now >= due_at:
                 self.core.lend(queue)
             else:
                 next_at = min(next_at, due_at)
-        if now >= plan.loan_at:
+        if now >= loan_at:
             self._lent_at = now
         if self.core.output:
             self.sockets.write(self.core)

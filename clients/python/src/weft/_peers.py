@@ -20,6 +20,7 @@ from ._peer_messages import (
     view_record,
 )
 from ._peer_protocol import PeerCore
+from ._peer_siblings import owner_for_thread
 from ._peer_steps import PeerSteps
 from ._peer_waits import Call, Caller, Kind, Waits
 from ._protocol import FRAME_BYTES, WeftError
@@ -31,7 +32,7 @@ BRIEF_S = 0.05
 
 class _Thread(threading.local):
     def __init__(self, threads: set[int]) -> None:
-        self.caller = Caller()
+        self.caller = Caller(owner_for_thread())
         threads.add(threading.get_ident())
 
 
@@ -57,7 +58,7 @@ class Peers:
     that ends with unflushed messages, without `close()` or through `sys.exit(0)`, gets a warning.
 
     The attribute `timeout` limits each call that has no timeout of its own. Even without one, a
-    send or flush raises `TimeoutError` if the inbox is full and nothing has moved for ten seconds,
+    send or flush raises `TimeoutError` if the inbox is full and nothing has moved for a long time,
     and in the other cases in which [it might wait forever](peers.md#sending-before-receiving).
 
     The handle remains usable after a [`PeerError`](#weftpeererror), a `TimeoutError` or a
@@ -154,7 +155,7 @@ class Peers:
             return
         call = self._call("receive", timeout)
         until = min(call.deadline, monotonic() + BRIEF_S)
-        if len(self._threads) > 1 or not self._steps.await_briefly(until):
+        if len(self._threads) > 1 or not self._steps.await_briefly(call.caller, until):
             self._run(call, self._steps.receive())
 
     def recv(self, timeout: Optional[float] = None) -> Message:
@@ -224,7 +225,7 @@ class Peers:
             if error is not None:
                 self._steps.abort(error)
             elif not (self._steps.is_closed or self._steps.is_inherited):
-                self._thread.caller = Caller()  # A loss that any thread has handled is no error.
+                self._thread.caller.known_losses = None  # Any thread may have handled a loss.
                 self.flush()
         finally:
             self.close()

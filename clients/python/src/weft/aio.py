@@ -75,6 +75,7 @@ from ._peer_messages import (
     owner_of,
 )
 from ._peer_protocol import PeerCore
+from ._peer_siblings import owner_for_task
 from ._peer_steps import PeerSteps
 from ._producer import Call, SenderPerProcess
 from ._protocol import (
@@ -262,9 +263,9 @@ class Node:
         return Batches(reader, timeout)
 
     def peers(self, stage: str, timeout: Optional[float] = None, *, align: bool = False,
-              watch: bool = False) -> Peers:
+              watch: bool = False, pace: bool = False) -> Peers:
         """The asyncio version of [`weft.Node.peers`](#weftnodepeers)."""
-        return Peers(self.path, PeerCore(stage, align, watch), timeout, self.timeout)
+        return Peers(self.path, PeerCore(stage, align, watch, pace), timeout, self.timeout)
 
     async def register_peer(self, node: NodeId, address: str,
                             timeout: Optional[float] = None) -> None:
@@ -696,7 +697,8 @@ class Peers:
 
     def _caller(self) -> _peer_waits.Caller:
         task = asyncio.current_task()
-        return self._callers.get(task) or self._callers.setdefault(task, _peer_waits.Caller())
+        return self._callers.get(task) or self._callers.setdefault(
+            task, _peer_waits.Caller(owner_for_task(task)))
 
     def _call(self, kind: _peer_waits.Kind, timeout: Optional[float]) -> _peer_waits.Call:
         return _peer_waits.Call(kind, self._caller(), self.timeout if timeout is None else timeout)

@@ -32,10 +32,13 @@ static int send_message(uint64_t to, enum shuffle_envelope_kind kind, struct byt
 
 static void plan(const uint64_t *v)
 {
-    const struct peer_wait wait = {v[0], v[1], v[2], v[3], v[4], v[5], v[6], (int64_t)v[7],
-            (int64_t)v[8], v[9], v[10], v[11], v[12], v[13], v[14], v[15], v[16]};
+    const struct peer_wait wait = {v[0], v[1], v[2], v[3], v[4], v[5], v[6], v[7], v[8], v[9],
+            v[10], v[11], v[12], (int64_t)v[13], (int64_t)v[14], v[15], v[16], v[17], v[18], v[19],
+            v[20], v[21], v[22]};
     const struct peer_plan p = peer_flow_plan(&wait);
-    const uint64_t times[] = {p.loan_ms, p.mutual_loan_ms, p.overdraft_ms, p.give_up_ms};
+    const uint64_t times[] = {p.loan_ms, p.mutual_loan_ms, p.overdraft_ms, p.give_up_ms,
+            peer_flow_visit_loan_ms(wait.blocked_ms, wait.lent_ms, wait.is_working),
+            p.ignores_pace};
 
     fake_pipe_put(&answer, bytes_of(times, sizeof(times)));
     fake_pipe_put(&answer, bytes_text(p.advice));

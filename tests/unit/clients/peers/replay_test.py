@@ -22,7 +22,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "clients/py
 import weft
 from weft import _protocol as wire
 from weft._link import Link
-from weft._peer_flow import Facts, make_plan
+from weft._peer_flow import Facts, make_plan, plan_visit_loan
 from weft._peer_messages import LOST_ENVELOPE, encode_barrier, encode_record
 from weft._peer_protocol import PeerCore
 
@@ -98,7 +98,7 @@ class InPython:
                            ("weft._peers.monotonic", lambda: math.inf),
                            ("threading.Thread", mock.Mock())):
             stack.enter_context(mock.patch(name, fake))
-        self.core = PeerCore("mesh", bool(options & 1), bool(options & 2))
+        self.core = PeerCore("mesh", bool(options & 1), bool(options & 2), bool(options & 4))
         self.peers = weft.Peers("", self.core, 0, 0)
         stack.callback(self.peers.close)
 
@@ -147,9 +147,9 @@ class History:
         self.now_ms, self.sinks = 1000, dict.fromkeys(NODES, 1)
         self.states, self.counts = {}, collections.Counter()
         greeting = listing(self.sinks) + STARTED
-        in_c.ask("o", seed % 4)
+        in_c.ask("o", seed % 8)
         in_c.ask("<", 0, greeting)
-        self.handles = in_c, InPython(stack, seed % 4, greeting)
+        self.handles = in_c, InPython(stack, seed % 8, greeting)
 
     def both(self, letter, argument=0, data=b""):
         in_c, in_python = (handle.perform(letter, argument, data) for handle in self.handles)
@@ -192,11 +192,13 @@ class History:
         breaks = [(failure(0, wire.NODE_LOST), None), (failure(count, wire.NODE_LOST), None),
                   (reason(13) + failure(count, wire.NODE_LOST), None)]
         done = wire.frame(wire.DONE, struct.pack("<IQ", 0, count)), None
+        limit = self.chance.randrange(99)
+        pace = wire.frame(wire.CREDIT, struct.pack("<QQ", node, limit)), "running"
         answers = {
             "attaching": [*[(STARTED, "running")] * 3,
                           (reason(34) + wire.frame(wire.STATE, b"\1absent"), "attaching"),
                           (reason(10) + wire.frame(wire.STATE, b"\2refused"), None)],
-            "running": [*breaks, (reason(3), "running"), *[(STARTED, "running")] * 4],
+            "running": [*breaks, (reason(3), "running"), *[(STARTED, "running"), pace] * 2],
             "ending": [*breaks, *[done] * 4, *[(reason(14), "delivered")] * 2],
             "delivered": [*breaks[1:], done, (STARTED, "delivered")]}
         if state := self.states.get(node):
@@ -251,7 +253,7 @@ class Replay(unittest.TestCase):
 
     def test_handles_agree_in_every_step(self):
         seen = set()
-        for seed in range(SEED, SEED + 12 * REPEAT):
+        for seed in range(SEED, SEED + 16 * REPEAT):
             with contextlib.ExitStack() as stack:
                 history = History(stack, self.in_c, seed, seen)
                 history.play(200)
@@ -261,13 +263,15 @@ class Replay(unittest.TestCase):
     def test_plans_for_a_wait_are_equal(self):
         sizes = [0, (1 << 20) - 1, 1 << 20, (64 << 20) - 1, 64 << 20]
         for _ in range(5000):
-            flags = [self.chance.random() < 0.6 for _ in range(10)]
-            times, amounts = self.chance.choices([1, 2, 9], k=3), self.chance.choices(sizes, k=4)
-            *due, advice = make_plan(Facts(*flags[:4], *times, *amounts, *flags[4:]))
+            flags = [self.chance.random() < 0.6 for _ in range(14)]
+            times, amounts = self.chance.choices([1, 2, 9], k=4), self.chance.choices(sizes, k=5)
+            facts = Facts(*flags[:9], *times, *amounts, *flags[9:])
+            *due, ignores_pace, advice = make_plan(facts)
+            due.append(plan_visit_loan(facts.blocked_at, facts.lent_at, facts.is_working))
             _, answer = self.in_c.ask("p", 0, struct.pack(
-                "=17q", *flags[:4], *[1000 * time for time in times], *amounts, *flags[4:]))
+                "=23q", *flags[:9], *[1000 * time for time in times], *amounts, *flags[9:]))
             due_ms = [-1 if time == math.inf else round(1000 * time) for time in due]
-            self.assertEqual(answer, struct.pack("=4q", *due_ms) + advice.encode())
+            self.assertEqual(answer, struct.pack("=6q", *due_ms, ignores_pace) + advice.encode())
 
     def test_owners_are_equal_in_any_order_of_the_nodes(self):
         for size in range(300):

@@ -1,0 +1,75 @@
+#include "clients/c/peers/siblings_posix.h"
+
+#include <pthread.h>
+
+#include "api/client_posix.h"
+#include "base/list.h"
+
+static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct sibling *list;
+static atomic_size_t list_length;
+
+/* A forked child cannot use the handles of its parent. */
+static void clear_list(void)
+{
+    (void)pthread_mutex_init(&list_mutex, NULL);
+    list = NULL;
+    list_length = 0;
+}
+
+static void prepare_for_forks(void)
+{
+    (void)pthread_atfork(NULL, NULL, clear_list);
+}
+
+void siblings_add(struct sibling *s)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, prepare_for_forks);
+    (void)pthread_mutex_lock(&list_mutex);
+    s->next = list;
+    list = s;
+    list_length++;
+    (void)pthread_mutex_unlock(&list_mutex);
+}
+
+void siblings_remove(struct sibling *s)
+{
+    (void)pthread_mutex_lock(&list_mutex);
+    LIST_UNLINK(sibling, &list, s, next);
+    list_length--;
+    (void)pthread_mutex_unlock(&list_mutex);
+}
+
+/* Another handle of the same stage stands for another peer, and must be able to delay this one. */
+static bool must_visit(const struct sibling *s, const struct sibling *other, uintptr_t thread)
+{
+    bool is_own = other->owner == thread || (!other->is_read && other->owner == s->opener);
+
+    return is_own && strcmp(s->stage, other->stage) != 0;
+}
+
+uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
+        void (*visit)(struct weft_peers *other, const struct peer_call *call))
+{
+    static _Thread_local uint64_t due_ms;
+    uint64_t next_ms = UINT64_MAX;
+
+    if (list_length < 2) {
+        return UINT64_MAX;
+    }
+    if (client_now_ms() < due_ms) {
+        return due_ms;
+    }
+    due_ms = client_now_ms() + PEER_VISIT_MS;
+    (void)pthread_mutex_lock(&list_mutex);
+    for (const struct sibling *other = list; other != NULL; other = other->next) {
+        if (must_visit(s, other, call->thread)) {
+            visit(other->handle, call);
+            next_ms = due_ms;
+        }
+    }
+    (void)pthread_mutex_unlock(&list_mutex);
+    return next_ms;
+}

@@ -1,0 +1,74 @@
+"""The handles of a process, among which a sleeping call finds the others of its thread or task.
+clients/c/peers/siblings_posix.h explains whom a handle belongs to."""
+
+from __future__ import annotations
+
+import math
+import threading
+import weakref
+from typing import Any, Callable
+
+VISIT_S = 0.1
+
+
+class Owner:
+    """A thread or an asyncio task."""
+
+    def __init__(self, has_ended: Callable[[], bool]) -> None:
+        self.has_ended = has_ended
+        self.visit_at = 0.0  # When its sleeping calls next serve its other handles.
+
+
+_owners: weakref.WeakKeyDictionary[Any, Owner] = weakref.WeakKeyDictionary()
+
+
+def _owner_of(runner: object, has_ended: Callable[[Any], bool]) -> Owner:
+    reference = weakref.ref(runner)
+    owner = Owner(lambda: (found := reference()) is None or has_ended(found))
+    return _owners.setdefault(runner, owner)
+
+
+def owner_for_thread() -> Owner:
+    return _owner_of(threading.current_thread(), lambda thread: not thread.is_alive())
+
+
+def owner_for_task(task: object) -> Owner:
+    return _owner_of(task, lambda found: bool(found.done()))
+
+
+class Sibling:
+    """One handle's entry. `visit` is told whether the handle's records may be being forwarded."""
+
+    def __init__(self, stage: str, visit: Callable[[bool], None]) -> None:
+        self.stage = stage
+        self.opener = self.owner = _NOBODY
+        self.is_read = False
+        _visits[self] = visit
+
+    def remove(self) -> None:
+        _visits.pop(self, None)
+
+    def note_call(self, owner: Owner) -> None:
+        if self.opener is _NOBODY:
+            self.opener = owner
+        if not self.is_read:
+            self.owner = owner
+
+    def visit_others(self, owner: Owner, is_send: bool, now: float) -> float:
+        """Returns when the call should wake up to do this again."""
+        if len(_visits) < 2:
+            return math.inf
+        if now < owner.visit_at:
+            return owner.visit_at
+        owner.visit_at, next_at = now + VISIT_S, math.inf
+        for other, visit in _visits.copy().items():
+            is_own = other.owner is owner or (not other.is_read and other.owner is self.opener)
+            # asyncio.wait_for() and gather() make each call in a new task, which soon ends.
+            if other.stage != self.stage and (is_own or other.owner.has_ended()):
+                visit(is_send or not is_own)
+                next_at = owner.visit_at
+        return next_at
+
+
+_NOBODY = Owner(lambda: False)
+_visits: dict[Sibling, Callable[[bool], None]] = {}
