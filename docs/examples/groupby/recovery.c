@@ -233,7 +233,8 @@ void recovery_open(size_t peer_count)
     int size;
 
     node_count = peer_count;
-    peers = weft_peers_open_with(NULL, "groupby", WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH);
+    peers = weft_peers_open_with(
+            NULL, "groupby", WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH | WEFT_PEERS_PACE);
     set_timeout();
     await_peers(nodes);
     require_ok(weft_peers_id(peers, &self));

@@ -276,7 +276,7 @@ int main(void)
         perror("count: cannot handle signals");
         return EXIT_FAILURE;
     }
-    counter.peers = weft_peers_open_with(NULL, "count", WEFT_PEERS_WATCH);
+    counter.peers = weft_peers_open_with(NULL, "count", WEFT_PEERS_WATCH | WEFT_PEERS_PACE);
     while (!is_stopping) {
         list_peers(&counter);
         send_round(&counter);
