@@ -220,7 +220,7 @@ class Node:
         `timeout` is the default time limit of the handle's calls. With `align`, each barrier
         [pauses its sender](peers.md#aligning-barriers) until `resume()`. With `watch`, the messages
         "joined" and "left" [report each change](peers.md#watching-the-list) of the list. With
-        `pace`, senders [stay close](peers.md#pacing) to this program, so that barriers are quick."""
+        `pace`, senders [stay close](peers.md#pacing) to this program, so barriers are quick."""
         return Peers(self.path, PeerCore(stage, align, watch, pace), timeout, self.timeout)
 
     def register_peer(self, node: NodeId, address: str,
