@@ -97,8 +97,11 @@ struct block *block_new(struct block_pool *pool, size_t body_bytes)
     size_t capacity = class < BLOCK_CLASSES ? (size_t)BLOCK_CLASS_MIN_BYTES << class : body_bytes;
     struct block *b;
 
-    if (!budget_take(pool->budget, capacity)) {
-        return NULL;
+    while (!budget_take(pool->budget, capacity)) {
+        pool = pool->fallback;
+        if (pool == NULL) {
+            return NULL;
+        }
     }
     pool->is_busy |= class > 0;
     b = take_kept(pool, class, capacity);

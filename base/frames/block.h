@@ -59,6 +59,7 @@ struct block {
 
 struct block_pool {
     struct budget *budget;
+    struct block_pool *fallback; /* Supplies the blocks that exceed `budget`. It may be NULL. */
     size_t kept_max_bytes;
     size_t kept_bytes;
     bool is_busy; /* A block above the smallest class was requested since block_pool_trim. */

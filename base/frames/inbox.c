@@ -223,7 +223,7 @@ struct block *inbox_take(struct inbox *in)
 {
     struct block *b = in->lent ? in->partial : NULL;
 
-    if (b == NULL || b->pool == in->shorts) {
+    if (b == NULL || b->pool == in->shorts || b->pool == in->shorts->fallback) {
         return NULL;
     }
     in->partial = NULL;

@@ -141,6 +141,7 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     pool.generation = n->options.generation;
     pool.cluster = n->options.cluster;
     pool.blocks = &n->blocks;
+    pool.granted = &n->streams.granted;
     pool.keys = &n->keys;
     pool.is_insecure = n->options.is_insecure;
     pool.seed = n->options.seed + NODE_SEED_OFFSET_POOL;

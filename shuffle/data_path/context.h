@@ -119,7 +119,7 @@ struct shuffle_streams {
      * already reserved in that budget, and when a source could not otherwise make progress. */
     struct block_pool windows;
     struct budget window_budget;
-    /* Blocks for large incoming records, whose memory was reserved along with their credit. */
+    /* Blocks for incomplete incoming frames, whose memory was reserved along with their credit. */
     struct block_pool granted;
     struct budget granted_budget;
     /* A block for one large outgoing record that has credit. Without it, peers whose budgets are

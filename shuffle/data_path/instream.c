@@ -272,7 +272,7 @@ bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *
     if (returned > 0) {
         in->returned_bytes += returned;
         in->credit_limit -= returned;
-        shuffle_window_fit_credit(in);
+        shuffle_window_fit_credit(st, in);
     }
     if (bytes > 0 && in->window_bytes < SHUFFLE_FIRST_WINDOW_BYTES &&
             shuffle_window_open(st, in, true)) {

@@ -21,17 +21,34 @@ static size_t reservation_bytes(size_t window)
     return 2 * window + MIN(window, SHUFFLE_DATA_FRAME_MAX);
 }
 
+/* A frame may need a block of twice its size while it arrives. */
+bool shuffle_window_reserve(struct shuffle_streams *st, struct budget *budget, size_t bytes)
+{
+    if (!budget_take(budget, bytes)) {
+        return false;
+    }
+    st->granted_budget.max_bytes += 2 * bytes;
+    return true;
+}
+
+void shuffle_window_unreserve(struct shuffle_streams *st, struct budget *budget, size_t bytes)
+{
+    budget_release(budget, bytes);
+    st->granted_budget.max_bytes -= 2 * bytes;
+}
+
 /* Reserves the memory for a larger window in that budget, which need not be the window's present
  * one. Returns false if the budget has no room. */
-static bool reserve_window(struct shuffle_instream *in, struct budget *budget, size_t window)
+static bool reserve_window(struct shuffle_streams *st, struct shuffle_instream *in,
+        struct budget *budget, size_t window)
 {
     size_t more = reservation_bytes(window) - (budget == in->budget ? in->reserved_bytes : 0);
 
-    if (!budget_can_spare(budget, more) || !budget_take(budget, more)) {
+    if (!budget_can_spare(budget, more) || !shuffle_window_reserve(st, budget, more)) {
         return false;
     }
     if (in->budget != NULL && in->budget != budget) {
-        budget_release(in->budget, in->reserved_bytes);
+        shuffle_window_unreserve(st, in->budget, in->reserved_bytes);
     }
     in->budget = budget;
     in->reserved_bytes = reservation_bytes(window);
@@ -41,8 +58,8 @@ static bool reserve_window(struct shuffle_instream *in, struct budget *budget, s
 
 bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent)
 {
-    return reserve_window(in, st->options.budget, SHUFFLE_FIRST_WINDOW_BYTES) ||
-           (is_urgent && reserve_window(in, &st->commit_budget, SHUFFLE_FIRST_WINDOW_BYTES));
+    return reserve_window(st, in, st->options.budget, SHUFFLE_FIRST_WINDOW_BYTES) ||
+           (is_urgent && reserve_window(st, in, &st->commit_budget, SHUFFLE_FIRST_WINDOW_BYTES));
 }
 
 /* Returns by how much a credit up to `limit` exceeds the window. */
@@ -57,9 +74,8 @@ static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
 static void release_extra(struct shuffle_streams *st, struct shuffle_instream *in, size_t left)
 {
     if (in->extra_bytes > left) {
-        budget_release(in->extra_budget, in->extra_bytes - left);
+        shuffle_window_unreserve(st, in->extra_budget, in->extra_bytes - left);
         in->extra_bytes = left;
-        st->granted_budget.max_bytes -= left == 0 ? st->record_max : 0;
     }
 }
 
@@ -85,12 +101,11 @@ void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *
     }
     in->extra_budget =
             budget_can_spare(st->options.budget, extra) ? st->options.budget : &st->record_budget;
-    if (!budget_take(in->extra_budget, extra)) {
+    if (!shuffle_window_reserve(st, in->extra_budget, extra)) {
         shuffle_streams_arm(st, st->now_ms + EXTEND_RETRY_MS);
         return;
     }
     in->extra_bytes = extra;
-    st->granted_budget.max_bytes += extra > 0 ? st->record_max : 0;
     in->credit_limit = in->needed_limit;
     in->needed_limit = 0;
     if (in->link != 0) {
@@ -113,20 +128,21 @@ void shuffle_window_drop(struct shuffle_instream *in)
 void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     release_extra(st, in, 0);
-    budget_release(in->budget, in->reserved_bytes);
+    shuffle_window_unreserve(st, in->budget, in->reserved_bytes);
     in->reserved_bytes = 0;
     block_list_free(&in->waiting);
     in->waiting_bytes = 0;
 }
 
 /* Shrinks the window to `least`, but not below the credit that the source already has. */
-static void shrink_to(struct shuffle_instream *in, size_t least)
+static void shrink_to(struct shuffle_streams *st, struct shuffle_instream *in, size_t least)
 {
     uint64_t window = MAX(in->credit_limit - in->acked_bytes, least);
 
     if (window < in->window_bytes) {
         in->window_bytes = (size_t)window;
-        budget_release(in->budget, in->reserved_bytes - reservation_bytes(in->window_bytes));
+        shuffle_window_unreserve(
+                st, in->budget, in->reserved_bytes - reservation_bytes(in->window_bytes));
         in->reserved_bytes = reservation_bytes(in->window_bytes);
     }
 }
@@ -166,14 +182,14 @@ void shuffle_window_note_use(
     in->period_bytes += bytes;
     if (in->period_bytes >= in->window_bytes / 2 && window > in->window_bytes && 4 * more <= left &&
             more + st->options.max_frame_bytes <= left) {
-        (void)reserve_window(in, budget, window);
+        (void)reserve_window(st, in, budget, window);
     }
-    shrink_to(in, limit);
+    shrink_to(st, in, limit);
 }
 
-void shuffle_window_fit_credit(struct shuffle_instream *in)
+void shuffle_window_fit_credit(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    shrink_to(in, SHUFFLE_QUIET_WINDOW_BYTES);
+    shrink_to(st, in, SHUFFLE_QUIET_WINDOW_BYTES);
 }
 
 void shuffle_window_keep_keys(struct shuffle_instream *in)

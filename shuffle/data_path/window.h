@@ -36,6 +36,11 @@ struct shuffle_instream;
 struct shuffle_sink;
 struct shuffle_streams;
 
+/* Charges the memory that backs some credit to `budget`, and lets the links use that memory for
+ * incomplete frames. Returns false if the budget has no room. */
+bool shuffle_window_reserve(struct shuffle_streams *st, struct budget *budget, size_t bytes);
+void shuffle_window_unreserve(struct shuffle_streams *st, struct budget *budget, size_t bytes);
+
 /* Reserves the memory of the first window, beyond the budget if `is_urgent` is set. Returns false
  * if there is no room. */
 bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent);
@@ -52,7 +57,7 @@ void shuffle_window_note_use(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes);
 
 /* Shrinks the window to the credit that the source has kept. */
-void shuffle_window_fit_credit(struct shuffle_instream *in);
+void shuffle_window_fit_credit(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Returns the size of the largest record that the sink accepts, including its header. Returns 0 if
  * it accepts no large records, or if `sink` is NULL. */

@@ -11,6 +11,7 @@
 #include "base/list.h"
 #include "base/macros.h"
 #include "shuffle/data_path/send.h"
+#include "shuffle/data_path/window.h"
 
 struct shuffle_group_peer *shuffle_group_find_peer(const struct shuffle_group *g, uint64_t node)
 {
@@ -105,7 +106,8 @@ static void close_run(struct shuffle_groups *all, struct shuffle_group *g)
 void shuffle_group_free(struct shuffle_groups *all, struct shuffle_group *g)
 {
     close_run(all, g);
-    budget_release(all->streams->options.budget, shuffle_group_bytes(g->size, g->window));
+    shuffle_window_unreserve(
+            all->streams, all->streams->options.budget, shuffle_group_bytes(g->size, g->window));
     LIST_UNLINK(shuffle_group, &all->first, g, next);
     free(g);
 }

@@ -10,6 +10,7 @@
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/send.h"
+#include "shuffle/data_path/window.h"
 #include "shuffle/group/exchange.h"
 #include "shuffle/wire/record.h"
 
@@ -137,7 +138,7 @@ void shuffle_groups_attach(struct shuffle_groups *all, uint64_t now_ms, uint32_t
             .window = choose_window(budget, attach->want),
             .waiting_ms = now_ms};
     memcpy(g->name, attach->stage.data, attach->stage.size);
-    (void)budget_take(budget, shuffle_group_bytes(g->size, g->window));
+    (void)shuffle_window_reserve(all->streams, budget, shuffle_group_bytes(g->size, g->window));
     all->first = g;
     shuffle_group_take_ticket(all, g);
 }

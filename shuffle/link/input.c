@@ -300,12 +300,8 @@ static bool never_waits(const struct shuffle_link *link, uint8_t tag)
 
 static bool reserve_at_once(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    struct block_pool *granted = pool->options.granted;
-
     return inbox_reserve(&link->in, pool->options.blocks) ||
-           inbox_reserve(&link->in, &pool->pieces) ||
-           (granted != NULL && link->in.long_tag == SHUFFLE_TAG_DATA &&
-                   inbox_reserve(&link->in, granted));
+           inbox_reserve(&link->in, &pool->pieces);
 }
 
 /* Reserves memory for a frame that may have to wait for its sink, but only if the budget can

@@ -52,6 +52,7 @@ void shuffle_pool_init(
     assert(is_reserved);
     block_pool_init(&pool->control, &pool->control_reserve, KEPT_BYTES);
     block_pool_init(&pool->pieces, &pool->pieces_reserve, KEPT_BYTES);
+    pool->pieces.fallback = options->granted;
     prng_init(&pool->prng, options->seed);
     actions_init(&pool->events, sizeof(struct shuffle_pool_event));
     shuffle_peers_init(&pool->peers, options->peers_max);

@@ -75,8 +75,8 @@ struct shuffle_pool_options {
     uint64_t reconnect_min_ms;
     uint64_t reconnect_max_ms;
     struct block_pool *blocks; /* outlives the pool */
-    /* Memory that the streams have granted for large records, used for DATA frames when `blocks`
-     * is exhausted. May be NULL. It must outlive the links. */
+    /* Memory that was reserved along with the credit of senders. Incomplete frames use it when
+     * their own reserve is exhausted. May be NULL. It must outlive the links. */
     struct block_pool *granted;
     /* The cluster keys, which must outlive the pool. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
