@@ -39,6 +39,7 @@ enum {
     SCRATCH_BYTES = 256 << 10,
     KEPT_BYTES = 4 << 20, /* how much free memory the pool of windows keeps for reuse */
     RECORD_SHARE = 8, /* one record may use the budget divided by this */
+    INCOMING_RECORDS = 4, /* So many records of the largest size may arrive beyond the budget. */
 };
 
 static_assert(SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES + SHUFFLE_OPEN_HEAD_MAX,
@@ -89,7 +90,8 @@ void shuffle_streams_init(
             .scratch_capacity = SCRATCH_BYTES,
             .window_budget = {.max_bytes = SIZE_MAX},
             .commit_budget = {.max_bytes = options->budget->max_bytes},
-            .record_budget = {.max_bytes = MAX(record_max(options), SHUFFLE_RECORD_COMMON_MAX)},
+            .record_budget = {.max_bytes = (size_t)INCOMING_RECORDS * record_max(options)},
+            .minimum_budget = {.max_bytes = SIZE_MAX},
             .credited_budget = {.max_bytes = (size_t)record_max(options) + BLOCK_CLASS_MAX_BYTES},
             .record_max = record_max(options),
 

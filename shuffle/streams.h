@@ -32,16 +32,16 @@
  * `shuffle_streams_next` after every call. It calls `shuffle_streams_flush` at the end of each
  * iteration of its event loop.
  *
- * Memory. Windows are reserved in `budget`. A stream is refused (OPENED 3) if there is no room
- * for its first 256 KiB, and its window grows to `window_bytes` only while that leaves memory
+ * Memory. Windows are reserved in `budget`. A stream begins with a minimal window if there is no
+ * room for its first 256 KiB, and its window grows to `window_bytes` only while that leaves memory
  * for others. The frames of sources come from `blocks`, which uses the same budget; while the
  * budget is exhausted, clients are not read. Frames that wait for an acknowledgement or an epoch
  * use at most half of the budget.
  *
  * Every source must be able to make progress, whatever the others hold. Five things may
  * therefore exceed the budget: the only frame of a source, the data of one read from a source,
- * the records of a lost sink while they are resent, some first windows
- * (shuffle/data_path/window.h), and one large record in each direction.
+ * the records of a lost sink while they are resent, some windows
+ * (shuffle/data_path/window.h), and a few large records in each direction.
  *
  * The node must free the blocks that it received in actions before it calls
  * `shuffle_streams_close`. There are at most `streams_max` incoming streams, 1,024 clients (a

@@ -53,6 +53,19 @@ static inline bool shuffle_compat_ignores_leaving(const struct shuffle_streams *
     return entry != NULL && entry->is_member && entry->facts.level == SHUFFLE_LEVEL_0_9;
 }
 
+/* True if the node is known to send NEED for a stream that begins with less than the first window.
+ * Releases up to 0.10 would wait for credit without asking. */
+static inline bool shuffle_compat_accepts_quiet_start(
+        const struct shuffle_streams *st, uint64_t node)
+{
+    const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
+
+    if (node == st->options.id) {
+        return true;
+    }
+    return entry != NULL && entry->is_member && entry->facts.level >= SHUFFLE_LEVEL_0_11;
+}
+
 /* Returns a live node that takes part in commits but cannot reopen a finished source name, or 0.
  * With such a node, the table of names could show a failed source as finished. */
 static inline uint64_t shuffle_compat_find_node_without_reruns(const struct shuffle_streams *st)

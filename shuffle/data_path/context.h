@@ -128,7 +128,9 @@ struct shuffle_streams {
     struct budget credited_budget;
     /* Reserves for when the shared budget is exhausted. See window.h. */
     struct budget commit_budget; /* for the first windows of urgent streams */
-    struct budget record_budget; /* for one large record */
+    struct budget record_budget; /* for a few large records */
+    struct budget minimum_budget; /* for quiet windows, and for one frame of each sink */
+    uint64_t last_need_ticket;
     uint32_t record_max; /* the largest record that local sinks accept, including its header */
     size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
 

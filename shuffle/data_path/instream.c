@@ -110,8 +110,7 @@ struct shuffle_instream *shuffle_instream_new(
         return NULL;
     }
     in = calloc(1, sizeof(*in));
-    if (in == NULL ||
-            !shuffle_window_open(st, in, sink->mode->retains_records || sink->streams == NULL)) {
+    if (in == NULL || !shuffle_window_open(st, in, sink, open->source.node)) {
         free(in);
         return NULL;
     }
@@ -275,7 +274,7 @@ bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *
         shuffle_window_fit_credit(st, in);
     }
     if (bytes > 0 && in->window_bytes < SHUFFLE_FIRST_WINDOW_BYTES &&
-            shuffle_window_open(st, in, true)) {
+            shuffle_window_restore(st, in)) {
         grant(st, in);
     }
     if (bytes > in->window_bytes || bytes > SHUFFLE_RECORD_COMMON_MAX) {

@@ -97,11 +97,12 @@ struct shuffle_instream {
     size_t large_record_bytes; /* The size of the latest large record from a peer. */
     uint64_t period_ms; /* when the use of the window was last measured from zero */
     uint64_t period_bytes; /* the bytes that were acknowledged since then */
-    struct budget *budget; /* backs the window: the shared budget or `commit_budget` */
+    struct budget *budget; /* backs the window: the shared budget or a reserve */
     size_t reserved_bytes; /* taken from `budget` */
     uint64_t needed_limit; /* the credit limit that NEED has requested, or 0 */
+    uint64_t need_ticket; /* orders the requests that wait for memory; 0 if none is waiting */
     size_t extra_bytes; /* reserved beyond the window, for a large record */
-    struct budget *extra_budget; /* backs `extra_bytes`: the shared budget or `record_budget` */
+    struct budget *extra_budget; /* backs `extra_bytes`: the shared budget or a reserve */
 
     struct block_list waiting; /* records that have not been delivered yet */
     /* Records from this number onwards are stored with their keys. UINT64_MAX if none are. */

@@ -520,12 +520,12 @@ void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_
 }
 
 /* Sends NEED if the window may be too small for `bytes`, because they are a large record or because
- * the stream has returned credit. */
+ * the stream has had a quiet window. */
 static void ask_for_credit(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
     uint64_t limit = out->sent_bytes + bytes;
 
-    if ((bytes > SHUFFLE_RECORD_COMMON_MAX || out->returned_bytes > 0) &&
+    if ((bytes > SHUFFLE_RECORD_COMMON_MAX || out->returned_bytes > 0 || out->has_begun_quiet) &&
             out->state == SHUFFLE_OUT_OPEN && limit > out->credit_limit &&
             limit != out->needed_limit) {
         send_need(st, out, limit);

@@ -84,6 +84,7 @@ struct shuffle_outstream {
     uint64_t period_bytes; /* `sent_bytes` when the use of the credit was last reviewed */
     uint64_t opened_ms;
     bool may_return_credit;
+    bool has_begun_quiet; /* The stream was opened with less than the first window. */
     uint64_t needed_limit; /* requested by the latest NEED on the present link */
     uint32_t record_max; /* the largest record that the sink accepts; 0 if no large ones */
 

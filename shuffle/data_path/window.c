@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/macros.h"
+#include "shuffle/data_path/compat.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/outstream.h"
@@ -56,10 +57,25 @@ static bool reserve_window(struct shuffle_streams *st, struct shuffle_instream *
     return true;
 }
 
-bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent)
+bool shuffle_window_restore(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     return reserve_window(st, in, st->options.budget, SHUFFLE_FIRST_WINDOW_BYTES) ||
-           (is_urgent && reserve_window(st, in, &st->commit_budget, SHUFFLE_FIRST_WINDOW_BYTES));
+           reserve_window(st, in, &st->commit_budget, SHUFFLE_FIRST_WINDOW_BYTES);
+}
+
+bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_sink *sink, uint64_t node)
+{
+    bool is_urgent =
+            sink->mode->retains_records || shuffle_sink_is_handle(sink) || sink->streams == NULL;
+
+    if (reserve_window(st, in, st->options.budget, SHUFFLE_FIRST_WINDOW_BYTES)) {
+        return true;
+    }
+    if (shuffle_compat_accepts_quiet_start(st, node)) {
+        return reserve_window(st, in, &st->minimum_budget, SHUFFLE_QUIET_WINDOW_BYTES);
+    }
+    return is_urgent && shuffle_window_restore(st, in);
 }
 
 /* Returns by how much a credit up to `limit` exceeds the window. */
@@ -88,26 +104,89 @@ uint32_t shuffle_window_record_max(
     return MIN(sink->output.record_max, st->record_max);
 }
 
-void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in)
+/* True if the stream's records can reach the sink without waiting for another stream or a cut. */
+static bool is_flowing(const struct shuffle_instream *in)
+{
+    return in->link != 0 && !in->is_held && in->predecessors == 0 &&
+           in->delivered_records < in->park_at;
+}
+
+/* Returns the reserve that may back the credit that the stream needs. Returns NULL if the sink
+ * could not receive the frame now, because that frame would then occupy the reserve. */
+static struct budget *reserve_for(struct shuffle_streams *st, const struct shuffle_instream *in)
+{
+    if (!is_flowing(in) || in->received_records >= in->park_at) {
+        return NULL;
+    }
+    if (extra_for(in, in->needed_limit) > SHUFFLE_RECORD_COMMON_MAX) {
+        return &st->record_budget;
+    }
+    return &st->minimum_budget;
+}
+
+/* Rule: the streams of a sink use a reserve one at a time, in the order of their requests. */
+static bool has_turn(
+        struct shuffle_streams *st, const struct shuffle_instream *in, const struct budget *reserve)
+{
+    if (in->extra_bytes > 0 && in->extra_budget == reserve) {
+        return true;
+    }
+    for (const struct shuffle_instream *other = in->sink->streams; other != NULL;
+            other = other->next) {
+        if (other->extra_bytes > 0 && other->extra_budget == reserve && is_flowing(other)) {
+            return false;
+        }
+        if (other->need_ticket != 0 && other->need_ticket < in->need_ticket &&
+                reserve_for(st, other) == reserve) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Reserves the memory for the credit that the stream needs. Returns false if it has to wait. */
+static bool reserve_extra(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     size_t extra = extra_for(in, in->needed_limit);
+    struct budget *budget = st->options.budget;
 
+    if (extra > 0 && !budget_can_spare(budget, extra)) {
+        budget = reserve_for(st, in);
+        if (budget == NULL || !has_turn(st, in, budget)) {
+            return false;
+        }
+    }
+    if (!shuffle_window_reserve(st, budget, extra)) {
+        return false;
+    }
+    release_extra(st, in, 0);
+    in->extra_budget = budget;
+    in->extra_bytes = extra;
+    return true;
+}
+
+void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in)
+{
     if (in->needed_limit <= in->credit_limit) {
         in->needed_limit = 0;
+        in->need_ticket = 0;
         return;
     }
-    if (in->extra_bytes > 0) {
-        return; /* Wait until the previous large record has been acknowledged. */
+    /* The previous frame must be acknowledged first. If none has arrived, then the frame that was
+     * granted has grown in the meantime. */
+    if (in->extra_bytes > 0 && in->acked_bytes < in->received_bytes) {
+        return;
     }
-    in->extra_budget =
-            budget_can_spare(st->options.budget, extra) ? st->options.budget : &st->record_budget;
-    if (!shuffle_window_reserve(st, in->extra_budget, extra)) {
+    if (in->need_ticket == 0) {
+        in->need_ticket = ++st->last_need_ticket;
+    }
+    if (!reserve_extra(st, in)) {
         shuffle_streams_arm(st, st->now_ms + EXTEND_RETRY_MS);
         return;
     }
-    in->extra_bytes = extra;
     in->credit_limit = in->needed_limit;
     in->needed_limit = 0;
+    in->need_ticket = 0;
     if (in->link != 0) {
         shuffle_instream_report(st, in, in->link);
     }

@@ -10,15 +10,19 @@
  * returns its credit, and the window shrinks. When that source lacks credit for a frame, it sends
  * NEED, and gets the first window again.
  *
- * Two kinds of stream are urgent, and get their first window even if the budget is exhausted,
- * until such windows add up to a second budget. One is any stream of an exactly-once sink,
- * because its stage commits nothing until the records of a lost sink have been resent. The other
- * is the first stream of any sink, because the streams of a stopped program must not lock out
- * other sinks.
+ * A frame may exceed the window. Its source requests the missing credit with NEED, and the memory
+ * is returned when the sink has acknowledged the frame.
  *
- * A large record may exceed the window. Its source requests the missing credit with NEED, which
- * is granted when the budget has room. Even without room, one such record at a time may pass.
- * The memory is returned when the sink has acknowledged the record.
+ * Rule: a stream whose sink is reading never waits for the memory of other streams, because those
+ * may be waiting for its barrier or its mark. If the budget is exhausted:
+ *
+ *  - A new stream begins with the window of a quiet one.
+ *  - A stream that sends NEED gets the first window, until such windows add up to a second budget.
+ *  - Beyond that, each sink receives one frame and one large record at a time. The large records
+ *    of all sinks share a reserve for a few records of the largest size.
+ *
+ * A source of release 0.10 or earlier must begin with the first window. It may use the second
+ * budget if its sink is exactly-once, belongs to a peer, or has no other stream.
  *
  * Between peers, a window may grow to three large records, so that several travel in each round
  * trip. It does so only as far as the receiver has acknowledged in the last 50 ms, because a
@@ -41,9 +45,13 @@ struct shuffle_streams;
 bool shuffle_window_reserve(struct shuffle_streams *st, struct budget *budget, size_t bytes);
 void shuffle_window_unreserve(struct shuffle_streams *st, struct budget *budget, size_t bytes);
 
-/* Reserves the memory of the first window, beyond the budget if `is_urgent` is set. Returns false
- * if there is no room. */
-bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in, bool is_urgent);
+/* Reserves the window of a new stream from `node` to the sink. Returns false if there is no room,
+ * which can happen only if that node is unknown or runs an earlier release. */
+bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in,
+        const struct shuffle_sink *sink, uint64_t node);
+
+/* Enlarges a smaller window to the first window. Returns false if there is no room. */
+bool shuffle_window_restore(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Releases the reserved memory, and frees the waiting records. */
 void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream *in);
@@ -64,7 +72,7 @@ void shuffle_window_fit_credit(struct shuffle_streams *st, struct shuffle_instre
 uint32_t shuffle_window_record_max(
         const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* Grants the credit that the source needs for a large record, or tries again later. */
+/* Grants the credit that the source needs for its next frame, or tries again later. */
 void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Releases the extra memory of large records that have been acknowledged. */

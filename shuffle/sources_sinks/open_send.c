@@ -901,6 +901,7 @@ bool shuffle_open_send_on_answer(struct shuffle_streams *st, struct shuffle_outs
     out->was_open = true;
     out->retry_ms = 0;
     out->credit_limit = opened->limit;
+    out->has_begun_quiet = opened->limit > 0 && opened->limit < SHUFFLE_FIRST_WINDOW_BYTES;
     shuffle_outstream_send_header(st, out);
     out->source->mode->stream_opened(st, out);
     if (out->source->opening.unanswered > 0) {

@@ -138,13 +138,15 @@ static size_t take_all_but(struct budget *budget, size_t left_bytes)
 }
 
 /* The first one of a sink is accepted all the same: others may use the memory for long. */
-CLUSTER_TEST(without_memory_further_streams_are_refused_and_retried, 2)
+CLUSTER_TEST(without_memory_further_streams_of_an_older_node_are_refused_and_retried, 2)
 {
     struct budget *budget = &world_node(world, 2)->budget;
     size_t taken = take_all_but(budget, 300 << 10);
     struct script *first;
     struct script *source;
 
+    world_set(world, 1, NODE_LEVEL_KEY, "10");
+    cluster_run(2000);
     script_sink(2, "words", 2);
     first = script_source(1, "words", 1, 1000);
     first->pace = 0;
