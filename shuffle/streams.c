@@ -40,6 +40,7 @@ enum {
     KEPT_BYTES = 4 << 20, /* how much free memory the pool of windows keeps for reuse */
     RECORD_SHARE = 8, /* one record may use the budget divided by this */
     INCOMING_RECORDS = 4, /* So many records of the largest size may arrive beyond the budget. */
+    UNROUTED_RECORDS = 2, /* Ordinary sources may send so many large records beyond the budget. */
 };
 
 static_assert(SCRATCH_BYTES >= SHUFFLE_SINKS_MAX * SHUFFLE_SINK_BYTES + SHUFFLE_OPEN_HEAD_MAX,
@@ -113,6 +114,8 @@ void shuffle_streams_init(
     block_pool_init(&st->windows, &st->window_budget, KEPT_BYTES);
     block_pool_init(&st->granted, &st->granted_budget, 0);
     block_pool_init(&st->credited, &st->credited_budget, 0);
+    st->unrouted_budget.max_bytes = UNROUTED_RECORDS * st->credited_budget.max_bytes;
+    block_pool_init(&st->unrouted, &st->unrouted_budget, 0);
     st->scratch = xmalloc(SCRATCH_BYTES);
     st->inner = xmalloc(SCRATCH_BYTES);
 }
@@ -141,6 +144,7 @@ void shuffle_streams_close(struct shuffle_streams *st)
     block_pool_close(&st->windows);
     block_pool_close(&st->granted);
     block_pool_close(&st->credited);
+    block_pool_close(&st->unrouted);
     shuffle_owner_tables_close(st->owner_tables);
     free(st->owner_tables);
     free(st->laminar);

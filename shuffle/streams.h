@@ -155,7 +155,8 @@ bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms
 
 /* Reports that the next frame of a peer's source is a large record of `bytes`. Returns NULL if the
  * record must stay in the socket for lack of credit; CLIENT_READ follows when it has credit.
- * Otherwise returns a pool that may hold the record if the budget is exhausted. */
+ * Otherwise returns a pool that may hold the record if the budget is exhausted. For an ordinary
+ * source, call this only if the budget has no room, and repeat the call in each tick. */
 struct block_pool *shuffle_streams_admit_record(
         struct shuffle_streams *st, uint64_t now_ms, uint32_t client, size_t bytes);
 

@@ -269,6 +269,9 @@ struct block_pool *shuffle_streams_admit_record(
     struct shuffle_source *source = shuffle_source_find(st, client);
 
     st->now_ms = now_ms;
+    if (source != NULL && !source->is_handle) {
+        return shuffle_route_find_reserve(st, source);
+    }
     if (source == NULL || !shuffle_route_announce(st, source, bytes)) {
         return NULL;
     }

@@ -308,21 +308,22 @@ static bool reserve_long_frame(struct local *l, struct local_client *c)
 {
     bool is_record = (c->role == LOCAL_SOURCE || c->role == LOCAL_MEMBER) && !c->is_laminar &&
                      c->in.long_bytes <= RECORD_FRAME_BYTES;
+    bool needs_credit = c->is_peer && !is_record && l->admit_record != NULL;
     struct block_pool *fallback = NULL;
 
     c->in.spare_bytes = is_record || c->is_peer ? 0 : SHUFFLE_CLIENT_READ_MAX;
+    if (!needs_credit && inbox_reserve(&c->in, l->blocks)) {
+        c->waits_for_memory = false;
+        return true;
+    }
     if (is_record) {
         fallback = &l->long_blocks;
-    } else if (c->is_peer && l->admit_record != NULL) {
+    } else if (l->admit_record != NULL) {
         fallback = l->admit_record(l->owner, (uint32_t)(c - l->clients),
                 c->in.long_bytes - FRAME_HEADER_BYTES - SHUFFLE_DATA_HEAD_BYTES);
-        if (fallback == NULL) {
-            c->waits_for_memory = true;
-            return false;
-        }
     }
-    c->waits_for_memory = !inbox_reserve(&c->in, l->blocks) &&
-                          (fallback == NULL || !inbox_reserve(&c->in, fallback));
+    c->waits_for_memory = fallback == NULL ||
+                          (!inbox_reserve(&c->in, l->blocks) && !inbox_reserve(&c->in, fallback));
     return !c->waits_for_memory;
 }
 

@@ -212,7 +212,8 @@ struct local {
     struct budget answers;
     struct block_pool long_blocks; /* Holds long answers, and is charged to `answers`. */
     /* Asks whether a peer's large record of that size may be read. Returns NULL if it must wait,
-     * and otherwise a pool for the case that `blocks` is exhausted. The function may be NULL. */
+     * and otherwise a pool for the case that `blocks` is exhausted. For another source, it is
+     * called only in that case. The function may be NULL. */
     struct block_pool *(*admit_record)(void *owner, uint32_t client, size_t bytes);
     void *owner;
     struct areas areas;

@@ -126,6 +126,10 @@ struct shuffle_streams {
      * reserved for each other's records would wait forever. */
     struct block_pool credited;
     struct budget credited_budget;
+    /* Blocks for a few large records of ordinary sources. Such a record must be read before its
+     * stream is known, so it has no credit yet. */
+    struct block_pool unrouted;
+    struct budget unrouted_budget;
     /* Reserves for when the shared budget is exhausted. See window.h. */
     struct budget commit_budget; /* for the first windows of urgent streams */
     struct budget record_budget; /* for a few large records */

@@ -462,11 +462,15 @@ size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shu
 }
 
 /* True if the stage may keep another block. Records before a mark and records of lost sinks are
- * always sent, because the outcome that frees memory depends on them. */
+ * always sent, because the outcome that frees memory depends on them. So is a record in the
+ * credited block, for which other sources may be waiting. */
 static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_stage *stage = out->source->stage;
 
+    if (out->full != NULL && out->full->pool == &st->credited) {
+        return true;
+    }
     return out->kept == NULL || out->source->spill.replay.head != NULL ||
            (out->has_cut_mark && out->sent_records < out->records_before_cut) ||
            stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;

@@ -288,6 +288,16 @@ bool shuffle_route_announce(struct shuffle_streams *st, struct shuffle_source *s
     return source->input.is_reading;
 }
 
+struct block_pool *shuffle_route_find_reserve(
+        struct shuffle_streams *st, const struct shuffle_source *source)
+{
+    shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
+    if (!can_route(source) || shuffle_route_is_stuck(source) || source->stage->kept_bytes > 0) {
+        return NULL;
+    }
+    return &st->unrouted;
+}
+
 /* Sends MARK DRAIN on all streams once the input has ended and everything is routed. An
  * exactly-once source announces its end in the mark of its final cut instead. */
 static void mark_end(struct shuffle_streams *st, struct shuffle_source *source)
@@ -459,6 +469,16 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
     update_reading(st, source);
 }
 
+/* True if the spill may take over a block with that many bytes of records. Smaller records could
+ * wait there for a paused receiver, so they must not occupy a reserve for large ones. */
+static bool may_adopt(const struct shuffle_streams *st, const struct block *block, size_t bytes)
+{
+    if (block->pool == &st->credited || block->pool == &st->unrouted) {
+        return bytes > SHUFFLE_RECORD_COMMON_MAX;
+    }
+    return block->pool == st->options.blocks;
+}
+
 /* Adds the unrouted rest of a frame to the spill. If `own` points to the block that contains the
  * frame, the spill may take that block over. Returns false if a record is malformed. */
 static bool spill(struct shuffle_streams *st, struct shuffle_source *source, struct bytes rest,
@@ -474,8 +494,7 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source, str
         return false;
     }
     source->input.records += count;
-    if (before == NULL && *own != NULL &&
-            ((*own)->pool == st->options.blocks || (*own)->pool == &st->credited)) {
+    if (before == NULL && *own != NULL && may_adopt(st, *own, rest.size)) {
         source->spill.block = *own;
         *own = NULL;
         block_skip(source->spill.block, source->spill.block->size - rest.size);

@@ -70,6 +70,11 @@ void shuffle_route_replay(struct shuffle_source *source, struct block_list *reco
 /* Frees the spill, the records to resend, and the CSV header. */
 void shuffle_route_close(struct shuffle_source *source);
 
+/* Returns a pool for an ordinary source's large record that does not fit into the budget. Returns
+ * NULL while earlier records are on their way, and requests a tick for the next attempt. */
+struct block_pool *shuffle_route_find_reserve(
+        struct shuffle_streams *st, const struct shuffle_source *source);
+
 /* Notes that a peer's next record is large. Returns false if it must not be read yet, because it
  * would occupy memory while it waits for a slow receiver's credit. */
 bool shuffle_route_announce(
