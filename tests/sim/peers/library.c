@@ -96,7 +96,7 @@ static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)
     const struct library *l = owner;
     size_t count = 0;
 
-    for (uint64_t key = 0; key <= HANDLES_NODES_MAX && count < capacity; key++) {
+    for (uint64_t key = 0; key <= l->w->options.nodes && count < capacity; key++) {
         if (l->connections[key] != NULL && is_ready(l->connections[key], l->events[key])) {
             keys[count++] = key;
         }

@@ -5,12 +5,16 @@
 #include "clients/c/peers/peer_calls.h"
 #include "tests/sim/peers/handles.h"
 
+enum {
+    LIBRARY_NODES_MAX = 65,
+};
+
 struct library {
     struct world *w;
     uint64_t node;
     /* These are indexed by the key of a connection. */
-    struct world_program *connections[HANDLES_NODES_MAX + 1];
-    unsigned events[HANDLES_NODES_MAX + 1];
+    struct world_program *connections[LIBRARY_NODES_MAX + 1];
+    unsigned events[LIBRARY_NODES_MAX + 1];
     struct peer_call call;
     bool is_sleeping;
     uint64_t areas; /* Counts the areas that the handle has mapped. */
