@@ -16,7 +16,7 @@ enum {
     WORLD_SOCKET_MAX = 200, /* The number of datagrams that a node's receive buffer holds. */
     WORLD_LOCAL_BYTES = 208 * 1024, /* The buffer size of a local socket, in each direction. */
     WORLD_READ_BYTES = 128 * 1024, /* The size of one read. */
-    WORLD_SCRATCH_BYTES = 512 * 1024,
+    WORLD_SCRATCH_BYTES = 17 * 1024 * 1024, /* This holds a frame with the largest record. */
     WORLD_DECISIONS_MAX = 64, /* The number of decisions that a data directory holds. */
     /* The longest delay from an input to the turn that processes it. */
     WORLD_DELAY_US = 60,

@@ -80,7 +80,7 @@ set(MEDIUM_TESTS checkpoint_outcome_test checkpoint_random_test cli_send_follow_
     commits_job_end_test commits_listed_jobs_test commits_named_sources_test
     commits_slow_disks_test commits_whole_jobs_test commits_zones_test control_limits_test
     files_spool_test monitor_sink_reports_test monitor_source_reports_test node_destinations_test
-    peers_streaming_test world_node_test)
+    limits_budget_test peers_streaming_test world_node_test)
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
     checkpoint_stories_test commits_idle_members_test commits_intervals_test commits_memory_test
     commits_name_table_test commits_partitions_test commits_links_test commits_progress_test
