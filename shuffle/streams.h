@@ -39,7 +39,7 @@
  * use at most half of the budget.
  *
  * Every source must be able to make progress, whatever the others hold. Five things may
- * therefore exceed the budget: the only frame of a source, the data of one read from a source,
+ * therefore exceed the budget: the only frame of a stream, the data of one read from a source,
  * the records of a lost sink while they are resent, some windows
  * (shuffle/data_path/window.h), and a few large records in each direction.
  *

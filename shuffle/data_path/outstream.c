@@ -673,6 +673,13 @@ bool shuffle_outstream_make_room(
         (void)shuffle_outstream_finish_filling(st, out);
     }
     out->filling = new_block(st, out->source, capacity);
+    /* A single block would carry only one record at a time if the records alternate between
+     * sinks, so an idle stream may always have a block of the smallest size. */
+    if (out->filling == NULL && out->full == NULL && out->kept == NULL &&
+            bytes <= BLOCK_CLASS_MIN_BYTES) {
+        capacity = BLOCK_CLASS_MIN_BYTES;
+        out->filling = block_new(&st->windows, capacity);
+    }
     if (out->filling == NULL) {
         return false;
     }

@@ -326,9 +326,11 @@ static void close_run(struct run *r)
     free(r->record);
 }
 
-static void run_trial(struct trial t)
+/* Returns how long the shuffle has taken, in milliseconds. */
+static uint64_t run_trial(struct trial t)
 {
     struct run r = {.t = t};
+    uint64_t ms = 0;
 
     plan(&r);
     printf("programs %d, shape %d, width %zu, %zu bytes, memory %d, encryption %d\n", t.programs,
@@ -351,16 +353,18 @@ static void run_trial(struct trial t)
     if (!is_refused(&r)) {
         world_run(r.w, 4000);
         run_shuffle(&r);
+        ms = world_now_ms(r.w) - r.began_ms;
     }
     close_run(&r);
+    return ms;
 }
 
-static void run_corner(struct trial t)
+static uint64_t run_corner(struct trial t)
 {
     if (getenv("WEFT_SWEEP") != NULL) {
         skip();
     }
-    run_trial(t);
+    return run_trial(t);
 }
 
 TEST(records_whose_credit_fills_the_budget_arrive)
@@ -372,6 +376,7 @@ TEST(records_whose_credit_fills_the_budget_arrive)
 TEST(paused_senders_do_not_lock_out_the_last_barrier)
 {
     run_corner((struct trial){ALIGNED_PEERS, GATHER, 3, 4000, OCCUPIED_BUDGET, false});
+    run_corner((struct trial){ALIGNED_PEERS, SCATTER, 3, 300 * KIB, OCCUPIED_BUDGET, false});
 }
 
 TEST(all_kinds_of_program_finish_while_other_stages_keep_the_budget)
@@ -379,6 +384,13 @@ TEST(all_kinds_of_program_finish_while_other_stages_keep_the_budget)
     for (enum programs programs = 0; programs < PROGRAM_KINDS; programs++) {
         run_corner((struct trial){programs, ALL_TO_ALL, 3, LARGEST, OCCUPIED_BUDGET, false});
     }
+}
+
+TEST(small_records_for_several_sinks_share_frames_although_the_budget_is_full)
+{
+    const struct trial t = {AT_MOST_ONCE, SCATTER, 3, 0, OCCUPIED_BUDGET, false};
+
+    assert_in_range(run_corner(t), 0, 200);
 }
 
 /* Removes the lowest digit of a number in a mixed base, and returns that digit. */
