@@ -104,18 +104,25 @@ uint32_t shuffle_window_record_max(
     return MIN(sink->output.record_max, st->record_max);
 }
 
-/* True if the stream's records can reach the sink without waiting for another stream or a cut. */
-static bool is_flowing(const struct shuffle_instream *in)
+/* True if the stream occupies the reserve, and will release it without waiting for another stream
+ * or a cut. A held stream delivers what has arrived, but gets no more credit for a grown frame. */
+static bool is_using(const struct shuffle_instream *in, const struct budget *reserve)
 {
-    return in->link != 0 && !in->is_held && in->predecessors == 0 &&
-           in->delivered_records < in->park_at;
+    if (in->extra_bytes == 0 || in->extra_budget != reserve) {
+        return false;
+    }
+    if (in->is_held && in->needed_limit != 0 && in->acked_bytes == in->received_bytes) {
+        return false;
+    }
+    return in->link != 0 && in->predecessors == 0 && in->delivered_records < in->park_at;
 }
 
 /* Returns the reserve that may back the credit that the stream needs. Returns NULL if the sink
  * could not receive the frame now, because that frame would then occupy the reserve. */
 static struct budget *reserve_for(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
-    if (!is_flowing(in) || in->received_records >= in->park_at) {
+    if (in->link == 0 || in->is_held || in->predecessors > 0 ||
+            in->received_records >= in->park_at) {
         return NULL;
     }
     if (extra_for(in, in->needed_limit) > SHUFFLE_RECORD_COMMON_MAX) {
@@ -133,7 +140,7 @@ static bool has_turn(
     }
     for (const struct shuffle_instream *other = in->sink->streams; other != NULL;
             other = other->next) {
-        if (other->extra_bytes > 0 && other->extra_budget == reserve && is_flowing(other)) {
+        if (is_using(other, reserve)) {
             return false;
         }
         if (other->need_ticket != 0 && other->need_ticket < in->need_ticket &&

@@ -376,6 +376,7 @@ TEST(records_whose_credit_fills_the_budget_arrive)
 TEST(paused_senders_do_not_lock_out_the_last_barrier)
 {
     run_corner((struct trial){ALIGNED_PEERS, GATHER, 3, 4000, OCCUPIED_BUDGET, false});
+    run_corner((struct trial){ALIGNED_PEERS, GATHER, 9, 256 * KIB - 4, OCCUPIED_BUDGET, false});
     run_corner((struct trial){ALIGNED_PEERS, SCATTER, 3, 300 * KIB, OCCUPIED_BUDGET, false});
 }
 
