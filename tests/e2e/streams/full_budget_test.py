@@ -1,6 +1,7 @@
 """Shuffles that fill a node's memory budget. tests/sim/limits/budget_test.c has the whole sweep."""
 
 import secrets
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import weft
@@ -29,8 +30,14 @@ class FullBudget(ClusterTest, Handles):
         nodes = self.cluster.start(2, **FAST, **{"security.key_file": key_file})
         stages = self.open_stages(nodes, 9)
         record = bytes(16 * MIB)
+        for receiver, sender in stages:
+            sender.send_to(1, b"")
+            self.assertEqual(records(receiver, 1), [b""])
+        nodes[0].freeze()
         with ThreadPoolExecutor(len(stages)) as pool:
             sends = [pool.submit(sender.send_to, 1, record) for _, sender in stages]
+            time.sleep(0.5)  # The requests for credit pile up, so that they are granted together.
+            nodes[0].thaw()
             arrivals = [pool.submit(records, receiver, 1) for receiver, _ in stages]
             for send, arrival in zip(sends, arrivals):
                 send.result()
