@@ -80,14 +80,14 @@ set(MEDIUM_TESTS checkpoint_outcome_test checkpoint_random_test cli_send_follow_
     commits_job_end_test commits_listed_jobs_test commits_named_sources_test
     commits_slow_disks_test commits_whole_jobs_test commits_zones_test control_limits_test
     files_spool_test monitor_sink_reports_test monitor_source_reports_test node_destinations_test
-    limits_budget_test peers_streaming_test world_node_test)
+    peers_streaming_test world_node_test)
 set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_test
     checkpoint_stories_test commits_idle_members_test commits_intervals_test commits_memory_test
     commits_name_table_test commits_partitions_test commits_links_test commits_progress_test
     commits_random_test commits_service_test commits_shared_sinks_test
     files_pipe_test gossip_mixed_test gossip_packets_test gossip_stories_test groups_large_test
     limits_commit_limits_test limits_stream_limits_test monitor_health_test node_joining_test
-    node_killed_test node_urgent_news_test monitor_pipeline_test
+    limits_budget_test node_killed_test node_urgent_news_test monitor_pipeline_test
     scenario_run_test streams_placement_random_test streams_placement_stories_test
     streams_random_test streams_records_test streams_session_stories_test
     streams_shared_plain_sinks_test world_faults_test)

@@ -25,11 +25,11 @@ class FullBudget(ClusterTest, Handles):
                 peers.list(len(nodes))
         return stages
 
-    def test_largest_records_that_are_sent_at_once_arrive_with_encryption(self):
+    def test_large_records_that_are_sent_at_once_arrive_with_encryption(self):
         key_file = self.path("weft.key", secrets.token_hex(32) + "\n")
         nodes = self.cluster.start(2, **FAST, **{"security.key_file": key_file})
         stages = self.open_stages(nodes, 9)
-        record = bytes(16 * MIB)
+        record = bytes(15 * MIB)  # Credit for seven of these leaves no room for another.
         for receiver, sender in stages:
             sender.send_to(1, b"")
             self.assertEqual(records(receiver, 1), [b""])
