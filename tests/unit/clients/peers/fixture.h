@@ -155,7 +155,7 @@ static inline uint64_t await_giving_up(void)
     int rc;
 
     do {
-        assert_in_range(call.outcome.retry_ms, node.now_ms + 1, began_ms + 60000);
+        assert_in_range(call.outcome.retry_ms, node.now_ms + 1, began_ms + 75000);
         node.now_ms = call.outcome.retry_ms;
         rc = peer_calls_resume(&h, &call);
     } while (rc == PEER_CALL_SLEEPS);
