@@ -53,8 +53,8 @@ const struct experiment peer_experiments[] = {
                 EXPERIMENT_ROWS(rows)},
         {.name = "streaming",
                 .promise = "P28",
-                .claim = "peers align barriers in bounded memory, no mesh, ring or relay hangs, "
-                         "and a peer that leaves loses nothing",
+                .claim = "peers align barriers in bounded memory, no mesh, ring, relay or pair of "
+                         "shuffles hangs, and a peer that leaves loses nothing",
                 .unit = "ms",
                 .share = 1,
                 .run = run_streaming,

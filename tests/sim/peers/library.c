@@ -17,7 +17,8 @@ static int connect_socket(void *owner, struct peer_connection *c, struct error *
         return error_set(err, PEER_NODE_DOWN, "no node answers");
     }
     c->fd = 0;
-    l->connections[c->key] = world_add_program(l->w, WORLD_CALLER, l->node, HANDLES_STAGE);
+    l->connections[c->key] =
+            world_add_program(l->w, WORLD_CALLER, l->node, l->handle.sockets.stage);
     l->connections[c->key]->hangs = true; /* The simulator's own program must not read. */
     l->events[c->key] = PEER_IO_READABLE;
     return WEFT_OK;
@@ -184,7 +185,8 @@ static void wake_nobody(void *sleeper)
     (void)sleeper;
 }
 
-struct library *library_open(struct world *w, uint64_t node, unsigned options)
+static struct library *open_stage(
+        struct world *w, uint64_t node, const char *stage, unsigned options)
 {
     struct library *l = xcalloc(1, sizeof(*l));
     const struct peer_io io = {l, read_clock_ms, connect_socket, close_socket, read_socket,
@@ -196,18 +198,41 @@ struct library *library_open(struct world *w, uint64_t node, unsigned options)
         local_of(l)->areas.provider =
                 (struct area_provider){NULL, create_array, keep_pages, release_array};
     }
-    peer_handle_init(&l->handle, &io, HANDLES_STAGE, options);
+    peer_handle_init(&l->handle, &io, stage, options);
     peer_sink_open(&l->handle.sink);
     return l;
 }
 
+struct library *library_open(struct world *w, uint64_t node, unsigned options)
+{
+    return open_stage(w, node, HANDLES_STAGE, options);
+}
+
+struct library *library_open_sibling(struct library *first, unsigned options)
+{
+    first->sibling = open_stage(first->w, first->node, LIBRARY_SECOND_STAGE, options);
+    first->sibling->sibling = first;
+    return first->sibling;
+}
+
 void library_close(struct library *l, bool is_crash)
 {
+    if (l->sibling != NULL) {
+        l->sibling->sibling = NULL;
+    }
     if (!is_crash) {
         peer_handle_prepare_close(&l->handle);
     }
     peer_handle_close(&l->handle);
     free(l);
+}
+
+void library_tend(struct library *l)
+{
+    (void)peer_handle_tend(&l->handle);
+    if (l->sibling != NULL) {
+        (void)peer_handle_tend(&l->sibling->handle);
+    }
 }
 
 static int note_result(struct library *l, int rc)
@@ -232,6 +257,10 @@ int library_continue(struct library *l)
 {
     uint64_t key;
 
+    if (l->sibling != NULL && read_clock_ms(l) >= l->visit_ms) {
+        l->visit_ms = read_clock_ms(l) + PEER_VISIT_MS;
+        peer_calls_visit(&l->sibling->handle, &l->call);
+    }
     if (poll_sockets(l, &key, 1) == 0 && l->changes == peer_handle_changes(&l->handle) &&
             read_clock_ms(l) < l->call.outcome.retry_ms) {
         return PEER_CALL_SLEEPS;

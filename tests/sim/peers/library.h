@@ -5,6 +5,8 @@
 #include "clients/c/peers/peer_calls.h"
 #include "tests/sim/peers/handles.h"
 
+#define LIBRARY_SECOND_STAGE "second"
+
 enum {
     LIBRARY_NODES_MAX = 65,
 };
@@ -19,13 +21,21 @@ struct library {
     bool is_sleeping;
     uint64_t areas; /* Counts the areas that the handle has mapped. */
     uint64_t changes; /* The handle's count when the call began to sleep. */
+    struct library *sibling; /* The same thread's handle of another stage, or NULL. */
+    uint64_t visit_ms; /* When a sleeping call next serves the sibling. */
     struct peer_handle handle;
 };
 
 struct library *library_open(struct world *w, uint64_t node, unsigned options);
 
+/* Opens a handle of LIBRARY_SECOND_STAGE for the thread that uses `first`. */
+struct library *library_open_sibling(struct library *first, unsigned options);
+
 /* Frees the handle. Unless `is_crash` is set, it first writes its last frames. */
 void library_close(struct library *l, bool is_crash);
+
+/* Does the work of the background threads of the handle and its sibling. */
+void library_tend(struct library *l);
 
 /* These return PEER_CALL_SLEEPS or the result of the call. */
 int library_begin(struct library *l, const struct peer_call *call);

@@ -26,20 +26,37 @@ static void expect(const struct streamer *s, bool holds, const char *otherwise)
     }
 }
 
+static unsigned choose_options(const struct streamers *all)
+{
+    unsigned options = below(all, 100) < all->paced_percent ? WEFT_PEERS_PACE : 0;
+
+    if (is_mesh(all)) {
+        return options | WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH;
+    }
+    return below(all, 3) == 0 ? options | WEFT_PEERS_ALIGN : options;
+}
+
+static struct streamer streamer_of(const struct streamers *all, struct library *library)
+{
+    return (struct streamer){
+            .library = library, .record = xcalloc(1, all->record_bytes), .must_drain = true};
+}
+
 void streamer_start(struct streamers *all, uint64_t node)
 {
-    unsigned options = is_mesh(all) ? WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH : 0;
     struct streamer *s = &all->programs[node];
 
-    *s = (struct streamer){.library = library_open(all->w, node, options),
-            .record = xcalloc(1, all->record_bytes),
-            .must_drain = true};
+    *s = streamer_of(all, library_open(all->w, node, choose_options(all)));
+    if (all->second != NULL) {
+        all->second->programs[node] =
+                streamer_of(all, library_open_sibling(s->library, choose_options(all)));
+    }
     if (all->shape == STREAMER_RING) {
         s->owed_records = RING_BYTES / all->record_bytes;
     }
 }
 
-void streamer_stop(struct streamers *all, uint64_t node, bool is_crash)
+static void close_handle(struct streamers *all, uint64_t node, bool is_crash)
 {
     struct streamer *s = &all->programs[node];
 
@@ -48,6 +65,14 @@ void streamer_stop(struct streamers *all, uint64_t node, bool is_crash)
         library_close(s->library, is_crash);
         free(s->record);
         *s = (struct streamer){.library = NULL};
+    }
+}
+
+void streamer_stop(struct streamers *all, uint64_t node, bool is_crash)
+{
+    close_handle(all, node, is_crash);
+    if (all->second != NULL) {
+        close_handle(all->second, node, is_crash);
     }
 }
 
@@ -111,13 +136,19 @@ static void on_record(struct streamers *all, struct streamer *s, const struct we
 
     memcpy(&number, m->record.data + m->record.size - sizeof(number), sizeof(number));
     check_number(all, s, m->from, number);
+    s->busy_until_us = all->w->now_us + 1000 * s->work_ms;
     all->records++;
+    all->paced_records += q->pace.window_bytes != 0;
+    all->visited_records += s->library->handle.visited_bytes > 0;
     all->loans += q->credited_bytes > q->taken_bytes;
     if (is_mesh(all)) {
         return;
     }
     s->progress++;
-    if (s->phase == STREAMER_RUNNING &&
+    if (all->second != NULL) {
+        all->second->programs[s->library->node].owed_records++;
+    }
+    if (s->phase == STREAMER_RUNNING && all->shape != STREAMER_TWO_SHUFFLES &&
             (all->shape == STREAMER_RING || s->library->node < all->w->options.nodes)) {
         s->owed_records++;
     }
@@ -125,12 +156,12 @@ static void on_record(struct streamers *all, struct streamer *s, const struct we
 
 static void on_barrier(struct streamers *all, struct streamer *s, const struct weft_message *m)
 {
+    const struct peer_queue *q = peer_inbox_find(&s->library->handle.sink.inbox, m->from);
     struct streamer_peer *peer = &s->peers[m->from];
 
     check_number(all, s, m->from, m->barrier.epoch);
     peer->is_paused = true;
-    peer->credit_at_pause =
-            peer_inbox_find(&s->library->handle.sink.inbox, m->from)->credited_bytes;
+    peer->credit_at_pause = q->credited_bytes;
     if (m->barrier.checkpoint < s->round || !peer->is_listed || s->phase != STREAMER_RUNNING) {
         resume(s, m->from);
         if (m->barrier.checkpoint > s->round) {
@@ -191,16 +222,20 @@ static void check_memory(const struct streamers *all, const struct streamer *s)
     bool is_stopping = s->phase != STREAMER_RUNNING || peer_sink_is_node_stopping(sink);
     size_t limit = PEER_INBOX_BYTES + all->w->options.nodes * 4 * MIB;
 
-    /* A relay lends a window in each second in which it waits for a peer that restarts. */
-    if (!all->has_faults && !is_stopping && all->shape == STREAMER_RELAY) {
+    /* A relay lends a window in each second in which it waits for a peer that restarts.
+     * Without an option, it may then fill its inbox. */
+    if (!all->has_faults && !is_stopping && all->shape == STREAMER_RELAY &&
+            sink->inbox.options != 0) {
         limit = (size_t)12 * MIB;
     }
     expect(s, sink->inbox.queued_bytes <= limit, "has too much in its inbox");
     for (size_t i = 0; i < sink->inbox.count; i++) {
         const struct peer_queue *q = sink->inbox.queues[i];
+        /* The renewal of a pace also returns the credit for everything that has been taken. */
+        bool is_renewed = q->pace.window_bytes != 0 && q->credited_bytes == q->taken_bytes;
 
         expect(s,
-                is_stopping || !q->is_paused ||
+                is_stopping || !q->is_paused || is_renewed ||
                         q->credited_bytes == s->peers[q->node].credit_at_pause,
                 "has lent to a paused sender");
         expect(s, q->received_bytes - q->credited_bytes <= (uint64_t)4 * MIB,
@@ -229,6 +264,9 @@ static int send_record(struct streamers *all, struct streamer *s)
         to = 1 + below(all, all->w->options.nodes);
         to = s->peers[to].is_listed ? to : self;
         size = below(all, 4) == 0 ? sizeof(number) + below(all, 100) : size;
+    }
+    if (all->shape == STREAMER_TWO_SHUFFLES) {
+        to = below(all, 4) == 0 ? 1 + below(all, all->w->options.nodes) : all->hot_node;
     }
     number = all->sent[self][to] + 1;
     memcpy(s->record + size - sizeof(number), &number, sizeof(number));
@@ -292,7 +330,7 @@ static void plan_burst(const struct streamers *all, struct streamer *s)
     bool is_producer = all->shape == STREAMER_RELAY && s->library->node == 1;
     uint64_t most_bytes = below(all, 8) == 0 ? 16 * MIB : MIB;
 
-    if (is_producer || is_eager || (is_mesh(all) && s->bursts > 0)) {
+    if (is_producer || all->second != NULL || is_eager || (is_mesh(all) && s->bursts > 0)) {
         s->owed_records = 1 + below(all, most_bytes) / all->record_bytes;
         s->bursts -= MIN(s->bursts, 1);
         s->must_drain = true;
@@ -305,6 +343,9 @@ static int begin_call(struct streamers *all, struct streamer *s)
     struct peer_call receive = {
             .kind = PEER_CALL_RECEIVE, .timeout_ms = RECEIVE_TIMEOUT_MS, .message = &s->message};
 
+    if (s->library->sibling != NULL) {
+        receive.timeout_ms = 0;
+    }
     if (s->phase == STREAMER_FLUSHING) {
         return library_begin(
                 s->library, &(struct peer_call){.kind = PEER_CALL_FLUSH, .timeout_ms = -1});
@@ -332,35 +373,74 @@ static int begin_call(struct streamers *all, struct streamer *s)
     return library_begin(s->library, &receive);
 }
 
+/* Returns the stage of the program's next call. A program with two handles sends without receiving
+ * until it owes no record. It leaves both stages together, and closes its first handle last. */
+static struct streamers *choose_stage(struct streamers *all, uint64_t node)
+{
+    const struct streamer *first = &all->programs[node];
+    struct streamer *second;
+
+    if (all->second == NULL || first->library->sibling == NULL || first->library->is_sleeping) {
+        return all;
+    }
+    second = &all->second->programs[node];
+    second->must_leave = first->must_leave || first->phase != STREAMER_RUNNING;
+    if (second->library->is_sleeping || first->phase == STREAMER_FLUSHING ||
+            (second->phase == STREAMER_RUNNING && second->owed_records > 0)) {
+        return all->second;
+    }
+    if (first->phase == STREAMER_RUNNING && first->owed_records > 0) {
+        return all;
+    }
+    if (peer_inbox_is_ready(&second->library->handle.sink.inbox) || below(all, 3) == 0) {
+        return all->second;
+    }
+    return all;
+}
+
+/* Returns false if the call sleeps, or the handle has been closed. */
+static bool make_call(struct streamers *all, uint64_t node)
+{
+    struct streamer *s = &all->programs[node];
+    int rc = s->library->is_sleeping ? library_continue(s->library) : begin_call(all, s);
+
+    count_sent(all, s);
+    if (rc == PEER_CALL_SLEEPS) {
+        return false;
+    }
+    if (s->library->call.kind == PEER_CALL_FLUSH) {
+        expect(s, rc == WEFT_OK || all->has_faults, "cannot flush");
+        close_handle(all, node, false);
+        return false;
+    }
+    if (s->library->call.kind == PEER_CALL_SEND) {
+        on_sent(all, s, rc);
+    } else {
+        on_received(all, s, rc);
+    }
+    end_round_if_aligned(all, s);
+    return true;
+}
+
 void streamer_step(struct streamers *all, uint64_t node, unsigned calls)
 {
     struct streamer *s = &all->programs[node];
     bool is_silent = all->w->now_us < s->silent_until_us;
 
     if (!is_silent || !s->is_frozen) {
-        (void)peer_handle_tend(&s->library->handle); /* This stands for the handle's thread. */
+        library_tend(s->library);
     }
     if (is_silent) {
         return;
     }
     for (; calls > 0; calls--) {
-        int rc = s->library->is_sleeping ? library_continue(s->library) : begin_call(all, s);
-
-        count_sent(all, s);
-        if (rc == PEER_CALL_SLEEPS) {
+        if (all->w->now_us < s->busy_until_us || !make_call(choose_stage(all, node), node)) {
             break;
         }
-        if (s->library->call.kind == PEER_CALL_FLUSH) {
-            expect(s, rc == WEFT_OK || all->has_faults, "cannot flush");
-            streamer_stop(all, node, false);
-            return;
-        }
-        if (s->library->call.kind == PEER_CALL_SEND) {
-            on_sent(all, s, rc);
-        } else {
-            on_received(all, s, rc);
-        }
-        end_round_if_aligned(all, s);
     }
-    check_memory(all, s);
+    for (const struct streamers *stage = all; stage != NULL; stage = stage->second) {
+        if (stage->programs[node].library != NULL) {
+            check_memory(stage, &stage->programs[node]);
+        }
+    }
 }

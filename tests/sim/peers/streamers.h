@@ -18,6 +18,9 @@ enum streamer_shape {
     STREAMER_EAGER_MESH, /* The same, but each program keeps sending after its barrier. */
     STREAMER_RING, /* Each sends several MiB to the next, and then passes on what it receives. */
     STREAMER_RELAY, /* The first sends without end, and each further program passes it on. */
+    /* Each sends bursts, and passes on what it receives through a handle of a second stage. Most
+     * records of a stage go to one node, as if a key were hot. */
+    STREAMER_TWO_SHUFFLES,
     STREAMER_SHAPES,
 };
 
@@ -36,12 +39,15 @@ struct streamer_peer {
     bool has_lost; /* LOST has arrived. */
 };
 
+/* A program's use of one handle. */
 struct streamer {
     struct library *library; /* NULL while the program is not running. */
     enum streamer_phase phase;
     bool must_leave;
     uint64_t silent_until_us; /* The program makes no call before this time. */
     bool is_frozen; /* Its handle's thread does not run meanwhile either. */
+    uint64_t work_ms; /* The time that it spends on each record that it receives. */
+    uint64_t busy_until_us;
     uint64_t owed_records; /* It sends so many before it receives again. */
     uint64_t round;
     uint64_t bursts; /* The bursts of records that remain before this round's barrier. */
@@ -56,11 +62,15 @@ struct streamer {
     struct weft_message message;
 };
 
+/* The programs of one stage. */
 struct streamers {
     struct world *w;
     enum streamer_shape shape;
     bool has_faults;
     size_t record_bytes;
+    uint64_t paced_percent; /* The chance that a new handle has WEFT_PEERS_PACE. */
+    uint64_t hot_node;
+    struct streamers *second; /* NULL, except in the first of two shuffles. */
     struct streamer programs[HANDLES_NODES_MAX + 1];
     /* The number of the latest message, indexed by the sending and the receiving node. */
     uint64_t sent[HANDLES_NODES_MAX + 1][HANDLES_NODES_MAX + 1];
@@ -71,6 +81,8 @@ struct streamers {
     uint64_t cuts;
     uint64_t losses;
     uint64_t loans; /* The messages that were taken from a queue with a loan. */
+    uint64_t paced_records;
+    uint64_t visited_records; /* The records that were taken from an inbox that visits had fed. */
     uint64_t overdrafts;
     uint64_t areas;
 };

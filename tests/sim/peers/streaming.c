@@ -21,6 +21,8 @@ const char *const streaming_event_names[STREAMING_EVENTS] = {
         [STREAMING_CUTS] = "cuts aligned",
         [STREAMING_LOSSES] = "notices of a gap",
         [STREAMING_LOANS] = "records taken during a loan",
+        [STREAMING_PACED] = "records received with a pace",
+        [STREAMING_VISITED] = "records taken after a visit from another handle",
         [STREAMING_OVERDRAFTS] = "overdrafts",
         [STREAMING_AREAS] = "areas of shared memory",
 };
@@ -37,6 +39,7 @@ struct world_options streaming_choose(struct streaming *t, struct prng *chance, 
     t->all.shape = (enum streamer_shape)prng_below(chance, STREAMER_SHAPES);
     t->all.has_faults = prng_below(chance, 2) == 0;
     t->all.record_bytes = sizes[prng_below(chance, COUNT_OF(sizes))];
+    t->all.paced_percent = 50 * prng_below(chance, 3);
     options.link.delay_us = 200 + prng_below(chance, 3000);
     options.link.jitter_us = prng_below(chance, 3000);
     options.buffer_bytes = (size_t)256 << 10;
@@ -120,7 +123,8 @@ static bool has_progressed(const struct streaming *t, uint64_t node)
 {
     const struct streamer *s = &t->all.programs[node];
 
-    return !s->must_leave && s->progress >= (t->all.shape < STREAMER_RING ? 2 : 20);
+    return !s->must_leave && s->progress + t->second.programs[node].progress >=
+                                     (t->all.shape < STREAMER_RING ? 2 : 20);
 }
 
 static bool is_complete(const struct streaming *t, uint64_t node)
@@ -187,6 +191,19 @@ static void begin_event(struct streaming *t, enum streaming_event event, uint64_
     }
 }
 
+/* At most one consumer works on its records. The longest work lets its senders' pace lapse. */
+static void change_speeds(struct streaming *t, uint64_t working_node)
+{
+    static const uint64_t work_ms[] = {0, 25, 50, 100, 300, PEER_LINK_PACE_MS + 200};
+
+    for (uint64_t node = 1; node <= nodes_of(t); node++) {
+        t->all.programs[node].work_ms = 0;
+    }
+    if (working_node != 0) {
+        t->all.programs[working_node].work_ms = work_ms[below(t, COUNT_OF(work_ms))];
+    }
+}
+
 /* Each event begins while messages from or to its node are on their way. A third of the events
  * strike during a leave. */
 static void cause_event(struct streaming *t)
@@ -195,12 +212,14 @@ static void cause_event(struct streaming *t)
     uint64_t node = 1 + below(t, nodes_of(t));
 
     (void)await(t, has_traffic, node, "has no traffic");
+    change_speeds(t, 1 + below(t, nodes_of(t)));
     if (below(t, 3) == 0) {
         begin_event(t, STREAMING_LEAVE, node);
         pass_time(t, below(t, below(t, 2) == 0 ? 100 : 600));
     }
     begin_event(t, (enum streaming_event)below(t, kinds), node);
     pass_time(t, below(t, SHORT_FAULT_MS));
+    change_speeds(t, 0);
     world_rejoin(t->all.w, node);
     if (world_is_down(t->all.w, node)) {
         streamer_stop(&t->all, node, true);
@@ -216,6 +235,7 @@ static void check_progress(struct streaming *t)
     }
     for (uint64_t node = 1; node <= nodes_of(t); node++) {
         t->all.programs[node].progress = 0;
+        t->second.programs[node].progress = 0;
     }
     for (uint64_t node = 1; node <= nodes_of(t); node++) {
         t->recovery_ms += await(t, has_progressed, node, "has a peer that hangs");
@@ -231,14 +251,37 @@ static void check_end(struct streaming *t)
     for (uint64_t node = 1; node <= nodes_of(t); node++) {
         (void)await(t, has_exited, node, "has a peer that cannot leave");
     }
-    if (!t->all.has_faults && memcmp(t->all.sent, t->all.received, sizeof(t->all.sent)) != 0) {
-        world_fail(t->all.w, 0, "messages were lost without a fault");
+}
+
+static void conclude_stage(struct streaming *t, const struct streamers *stage)
+{
+    if (!stage->has_faults && memcmp(stage->sent, stage->received, sizeof(stage->sent)) != 0) {
+        world_fail(stage->w, 0, "messages were lost without a fault");
     }
+    t->counts[STREAMING_RECORDS] += stage->records;
+    t->counts[STREAMING_CUTS] += stage->cuts;
+    t->counts[STREAMING_LOSSES] += stage->losses;
+    t->counts[STREAMING_LOANS] += stage->loans;
+    t->counts[STREAMING_OVERDRAFTS] += stage->overdrafts;
+    t->counts[STREAMING_AREAS] += stage->areas;
+    t->counts[STREAMING_PACED] += stage->paced_records;
+    t->counts[STREAMING_VISITED] += stage->visited_records;
+}
+
+static void add_second_stage(struct streaming *t)
+{
+    t->second = t->all;
+    t->all.second = &t->second;
+    t->all.hot_node = 1 + below(t, nodes_of(t));
+    t->second.hot_node = 1 + below(t, nodes_of(t));
 }
 
 void streaming_run(struct streaming *t, struct world *w, size_t events)
 {
     t->all.w = w;
+    if (t->all.shape == STREAMER_TWO_SHUFFLES) {
+        add_second_stage(t);
+    }
     world_run_intervals(w, 1);
     if (!world_within(w, world_agrees, 0, STREAMING_LIMIT_MS)) {
         world_fail(w, 0, "the cluster does not form");
@@ -249,12 +292,9 @@ void streaming_run(struct streaming *t, struct world *w, size_t events)
     }
     check_progress(t);
     check_end(t);
-    t->counts[STREAMING_RECORDS] = t->all.records;
-    t->counts[STREAMING_CUTS] = t->all.cuts;
-    t->counts[STREAMING_LOSSES] = t->all.losses;
-    t->counts[STREAMING_LOANS] = t->all.loans;
-    t->counts[STREAMING_OVERDRAFTS] = t->all.overdrafts;
-    t->counts[STREAMING_AREAS] = t->all.areas;
+    for (const struct streamers *stage = &t->all; stage != NULL; stage = stage->second) {
+        conclude_stage(t, stage);
+    }
     counter_watch_close(&t->counters);
     world_free(w);
 }

@@ -1,6 +1,7 @@
 /* The programs of streamers.h under random leaves and faults. Half of the trials have only leaves
  * and reconnections, and must lose nothing. After the last event, every program must make progress,
- * and then all must be able to leave. */
+ * and then all must be able to leave. None, half or all of the handles are paced, and the consumers
+ * change their speed before each event. */
 #pragma once
 
 #include "tests/sim/peers/counter_watch.h"
@@ -23,6 +24,8 @@ enum streaming_event {
     STREAMING_CUTS,
     STREAMING_LOSSES,
     STREAMING_LOANS,
+    STREAMING_PACED,
+    STREAMING_VISITED,
     STREAMING_OVERDRAFTS,
     STREAMING_AREAS,
     STREAMING_EVENTS,
@@ -33,6 +36,7 @@ extern const char *const streaming_event_names[STREAMING_EVENTS];
 struct streaming {
     struct node_options settings;
     struct streamers all;
+    struct streamers second; /* The second stage of STREAMER_TWO_SHUFFLES. */
     struct counter_watch counters;
     uint64_t slow_node;
     uint64_t stopping_node; /* It has had SIGTERM, or is 0. */
