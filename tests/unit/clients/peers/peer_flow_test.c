@@ -56,7 +56,7 @@ static uint64_t await_loan(uint64_t from)
 
 static void fill_inbox(uint64_t from)
 {
-    while (!peer_inbox_is_full(&h.sink.inbox)) {
+    for (int i = 0; i < PEER_INBOX_BYTES >> 20; i++) {
         deliver(from, LARGE);
     }
 }
@@ -295,7 +295,7 @@ HANDLE_TEST(inbox_that_visits_have_filled_is_reported_and_makes_no_call_give_up)
 {
     become_relay(WEFT_PEERS_ALIGN);
     feed(0, frame_of(SHUFFLE_TAG_PROGRESS, &(struct shuffle_wire_progress){.taken = 0}));
-    while (!peer_inbox_is_full(&h.sink.inbox)) {
+    for (int i = 0; i < PEER_INBOX_BYTES >> 20; i++) {
         deliver_during_visit(&other_receive);
     }
     assert_int_equal(await_loan_of_visit(&other_receive), LIMIT_MS);
