@@ -87,7 +87,7 @@ set(SLOW_TESTS checkpoint_faults_test checkpoint_frames_test checkpoint_links_te
     commits_random_test commits_service_test commits_shared_sinks_test
     files_pipe_test gossip_mixed_test gossip_packets_test gossip_stories_test groups_large_test
     limits_commit_limits_test limits_stream_limits_test monitor_health_test node_joining_test
-    limits_budget_test node_killed_test node_urgent_news_test monitor_pipeline_test
+    limits_budget_test node_killed_test node_urgent_news_test monitor_pipeline_test peers_pace_test
     scenario_run_test streams_placement_random_test streams_placement_stories_test
     streams_random_test streams_records_test streams_session_stories_test
     streams_shared_plain_sinks_test world_faults_test)
