@@ -1,0 +1,191 @@
+"""Paced handles, relays, and threads with several handles, also beside earlier releases."""
+
+import os
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import weft
+from support import ROOT
+from support.c_programs import compile_sources
+from support.cluster import LIMIT_S, ClusterTest, agree
+from support.peers import Handles, records
+from support.programs import FAST, Shared
+from support.released import V0_9, V0_10, released_python, released_weft
+
+ROLES = os.path.join(ROOT, "tests/e2e/peer_roles")
+CLIENTS = "c", "blocking", "asyncio"
+BATCH, BATCHES_PER_MIB = bytes(64 << 10), 16
+
+
+class Libraries(Shared):
+    usual_seconds = 30
+
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.in_c = compile_sources(os.path.join(cls.cluster.dir, "roles"), f"{ROLES}.c",
+                                   "-pthread", "-I", ROOT)
+
+    def start(self, number, client, role, stage, count, **files):
+        program = [self.in_c] if client == "c" else [sys.executable, f"{ROLES}.py", client]
+        return self.start_process([*program, role, stage, str(count)],
+                                  {"WEFT_NODE_SOCKET": self.nodes[number - 1].socket}, **files)
+
+    def open(self, number, stage, wait=2):
+        peers = weft.connect(self.nodes[number - 1].socket).peers(stage, LIMIT_S)
+        self.addCleanup(peers.close)
+        peers.list(wait)
+        return peers
+
+    def in_background(self, function, *arguments):
+        pool = ThreadPoolExecutor(1)
+        self.addCleanup(pool.shutdown, wait=False)
+        return pool.submit(function, *arguments)
+
+    def with_each_client(self, check, *arguments):
+        """The checks mostly sleep, so they run at the same time, each in its own stage."""
+        runs = [self.in_background(check, client, f"{self.stage()}.{client}", *arguments)
+                for client in CLIENTS]
+        for client, run in zip(CLIENTS, runs):
+            with self.subTest(client):
+                run.result(2 * LIMIT_S)
+
+    def count_ahead_of_barrier(self, client, stage, count):
+        with open(self.path(stage), "wb") as taken:
+            consumer = self.start(2, client, "consume", stage, count, stdout=taken)
+        producer = self.start(1, client, "produce", stage, count, stdout=subprocess.PIPE)
+        with producer.stdout:
+            self.assertEqual(producer.stdout.readline(), b"sent\n")
+        ahead = count - os.path.getsize(taken.name)
+        self.assertEqual((producer.wait(LIMIT_S), consumer.wait(LIMIT_S)), (0, 0))
+        return ahead
+
+    def check_pace(self, client, stage):
+        """The buffers could hold all records, whereas the window holds at most 200. A window lapses
+        if the machine stalls for two seconds, so there is a second attempt."""
+        if self.count_ahead_of_barrier(client, stage, 700) >= 350:
+            self.assertLess(self.count_ahead_of_barrier(client, f"{stage}.2", 700), 350)
+
+    def test_few_records_lie_ahead_of_a_paced_barrier(self):
+        self.with_each_client(self.check_pace)
+
+    def check_two_handles(self, client, stage, role):
+        """The flush needs more than the sender's credit, while the reader waits elsewhere."""
+        count = 2 * BATCHES_PER_MIB + 8
+        reader = self.start(2, client, role, stage, count)
+        first, second = self.open(1, stage), self.open(1, f"{stage}.2")
+        for _ in range(count):
+            second.send_to(2, BATCH)
+        second.flush()
+        first.fan_out_barrier([2], 1)
+        self.assertEqual(reader.wait(LIMIT_S), 0)
+
+    def test_waiting_call_serves_its_other_handle(self):
+        self.with_each_client(self.check_two_handles, "read_in_turn")
+
+    def test_handles_of_another_opener_are_served(self):
+        self.with_each_client(self.check_two_handles, "hand_over")
+
+    def check_relay(self, client, stage):
+        """A relay that made a loan every second would never let a send time out."""
+        count, sent = 12 * BATCHES_PER_MIB, 1
+        relay = self.start(2, client, "relay", stage, count)
+        sender, receiver = self.open(1, stage), self.open(3, f"{stage}.2")
+        receiving = self.in_background(records, receiver, 1)
+        sender.send_to(2, BATCH)
+        receiving.result()  # The receiver now belongs to a thread that does not serve it.
+        with self.assertRaises(TimeoutError):
+            while sent < count:
+                sender.send_to(2, BATCH, timeout=3)
+                sent += 1
+        receiving = self.in_background(records, receiver, count - 1)
+        for _ in range(sent, count):
+            sender.send_to(2, BATCH)
+        self.assertEqual(receiving.result().count(BATCH), count - 1)
+        self.assertEqual(relay.wait(LIMIT_S), 0)
+
+    def test_relay_with_two_handles_holds_back_its_sender(self):
+        self.with_each_client(self.check_relay)
+
+    def test_batch_fills_the_inboxes_of_two_relays(self):
+        """The batch needs most of all three inboxes, which loans of 1 MiB a second would take
+        longer than LIMIT_S to fill."""
+        count = 180 * BATCHES_PER_MIB
+        relays = [self.start(2, "c", "ring", self.stage(), count),
+                  self.start(3, "blocking", "ring", self.stage(), count)]
+        peers = self.open(1, self.stage(), 3)
+
+        def send_batch():
+            for _ in range(count):
+                peers.send_to(2, BATCH)
+
+        self.in_background(send_batch).result(LIMIT_S)
+        results = (message for message in peers if message.sender == 3)
+        self.assertEqual(sum(next(results).record == BATCH for _ in range(count)), count)
+        self.assertEqual([relay.wait(LIMIT_S) for relay in relays], [0, 0])
+
+
+class PreviousRelease(ClusterTest, Handles):
+    """Nodes 1 and 2 are new, and nodes 3 and 4 run the earlier release. The senders on nodes 2 and
+    4 use its library."""
+
+    release = V0_10
+    SENDER = """
+        receiver = int(os.environ["RECEIVER"])
+        peers.list(4)
+        try:
+            for count in range(1_000_000):
+                peers.send_to(receiver, b"%4000d" % count)
+        except weft.PeerError:
+            print(count, flush=True)
+            peers.flush()"""
+
+    def setUp(self):
+        super().setUp()
+        self.nodes = [self.start_node(n, **FAST) for n in (1, 2)]
+        self.nodes += [self.start_node(n, weft=released_weft(self.release), **FAST) for n in (3, 4)]
+        agree(self.nodes, [1, 2, 3, 4])
+
+    def check_pace_and_leave(self, number, expected_losses):
+        older = {"PYTHONPATH": released_python(self.release, self.path("older"))}
+        peers = self.open(self.nodes[number - 1], pace=True)
+        senders = {node.number: self.start_peer(node, self.SENDER, RECEIVER=str(number),
+                                                **({} if node.number % 2 else older))
+                   for node in self.nodes if node.number != number}
+        counts, losses = dict.fromkeys(senders, 0), set()
+
+        def note(kind, node, record, _):
+            if kind == "lost":
+                losses.add(node)
+            else:
+                self.assertEqual(int(record), counts[node])
+                counts[node] += 1
+
+        while min(counts.values()) < 1500:  # Each sender needs its credit to be renewed.
+            note(*peers.recv())
+        self.assertEqual(losses, set())
+        peers.leave()
+        for message in peers:
+            note(*message)
+        self.assertEqual(losses, expected_losses)
+        for node in senders.keys() - losses:
+            self.assertEqual(senders[node].communicate(timeout=LIMIT_S),
+                             (b"%d\n" % counts[node], b""))
+
+    def test_paced_handle_on_a_new_node(self):
+        self.check_pace_and_leave(1, set())
+
+    def test_paced_handle_on_an_older_node(self):
+        self.check_pace_and_leave(3, set())
+
+
+class ReleaseV0_9(PreviousRelease):
+    release = V0_9
+
+    def test_paced_handle_on_a_new_node(self):
+        """A leave breaks the streams from nodes of this release."""
+        self.check_pace_and_leave(1, {3, 4})
+
+    def test_paced_handle_on_an_older_node(self):
+        self.assertRaisesRegex(weft.WeftError, "0.9.*upgrade", self.open, self.nodes[2], pace=True)
