@@ -291,7 +291,7 @@ bool peer_inbox_is_ready(const struct peer_inbox *in)
            (in->queued_bytes > 0 && find_next(in) != NULL);
 }
 
-/* Shortens the turn of a paced sender, and returns how much of the chunk is taken after it. The
+/* Sizes the turn of a paced sender, and returns how much of the chunk is taken after it. The
  * records are assumed to have equal sizes. */
 static size_t plan_paced_turn(struct peer_inbox *in, struct peer_queue *q, uint64_t chunk_bytes)
 {
@@ -305,7 +305,7 @@ static size_t plan_paced_turn(struct peer_inbox *in, struct peer_queue *q, uint6
         peer_pace_grow(&q->pace, q->taken_bytes);
     }
     fitting = q->pace.window_bytes / 4 * chunk->records / chunk_bytes;
-    in->turn_messages = (size_t)MIN(fitting + 1, PEER_TURN_MESSAGES);
+    in->turn_messages = (size_t)MIN(fitting + 1, MAX(fitting / 64, PEER_TURN_MESSAGES));
     end = MIN(chunk->read_records + in->turn_messages, chunk->records);
     return (size_t)MAX(chunk_bytes * end / chunk->records, chunk->taken_bytes);
 }

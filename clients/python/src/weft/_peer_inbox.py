@@ -216,7 +216,8 @@ class Inbox:
         if queue.receive != self.receives:
             queue.receive = self.receives
             queue.pace.grow(queue.taken_bytes)
-        count = min(queue.pace.window_bytes // 4 * chunk.records // chunk.size + 1, TURN_MESSAGES)
+        fitting = queue.pace.window_bytes // 4 * chunk.records // chunk.size
+        count = min(fitting + 1, max(fitting // 64, TURN_MESSAGES))
         if chunk.at + count >= len(chunk.messages):
             return count, chunk.size
         return count, max(chunk.size * (chunk.at + count) // chunk.records, chunk.taken_bytes)
