@@ -10,6 +10,8 @@
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/dead_members.h"
+#include "shuffle/data_path/sink_state.h"
+#include "shuffle/data_path/stage.h"
 #include "shuffle/link/info.h"
 #include "shuffle/report.h"
 
@@ -24,6 +26,7 @@ enum {
     PROBE_INTERVAL_MS = 3000, /* The time between unanswered probes. */
     PROBES_MAX = 6, /* With more unanswered probes than this, the node is unhealthy. */
     PROBES_LOSSY_MAX = 25, /* The limit on a network that loses packets. */
+    PEER_STEADY_S = 10, /* A local peer is healthy once it has had its stage open for this long. */
     NAMED_MAX = 5, /* At most this many nodes with slow disks are named. */
     IDS_BYTES = NAMED_MAX * sizeof(", 18446744073709551615"),
 };
@@ -526,6 +529,34 @@ bool node_is_healthy(const struct node *n, struct error *reason)
     }
     mention_limits(n, reason);
     mention_slow_disks(n, reason);
+    return true;
+}
+
+bool node_is_peer_healthy(const struct node *n, struct bytes stage, struct error *reason)
+{
+    const struct shuffle_stage *found = shuffle_stage_find(&n->streams, stage);
+    uint64_t open_s;
+
+    /* The reason of a healthy node already mentions that no seed has answered. */
+    if (!node_is_healthy(n, reason) || node_seeds_never_answered(n)) {
+        return false;
+    }
+    if (found == NULL || found->sink == NULL || !shuffle_sink_is_handle(found->sink)) {
+        (void)error_set(reason, 0, "no program on this node has the stage open as a peer");
+        return false;
+    }
+    if (found->sink->departure != SHUFFLE_DEPARTURE_NONE) {
+        (void)error_set(reason, 0, "the peer on this node is leaving the stage");
+        return false;
+    }
+    open_s = (n->now_ms - found->sink->attached_ms) / 1000;
+    if (open_s < PEER_STEADY_S) {
+        (void)error_set(reason, 0,
+                "the peer on this node has had the stage open for %" PRIu64
+                " of the required %d seconds",
+                open_s, PEER_STEADY_S);
+        return false;
+    }
     return true;
 }
 

@@ -16,6 +16,11 @@ enum {
  * NULL, receives a description of the node's condition in either case. */
 bool node_is_healthy(const struct node *n, struct error *reason);
 
+/* Works like node_is_healthy, but also requires that the same local peer has had `stage` open for
+ * ten seconds, and that a node with seeds has met another node. A rollout can then trust a new
+ * program, which has neither hung nor crashed at its start. */
+bool node_is_peer_healthy(const struct node *n, struct bytes stage, struct error *reason);
+
 /* Records that a peer has refused this node. `key` is the fingerprint of the peer's cluster key,
  * or 0 if the peer belongs to another cluster. */
 void node_note_refusal(struct node *n, const struct addr *from, uint64_t key);
