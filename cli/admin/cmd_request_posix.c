@@ -37,6 +37,7 @@ struct kind {
 
 enum {
     CHECKPOINTS = CLI_VERBS, /* info --checkpoints */
+    PEER_HEALTH, /* health STAGE */
 };
 
 static const struct kind kinds[] = {
@@ -57,10 +58,15 @@ static const struct kind kinds[] = {
         [CLI_KV_WATCH] = {REQUEST_KV_WATCH, "key", NULL},
         [CLI_KEYS_LIST] = {REQUEST_KEYS, "fingerprint", show_keyring},
         [CHECKPOINTS] = {REQUEST_CHECKPOINTS, "epoch", show_checkpoints},
+        /* A node of release 0.10 or earlier ignores the stage, so its answer must not pass. */
+        [PEER_HEALTH] = {REQUEST_HEALTH, "stage", show_health},
 };
 
 static const struct kind *kind_of(const struct cli *cli)
 {
+    if (cli->verb == CLI_HEALTH && cli->arguments_count > 0) {
+        return &kinds[PEER_HEALTH];
+    }
     return &kinds[cli->flag[CLI_CHECKPOINTS].given ? CHECKPOINTS : cli->verb];
 }
 
@@ -84,7 +90,7 @@ static struct request request_of(const struct cli *cli)
         r.stage = bytes_text(cli->arguments[0]);
         /* cli_parse has checked the index. */
         (void)request_read_partition(bytes_text(cli->arguments[1]), &r.partition, NULL);
-    } else if (cli->verb == CLI_FORGET_STAGE) {
+    } else if (cli->verb == CLI_FORGET_STAGE || kind_of(cli) == &kinds[PEER_HEALTH]) {
         r.stage = bytes_text(cli->arguments[0]);
     } else if (cli->verb == CLI_OWNER) {
         r.stage = bytes_text(cli->arguments[0]);

@@ -13,7 +13,6 @@
 #include "node/core/requests/remote.h"
 #include "node/core/state/output.h"
 #include "node/monitor/answers/report_json.h"
-#include "node/monitor/health/health.h"
 #include "node/monitor/metrics/metrics.h"
 #include "node/monitor/pipeline/gather.h"
 #include "node/monitor/programs/sink_reports.h"
@@ -66,11 +65,10 @@ static void request_info(struct node *n, uint32_t client, uint32_t call, const s
 
 static void request_health(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    struct error reason;
-    bool healthy = node_is_healthy(n, &reason);
+    bool is_healthy;
+    char *report = report_health(n, r->stage, &is_healthy);
 
-    (void)r;
-    node_answer_report(n, client, call, healthy ? 0 : 1, report_health(n));
+    node_answer_report(n, client, call, is_healthy ? 0 : 1, report);
 }
 
 static void request_stages(struct node *n, uint32_t client, uint32_t call, const struct request *r)

@@ -316,22 +316,29 @@ char *report_stages(const struct node *n)
     return json_finish(array);
 }
 
-static void add_health(struct json_object *object, const struct node *n)
+/* Returns the verdict. */
+static bool add_health(struct json_object *object, const struct node *n, struct bytes stage)
 {
     struct error reason;
+    bool is_healthy =
+            stage.size > 0 ? node_is_peer_healthy(n, stage, &reason) : node_is_healthy(n, &reason);
 
-    json_add_flag(object, "healthy", node_is_healthy(n, &reason));
+    json_add_flag(object, "healthy", is_healthy);
     json_add_flag(object, "alone", node_is_alone(n));
     json_add_text(object, "reason", reason.text);
     json_add_text_or_null(object, "commit_trouble",
             node_find_trouble(n, &reason) == COMMIT_TROUBLE_NONE ? "" : reason.text);
+    return is_healthy;
 }
 
-char *report_health(const struct node *n)
+char *report_health(const struct node *n, struct bytes stage, bool *is_healthy)
 {
     struct json_object *object = json_object_new_object();
 
-    add_health(object, n);
+    *is_healthy = add_health(object, n, stage);
+    if (stage.size > 0) {
+        json_add_bytes(object, "stage", stage);
+    }
     json_add_text(object, "state", node_state_name(n->state));
     return json_finish(object);
 }
@@ -347,7 +354,7 @@ char *report_info(const struct node *n)
     json_add_digits(object, "generation", n->options.generation);
     json_add_text(object, "version", n->options.version);
     json_add_text(object, "state", node_state_name(n->state));
-    add_health(json_add_object(object, "health"), n);
+    (void)add_health(json_add_object(object, "health"), n, bytes_text(""));
     json_add_number(object, "uptime_ms", n->now_ms - n->life.started_ms);
     json_add_digits_or_null(object, "leader", checkpoint_leader(&n->checkpoint));
     add_gossip(json_add_object(object, "gossip"), n);

@@ -17,8 +17,9 @@ char *report_member(const struct node *n, const struct gossip_member *m);
 /* Describes the whole node, for `weft info`. */
 char *report_info(const struct node *n);
 
-/* Returns the result of the health check, for `weft health`. */
-char *report_health(const struct node *n);
+/* Returns the result of the health check, for `weft health`, and stores its verdict. The check
+ * includes the local peer of `stage`, unless that name is empty. */
+char *report_health(const struct node *n, struct bytes stage, bool *is_healthy);
 
 /* Lists the node's stages, in the same form as report_info. */
 char *report_stages(const struct node *n);
