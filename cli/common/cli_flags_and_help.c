@@ -335,11 +335,14 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "sink is paused, the next checkpoint excludes that node, and the output names it. "
         "Sources that have unacknowledged records for it then fail.",
         "weft barrier"},
-    [CLI_HEALTH] = {"health", "", 0, 0, 5000, 0,
+    [CLI_HEALTH] = {"health", "[STAGE]", 0, 1, 5000, 0,
         "check whether the node is ready",
         "The exit code is 0 if the node is ready, 1 if it is not, and 3 if it does not answer. "
         "A node can be ready while it is alone; to wait for other nodes, use weft members "
         "--wait.\n\n"
+        "With STAGE, the same program must also have been this node's peer of that stage for 10 "
+        "seconds, and a node with seeds must have met another node. Use this check to stop the "
+        "rollout of a broken program.\n\n"
         "The output also reports when the node cannot take part in exactly-once commits, for "
         "example because its disk is full. That does not change the exit code.",
         "weft health && echo ready"},

@@ -468,10 +468,11 @@ static int check_names(const struct cli *cli, struct error *err)
 {
     const struct cli_value *key = &cli->flag[CLI_KEY_FIELD];
     const struct cli_value *name = &cli->flag[CLI_NAME];
-    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV || cli->verb == CLI_PIPE ||
-                     cli->verb == CLI_OWNER || cli->verb == CLI_FORGET_PARTITION ||
-                     cli->verb == CLI_FORGET_STAGE ||
-                     (cli->verb == CLI_STAGES && cli->arguments_count > 0);
+    bool has_stage =
+            cli->verb == CLI_SEND || cli->verb == CLI_RECV || cli->verb == CLI_PIPE ||
+            cli->verb == CLI_OWNER || cli->verb == CLI_FORGET_PARTITION ||
+            cli->verb == CLI_FORGET_STAGE ||
+            ((cli->verb == CLI_STAGES || cli->verb == CLI_HEALTH) && cli->arguments_count > 0);
     const char *stage = has_stage ? cli->arguments[0] : "laminar";
 
     if (key->given && key->number == 0 && !cli_is_number_list(key) && !cli->flag[CLI_CSV].given) {
