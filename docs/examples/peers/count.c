@@ -1,7 +1,11 @@
 /* A streaming count among peers that come and go. docs/learn/peers.md explains each part.
  *
  * Once a second, each copy of this program divides some words among its peers, and sends a barrier
- * after them. It then prints how many words it has received from each peer before that barrier. */
+ * after them. It then prints how many words it has received from each peer before that barrier.
+ *
+ * usage: count [PEERS]
+ *
+ * The first round begins when PEERS copies are running, including this one. The default is 1. */
 #define _POSIX_C_SOURCE 200809L
 
 #include <inttypes.h>
@@ -248,6 +252,22 @@ static void wait_for_node(void)
     weft_node_close(node);
 }
 
+/* A copy that began before it has met the others would own every word. */
+static void wait_for_peers(struct counter *counter, size_t wanted)
+{
+    weft_peers_set_timeout(counter->peers, ROUND_MS);
+    while (!is_stopping) {
+        int result = weft_peers_list(
+                counter->peers, wanted, counter->nodes, PEERS_MAX, &counter->node_count);
+
+        if (result != WEFT_AGAIN) {
+            require_ok(counter, result);
+            return;
+        }
+        fprintf(stderr, "count: waiting until %zu copies are running\n", wanted);
+    }
+}
+
 /* Leaves the list of peers, and receives the words that are still on their way. */
 static void leave(struct counter *counter)
 {
@@ -266,10 +286,23 @@ static void leave(struct counter *counter)
     }
 }
 
-int main(void)
+static size_t parse_peer_count(int argc, char **argv)
+{
+    char *end;
+    unsigned long count = strtoul(argc > 1 ? argv[1] : "1", &end, 10);
+
+    if (argc > 2 || *end != '\0' || count < 1 || count > PEERS_MAX) {
+        fprintf(stderr, "usage: count [PEERS], where PEERS is between 1 and %d\n", PEERS_MAX);
+        exit(EXIT_FAILURE);
+    }
+    return count;
+}
+
+int main(int argc, char **argv)
 {
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
     struct counter counter = {.round = 1};
+    size_t wanted = parse_peer_count(argc, argv);
 
     wait_for_node();
     if (sigaction(SIGINT, &action, NULL) != 0 || sigaction(SIGTERM, &action, NULL) != 0) {
@@ -277,6 +310,7 @@ int main(void)
         return EXIT_FAILURE;
     }
     counter.peers = weft_peers_open_with(NULL, "count", WEFT_PEERS_WATCH | WEFT_PEERS_PACE);
+    wait_for_peers(&counter, wanted);
     while (!is_stopping) {
         list_peers(&counter);
         send_round(&counter);
