@@ -328,6 +328,9 @@ static bool add_health(struct json_object *object, const struct node *n, struct 
     json_add_text(object, "reason", reason.text);
     json_add_text_or_null(object, "commit_trouble",
             node_find_trouble(n, &reason) == COMMIT_TROUBLE_NONE ? "" : reason.text);
+    if (node_find_join_trouble(n, &reason)) {
+        json_add_text(object, "join_trouble", reason.text);
+    }
     return is_healthy;
 }
 

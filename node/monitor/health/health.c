@@ -21,6 +21,7 @@ enum {
     REFUSED_INTERVALS = 20,
     /* For this long after the start, a sender with an unknown key may be the node's own cluster. */
     CHALLENGE_WINDOW_MS = 60000,
+    REFUSAL_RECENT_MS = 75000, /* A sender that is still refused is logged again after a minute. */
     LOST_TEXT_BYTES = 400, /* The room for the names of lost members. */
     CONNECTED_MS = 10000, /* No probe is sent for this long after a peer has connected. */
     PROBE_INTERVAL_MS = 3000, /* The time between unanswered probes. */
@@ -313,6 +314,33 @@ static struct lost find_lost(const struct node *n)
 bool node_seeds_never_answered(const struct node *n)
 {
     return n->options.has_seeds && node_is_alone(n) && n->gossip.counters.exchanges == 0;
+}
+
+bool node_find_join_trouble(const struct node *n, struct error *reason)
+{
+    char address[ADDR_TEXT_BYTES];
+
+    for (size_t i = 0; i < NODE_UNKNOWN_SENDERS_MAX; i++) {
+        const struct node_unknown_sender *s = &n->unknown_senders.logged[i];
+        const struct gossip_member *m;
+
+        if (s->why == NULL || n->now_ms >= s->logged_ms + REFUSAL_RECENT_MS) {
+            continue;
+        }
+        m = gossip_versions_member(&n->gossip.versions, &s->from);
+        if (m == NULL || !m->is_live) {
+            (void)error_set(reason, 0, "this node has refused traffic from %s, because %s",
+                    addr_format(&s->from, address), s->why);
+            return true;
+        }
+    }
+    if (!node_seeds_never_answered(n)) {
+        return false;
+    }
+    (void)error_set(reason, 0, "no seed has answered yet%s",
+            n->options.has_unresolved_seeds ? ", and a name in cluster.seed cannot be resolved"
+                                            : "");
+    return true;
 }
 
 static void explain_alone(const struct node *n, const char *more, struct error *reason)

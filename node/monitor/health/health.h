@@ -34,6 +34,10 @@ bool node_should_challenge_sender(struct node *n, const struct addr *from, uint6
 /* Returns true if the node has seeds and none has ever answered. */
 bool node_seeds_never_answered(const struct node *n);
 
+/* Returns true, and sets `reason`, if this node knows why other nodes may be missing from its
+ * cluster: it has recently refused their traffic, or none of its seeds has answered. */
+bool node_find_join_trouble(const struct node *n, struct error *reason);
+
 /* Restarts the check that peers can connect, because the node advertises a new shuffle address. */
 void node_reset_probes(struct node *n);
 
