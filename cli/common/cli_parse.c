@@ -355,12 +355,15 @@ static int check_arguments(const struct cli *cli, struct error *err)
 static int check_program(const struct parse *p)
 {
     const struct cli *cli = p->cli;
+    const struct cli_verb *verb = &cli_verbs[cli->verb];
 
     if ((cli->verb == CLI_RUN || cli->verb == CLI_DEV) &&
             cli->arguments_count > p->words_after_dashes) {
-        return error_set(p->err, ERR_INVALID, "unexpected argument \"%s\"; usage: weft %s%s %s",
-                cli->arguments[0], cli_verbs[cli->verb].name,
-                cli->verb == CLI_RUN ? " -c FILE" : "", cli_verbs[cli->verb].arguments);
+        return error_set(p->err, ERR_INVALID,
+                "unexpected argument \"%s\"; to run it as a program, put -- before it: weft %s -- "
+                "%s; usage: weft %s%s %s",
+                cli->arguments[0], verb->name, cli->arguments[0], verb->name,
+                cli->verb == CLI_RUN ? " -c FILE" : "", verb->arguments);
     }
     return 0;
 }
@@ -714,6 +717,10 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
             p.words--;
         }
         rc = find_verb(&p);
+    } else if (p.words > 1 && (strcmp(p.argv[0], "dev") == 0 || strcmp(p.argv[0], "run") == 0)) {
+        /* The rejected flag is probably meant for a program that lacks its `--`. */
+        (void)find_verb(&p);
+        (void)check_program(&p);
     }
     if (rc != 0 || !cli->has_verb) {
         return rc;
@@ -722,8 +729,8 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
     if (cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given) {
         return rc;
     }
-    if (rc == 0) {
-        rc = check_program(&p);
+    if (check_program(&p) != 0) {
+        return ERR_INVALID;
     }
     for (size_t i = 0; rc == 0 && i < COUNT_OF(checks); i++) {
         rc = checks[i](cli, err);
