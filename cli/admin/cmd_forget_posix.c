@@ -23,7 +23,7 @@ static int fetch_view(const struct cli *cli, struct json_object **view)
     *view = NULL;
     if (code == CLI_EXIT_DONE) {
         client_call(&client, &request);
-        if (client_wait_full_answer(&client, deadline_ms, &answer, NULL) == 0) {
+        if (cmd_await_answer(cli, &client, deadline_ms, &answer, NULL) == 0) {
             *view = json_parse(answer.json);
         }
         client_close(&client);

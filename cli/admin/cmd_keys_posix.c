@@ -13,6 +13,7 @@
 #include "api/client_posix.h"
 #include "base/keyring.h"
 #include "cli/common/progress_posix.h"
+#include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
 #include "conf/key_file_posix.h"
 
@@ -171,10 +172,12 @@ static int install_keys(struct change *c)
 int cmd_keys_change(const struct cli *cli)
 {
     struct change c = {.cli = cli, .deadline_ms = cmd_deadline_ms(cli)};
+    char socket[CONF_SOCKET_BYTES];
     int code;
 
     (void)prctl(PR_SET_DUMPABLE, 0); /* a core file would contain keys */
     progress_init(&c.progress, !cli->flag[CLI_QUIET].given, false);
+    progress_watch_node(&c.progress, settings_peek_socket(cli, socket));
     if (cli->verb == CLI_KEYS_USE) {
         code = change(&c, REQUEST_KEYS_USE, cli->arguments[0], used);
     } else if (cli->verb == CLI_KEYS_REMOVE) {

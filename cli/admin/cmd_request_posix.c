@@ -129,7 +129,7 @@ int cmd_ask(const struct cli *cli, const struct request *request, const char *fi
         return code;
     }
     client_call(client, request);
-    rc = client_wait_full_answer(client, deadline_ms, answer, &err);
+    rc = cmd_await_answer(cli, client, deadline_ms, answer, &err);
     if (rc != 0) {
         code = fail_call(cli, rc, &err);
     } else if (!answer_has_field(answer->json, field)) {
@@ -182,13 +182,13 @@ static uint64_t deadline_of(const struct cli *cli)
 }
 
 /* Waits for a leaving node to exit, which closes the connection. */
-static int wait_for_end(struct client *client, uint64_t deadline_ms)
+static int wait_for_end(const struct cli *cli, struct client *client, uint64_t deadline_ms)
 {
     struct client_answer more;
     int rc = 0;
 
     while (rc == 0) {
-        rc = client_wait_answer(client, deadline_ms, &more, NULL);
+        rc = cmd_await_answer(cli, client, deadline_ms, &more, NULL);
     }
     return rc == CLIENT_TIMED_OUT ? rc : 0;
 }
@@ -216,7 +216,7 @@ static int request(const struct cli *cli, const struct request *request)
             code = print_answer(cli, &answer);
         }
         if (cli->verb == CLI_LEAVE && code == CLI_EXIT_DONE &&
-                wait_for_end(&client, deadline_ms) != 0) {
+                wait_for_end(cli, &client, deadline_ms) != 0) {
             code = cmd_timed_out(cli);
         }
         client_close(&client);
@@ -252,10 +252,11 @@ bool cmd_wait(
 {
     uint64_t pause_ms = (client_now_ms() - began_ms) / REPEAT_FRACTION;
 
-    /* The sentence contains ages that change all the time, so one message is enough. */
-    if (!progress->is_reported) {
-        progress_wait(progress, began_ms, bytes_text(sentence));
+    /* After such a gap, the latest message is about a slow answer, and must be corrected. */
+    if (client_now_ms() >= progress->asked_ms + CMD_REPORT_MS) {
+        progress->is_reported = false;
     }
+    progress_wait(progress, began_ms, bytes_text(sentence));
     progress_tick(progress, client_now_ms());
     (void)poll(NULL, 0, (int)MIN(MAX(pause_ms, REPEAT_MIN_MS), REPEAT_MAX_MS));
     progress_clear(progress);
@@ -315,10 +316,12 @@ static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t de
     uint64_t began_ms = client_now_ms();
     uint64_t answer_by_ms = deadline_ms;
     char missing[MISSING_BYTES];
+    char socket[CONF_SOCKET_BYTES];
     struct progress progress;
     int code = CLI_EXIT_DONE;
 
     progress_init(&progress, !cli->flag[CLI_QUIET].given, false);
+    progress_watch_node(&progress, settings_peek_socket(cli, socket));
     while (code == CLI_EXIT_DONE) {
         code = cmd_ask(cli, &request, kind->field, answer_by_ms, client, answer);
         if (code != CLI_EXIT_DONE || !are_missing(cli, goal, answer, missing)) {

@@ -17,7 +17,7 @@ struct client_answer;
 enum {
     CMD_GRACE_MS = 2000, /* time allowed for a starting node to open its socket */
     CMD_RETRY_MS = 50,
-    CMD_REPORT_MS = 10000, /* a wait for the node is reported after this time */
+    CMD_REPORT_MS = 5000, /* a wait for the node is reported after this time */
 };
 
 /* Opens /dev/null in place of each closed standard stream. Otherwise the next file to be opened,
@@ -62,6 +62,10 @@ int cmd_timed_out(const struct cli *cli);
  * CMD_GRACE_MS. If the node accepts no connection, every command retries until the
  * deadline. */
 int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *client);
+
+/* Works like client_wait_full_answer, but reports a wait that lasts longer than CMD_REPORT_MS. */
+int cmd_await_answer(const struct cli *cli, struct client *client, uint64_t deadline_ms,
+        struct client_answer *answer, struct error *err);
 
 /* Returns the command's deadline on the clock of client_now_ms, or UINT64_MAX if it has none. */
 uint64_t cmd_deadline_ms(const struct cli *cli);

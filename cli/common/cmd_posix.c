@@ -13,10 +13,12 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
+#include "base/deadline.h"
 #include "base/stop_requests.h"
 #include "base/text/columns.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
+#include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/start_hint_posix.h"
 
@@ -256,6 +258,32 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
     }
     return cmd_fail(CLI_EXIT_NO_NODE, "%s%s (waited %s)", err.text, hint,
             format_ms(client_now_ms() - began_ms, waited));
+}
+
+int cmd_await_answer(const struct cli *cli, struct client *client, uint64_t deadline_ms,
+        struct client_answer *answer, struct error *err)
+{
+    struct progress progress = {.is_wanted = !cli->flag[CLI_QUIET].given};
+    const char *event = missing_event(cli);
+    uint64_t began_ms = client_now_ms();
+    uint64_t report_ms = began_ms + CMD_REPORT_MS;
+    char socket[CONF_SOCKET_BYTES];
+    struct error sentence;
+
+    (void)error_set(
+            &sentence, 0, "still waiting: %s", event != NULL ? event : "no answer has arrived");
+    progress_wait(&progress, began_ms, bytes_text(sentence.text));
+    for (;;) {
+        int rc = client_wait_full_answer(
+                client, deadline_earlier(deadline_ms, report_ms), answer, err);
+
+        if (rc != CLIENT_TIMED_OUT || deadline_ms <= report_ms) {
+            return rc;
+        }
+        progress.socket = settings_peek_socket(cli, socket);
+        progress_tick(&progress, client_now_ms());
+        report_ms = client_now_ms() + PROGRESS_LONG_MS;
+    }
 }
 
 uint64_t cmd_deadline_ms(const struct cli *cli)

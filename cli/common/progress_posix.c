@@ -1,13 +1,21 @@
 #include "cli/common/progress_posix.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <termios.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
+#include "base/macros.h"
 #include "base/text/format.h"
+#include "base/text/read_json.h"
 #include "cli/common/cmd.h"
+
+enum {
+    ANSWER_MS = 1000,
+};
 
 void progress_init(struct progress *p, bool is_wanted, bool is_typed)
 {
@@ -75,12 +83,89 @@ static bool needs_message(const struct progress *p)
     return p->is_truncated || !is_shown(p);
 }
 
-/* Prints the reason for a wait, unless the previous message already gave it. */
-static void report_reason(struct progress *p, const char *sentence)
+void progress_watch_node(struct progress *p, const char *socket)
 {
-    if (!p->is_reported || strcmp(sentence, p->reported.text) != 0) {
+    p->socket = socket;
+    if (p->is_wanted && socket != NULL) {
+        p->waits_ms = client_now_ms();
+    }
+}
+
+static void add_clause(struct error *cause, const char *prefix, struct bytes text)
+{
+    size_t used = strlen(cause->text);
+
+    if (text.size > 0) {
+        (void)snprintf(cause->text + used, sizeof(cause->text) - used, "; %s%.*s", prefix,
+                (int)text.size, (const char *)text.data);
+    }
+}
+
+struct error progress_ask_cause(const char *socket)
+{
+    struct error cause = {.text = ""};
+    struct client_answer answer;
+    struct client client;
+    int rc;
+
+    if (client_connect(&client, socket, NULL) != 0) {
+        return cause;
+    }
+    client_call(&client, &(struct request){.command = REQUEST_HEALTH});
+    rc = client_wait_full_answer(&client, client_now_ms() + ANSWER_MS, &answer, NULL);
+    if (rc == CLIENT_TIMED_OUT) {
+        (void)error_set(&cause, 0, "; the node does not answer, and may be paused or overloaded");
+    } else if (rc == 0) {
+        struct json_object *health = json_parse(answer.json);
+
+        if (!json_flag(health, "healthy")) {
+            add_clause(&cause, "weft health reports: ", json_text(health, "reason"));
+        }
+        add_clause(&cause, "", json_text(health, "join_trouble"));
+        add_clause(&cause, "", json_text(health, "commit_trouble"));
+        json_close(health);
+    }
+    client_close(&client);
+    return cause;
+}
+
+/* Skips a number with a unit of time, such as "12.0 s" or "3m", if the text begins with one. */
+static const char *skip_duration(const char *text)
+{
+    static const char *const units[] = {" ms", " s", "s", "m", "h", "d"};
+    const char *unit = text + strspn(text, "0123456789.");
+
+    for (size_t i = 0; i < COUNT_OF(units); i++) {
+        size_t size = strlen(units[i]);
+
+        if (unit > text && strncmp(unit, units[i], size) == 0 &&
+                !isalnum((unsigned char)unit[size])) {
+            return unit + size;
+        }
+    }
+    return text;
+}
+
+/* Compares two sentences without their durations, which grow although nothing has happened. */
+static bool is_same_reason(const char *a, const char *b)
+{
+    for (;; a++, b++) {
+        a = skip_duration(a);
+        b = skip_duration(b);
+        if (*a != *b || *a == '\0') {
+            return *a == *b;
+        }
+    }
+}
+
+/* Prints the reason for a wait, unless the previous message already gave it. */
+static void report_reason(struct progress *p, const char *sentence, const char *cause)
+{
+    if (!p->is_reported || !is_same_reason(sentence, p->reported.text) ||
+            !is_same_reason(cause, p->cause.text)) {
         erase_line(p);
-        cmd_notice("%s", sentence);
+        cmd_notice("%s%s", *sentence == '\0' ? "waiting for the local node" : sentence, cause);
+        (void)error_set(&p->cause, 0, "%s", cause);
         (void)error_set(&p->reported, 0, "%s", sentence);
         p->is_reported = true;
     }
@@ -98,17 +183,25 @@ void progress_wait(struct progress *p, uint64_t now_ms, struct bytes sentence)
 void progress_tick(struct progress *p, uint64_t now_ms)
 {
     uint64_t long_ms = p->is_typed ? PROGRESS_TYPED_MS : PROGRESS_LONG_MS;
+    struct error cause = {.text = ""};
 
-    if (p->waits_ms != 0 && now_ms >= p->waits_ms + long_ms && needs_message(p)) {
-        report_reason(p, p->waiting.text);
-        p->waits_ms = 0;
+    if (p->waits_ms == 0 || now_ms < MAX(p->waits_ms, p->asked_ms) + long_ms) {
+        return;
+    }
+    p->asked_ms = now_ms;
+    if (p->socket != NULL) {
+        cause = progress_ask_cause(p->socket);
+    }
+    if (cause.text[0] != '\0' || p->cause.text[0] != '\0' ||
+            (p->waiting.text[0] != '\0' && needs_message(p))) {
+        report_reason(p, p->waiting.text, cause.text);
     }
 }
 
 void progress_stall(struct progress *p, const char *sentence)
 {
     if (p->is_wanted && needs_message(p)) {
-        report_reason(p, sentence);
+        report_reason(p, sentence, "");
     }
 }
 

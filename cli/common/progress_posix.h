@@ -3,8 +3,9 @@
  * On a terminal the line is rewritten in place when it changes, at most every
  * PROGRESS_MS, and removed before any other output. There is no line where it would
  * overwrite what the user types: if standard input is the terminal, if the command runs
- * in the background, or if a pager reads single keys. A long wait is reported once as a
- * message, unless the line shows its whole reason. */
+ * in the background, or if a pager reads single keys. A long wait is reported as a
+ * message, unless the line shows its whole reason, and again when that reason changes. The message
+ * includes any fault that the local node knows of, because that is often the cause. */
 #pragma once
 
 #include "base/bytes.h"
@@ -35,14 +36,25 @@ struct progress {
     char line[PROGRESS_LINE_BYTES]; /* The text that is on the terminal, or "" if there is none. */
     struct progress_sample samples[PROGRESS_SAMPLES]; /* newest first */
     size_t samples_count;
-    /* When the reason in `waiting` became due for a report; 0 if there is nothing to report. */
+    /* When the wait began, or 0 if there is no wait to report. */
     uint64_t waits_ms;
     struct error waiting; /* the current reason for waiting */
     struct error reported; /* the reason that was last printed as a message */
+    const char *socket; /* The node that is asked for the cause of a long wait, or NULL. */
+    uint64_t asked_ms; /* When the reason and its cause were last checked. */
+    struct error cause; /* The clauses that followed `reported` in its message. */
 };
 
 /* `is_typed` means that the command reads its input from a terminal. */
 void progress_init(struct progress *p, bool is_wanted, bool is_typed);
+
+/* Begins a wait that has no reason yet, and is reported only if the node at `socket` has a fault.
+ * Later waits ask that node too. `socket` is borrowed, and nothing happens if it is NULL. */
+void progress_watch_node(struct progress *p, const char *socket);
+
+/* Returns the faults of a node as clauses that each begin with "; ", or "" if it has none. Waits at
+ * most a second for the node. */
+struct error progress_ask_cause(const char *socket);
 
 /* Shows a sentence on the line at once. */
 void progress_show(struct progress *p, struct bytes sentence);

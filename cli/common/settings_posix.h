@@ -29,6 +29,10 @@ uint64_t settings_align_timeout_ms(const struct cli *cli);
 /* Prints a warning if $WEFT_NODE_SOCKET overrides a different socket in the file of --config. */
 void settings_warn_of_overridden_socket(const struct cli *cli);
 
+/* Like settings_socket, but prints nothing. Returns `path`, or NULL if it is unknown or if the
+ * settings come from a pipe, which can be read only once. */
+const char *settings_peek_socket(const struct cli *cli, char path[static CONF_SOCKET_BYTES]);
+
 /* If the command would connect to a node of `weft dev`, waits until that cluster has
  * started (see socket_path_await). */
 void settings_await_node(const struct cli *cli);

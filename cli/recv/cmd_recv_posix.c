@@ -4,12 +4,12 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include "api/client_posix.h"
 #include "api/fields.h"
 #include "cli/common/cmd.h"
 #include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/recv/standby_posix.h"
-#include "clients/c/stream_posix.h"
 
 enum {
     ANSWER_MS = 2000,
@@ -62,7 +62,7 @@ static int check_node_names_senders(const struct cli *cli, uint64_t deadline_ms)
         return code;
     }
     client_call(&client, &(struct request){.command = REQUEST_INFO});
-    rc = client_wait_full_answer(&client, deadline_ms, &answer, &err);
+    rc = cmd_await_answer(cli, &client, deadline_ms, &answer, &err);
     if (rc == CLIENT_TIMED_OUT) {
         code = cmd_timed_out(cli);
     } else if (rc != 0) {
@@ -97,6 +97,7 @@ static void begin_attempt(struct driver *d, uint64_t deadline_ms)
     d->committer.lifecycle.deadline_ms = deadline_ms;
     d->request_deadline_ms = deadline_ms;
     progress_init(&d->progress, d->options.shows_progress, false);
+    progress_watch_node(&d->progress, d->options.socket);
 }
 
 /* With --follow there is no run that could be resumed. */
@@ -131,8 +132,8 @@ static int ask_node(void *context, struct client *client)
     if (rc != CLI_EXIT_DONE) {
         return rc;
     }
-    rc = stream_ask(client, &(struct request){.command = REQUEST_OUTCOME}, d->request_deadline_ms,
-            &answer, &err);
+    client_call(client, &(struct request){.command = REQUEST_OUTCOME});
+    rc = cmd_await_answer(d->cli, client, d->request_deadline_ms, &answer, &err);
     if (rc != 0) {
         return rc == CLIENT_TIMED_OUT ? cmd_timed_out(d->cli)
                                       : cmd_fail(CLI_EXIT_NO_NODE, "%s", err.text);
@@ -294,7 +295,9 @@ int cmd_recv(const struct cli *cli)
 {
     const struct cli_value *flag = cli->flag;
     bool commits = flag[CLI_COMMIT_TO].given;
+    char socket[CONF_SOCKET_BYTES];
     struct recv_options options = {
+            .socket = settings_peek_socket(cli, socket),
             .stage = cli->arguments[0],
             .sources = cli_sources(cli),
             .workers = (uint32_t)flag[CLI_WORKERS].number,

@@ -752,6 +752,7 @@ int recv_run(int fd, const struct recv_options *options)
     }
     output_init(&r.output, options->mode);
     progress_init(&r.progress, options->shows_progress, false);
+    progress_watch_node(&r.progress, options->socket);
     weft_sink_set_timeout(r.sink, 0);
     weft_sink_on_event(r.sink, on_sink_event, &r);
     if (r.files != NULL) {

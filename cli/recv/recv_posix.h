@@ -30,6 +30,7 @@ enum {
 struct cli;
 
 struct recv_options {
+    const char *socket; /* The node that is asked for the cause of a wait, or NULL. */
     const char *stage;
     uint32_t sources; /* The input ends after this many sources, or never if this is 0. */
     uint32_t workers; /* The number of sinks that must attach to this node first, or 0. */

@@ -22,6 +22,7 @@
 
 #include "api/client_posix.h"
 #include "base/text/format.h"
+#include "cli/common/progress_posix.h"
 #include "cli/common/show.h"
 #include "cli/run/dev_cluster_posix.h"
 #include "cli/run/programs_posix.h"
@@ -232,12 +233,25 @@ static int explain_failed_start(const struct dev *d, unsigned node, struct error
             (int)strcspn(last, "\n"), last);
 }
 
+static void report_slow_start(const struct dev *d, unsigned node)
+{
+    char path[DEV_PATH_BYTES];
+
+    if (!d->programs.cli->flag[CLI_QUIET].given) {
+        struct error cause = progress_ask_cause(dev_cluster_socket(&d->cluster, node, path));
+
+        cmd_notice("waiting for node %u to find the other nodes%s", node, cause.text);
+    }
+}
+
 /* Returns 0 when every node sees all others, the number of a stop signal, or an error. */
 static int start_cluster(struct dev *d, struct error *err)
 {
     uint64_t deadline_ms = client_now_ms() + SOCKET_PATH_START_MS;
     unsigned count = d->cluster.nodes_count;
+    uint64_t report_ms = client_now_ms() + CMD_REPORT_MS;
     unsigned waiting_for = 1;
+    unsigned reported = 0;
     char word[WORD_BYTES];
     int number;
 
@@ -256,6 +270,10 @@ static int start_cluster(struct dev *d, struct error *err)
             if (waiting_for++ == count) {
                 return 0;
             }
+        }
+        if (client_now_ms() >= report_ms && reported != waiting_for) {
+            report_slow_start(d, waiting_for);
+            reported = waiting_for;
         }
         if (client_now_ms() >= deadline_ms) {
             return error_set(err, ERR_IO,
@@ -357,7 +375,7 @@ static void watch_nodes(struct dev *d, FILE *out)
     (void)fflush(out);
 }
 
-/* Returns the exit code of the first copy that fails, or 0. */
+/* Returns the exit code of the copy that most likely failed first, or 0. */
 static int run_programs(struct dev *d)
 {
     char paths[CLI_DEV_NODES_MAX][DEV_PATH_BYTES];

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
+#include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/run/programs_posix.h"
 #include "node/daemon/notify_posix.h"
@@ -70,8 +71,13 @@ static void wait_for_event(struct supervised *s)
 }
 
 /* Returns 0 once the node is active, or else the exit code of the command. */
-static int wait_for_node(struct supervised *s)
+static int wait_for_node(struct supervised *s, const char *socket)
 {
+    struct progress progress = {
+            .is_wanted = !s->programs.cli->flag[CLI_QUIET].given, .socket = socket};
+
+    progress_wait(&progress, client_now_ms(),
+            bytes_text("waiting for the node to become active before starting the program"));
     for (;;) {
         wait_for_event(s);
         if (s->programs.fatal_signal != 0) {
@@ -84,6 +90,7 @@ static int wait_for_node(struct supervised *s)
         if (s->programs.is_node_active) {
             return 0;
         }
+        progress_tick(&progress, client_now_ms());
     }
 }
 
@@ -106,7 +113,7 @@ static void stop_node(struct supervised *s)
 
 static int supervise(struct supervised *s, const char *socket)
 {
-    int code = wait_for_node(s);
+    int code = wait_for_node(s, socket);
 
     if (code == 0) {
         programs_start(&s->programs, &socket, 1);

@@ -7,6 +7,7 @@
 #include "api/client_posix.h"
 #include "base/text/read_json.h"
 #include "cli/common/cmd.h"
+#include "cli/common/progress_posix.h"
 #include "kv/node_keys.h"
 
 enum {
@@ -78,7 +79,10 @@ static void report(const char *socket, struct bytes key, char reported[static LI
     char line[LINE_BYTES] = "";
 
     if (json_number(group, "joining") > 0 && json_text(group, "wait").size > 0) {
+        struct error cause = progress_ask_cause(socket);
+
         describe(group, line);
+        append(line, "", bytes_text(cause.text));
         if (strcmp(line, reported) != 0) {
             cmd_notice("%s", line);
             memcpy(reported, line, LINE_BYTES);

@@ -776,6 +776,7 @@ int send_run(int fd, const struct send_options *options)
     s.files.context = &s;
     progress_init(
             &s.progress, options->shows_progress, send_input_include_terminal(&options->files));
+    progress_watch_node(&s.progress, options->socket);
     if (options->files.spool != NULL && !options->files.spool->is_pipe_output) {
         options->files.spool->report =
                 (struct spool_report){.print = print_input_message, .context = &s};

@@ -111,7 +111,8 @@ class LateNode(ClusterTest):
                          rb"1 of 2 members .* node 2 \(n2, .* (is dead|stopped)")
         self.cluster.node(2, seeds=[a.gossip_addr()]).start()
         self.assertEqual(waiting.wait(60), OK)
-        self.assertEqual(waiting.stderr.read(), b"")
+        for line in waiting.stderr:  # A slow start is reported as a change.
+            self.assertRegex(line, rb"1 of 2 members .* node 2 ")
 
     def test_it_says_where_and_how_long_it_has_waited(self):
         node = self.cluster.node(1)

@@ -115,3 +115,28 @@ TEST(the_progress_line_has_the_last_rate_and_one_row)
         assert_string_equal(p.output, ROWS[i].text);
     }
 }
+
+static int wait_with_growing_ages(struct client *client, const void *options)
+{
+    static const char *const reasons[] = {"1 sink for 900 ms", "1 sink for 12.0 s",
+            "2 sinks for 1m 02s", "2 sinks for 1h 00m", "3 sinks for 1h 00m"};
+    struct progress p;
+
+    (void)client;
+    (void)options;
+    progress_init(&p, true, false);
+    for (uint64_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++) {
+        progress_wait(&p, 1, bytes_text(reasons[i]));
+        progress_tick(&p, 1 + (i + 1) * PROGRESS_LONG_MS);
+    }
+    return 0;
+}
+
+TEST(a_reason_is_not_repeated_when_only_its_duration_has_changed)
+{
+    struct peer p;
+
+    peer_start(&p, wait_with_growing_ages, NULL);
+    peer_expect_end(
+            &p, 0, "weft: 1 sink for 900 ms\nweft: 2 sinks for 1m 02s\nweft: 3 sinks for 1h 00m\n");
+}
