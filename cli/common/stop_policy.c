@@ -2,6 +2,14 @@
 
 #include <assert.h>
 
+/* The exit codes with which a shell reports that a signal has ended a program. */
+enum {
+    CODE_SIGNAL = 128,
+    CODE_ABORTED = CODE_SIGNAL + 6,
+    CODE_BROKEN_PIPE = CODE_SIGNAL + 13,
+    CODE_SIGNAL_MAX = CODE_SIGNAL + 31,
+};
+
 static void enter(struct stop_policy *p, enum stop_state state, uint64_t escalate_ms)
 {
     p->state = state;
@@ -68,6 +76,17 @@ void stop_policy_start(struct stop_policy *p)
     p->running++;
 }
 
+/* A dying program closes its sockets before its exit is reported, so the programs that fail in
+ * consequence can be reported first. Among failures that happen together, the one with the highest
+ * rank is the likeliest cause. A program that aborts may itself be reacting to an error. */
+static int rank_as_cause(int code)
+{
+    if (code <= CODE_SIGNAL || code > CODE_SIGNAL_MAX || code == CODE_BROKEN_PIPE) {
+        return 0;
+    }
+    return code == CODE_ABORTED ? 1 : 2;
+}
+
 void stop_policy_exit(struct stop_policy *p, uint64_t now_ms, int code, bool died_of_interrupt)
 {
     assert(p->running > 0);
@@ -78,7 +97,8 @@ void stop_policy_exit(struct stop_policy *p, uint64_t now_ms, int code, bool die
     if (died_of_interrupt) {
         p->has_died_of_interrupt = true;
     }
-    if (p->exit_code == 0) {
+    if (p->exit_code == 0 ||
+            (!stop_policy_expects_deaths(p) && rank_as_cause(code) > rank_as_cause(p->exit_code))) {
         p->exit_code = code;
     }
     if (code != 0 && !is_requested(p)) {

@@ -73,7 +73,7 @@ struct stop_policy {
     struct stop_arrival arrivals[STOP_KILL]; /* The latest arrival of each signal. */
     size_t started;
     size_t running;
-    int exit_code; /* The code of the first program that has failed, or 0. */
+    int exit_code; /* The code of the program that most likely failed first, or 0. */
     bool has_died_of_interrupt; /* SIGINT has killed a program. */
 };
 

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -49,6 +50,32 @@ static bool is_ignored(int number)
     return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
 }
 
+/* A terminal that does not deliver lines belongs to a pager or to the prompt of a shell, whose modes
+ * must not outlast them. */
+static void save_terminal(struct programs *p)
+{
+    p->terminal_fd = open("/dev/tty", O_RDONLY | O_CLOEXEC);
+    if (p->terminal_fd >= 0 && (tcgetattr(p->terminal_fd, &p->terminal_modes) != 0 ||
+                                       (p->terminal_modes.c_lflag & ICANON) == 0)) {
+        descriptor_close(&p->terminal_fd);
+    }
+}
+
+/* A shell restores the terminal after a program that was killed, but sees only that this command
+ * has exited normally. The reader of a pipe may be a pager that still needs its own modes, so they
+ * are kept unless the user has asked the programs to stop. */
+static void restore_terminal(struct programs *p, int code)
+{
+    struct stat output;
+    bool is_piped = fstat(STDOUT_FILENO, &output) == 0 && S_ISFIFO(output.st_mode);
+    bool is_needed = p->policy.is_final || (code != 0 && !is_piped);
+
+    if (is_needed && p->terminal_fd >= 0 && tcgetpgrp(p->terminal_fd) == getpgrp()) {
+        (void)tcsetattr(p->terminal_fd, TCSANOW, &p->terminal_modes);
+    }
+    descriptor_close(&p->terminal_fd);
+}
+
 int programs_open(struct programs *p, const struct cli *cli)
 {
     const int always[] = {SIGHUP, SIGINT, SIGTERM, SIGCHLD, SIGRTMIN, WITNESS_SIGNAL};
@@ -59,13 +86,14 @@ int programs_open(struct programs *p, const struct cli *cli)
     if (rc != 0) {
         return cmd_fail(rc == ERR_NOT_FOUND ? EXIT_NOT_FOUND : EXIT_CANNOT_EXECUTE, "%s", err.text);
     }
-    *p = (struct programs){.cli = cli, .stderr_fd = -1};
+    *p = (struct programs){.cli = cli, .stderr_fd = -1, .terminal_fd = -1};
     p->policy.ignores_interrupt = is_ignored(SIGINT);
     (void)sigemptyset(&p->signals);
     for (size_t i = 0; i < COUNT_OF(always); i++) {
         (void)sigaddset(&p->signals, always[i]);
     }
     if (has_program) {
+        save_terminal(p);
         for (size_t i = 0; i < STOP_KILL; i++) {
             (void)sigaddset(&p->signals, signal_numbers[i]);
         }
@@ -305,6 +333,8 @@ static void note_signal(struct programs *p, const siginfo_t *info)
 
     if (info->si_signo == SIGRTMIN) {
         p->is_node_active = true;
+    } else if (info->si_signo == SIGCHLD && p->first_exited == 0) {
+        p->first_exited = info->si_pid;
     } else if (info->si_signo == WITNESS_SIGNAL) {
         of_group = info->si_value.sival_int;
     } else if (info->si_code == SI_KERNEL && info->si_signo != SIGHUP) {
@@ -337,11 +367,27 @@ static void accept_signals(struct programs *p, long timeout_ms)
     }
 }
 
+/* waitpid returns children in the order of their creation, but SIGCHLD tells which exited first. */
+static void reap_first_program(struct programs *p)
+{
+    pid_t pid = p->first_exited;
+    int status;
+
+    for (size_t i = 0; i < p->policy.started; i++) {
+        if (pid != 0 && p->pids[i] == pid && waitpid(pid, &status, WNOHANG) == pid) {
+            programs_note_exit(p, pid, status);
+        }
+    }
+}
+
 void programs_wait(struct programs *p)
 {
     struct stop_action action;
 
+    p->first_exited = 0;
     accept_signals(p, POLL_MS);
+    accept_signals(p, 0); /* A suspension interrupts the wait, and leaves the signals pending. */
+    reap_first_program(p);
     while (p->is_supervising && stop_policy_next(&p->policy, client_now_ms(), &action)) {
         perform(p, &action);
     }
@@ -354,6 +400,16 @@ static bool is_crash(int number)
     return !is_fatal(number) && number != SIGKILL && number != SIGPIPE;
 }
 
+/* A reader such as `head` may close the output early. It is no error that a program then dies of
+ * SIGPIPE, or that the other programs fail without it. */
+static bool is_due_to_closed_output(const struct programs *p, int code)
+{
+    const int broken_pipe = CLI_EXIT_SIGNAL + SIGPIPE;
+
+    return (code == broken_pipe || p->policy.exit_code == broken_pipe) &&
+           poll(&(struct pollfd){.fd = STDOUT_FILENO}, 1, 0) > 0;
+}
+
 /* The code of a single program needs no message, because the command exits with it. */
 static void note_program_exit(struct programs *p, size_t copy, int status)
 {
@@ -363,6 +419,10 @@ static void note_program_exit(struct programs *p, size_t copy, int status)
 
     accept_signals(p, 0); /* The signal that has ended the program may be pending here too. */
     stop_policy_exit(&p->policy, client_now_ms(), code, number == SIGINT);
+    if (is_due_to_closed_output(p, code) && (number == 0 || !is_crash(number))) {
+        p->pids[copy] = 0;
+        return;
+    }
     if (p->policy.started > 1) {
         (void)snprintf(place, sizeof(place), " on node%u", (unsigned)copy + 1);
     }
@@ -450,6 +510,7 @@ static bool wait_for_relays(struct programs *p, int code)
 
 int programs_close(struct programs *p, int code)
 {
+    restore_terminal(p, code);
     end_observer(p->witness);
     end_observer(p->reporter);
     if (p->stderr_fd >= 0) {

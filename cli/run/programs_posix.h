@@ -18,6 +18,7 @@
 
 #include <signal.h>
 #include <sys/types.h>
+#include <termios.h>
 
 #include "cli/common/cli.h"
 #include "cli/common/stop_policy.h"
@@ -38,6 +39,7 @@ struct programs {
     pid_t pids[CLI_DEV_NODES_MAX];
     pid_t witness;
     pid_t reporter;
+    pid_t first_exited; /* The child that sent the first SIGCHLD of a programs_wait, or 0. */
     /* The children that are older than the programs, such as nodes or a shell's `>(tee log)`. */
     pid_t spared[PROGRAMS_SPARED_MAX];
     size_t spared_count;
@@ -48,6 +50,9 @@ struct programs {
     bool is_output_merged; /* Both streams are the same file, and `errors` serves them. */
     bool has_lost_output;
     int stderr_fd; /* The real standard error while the command writes to `errors`, or -1. */
+
+    int terminal_fd; /* The controlling terminal if its modes were saved, or -1. */
+    struct termios terminal_modes;
 };
 
 /* Checks that the program exists, if there is one, and blocks the signals that programs_wait

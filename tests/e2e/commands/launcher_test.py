@@ -4,6 +4,7 @@ import os
 import pathlib
 import signal
 import sys
+import termios
 import time
 
 from commands import dev_test
@@ -136,6 +137,20 @@ class Signals(ProgramTest):
         os.write(keyboard, b"\nsecond\n\x04")
         self.assertEqual(self.finish(shell).count("listening"), 2)
 
+    def test_terminal_is_restored_after_the_program_is_killed(self):
+        keyboard, terminal = os.openpty()
+        self.addCleanup(os.close, keyboard)
+        self.addCleanup(os.close, terminal)
+        modes = termios.tcgetattr(terminal)
+        for command in "run", "dev --nodes 1":
+            self.shell(f"exec setsid --wait --ctty weft {command} -- "
+                       f"sh -c 'stty raw -echo && kill -9 $$' <{os.ttyname(terminal)}", 137)
+            self.assertEqual(termios.tcgetattr(terminal), modes)
+
+    def test_wait_for_the_node_is_explained(self):
+        run = self.spawn("weft", "run", "-s", "cluster.seed=127.0.0.1:9", "--", "true")
+        self.await_text(run, "still looking for the cluster; no seed has answered yet")
+
     def test_request_stops_descendants_but_not_older_children(self):
         run = self.start("sh", "-c", 'sleep 600 & echo $! > older; exec weft run -- sh -c "$0"',
                          WRAPPER)
@@ -185,6 +200,23 @@ class Copies(ProgramTest):
     def test_endless_lines_are_passed_on_until_the_reader_leaves(self):
         self.shell("weft dev --nodes 2 -- cat /dev/zero | head -c 5000000 >output", 141)
         self.assertEqual((self.dir / "output").stat().st_size, 5000000)
+
+    def test_sigpipe_is_reported_only_while_the_output_has_a_reader(self):
+        for program in "yes", "sh -c 'yes; exit $?'":
+            self.assertEqual(self.shell(f"weft dev --nodes 2 -- {program} | head -1", 141), "y\n")
+        self.assertIn("signal 13", self.shell("weft run -q -- sh -c 'kill -PIPE $$' | cat", 141))
+
+    def test_first_failure_decides_even_if_both_are_noticed_together(self):
+        script = ("case $WEFT_NODE_SOCKET in *.2) code=5;; *) code=1;; esac; echo $$ >$code;"
+                  "echo listening; while [ -e $code ]; do sleep 0.02; done; exit $code")
+        dev = self.start("weft", "dev", "--nodes", "2", "--", "sh", "-c", script, copies=2)
+        dev.send_signal(signal.SIGSTOP)
+        for file in self.dir / "5", self.dir / "1":
+            pid = int(file.read_text())
+            file.unlink()
+            self.await_exit([pid])
+        dev.send_signal(signal.SIGCONT)
+        self.finish(dev, 5)
 
     def test_output_that_cannot_be_written_is_a_failure(self):
         said = self.shell("touch file; weft dev --nodes 2 -- sh -c 'printf x' 1<file", 1)

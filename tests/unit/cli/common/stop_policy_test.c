@@ -189,3 +189,23 @@ TEST(ignored_sigint_is_forwarded_and_never_counts_towards_a_kill)
     }
     expect_nothing(&p, MUCH_LATER_MS);
 }
+
+TEST(death_by_a_signal_outranks_the_failures_that_it_may_have_caused)
+{
+    static const struct {
+        int first;
+        int second;
+        int result;
+    } rows[] = {{1, 137, 137}, {134, 137, 137}, {1, 134, 134}, {139, 137, 139}, {137, 1, 137},
+            {5, 141, 5}, {5, 255, 5}};
+
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
+        struct stop_policy p = {0};
+
+        stop_policy_start(&p);
+        stop_policy_start(&p);
+        stop_policy_exit(&p, 0, rows[i].first, false);
+        stop_policy_exit(&p, 1, rows[i].second, false);
+        assert_int_equal(p.exit_code, rows[i].result);
+    }
+}
