@@ -330,6 +330,12 @@ class Peers(Project):
     directory = "docs/examples/peers"
     # A peer can leave between a sender's list and its send, which is then refused.
     refusal = r"nothing was sent to node \d+: that peer has left or was lost"
+    # These are arguments of `edit`. The program that hangs also ignores SIGTERM.
+    hang = ("count.c", "counter.peers = ",
+            "for (;;) nanosleep(&(struct timespec){1, 0}, NULL); counter.peers = ")
+    crash = ("count.c", "send_round(&counter);",
+             "send_round(&counter); static int rounds; if (++rounds == 4) abort();")
+    wrong_seed = ("config/weft.ini", "peer:7741", "peer:7714")
 
     def exact_rounds(self, containers: list[str]) -> set[str]:
         """Returns the barriers at which these peers have counted all words of each other."""
@@ -347,6 +353,50 @@ class Peers(Project):
         wait_until(f"the counts of {len(containers)} peers add up",
                    lambda: len(self.exact_rounds(containers) - earlier) >= 3)
         print(f"{time.monotonic() - self.started:5.0f} s  {len(containers)} peers count all words")
+
+    def update(self) -> None:
+        run(str(self.tree / self.directory / "update"),
+            env={**os.environ, **self.variables, "COMPOSE_PROJECT_NAME": self.project,
+                 "COMPOSE": " ".join(shlex.split(os.environ["COMPOSE"]))})
+
+    def edit(self, name: str, old: str = "", new: str = "") -> None:
+        """Replaces a text in the shipped version of a file. Without texts, restores the file."""
+        text = (ROOT / self.directory / name).read_text()
+        self.assertIn(old, text)
+        (self.tree / self.directory / name).write_text(text.replace(old, new))
+
+    def test_update_stops_at_a_broken_container(self) -> None:
+        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
+        self.compose("up", "--build", "--detach")
+        working = self.container("peer").split()
+        self.edit("update", "start_seconds=60", "start_seconds=35")
+        for change, message in ((self.hang, "no program on this node has the stage open"),
+                                (self.crash, "the new container has exited"),
+                                (self.wrong_seed, "seed")):
+            self.edit(*change)
+            with self.assertRaisesRegex(Failed, f"update: .*{message}"):
+                self.update()
+            self.edit(change[0])
+            self.assertEqual(self.container("peer").split(), working)
+            self.await_rounds(working)
+        self.assertNotIn("dead", self.execute("console", "weft", "members"))
+
+    def test_update_repairs_broken_containers_and_replaces_the_console(self) -> None:
+        self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
+        self.edit(*self.crash)
+        self.compose("up", "--build", "--detach")
+        broken, console = self.container("peer").split(), self.container("console")
+        wait_until("a program has crashed", lambda: int(
+            run("docker", "inspect", "--format", "{{.RestartCount}}", broken[0])))
+        run("docker", "stop", broken[0])
+        self.edit("count.c")
+        self.update()
+        repaired = self.container("peer").split()
+        self.assertEqual([each in broken for each in repaired], [False] * 3)
+        self.await_rounds(repaired)
+        self.assertNotEqual(self.container("console"), console)
+        for each in repaired:
+            self.assertNotIn("dead", run("docker", "exec", each, "weft", "members"))
 
     def test_peers_keep_counting_while_others_join_and_restart(self) -> None:
         self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
@@ -372,15 +422,13 @@ class Peers(Project):
     def test_updates_lose_no_message_and_the_console_shows_the_peers(self) -> None:
         self.addCleanup(self.down, "--volumes", "--rmi", "local", "--timeout", "0")
         self.compose("up", "--build", "--detach")
-        env = {**os.environ, **self.variables, "COMPOSE_PROJECT_NAME": self.project,
-               "COMPOSE": " ".join(shlex.split(os.environ["COMPOSE"]))}
         for _ in range(int(os.environ.get("UPDATES", "2"))):
             old = self.container("peer").split()
             self.await_rounds(old)
             logs = [subprocess.Popen(["docker", "logs", "--follow", each], text=True,
                                      stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
                     for each in old]
-            run(str(self.tree / self.directory / "update"), env=env)
+            self.update()
             self.assertEqual(len(set(self.container("peer").split()) - set(old)), 3)
             for text in [log.communicate(timeout=TIMEOUT)[1] for log in logs]:
                 self.assertIn("has left", text)

@@ -2,7 +2,7 @@
 #   docker compose up --build -d --scale peer=6
 
 services:
-  # Generates the cluster key and the console's token on the first start, and exits. The nodes run
+  # Generates the cluster key and the access token on the first start, and exits. The nodes run
   # as user 999.
   key:
     image: weft-sdk
@@ -45,8 +45,6 @@ services:
     read_only: true
     environment:
       WEFT_NODE_DATA_DIR: ""
-      WEFT_ADMIN_BIND: 0.0.0.0:7743
-      WEFT_ADMIN_TOKEN_FILE: /run/secrets/admin.token
     ports:
       - 127.0.0.1:${CONSOLE_PORT-7743}:7743
     volumes:

@@ -26,7 +26,7 @@ spec:
     rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
   template:
     metadata:
-      labels: {app: count}
+      labels: {app: count, app.kubernetes.io/name: count}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -35,12 +35,19 @@ spec:
         - name: peer
           image: count
           imagePullPolicy: IfNotPresent
+          # DNS may not know a new Service for 30 seconds. The program waits for a majority of the
+          # replicas, because each pod would otherwise begin alone and own every key.
+          args: [run, --, count, "2"]
+          ports:
+            - {name: admin, containerPort: 7743}
           env:
             - {name: WEFT_CLUSTER_NAME, value: count}
             - {name: WEFT_CLUSTER_SEED, value: "count:7741"}
             - {name: WEFT_GOSSIP_BIND, value: "0.0.0.0:7741"}
             - {name: WEFT_SHUFFLE_BIND, value: "0.0.0.0:7742"}
             - {name: WEFT_SECURITY_KEY_FILE, value: /run/secrets/weft.key}
+            - {name: WEFT_ADMIN_BIND, value: "0.0.0.0:7743"}
+            - {name: WEFT_ADMIN_TOKEN_FILE, value: /run/secrets/admin.token}
           # A pod with a mistyped seed would still join, because the older pods find it through the
           # Service. This probe stalls such a rollout at its first pod.
           startupProbe:
@@ -49,11 +56,12 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 10
             failureThreshold: 60
-          # A node that is alone counts as healthy. This probe demands a second node, so a rollout
-          # stalls if its pods cannot join. It needs at least two replicas.
+          # A pod is ready when its node has met another, and its program has had the stage "count"
+          # open for ten seconds. A rollout therefore stalls if its first pod cannot join, hangs at
+          # its start, or crashes. The probe needs at least two replicas.
           readinessProbe:
             exec:
-              command: [weft, members, --wait, "2", --timeout, 3s]
+              command: [weft, health, count, --timeout, 3s]
             periodSeconds: 2
             timeoutSeconds: 5
           resources:
