@@ -1,6 +1,8 @@
 /* Finds the stages whose records are not moving, and tells their programs why. See stalled.h. */
 #include "shuffle/stalled.h"
 
+#include <inttypes.h>
+
 #include "base/macros.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
@@ -11,6 +13,7 @@
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
 #include "shuffle/exactly_once/demand.h"
+#include "shuffle/peers/progress.h"
 #include "shuffle/sources_sinks/laminar.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/sink.h"
@@ -38,6 +41,15 @@ static void add_wait(const struct shuffle_streams *st, struct stage_reasons *fou
 
     (void)shuffle_stage_describe_wait(st, stage, code, node, &why);
     stage_reasons_add(found, bytes_text(stage->name), &why);
+}
+
+static bool describe_peer_wait(
+        enum shuffle_reason_code code, uint64_t node, struct shuffle_reason *why)
+{
+    return shuffle_reason_set(why, code, node, "waiting for the peer on node %" PRIu64 ", which %s",
+            node,
+            code == SHUFFLE_WAIT_SINK_UNREACHABLE ? "cannot be reached"
+                                                  : "has not read its earlier messages");
 }
 
 /* ---- sources ---- */
@@ -88,10 +100,14 @@ static bool find_stall(const struct shuffle_streams *st, const struct shuffle_so
     const struct shuffle_outstream *out = find_stalled_stream(st, source);
 
     if (out != NULL) {
-        return shuffle_stage_describe_wait(st, source->stage,
-                out->state == SHUFFLE_OUT_OPEN ? SHUFFLE_WAIT_SINK_NOT_READING
-                                               : SHUFFLE_WAIT_SINK_UNREACHABLE,
-                out->sink.node, why);
+        enum shuffle_reason_code code = out->state == SHUFFLE_OUT_OPEN
+                                                ? SHUFFLE_WAIT_SINK_NOT_READING
+                                                : SHUFFLE_WAIT_SINK_UNREACHABLE;
+
+        if (source->is_handle) {
+            return describe_peer_wait(code, out->sink.node, why);
+        }
+        return shuffle_stage_describe_wait(st, source->stage, code, out->sink.node, why);
     }
     if (source->spill.is_held) {
         return shuffle_stage_describe_wait(st, source->stage, SHUFFLE_WAIT_ROTATION, 0, why);
@@ -231,6 +247,14 @@ static void update_sink(
     } else if (sink->state == SHUFFLE_SINK_GATHERING) {
         (void)shuffle_workers_why_waiting(st, sink, &why);
         stage_reasons_add(found, bytes_text(sink->stage->name), &why);
+    } else if (shuffle_sink_is_handle(sink)) {
+        uint64_t moved_ms = MAX(sink->output.progress_ms, sink->progress.taken_ms + WAIT_MIN_MS);
+
+        shuffle_progress_update(st, sink);
+        if (is_stalled_since(st, moved_ms) && is_sink_awaited(st, sink)) {
+            (void)describe_peer_wait(SHUFFLE_WAIT_SINK_NOT_READING, st->options.id, &why);
+            stage_reasons_add(found, bytes_text(sink->stage->name), &why);
+        }
     } else if (is_stalled_since(st, sink->output.progress_ms) && is_sink_awaited(st, sink)) {
         add_wait(st, found, sink->stage, SHUFFLE_WAIT_SINK_NOT_READING, st->options.id);
     }
@@ -269,7 +293,7 @@ void shuffle_stalled_update(struct shuffle_streams *st, uint64_t now_ms)
                 is_stalled_since(st, s->cut.awaited_ms)) {
             add_wait(st, &found, s->stage, SHUFFLE_WAIT_SINK_SYNCING, st->options.id);
         }
-        if (s->progress.wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+        if (shuffle_progress_wait(s, now_ms) == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
             add_wait(st, &found, s->stage, SHUFFLE_WAIT_OTHER_HANDLE, st->options.id);
         }
     }

@@ -292,6 +292,7 @@ void shuffle_streams_on_client_closed(struct shuffle_streams *st, uint64_t now_m
         shuffle_source_abandon(st, source);
     }
     if (sink != NULL) {
+        shuffle_progress_on_disconnect(sink);
         shuffle_sink_abandon(st, sink);
     }
     shuffle_laminar_client_gone(st, client);

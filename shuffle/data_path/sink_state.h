@@ -110,8 +110,14 @@ struct shuffle_sink_accounts {
 /* What a handle has reported in PROGRESS. */
 struct shuffle_sink_progress {
     bool is_reported; /* False for an ordinary sink, and for a handle before release 0.11. */
-    uint64_t taken_records;
-    uint8_t wait; /* An enum shuffle_peer_wait. */
+    bool is_exiting; /* The handle has sent SHUFFLE_GRANT_EXITING. */
+    struct shuffle_wire_progress latest;
+    uint64_t reported_ms;
+    uint64_t wait_began_ms;
+    uint64_t taken_ms; /* When a report last showed that the program had read something. */
+    uint64_t taken_per_minute; /* The rate at that time. */
+    uint64_t responsive_ms; /* When the program last read, or had a reason not to. */
+    uint64_t alignment_ms; /* The mean duration of the latest alignments. */
 };
 
 /* The sink's part in checkpoints and epochs. */

@@ -69,6 +69,9 @@ struct shuffle_stage {
     uint64_t slow_marks;
     struct shuffle_job job;
     struct shuffle_pairs pairs;
+    uint64_t new_crashes; /* The crashes of local peers that the node has not published yet. */
+    uint64_t alignments; /* The totals that the local peers have reported. */
+    uint64_t aligned_ms;
 };
 
 /* Returns the stage with that name, or NULL if no local client has used it. */

@@ -62,7 +62,7 @@ void shuffle_leave_on_end(struct shuffle_streams *st, struct shuffle_instream *i
 
 bool shuffle_leave_withholds_receipt(const struct shuffle_instream *in)
 {
-    return in->needs_receipt && in->sink->progress.taken_records < in->sink->output.acked_records;
+    return in->needs_receipt && in->sink->progress.latest.taken < in->sink->output.acked_records;
 }
 
 void shuffle_leave_send_receipts(struct shuffle_streams *st, const struct shuffle_sink *sink)

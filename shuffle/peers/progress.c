@@ -1,14 +1,61 @@
 #include "shuffle/peers/progress.h"
 
+#include "base/macros.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/peers/leave.h"
+
+enum {
+    REPORT_INTERVAL_MS = 1000,
+    WAIT_EXPIRY_MS = 4000,
+};
 
 void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (!sink->progress.is_reported) {
         sink->progress.is_reported = true;
+        sink->progress.reported_ms = st->now_ms;
+        sink->progress.responsive_ms = st->now_ms;
         shuffle_notify(st, sink->program.client, SHUFFLE_TAG_PROGRESS,
                 &(struct shuffle_wire_progress){.taken = 0});
+    }
+}
+
+static void note_reading(
+        struct shuffle_sink *sink, const struct shuffle_wire_progress *frame, uint64_t now_ms)
+{
+    struct shuffle_sink_progress *p = &sink->progress;
+
+    if (frame->taken > p->latest.taken) {
+        p->taken_per_minute = (frame->taken - p->latest.taken) * 60000 /
+                              MAX(now_ms - p->reported_ms, REPORT_INTERVAL_MS);
+        p->taken_ms = now_ms;
+        p->responsive_ms = now_ms;
+    }
+    if (frame->wait == SHUFFLE_PEER_WAIT_NONE) {
+        return;
+    }
+    /* A call that waits still fills the inbox, so a wait excuses only acknowledged messages. */
+    if (sink->output.acked_records == sink->output.delivered_records) {
+        p->responsive_ms = now_ms;
+    } else {
+        p->responsive_ms = MAX(p->responsive_ms, sink->output.progress_ms);
+    }
+}
+
+static void note_waiting(
+        struct shuffle_sink *sink, const struct shuffle_wire_progress *frame, uint64_t now_ms)
+{
+    struct shuffle_sink_progress *p = &sink->progress;
+    uint64_t alignments = frame->alignments - p->latest.alignments;
+    uint64_t aligned_ms = frame->aligned_ms - p->latest.aligned_ms;
+
+    if (alignments > 0) {
+        p->alignment_ms = aligned_ms / alignments;
+        sink->stage->alignments += alignments;
+        sink->stage->aligned_ms += aligned_ms;
+    }
+    if (alignments > 0 || frame->wait != p->latest.wait || frame->awaited != p->latest.awaited) {
+        p->wait_began_ms = now_ms;
     }
 }
 
@@ -22,9 +69,56 @@ bool shuffle_progress_receive(
             frame.taken > sink->output.acked_records) {
         return false;
     }
-    sink->progress.taken_records = frame.taken;
-    sink->progress.wait = frame.wait;
+    note_reading(sink, &frame, st->now_ms);
+    note_waiting(sink, &frame, st->now_ms);
+    sink->progress.latest = frame;
+    sink->progress.reported_ms = st->now_ms;
     /* The receipts cannot wait for the end of the turn, because the program may exit before it. */
     shuffle_leave_send_receipts(st, sink);
     return true;
+}
+
+void shuffle_progress_on_flags(struct shuffle_sink *sink, uint32_t flags)
+{
+    sink->progress.is_exiting |= (flags & SHUFFLE_GRANT_EXITING) != 0;
+}
+
+static bool has_read_all(const struct shuffle_sink *sink)
+{
+    return sink->progress.latest.taken == sink->output.delivered_records;
+}
+
+void shuffle_progress_on_disconnect(const struct shuffle_sink *sink)
+{
+    bool has_left = sink->departure != SHUFFLE_DEPARTURE_NONE && has_read_all(sink);
+
+    if (sink->progress.is_reported && !sink->progress.is_exiting && !has_left) {
+        sink->stage->new_crashes++;
+    }
+}
+
+void shuffle_progress_update(const struct shuffle_streams *st, struct shuffle_sink *sink)
+{
+    if (has_read_all(sink)) {
+        sink->progress.responsive_ms = st->now_ms;
+    }
+}
+
+uint64_t shuffle_progress_silent_ms(const struct shuffle_sink *sink, uint64_t now_ms)
+{
+    if (sink->progress.is_reported && !has_read_all(sink)) {
+        return now_ms - sink->progress.responsive_ms;
+    }
+    if (sink->output.acked_records < sink->output.delivered_records) {
+        return now_ms - sink->output.progress_ms;
+    }
+    return 0;
+}
+
+uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms)
+{
+    if (now_ms >= sink->progress.reported_ms + WAIT_EXPIRY_MS) {
+        return SHUFFLE_PEER_WAIT_NONE;
+    }
+    return sink->progress.latest.wait;
 }

@@ -2,7 +2,8 @@
  *
  * A handle acknowledges records when they enter its inbox, so only its PROGRESS frames show how far
  * the program has read. It sends one at most once a second and only after a change, except that a
- * peer which stops reports an empty inbox at once. */
+ * peer which stops reports an empty inbox at once. A wait is reported again every second, because a
+ * program that freezes during a wait could not withdraw it. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
@@ -13,3 +14,18 @@ void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *si
 /* Handles PROGRESS. Returns false if it is malformed, or counts more than was acknowledged. */
 bool shuffle_progress_receive(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload);
+
+/* Notes whether the flags of a handle's GRANT announce a planned end. */
+void shuffle_progress_on_flags(struct shuffle_sink *sink, uint32_t flags);
+
+/* Counts a crash, unless the end of the sink's connection was planned. */
+void shuffle_progress_on_disconnect(const struct shuffle_sink *sink);
+
+/* Notes whether the program has unread messages. Call it at least once a second. */
+void shuffle_progress_update(const struct shuffle_streams *st, struct shuffle_sink *sink);
+
+/* Returns for how long the program has neglected messages that it could read. */
+uint64_t shuffle_progress_silent_ms(const struct shuffle_sink *sink, uint64_t now_ms);
+
+/* Returns the enum shuffle_peer_wait of the latest report, unless that report has expired. */
+uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms);

@@ -288,6 +288,7 @@ static void begin_end(struct shuffle_streams *st, struct shuffle_sink *sink)
 void shuffle_sink_on_handle_flags(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t flags)
 {
+    shuffle_progress_on_flags(sink, flags);
     if ((flags & SHUFFLE_GRANT_PER_SENDER) != 0) {
         shuffle_credit_enable(sink, (flags & SHUFFLE_GRANT_PACED) != 0);
     }

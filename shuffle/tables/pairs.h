@@ -18,6 +18,7 @@ struct shuffle_pair {
     uint64_t waited_ms[2]; /* The waits for that peer in `period`, and in the one before. */
     uint64_t lost_messages; /* These were sent to that peer, and never acknowledged. */
     uint64_t lost_ms; /* The time of the latest such loss. */
+    uint64_t published_messages; /* The part of `lost_messages` that the node has published. */
     uint64_t gaps; /* Counts the streams from that peer that have broken. */
 
     /* The counts in the node's latest warning, and the earliest time for its next one. */

@@ -96,6 +96,11 @@ enum shuffle_peer_wait {
     SHUFFLE_PEER_WAIT_NONE = 0,
     /* The inbox is full, because its thread sleeps in a call on the handle of another stage. */
     SHUFFLE_PEER_WAIT_OTHER_HANDLE = 1,
+    SHUFFLE_PEER_WAIT_PEERS = 2, /* A call waits until the stage has `awaited` peers. */
+    SHUFFLE_PEER_WAIT_RECEIVER = 3, /* A send or a flush waits. */
+    SHUFFLE_PEER_WAIT_BARRIER = 4, /* An alignment lacks the barrier of the node `awaited`. */
+    /* No barrier is missing, but only paused senders have messages left. */
+    SHUFFLE_PEER_WAIT_RESUME = 5,
 };
 
 /* PROGRESS tells the node what a handle's program has done. Older nodes would end the connection,
@@ -103,4 +108,8 @@ enum shuffle_peer_wait {
 struct shuffle_wire_progress {
     uint64_t taken; /* The number of delivered records that the program has read. */
     uint8_t wait; /* An enum shuffle_peer_wait, or a value of a later release. */
+    uint64_t awaited;
+    /* An alignment lasts while any sender is paused. These fields add up the completed ones. */
+    uint64_t alignments;
+    uint64_t aligned_ms;
 };

@@ -298,6 +298,8 @@ enum shuffle_grant_flag {
     SHUFFLE_GRANT_DELIVERED = 512,
     /* From a handle's sink: it paces its senders (shuffle/peers/credit.h). */
     SHUFFLE_GRANT_PACED = 1024,
+    /* From a handle's sink: the end of the connection will not be a crash. */
+    SHUFFLE_GRANT_EXITING = 2048,
 };
 
 /* How a peer stops, as the flags of a GRANT between nodes report it (shuffle/peers/leave.h). */

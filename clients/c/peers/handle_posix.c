@@ -16,6 +16,7 @@
 
 enum {
     AT_ONCE_MS = 1, /* A time in the past. A time of 0 would disarm the timer. */
+    EXIT_WAIT_MS = 50,
 };
 
 /* --- waking other threads and the event loop --- */
@@ -176,6 +177,7 @@ static void sleep_call(struct weft_peers *p, const struct peer_call *call)
     uint64_t visit_ms = siblings_visit(&p->sibling, call, visit_handle);
     uint64_t until_ms = MIN(call->outcome.retry_ms, visit_ms);
 
+    background_notify(&p->background);
     announce_changes(p);
     s->is_sleeping = true;
     if (call->is_parked) {
@@ -302,6 +304,28 @@ struct weft_peers *weft_peers_open_with(const char *path, const char *stage, uns
 struct weft_peers *weft_peers_open(const char *path, const char *stage)
 {
     return weft_peers_open_with(path, stage, 0);
+}
+
+/* The wait for the lock is limited, because exit may be called by a signal handler that has
+ * interrupted a call. */
+static void prepare_exit(struct weft_peers *p)
+{
+    if (is_inherited(p)) {
+        return;
+    }
+    for (int waited_ms = 0; waited_ms < EXIT_WAIT_MS; waited_ms++) {
+        if (pthread_mutex_trylock(&p->mutex) == 0) {
+            peer_handle_prepare_exit(&p->core);
+            (void)pthread_mutex_unlock(&p->mutex);
+            return;
+        }
+        (void)poll(NULL, 0, 1);
+    }
+}
+
+__attribute__((destructor)) static void prepare_all_for_exit(void)
+{
+    siblings_try_each(prepare_exit);
 }
 
 static void close_descriptor(int fd)

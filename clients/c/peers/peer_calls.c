@@ -330,6 +330,9 @@ static int decide(struct peer_handle *h, struct peer_call *call)
     }
     now_ms = peer_handle_now_ms(h);
     if (call->kind != PEER_CALL_RECEIVE) {
+        h->sink.progress.wait =
+                call->kind == PEER_CALL_LIST ? SHUFFLE_PEER_WAIT_PEERS : SHUFFLE_PEER_WAIT_RECEIVER;
+        h->sink.progress.awaited = call->wanted;
         return apply_remedies(h, call, now_ms);
     }
     return now_ms < call->deadline_ms ? PEER_CALL_SLEEPS : WEFT_AGAIN;
@@ -344,6 +347,12 @@ static int end_call(struct peer_handle *h, struct peer_call *call, int rc)
     }
     if (call->kind == PEER_CALL_RECEIVE) {
         h->waiting_receives--;
+    } else {
+        h->other_calls--;
+        /* A call that has timed out is usually repeated, so its wait lasts until a report. */
+        if (rc != WEFT_AGAIN) {
+            peer_handle_end_wait(h);
+        }
     }
     return call->outcome.failure != 0 ? call->outcome.failure : rc;
 }
@@ -390,6 +399,8 @@ int peer_calls_begin(struct peer_handle *h, struct peer_call *call)
     }
     if (call->kind == PEER_CALL_RECEIVE) {
         h->waiting_receives++;
+    } else {
+        h->other_calls++;
     }
     (void)note_receiver(h, call);
     if (call->timeout_ms < 0 || call->timeout_ms > 1) {

@@ -61,9 +61,18 @@ static uint64_t traffic_bytes(const struct peer_handle *h)
 void peer_handle_prepare_close(struct peer_handle *h)
 {
     peer_sources_prepare_close(&h->sources);
-    peer_sink_report_progress(&h->sink);
+    peer_sink_report_exit(&h->sink);
     if (h->flushed_bytes == traffic_bytes(h)) {
         peer_sink_report_done(&h->sink);
+    }
+}
+
+void peer_handle_prepare_exit(struct peer_handle *h)
+{
+    if (h->sink.inbox.queued_frames == 0 && peer_sources_are_flushed(&h->sources)) {
+        peer_sink_report_exit(&h->sink);
+    } else {
+        peer_sink_report_progress(&h->sink);
     }
 }
 
@@ -113,6 +122,14 @@ static size_t serve_sockets(struct peer_handle *h, bool includes_sink)
     return count;
 }
 
+void peer_handle_end_wait(struct peer_handle *h)
+{
+    if (h->other_calls == 0) {
+        h->sink.progress.wait = SHUFFLE_PEER_WAIT_NONE;
+        h->sink.progress.awaited = 0;
+    }
+}
+
 uint64_t peer_handle_tend(struct peer_handle *h)
 {
     uint64_t now_ms = peer_handle_now_ms(h);
@@ -126,6 +143,12 @@ uint64_t peer_handle_tend(struct peer_handle *h)
         return h->report_ms;
     }
     peer_sink_report_progress(&h->sink);
+    peer_handle_end_wait(h);
+    h->sink.was_starved = false;
+    if (h->sink.failure == 0 && h->sink.reported.wait != SHUFFLE_PEER_WAIT_NONE) {
+        h->report_ms = now_ms + REPORT_INTERVAL_MS;
+        return h->report_ms;
+    }
     h->report_ms = 0;
     return UINT64_MAX;
 }
@@ -268,11 +291,24 @@ void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread)
     h->is_working = false;
 }
 
+static void note_barrier(struct peer_handle *h)
+{
+    if (peer_inbox_aligns(&h->sink.inbox) && !h->sink.is_aligning) {
+        h->sink.is_aligning = true;
+        h->alignment_began_ms = peer_handle_now_ms(h);
+    }
+}
+
 bool peer_handle_pop(struct peer_handle *h, struct weft_message *message)
 {
     size_t queued_bytes = h->sink.inbox.queued_bytes;
     bool is_found = peer_inbox_pop(&h->sink.inbox, message);
 
+    if (!is_found) {
+        h->sink.was_starved = true;
+    } else if (message->kind == WEFT_MESSAGE_BARRIER) {
+        note_barrier(h);
+    }
     if (!h->is_working) {
         set_working(h, is_found && message->kind == WEFT_MESSAGE_RECORD);
     }
@@ -341,6 +377,8 @@ bool peer_handle_is_readable(const struct peer_handle *h)
 
 void peer_handle_resume(struct peer_handle *h, uint64_t node)
 {
+    bool has_paused = false;
+
     for (size_t i = 0; i < h->sink.inbox.count; i++) {
         struct peer_queue *q = h->sink.inbox.queues[i];
 
@@ -349,5 +387,11 @@ void peer_handle_resume(struct peer_handle *h, uint64_t node)
             h->has_reported_end = false;
             h->sink.changes++;
         }
+        has_paused |= q->is_paused;
+    }
+    if (h->sink.is_aligning && !has_paused) {
+        h->sink.is_aligning = false;
+        h->sink.progress.alignments++;
+        h->sink.progress.aligned_ms += peer_handle_now_ms(h) - h->alignment_began_ms;
     }
 }

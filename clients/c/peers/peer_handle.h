@@ -34,6 +34,8 @@ struct peer_handle {
     /* Counts the receiving calls since the sockets were last served for a backlog. */
     unsigned quick_receives;
     size_t waiting_receives;
+    size_t other_calls; /* The running calls that do not receive. */
+    uint64_t alignment_began_ms;
     bool has_reported_end;
 
     /* See struct peer_wait. The surplus is the number of accepted bytes, minus the taken bytes and
@@ -63,6 +65,12 @@ void peer_handle_init(
 
 /* Writes the handle's last frames. A forked child must not call this. */
 void peer_handle_prepare_close(struct peer_handle *h);
+
+/* Writes the last report of a process that exits with the handle open, which stays usable. */
+void peer_handle_prepare_exit(struct peer_handle *h);
+
+/* Stops reporting the wait of a call, unless such a call is still running. */
+void peer_handle_end_wait(struct peer_handle *h);
 
 /* Frees the handle, and sends nothing. */
 void peer_handle_close(struct peer_handle *h);

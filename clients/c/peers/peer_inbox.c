@@ -436,6 +436,7 @@ bool peer_inbox_resume(struct peer_queue *q)
     bool was_paused = q->is_paused;
 
     q->is_paused = false;
+    q->was_resumed |= was_paused;
     return was_paused;
 }
 

@@ -38,6 +38,7 @@ struct peer_queue {
     struct peer_pace pace;
     size_t events;
     bool is_paused;
+    bool was_resumed; /* The sender has taken part in an earlier alignment. */
 };
 
 /* Initialize this with zeros, except for the options. */

@@ -54,12 +54,12 @@ static bool may_read(const struct peer_sink *sink)
 
 /* --- to the node --- */
 
-static void queue_grant(struct peer_sink *sink)
+static void queue_grant(struct peer_sink *sink, uint32_t flags)
 {
     struct shuffle_wire_grant grant = {.taken = sink->inbox.received_records,
             .limit = sink->inbox.received_bytes + WINDOW_BYTES,
             .record_max = SHUFFLE_RECORD_MAX,
-            .flags = SHUFFLE_GRANT_PER_SENDER | SHUFFLE_GRANT_REPORTS};
+            .flags = flags | SHUFFLE_GRANT_PER_SENDER | SHUFFLE_GRANT_REPORTS};
 
     if (sink->state == PEER_SINK_LEAVING) {
         grant.flags |= SHUFFLE_GRANT_LEAVING;
@@ -100,15 +100,48 @@ static void queue_due_credit(struct peer_sink *sink)
     }
 }
 
-static void queue_progress(struct peer_sink *sink)
+/* Returns a peer whose barrier the alignment lacks, or 0. Only the program knows which senders take
+ * part, so those of earlier alignments are expected, and all senders in the first alignment. */
+static uint64_t find_missing_barrier(const struct peer_sink *sink)
 {
-    struct shuffle_wire_progress progress = {.taken = sink->inbox.taken_records};
+    for (size_t i = 0; i < sink->inbox.count; i++) {
+        const struct peer_queue *q = sink->inbox.queues[i];
+        bool is_expected = q->was_resumed || sink->progress.alignments == 0;
 
+        if (is_expected && !q->is_paused && peer_roster_lists(&sink->roster, q->node)) {
+            return q->node;
+        }
+    }
+    return 0;
+}
+
+static struct shuffle_wire_progress describe_progress(const struct peer_sink *sink)
+{
+    struct shuffle_wire_progress progress = sink->progress;
+    bool keeps_up = sink->was_starved || !peer_inbox_is_ready(&sink->inbox);
+
+    progress.taken = sink->inbox.taken_records;
     if (sink->is_neglected) {
         progress.wait = SHUFFLE_PEER_WAIT_OTHER_HANDLE;
+    } else if (sink->is_aligning && keeps_up && progress.wait != SHUFFLE_PEER_WAIT_PEERS) {
+        progress.awaited = find_missing_barrier(sink);
+        if (progress.awaited != 0) {
+            progress.wait = SHUFFLE_PEER_WAIT_BARRIER;
+        } else if (sink->inbox.queued_frames > 0 && progress.wait == SHUFFLE_PEER_WAIT_NONE) {
+            progress.wait = SHUFFLE_PEER_WAIT_RESUME;
+        }
     }
-    if (sink->may_report &&
-            (progress.taken != sink->reported.taken || progress.wait != sink->reported.wait)) {
+    return progress;
+}
+
+static void queue_progress(struct peer_sink *sink)
+{
+    const struct shuffle_wire_progress progress = describe_progress(sink);
+    bool has_changed = progress.taken != sink->reported.taken ||
+                       progress.wait != sink->reported.wait ||
+                       progress.alignments != sink->reported.alignments;
+
+    if (sink->may_report && (has_changed || progress.wait != SHUFFLE_PEER_WAIT_NONE)) {
         sink->reported = progress;
         peer_socket_queue(&sink->socket, SHUFFLE_TAG_PROGRESS, &progress);
     }
@@ -117,10 +150,11 @@ static void queue_progress(struct peer_sink *sink)
 void peer_sink_write(struct peer_sink *sink)
 {
     if (sink->inbox.received_records > sink->granted_records) {
-        queue_grant(sink);
+        queue_grant(sink, 0);
     }
     queue_due_credit(sink);
-    if (is_stopping(sink) && sink->inbox.queued_frames == 0) {
+    if (is_stopping(sink) && sink->inbox.queued_frames == 0 &&
+            sink->inbox.taken_records != sink->reported.taken) {
         queue_progress(sink); /* The senders are waiting for their receipts. */
     }
     if (peer_socket_unsent_bytes(&sink->socket) > 0) {
@@ -140,6 +174,14 @@ void peer_sink_report_progress(struct peer_sink *sink)
     peer_sink_write(sink);
 }
 
+void peer_sink_report_exit(struct peer_sink *sink)
+{
+    if (sink->failure == 0) {
+        queue_grant(sink, SHUFFLE_GRANT_EXITING);
+    }
+    peer_sink_report_progress(sink);
+}
+
 void peer_sink_open(struct peer_sink *sink)
 {
     const struct shuffle_wire_attach attach = {
@@ -150,7 +192,7 @@ void peer_sink_open(struct peer_sink *sink)
         peer_sink_fail(sink, PEER_NODE_DOWN, err.text);
         return;
     }
-    queue_grant(sink);
+    queue_grant(sink, 0);
     peer_sink_write(sink);
 }
 
@@ -161,7 +203,7 @@ int peer_sink_leave(struct peer_sink *sink, struct error *err)
     }
     if (sink->state == PEER_SINK_ATTACHED) {
         sink->state = PEER_SINK_LEAVING;
-        queue_grant(sink);
+        queue_grant(sink, 0);
         peer_sink_write(sink);
     }
     return WEFT_OK;

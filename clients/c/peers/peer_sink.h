@@ -36,6 +36,10 @@ struct peer_sink {
     bool has_all_messages; /* The peer or its node is stopping, and all senders have finished. */
     bool may_report; /* The node has invited PROGRESS. */
     struct shuffle_wire_progress reported;
+    /* The alignments, and the wait of the latest call that was blocked and does not receive. */
+    struct shuffle_wire_progress progress;
+    bool is_aligning;
+    bool was_starved; /* A receive has found no message since the latest periodic report. */
     bool is_neglected; /* See SHUFFLE_PEER_WAIT_OTHER_HANDLE. */
     uint64_t changes; /* Counts the frames that have arrived, and the end of the connection. */
 };
@@ -46,8 +50,11 @@ void peer_sink_open(struct peer_sink *sink);
 /* Tells the node that the program has read everything, and is about to close normally. */
 void peer_sink_report_done(struct peer_sink *sink);
 
-/* Sends PROGRESS, unless it would repeat the previous report. */
+/* Sends PROGRESS, if something has changed or the program is waiting. */
 void peer_sink_report_progress(struct peer_sink *sink);
+
+/* Tells the node that the end of the connection will not be a crash. */
+void peer_sink_report_exit(struct peer_sink *sink);
 
 /* Frees the sink. Sends nothing. */
 void peer_sink_close(struct peer_sink *sink);

@@ -523,6 +523,21 @@ void peer_sources_send(struct peer_sources *pool, struct peer_send *send)
 
 /* --- the end --- */
 
+static bool is_flushed(const struct peer_source *s)
+{
+    return s->packer.records == 0 || s->link.state == PEER_LINK_DELIVERED;
+}
+
+bool peer_sources_are_flushed(const struct peer_sources *pool)
+{
+    for (size_t i = 0; i < pool->count; i++) {
+        if (!is_flushed(pool->items[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
 int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct error *err)
 {
     int rc = WEFT_OK;
@@ -530,8 +545,7 @@ int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct 
     for (size_t i = 0; i < pool->count; i++) {
         struct peer_source *s = pool->items[i];
 
-        if (s->packer.records == 0 || s->number > last_number ||
-                s->link.state == PEER_LINK_DELIVERED) {
+        if (is_flushed(s) || s->number > last_number) {
             continue;
         }
         if (s->link.state == PEER_LINK_RUNNING) {

@@ -108,3 +108,6 @@ int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct 
 
 /* Closes and frees the unused sources for peers that are not listed. */
 void peer_sources_sweep(struct peer_sources *pool, const struct peer_roster *roster);
+
+/* True if a flush would have nothing to wait for. */
+bool peer_sources_are_flushed(const struct peer_sources *pool);

@@ -73,3 +73,14 @@ uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
     (void)pthread_mutex_unlock(&list_mutex);
     return next_ms;
 }
+
+void siblings_try_each(void (*visit)(struct weft_peers *handle))
+{
+    if (pthread_mutex_trylock(&list_mutex) != 0) {
+        return;
+    }
+    for (const struct sibling *s = list; s != NULL; s = s->next) {
+        visit(s->handle);
+    }
+    (void)pthread_mutex_unlock(&list_mutex);
+}

@@ -38,3 +38,6 @@ static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool 
  * done so within PEER_VISIT_MS. Returns when the call should wake up to try again. */
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
         void (*visit)(struct weft_peers *other, const struct peer_call *call));
+
+/* Calls `visit` for every handle of the process, unless the list is locked. */
+void siblings_try_each(void (*visit)(struct weft_peers *handle));

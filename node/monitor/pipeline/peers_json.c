@@ -63,7 +63,7 @@ static void write_peer(
         struct json_object *peer, const struct node *n, const struct shuffle_sink *sink)
 {
     json_add_flag(peer, "is_leaving", sink->departure != SHUFFLE_DEPARTURE_NONE);
-    json_add_number(peer, "wait", sink->progress.wait);
+    json_add_number(peer, "wait", sink->progress.latest.wait);
     if (sink->output.acked_records < sink->output.delivered_records) {
         json_add_number(peer, "silent_ms", n->now_ms - sink->output.progress_ms);
     }

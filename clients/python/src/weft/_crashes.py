@@ -30,10 +30,15 @@ def forget(directory: str, reporter: Reporter) -> None:
         _watched.pop(directory, None)
 
 
-def _report() -> None:
+def uncaught_exception() -> Exception | None:
+    """Returns the exception that is ending the program, if there is one."""
     error = getattr(sys, "last_value", None)
     is_interactive = hasattr(sys, "ps1")  # An interactive interpreter survives its exceptions.
-    if isinstance(error, Exception) and not is_interactive:
+    return error if isinstance(error, Exception) and not is_interactive else None
+
+
+def _report() -> None:
+    if (error := uncaught_exception()) is not None:
         for reporter in list(_watched.values()):
             reporter.report_crash(describe(error))
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import itertools
 import mmap
+import time
 from collections import deque
 from functools import partial
 from operator import length_hint
@@ -51,6 +52,7 @@ class Queue:
         self.receive = 0  # The number of the call in which its latest turn began.
         self.pace = Pace(window_bytes)
         self.is_stopped = False  # Its barrier is in `rest`, or has been returned.
+        self.was_resumed = False  # The sender has taken part in an earlier alignment.
 
     @property
     def is_full(self) -> bool:
@@ -87,6 +89,9 @@ class Inbox:
         self.queued_notices = 0
         self.owes_credit = False  # A queue may have earned credit.
         self.alerts = 0  # Counts the arrivals that can matter to a call that does not receive.
+        self.was_starved = False  # A receive has found no message since the latest periodic report.
+        self.alignments = 0, 0.0  # The number of completed alignments, and their total seconds.
+        self._alignment_began_at: Optional[float] = None
         self._batch: list[Message] = []  # The list that `rest` iterates over.
         self._clock = itertools.count(1)
 
@@ -264,6 +269,8 @@ class Inbox:
         changes = self._consuming(queue, chunk, end, taken_bytes)
         if self.aligns and messages and messages[-1].kind == "barrier":
             changes.append(partial(setattr, queue, "is_stopped", True))
+            if self._alignment_began_at is None:
+                self._alignment_began_at = time.monotonic()
         if length_hint(self.rest):
             at_once(*changes, partial(self._batch.extend, messages))
         else:
@@ -277,6 +284,7 @@ class Inbox:
             at_once(partial(self.changes.clear), *self._replacing_rest(batch))
         while not length_hint(self.rest):
             if not (self.queued_bytes and self._take_turn()):
+                self.was_starved = True
                 return False
         return True
 
@@ -298,5 +306,26 @@ class Inbox:
         """Ends the queue's pause. Returns False if it had none."""
         if not self.is_paused(queue):
             return False
-        queue.is_stopped = False
+        queue.was_resumed, queue.is_stopped = True, False
         return True
+
+    def count_alignment(self) -> None:
+        """Completes the current alignment, unless a sender is still paused."""
+        began_at, (count, seconds) = self._alignment_began_at, self.alignments
+        if began_at is not None and not any(queue.is_stopped for queue in self.queues.values()):
+            self._alignment_began_at = None
+            self.alignments = count + 1, seconds + time.monotonic() - began_at
+
+    def awaits_alignment(self) -> bool:
+        """True if a sender is paused, and the program keeps up with the others."""
+        queues = self.queues.values()
+        is_ready = self.is_in_turn or any(queue.chunks and not queue.is_stopped for queue in queues)
+        return any(map(self.is_paused, queues)) and (self.was_starved or not is_ready)
+
+    def find_missing_barrier(self, peers: list[int]) -> int:
+        """See find_missing_barrier in peer_sink.c."""
+        for node in peers:
+            queue = self.queues.get(node)
+            if queue and not queue.is_stopped and (queue.was_resumed or not self.alignments[0]):
+                return node
+        return 0

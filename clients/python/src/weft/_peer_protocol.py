@@ -46,7 +46,8 @@ NOTICES_MAX = 1 << 17  # Notices need no credit, so reading stops when this many
 # These are reason codes, and flags of GRANT.
 _INVALID, _SHUTTING_DOWN, _NO_SUCH_NODE, _PEER_CLOSED, _NO_SINK, _TARGET_NODE = 1, 3, 11, 13, 34, 47
 _LIMIT, _PEER_LEAVING = 4, 14
-_PER_SENDER, _LEAVING, _REPORTS, _PACED = 32, 64, 256, 1024
+_PER_SENDER, _LEAVING, _REPORTS, _PACED, _EXITING = 32, 64, 256, 1024, 2048
+_WAIT_OTHER_HANDLE, _WAIT_PEERS, _WAIT_RECEIVER, _WAIT_BARRIER, _WAIT_RESUME = 1, 2, 3, 4, 5
 _REFUSALS: dict[Optional[int], type[PeerError]] = {_SHUTTING_DOWN: NodeStoppingError,
                                                    _LIMIT: PeerError}
 _OLDER_NODE = "runs a release before 0.9, which does not support peers; upgrade it"
@@ -290,6 +291,8 @@ class PeerCore(Stream):
         self.input = bytearray()
         self.inbox = Inbox(align, watch, pace)
         self.is_neglected = False  # The inbox is full, and its thread sleeps in another handle.
+        self.blocked_call = ""  # The kind of the latest call that waits and does not receive.
+        self.wanted_peers = 0
         self.area = Area(self.output)
         self.id = 0
         self.peers: list[int] = []
@@ -355,6 +358,7 @@ class PeerCore(Stream):
             if node in (0, queue.node) and self.inbox.resume(queue):
                 if stream := self.streams.get(queue.node):
                     stream.open_barriers = max(stream.open_barriers - 1, 0)
+        self.inbox.count_alignment()
 
     # --- streams to peers ---
 
@@ -423,6 +427,12 @@ class PeerCore(Stream):
 
     # --- to the node ---
 
+    def _send_grant(self, flags: int) -> None:
+        granted = self.inbox.received[0], self.is_leaving
+        flags |= _PER_SENDER | _REPORTS | _LEAVING * granted[1] | _PACED * self.inbox.paces
+        self.output += wire.sink_grant(*self.inbox.received, flags=flags)
+        self._granted = granted
+
     def _send_credit(self, queue: Queue, total: int, limit: int = 0) -> None:
         """Raises the sender's credit to `total`, and renews its pace unless `limit` is 0."""
         credit = struct.pack("<QQ", queue.node, total - queue.credited_bytes)
@@ -451,11 +461,8 @@ class PeerCore(Stream):
     def flush(self) -> None:
         """Moves the acknowledgement and the credit that are due to `output`."""
         inbox = self.inbox
-        granted = inbox.received[0], self.is_leaving
-        if granted != self._granted:
-            flags = _PER_SENDER | _REPORTS | _LEAVING * granted[1] | _PACED * inbox.paces
-            self.output += wire.sink_grant(*inbox.received, flags=flags)
-            self._granted = granted
+        if self._granted != (inbox.received[0], self.is_leaving):
+            self._send_grant(0)
         # A peer that stops lends to everyone, so that its senders can finish without waiting.
         if self.is_stopping and not inbox.is_full:
             for queue in inbox.queues.values():
@@ -465,12 +472,34 @@ class PeerCore(Stream):
         if self.is_stopping and not inbox.has_unread_data():
             self.report_progress()  # The senders are waiting for their receipts.
 
-    def report_progress(self) -> None:
-        """Queues PROGRESS, unless it would repeat the previous report."""
-        progress = struct.pack("<QB", self.inbox.taken_records(), self.is_neglected)
-        if self._progress not in (None, progress):
+    def _find_wait(self) -> tuple[int, int]:
+        """Returns the fields `wait` and `awaited` of PROGRESS."""
+        if self.is_neglected:
+            return _WAIT_OTHER_HANDLE, 0
+        if self.blocked_call == "list":
+            return _WAIT_PEERS, self.wanted_peers
+        is_aligning = self.inbox.awaits_alignment()
+        if is_aligning and (node := self.inbox.find_missing_barrier(self.peers)):
+            return _WAIT_BARRIER, node
+        if self.blocked_call:
+            return _WAIT_RECEIVER, 0
+        if is_aligning and self.inbox.has_unread_data():
+            return _WAIT_RESUME, 0
+        return 0, 0
+
+    def report_progress(self, repeats_wait: bool = False) -> bool:
+        """Queues PROGRESS if something has changed. Returns whether the program is waiting."""
+        (wait, awaited), (alignments, seconds) = self._find_wait(), self.inbox.alignments
+        progress = struct.pack("<QBQQQ", self.inbox.taken_records(), wait, awaited, alignments,
+                               round(1000 * seconds))
+        if self._progress is not None and (progress != self._progress or (wait and repeats_wait)):
             self.output += wire.frame(wire.PROGRESS, progress)
             self._progress = progress
+        return wait != 0
+
+    def report_exit(self) -> None:
+        """Tells the node that the end of the connection will not be a crash."""
+        self._send_grant(_EXITING)
 
     def report_done(self) -> None:
         """Tells the node that the program has read everything, and is about to close normally."""

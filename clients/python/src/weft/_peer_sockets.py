@@ -150,7 +150,9 @@ class PeerSockets:
 
     def report_progress(self) -> None:
         self._core.flush()  # The report must not count more than is acknowledged.
-        self._core.report_progress()
+        if self._core.report_progress(repeats_wait=True) and not self._core.is_over:
+            self.report_at = time.monotonic() + REPORT_S
+        self._core.inbox.was_starved = False
         self.write_all()
 
     @property

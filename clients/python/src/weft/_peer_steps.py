@@ -20,6 +20,7 @@ import weakref
 from typing import Callable, Optional, SupportsIndex, TypeVar
 
 from ._buffers import Buffer
+from ._crashes import uncaught_exception
 from ._link import fork_flag, left_to_parent
 from ._peer_messages import PREFIX, LostMessagesError, to_u64
 from ._peer_protocol import UNUSED_S, PeerCore, PeerStream
@@ -54,6 +55,7 @@ class PeerSteps:
         self.descriptor = self._sockets.epoll.fileno()
         self._slept_at = 0.0
         self._reported_losses = 0
+        self._has_crashed = False
         self._flushed_bytes: Optional[int] = None  # See struct peer_handle in peer_handle.h.
         self._sibling = Sibling(core.stage, self._visit)
         left_to_parent.add(self)
@@ -87,11 +89,23 @@ class PeerSteps:
         if self.is_closed:
             raise WeftError("the handle is closed")
 
+    def _tend(self) -> select.poll:
+        """A call that has timed out is usually repeated, so its wait lasts until a report."""
+        is_report_due = time.monotonic() >= self._sockets.report_at
+        poll = self._sockets.tend()
+        if is_report_due:
+            self._end_wait()
+        return poll
+
+    def _end_wait(self) -> None:
+        if all(call.kind == "receive" for call in self._waits.sleeping):
+            self.core.blocked_call = ""
+
     def _tend_often(self) -> None:
         """Runs in a background thread, and tends the sockets while the program does other work."""
         sockets = self._sockets
         while not self.is_closed:
-            poll = self._lock.call(PeerSockets.tend, sockets)
+            poll = self._lock.call(PeerSteps._tend, self)
             if not self.is_closed:
                 sockets.wakeup.wait(poll, sockets.report_at - time.monotonic())
                 sockets.is_thread_due = True
@@ -119,8 +133,13 @@ class PeerSteps:
     def _traffic_bytes(self) -> int:
         return self.core.accepted_bytes + self.inbox.received[1]
 
-    def _disconnect(self) -> None:
+    def _report_end(self, is_planned: bool) -> None:
+        if is_planned and not self.core.is_over:
+            self.core.report_exit()
         self._sockets.report_progress()
+
+    def _disconnect(self) -> None:
+        self._report_end(not self._has_crashed)
         if self._flushed_bytes == self._traffic_bytes():
             self._flushed_bytes = None
             self.core.report_done()
@@ -130,6 +149,7 @@ class PeerSteps:
 
     def abort(self, error: BaseException) -> None:
         """Closes the handle at the end of a `with` block that has raised an exception."""
+        self._has_crashed = isinstance(error, Exception) and not self.core.is_stopping
         try:
             if isinstance(error, SystemExit) and not error.code:
                 self._warn_if_unflushed()
@@ -148,7 +168,14 @@ class PeerSteps:
                           f"messages to {_name(nodes)} may have been dropped; call flush() first",
                           RuntimeWarning, stacklevel=1)
 
+    def _has_unfinished_work(self) -> bool:
+        return bool(self._open_streams()) or self.inbox.has_unread_data()
+
+    def _report_exit(self) -> None:
+        self._report_end(uncaught_exception() is None and not self._has_unfinished_work())
+
     def _drop(self) -> None:
+        self._has_crashed = bool(self._open_streams())
         try:
             self._warn_if_unflushed()
         finally:
@@ -158,7 +185,7 @@ class PeerSteps:
         """The handle stays open, because other threads and exit handlers may still use it."""
         self._warn_if_unflushed()
         if not self.is_inherited:
-            self._lock.call(PeerSockets.report_progress, self._sockets)
+            self._lock.call(PeerSteps._report_exit, self)
 
     # --- running a call ---
 
@@ -209,9 +236,12 @@ class PeerSteps:
             wait = next(call.waits, None)
         now = time.monotonic()
         if wait and call.kind != "receive" and not call.is_parked:
+            self.core.blocked_call = call.kind
             wait = self._apply_remedies(call, wait, now)
         if wait is None:
             waits.remove(call)
+            if self.core.blocked_call == call.kind:
+                self._end_wait()
             return None
         if now >= call.deadline:
             call.waits.throw(call.timeout_error(f"timed out: {wait.reason}"))
@@ -252,6 +282,7 @@ class PeerSteps:
         yield from self.open()
         self._sockets.advance(READS_MAX)
         while len(core.peers) < count and not core.reason:
+            core.wanted_peers = count
             yield Wait(f"waiting for {count} peers of stage {core.stage}, which has only "
                        f"{len(core.peers)}")
         core.check()

@@ -306,6 +306,9 @@ HANDLE_TEST(inbox_that_visits_have_filled_is_reported_and_makes_no_call_give_up)
     assert_int_equal(await_giving_up(), 30000);
     expect(WEFT_MESSAGE_RECORD, UPSTREAM, LARGE);
     peer_sink_report_progress(&h.sink);
+    assert_int_equal(h.sink.reported.wait, SHUFFLE_PEER_WAIT_RECEIVER);
+    peer_handle_end_wait(&h);
+    peer_sink_report_progress(&h.sink);
     assert_int_equal(h.sink.reported.wait, SHUFFLE_PEER_WAIT_NONE);
 }
 

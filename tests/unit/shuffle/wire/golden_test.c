@@ -197,8 +197,10 @@ static const struct golden goldens[] = {
         {"SENDER", "0000000a 4d 0700000000000000 01", FRAME(sender, 7, 1, 0), 9, TAIL_GROWS},
         {"SENDER with an incarnation", "00000012 4d 0700000000000000 01 0500400000000000",
                 FRAME(sender, 7, 1, 0x400005), 9, TAIL_GROWS},
-        {"PROGRESS", "0000000a 54 0700000000000000 01", FRAME(progress, .taken = 7, .wait = 1), 9,
-                TAIL_GROWS},
+        {"PROGRESS",
+                "00000022 54 0700000000000000 04 0300000000000000 0200000000000000 "
+                "0900000000000000",
+                FRAME(progress, 7, 4, 3, 2, 9), 33, TAIL_GROWS},
         {"CREDIT with a window", "00000015 50 0300000000000000 0000040000000000 00400000",
                 FRAME(credit, 3, 256 << 10, 16 << 10), 16, TAIL_GROWS},
         {"GRANT with a pace",
