@@ -31,6 +31,7 @@
 #include "node/monitor/health/health.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
 #include "node/monitor/pipeline/gather.h"
+#include "node/monitor/programs/incidents_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sampling.h"
@@ -224,6 +225,7 @@ void node_close(struct node *n)
     node_programs_close(n);
     node_destinations_close(n);
     node_sources_close(n);
+    node_incidents_close(n);
     node_events_close(n);
     node_commit_close(n);
     stage_reasons_clear(&n->waits.logged);
@@ -408,6 +410,7 @@ static void become_active(struct node *n)
 /* Publishes the state `left`, once the streams have finished or run out of time. */
 static void publish_left(struct node *n)
 {
+    node_publish_incidents(n);
     set_state(n, NODE_LEFT);
     checkpoint_set_node_state(&n->checkpoint, node_now_us(n), false, false);
     n->life.left_round = n->gossip.counters.rounds;
@@ -511,6 +514,7 @@ void node_tick(struct node *n, uint64_t now_ms)
         node_attach_waiting(n);
     }
     node_check_backlog(n);
+    node_check_incidents(n);
     node_store_sources(n, node_check_sources(n));
     node_check_keys(n);
     node_check_values(n);

@@ -328,6 +328,14 @@ struct node_sources {
     uint64_t check_ms;
 };
 
+/* The crashes and losses of peers (node/monitor/programs/incidents_json.c). */
+struct node_incidents {
+    struct node_incident *items; /* The newest comes first. */
+    size_t count;
+    uint64_t check_ms;
+    uint64_t clock_offset_ms; /* Converts the node's time to Unix time. */
+};
+
 /* A KV entry that lists some of this node's reports. */
 struct node_report_entry {
     uint64_t published_ms;
