@@ -110,6 +110,9 @@ static void add_peer_rates(struct json_object *peers, struct json_object *before
             json_add(peer, "rate_in", rate_of(same, peer, "records_in", elapsed_ms));
             json_add(peer, "rate_out", rate_of(same, peer, "records_out", elapsed_ms));
         }
+        if (json_field(peer, "taken_per_minute") != NULL) {
+            json_add_number(peer, "rate_out", (json_number(peer, "taken_per_minute") + 30) / 60);
+        }
     }
 }
 
@@ -455,7 +458,8 @@ static void put_groups(FILE *out, struct json_object *groups, const struct colum
 static void put_peers(FILE *out, struct json_object *stage, const struct columns_style *style)
 {
     static const struct column columns[] = {{"PEER", false, 0}, {"STATE", false, 0},
-            {"SENDS", true, 0}, {"RECEIVES", true, 0}, {"AWAITED", true, 0}, {"LOST", true, 0}};
+            {"SENDS", true, 0}, {"RECEIVES", true, 0}, {"AWAITED", true, 0}, {"LOST", true, 0},
+            {"ALIGNMENT", true, 1}};
     struct json_object *peers = json_field(stage, "peer_rows");
     bool has_notes = false;
     struct columns c;
@@ -466,17 +470,20 @@ static void put_peers(FILE *out, struct json_object *stage, const struct columns
     columns_init(&c, columns, COUNT_OF(columns), style);
     for (size_t i = 0; i < json_count(peers); i++) {
         struct json_object *peer = json_item(peers, i);
-        const char *absent = bytes_equal_text(json_text(peer, "state"), "gone") ? "-" : "?";
+        struct bytes state = json_text(peer, "state");
+        const char *absent =
+                bytes_equal_text(state, "gone") || bytes_equal_text(state, "crashed") ? "-" : "?";
         char percent[CELL_BYTES];
 
         (void)snprintf(
                 percent, sizeof(percent), "%" PRIu64 "%%", json_number(peer, "wait_percent"));
         put_node(&c, peer);
-        put_text(&c, json_text(peer, "state"));
+        put_text(&c, state);
         put_number(&c, peer, "rate_in", format_rate, absent);
         put_number(&c, peer, "rate_out", format_rate, absent);
         put_cell(&c, percent);
         put_number(&c, peer, "lost_messages", format_count, "?");
+        put_number(&c, peer, "alignment_ms", format_ms, "-");
     }
     end_note(out, "\nThe peers of ", json_text(stage, "name"));
     columns_print(&c, out);

@@ -10,6 +10,7 @@ let token = sessionStorage.getItem(TOKEN);
 const latest = {
   members: [],
   pipeline: null, // The answer of v1/pipeline.
+  answers: 0, // How many such answers have arrived.
   receivedMs: null, // When that answer arrived, by Date.now(), which also counts a suspension.
   failure: null, // Why the last request for the members or the pipeline failed.
   detailsFailure: null, // Why the last request for the checkpoints or KV entries failed.

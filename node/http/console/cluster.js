@@ -146,7 +146,8 @@ function showFlows() {
       // A node keeps the last error of a connection that has recovered or is no longer needed.
       const isBlocked = peer.last_error && peer.state !== "up" && peer.unconfirmed_records > 0;
       return [nameOf(from), nameOf(peer.id) + (isBlocked ? `: ${peer.last_error}` : ""),
-        count(rate), size(byteRate), make("div", "bar", part), count(peer.unconfirmed_records)];
+        ...(latest.infos.get(from).before ? [count(rate), size(byteRate)] : [MEASURING, MEASURING]),
+        make("div", "bar", part), count(peer.unconfirmed_records)];
     });
 }
 

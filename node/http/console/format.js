@@ -9,7 +9,13 @@ const compact = new Intl.NumberFormat("en", {notation: "compact", maximumFractio
 
 const count = orUnknown((number) => Math.round(number).toLocaleString("en"));
 const plural = (number, one, many = `${one}s`) => `${count(number)} ${number === 1 ? one : many}`;
-const perSecond = orUnknown((rate) => `${compact.format(rate < 10 ? rate : Math.round(rate))}/s`);
+
+/* A rate needs two answers. */
+const MEASURING = "measuring";
+const perSecond = (rate) => {
+  if (typeof rate !== "number") return latest.answers < 2 ? MEASURING : UNKNOWN;
+  return `${compact.format(rate < 10 ? rate : Math.round(rate))}/s`;
+};
 
 const duration = (us) => us < 1000 ? `${us} µs` : us < 1e6 ? `${(us / 1e3).toFixed(1)} ms`
   : `${(us / 1e6).toFixed(1)} s`;

@@ -36,6 +36,7 @@ async function pollPipeline() {
   try {
     const [members, pipeline] = await Promise.all([get("v1/members"), getPipeline()]);
     Object.assign(latest, {members, pipeline, receivedMs: Date.now(), failure: null});
+    latest.answers++;
     recordRates(pipeline.stages, performance.now());
     recordPoints(pipeline.stages, latest.receivedMs);
     at("login").hidden = true;
@@ -134,7 +135,7 @@ document.addEventListener("visibilitychange", showVerdict);
 
 pollPipeline().finally(() => {
   repeat(pollTimeline, TIMELINE_POLL_MS);
-  repeat(pollDetails);
+  pollDetails().catch(reportError).then(() => sleep(POLL_MS / 2)).then(() => repeat(pollDetails));
   repeat(followEvents);
   sleep(POLL_MS / 2).then(() => repeat(pollPipeline));
 });

@@ -96,11 +96,12 @@ function showSummary() {
   const {stages, voters, epoch} = latest.pipeline;
   const members = latest.members.filter((member) => member.state !== "left");
   const share = (label, part, all) => figure(label, `${part} of ${all}`, part < all ? "bad" : "");
+  const isHealthy = (stage) => !hasFault(stage) && !peersOf(stage).some(isPeerFaulty);
   const stored = stages.filter((stage) => stage.mode !== "at-most-once");
   const backlog = totalBacklogText(stored, latest.pipeline.unanswered.length > 0);
   update(at("summary"), ...[
     stages.length > 0 &&
-      share("Healthy stages", stages.filter((stage) => !hasFault(stage)).length, stages.length),
+      share("Healthy stages", stages.filter(isHealthy).length, stages.length),
     stored.length > 0 && figure("Backlog", backlog),
     voters.length > 0 && figure("Commit epoch", epoch),
     share("Live nodes", members.filter((member) => member.live).length, members.length),

@@ -15,6 +15,7 @@
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/health/health.h"
 #include "node/monitor/metrics/counters.h"
+#include "node/monitor/programs/incidents_json.h"
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/sampling/sample_json.h"
@@ -464,6 +465,72 @@ static void put_stage_states(struct writer *w, const struct node *n)
     }
 }
 
+/* --- the peers of stages --- */
+
+static void put_stuck_peers(struct writer *w, const struct node *n)
+{
+    const struct sample *sample = n->sampling.latest;
+    size_t count = sample_is_current(sample, n->now_ms) ? sample->stages_count : 0;
+    char labels[2][LABEL_BYTES];
+
+    put_family(
+            w, "stage_peer_stuck", "1 for one peer of the stage that is unresponsive or blocking.");
+    for (size_t i = 0; i < count; i++) {
+        const struct sample_stage *stage = &sample->stages[i];
+
+        if (stage->stuck_peer != 0) {
+            put(w,
+                    "weft_stage_peer_stuck{cluster=\"%s\",stage=\"%s\",id=\"%" PRIu64
+                    "\",name=\"%s\",state=\"%s\"} 1\n",
+                    label(bytes_text(n->options.cluster), labels[0]), stage->name,
+                    stage->stuck_peer,
+                    label(node_value_of(n, stage->stuck_peer, NODE_NAME_KEY), labels[1]),
+                    stage->is_peer_blocking ? "blocking" : "unresponsive");
+        }
+    }
+}
+
+static void put_crashes(struct writer *w, const struct node *n)
+{
+    const struct node_incident *rows = n->incidents.items;
+    char labels[2][LABEL_BYTES];
+
+    put_family(w, "stage_peer_crashes",
+            "Recent crashes of the stage's peers, by the name of their node and its latest id.");
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        uint64_t crashes = 0;
+
+        if (!rows[i].is_crash || node_latest_crash(n, &rows[i]) != &rows[i]) {
+            continue;
+        }
+        for (size_t k = i; k < n->incidents.count; k++) {
+            if (node_incidents_are_repeated(&rows[i], &rows[k])) {
+                crashes += rows[k].count;
+            }
+        }
+        put(w,
+                "weft_stage_peer_crashes{cluster=\"%s\",stage=\"%s\",id=\"%" PRIu64
+                "\",name=\"%s\"} %" PRIu64 "\n",
+                label(bytes_text(n->options.cluster), labels[0]), rows[i].stage, rows[i].node,
+                label(bytes_text(rows[i].name), labels[1]), crashes);
+    }
+}
+
+static void put_alignments(struct writer *w, const struct node *n)
+{
+    put_typed_family(w, "stage_alignment_seconds", "summary",
+            "Time from a barrier that pauses a sender until the local peer has resumed all "
+            "senders.");
+    for (const struct shuffle_stage *s = n->streams.stages; s != NULL; s = s->next) {
+        if (s->sink != NULL || s->alignments > 0) {
+            put(w,
+                    "weft_stage_alignment_seconds_sum{stage=\"%s\"} %.3f\n"
+                    "weft_stage_alignment_seconds_count{stage=\"%s\"} %" PRIu64 "\n",
+                    s->name, (double)s->aligned_ms / 1e3, s->name, s->alignments);
+        }
+    }
+}
+
 /* --- groups --- */
 
 /* The name of a group is no label, because it often differs from run to run. */
@@ -629,6 +696,9 @@ char *node_metrics(const struct node *n)
         put_stages(&w, n);
         put_backlogs(&w, n);
         put_stage_states(&w, n);
+        put_stuck_peers(&w, n);
+        put_crashes(&w, n);
+        put_alignments(&w, n);
         put_groups(&w, n);
         put_commits(&w, n);
         put_trouble(&w, n);

@@ -6,6 +6,7 @@
 #include "node/admission/destinations.h"
 #include "node/core/cluster/member_view.h"
 #include "node/monitor/pipeline/backlog_gossip_json.h"
+#include "node/monitor/pipeline/peer_states.h"
 #include "node/monitor/pipeline/summary_json.h"
 
 enum pipeline_presence pipeline_presence_of(
@@ -204,6 +205,7 @@ void pipeline_complete(struct pipeline_view *view, const struct node *n)
     add_decided_stages(view, n);
     add_broken_links(view, n);
     add_stages_without_workers(view, n);
+    pipeline_peers_complete(view, n);
     for (size_t i = 0; i < view->stages_count; i++) {
         struct pipeline_stage *stage = view->stages[i];
         const struct node_destination *d = node_find_destination(n, bytes_text(stage->name));

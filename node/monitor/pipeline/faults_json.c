@@ -294,7 +294,8 @@ static void add_wait(struct listing *l, uint64_t node)
         remedy = "That node is down or does not answer. Start it, or repair its network.";
     } else if (wait->reason.code == SHUFFLE_WAIT_UNFINISHED_SOURCE) {
         remedy = "The job ends only after that source has finished.";
-    } else if (l->stage->total.sinks == 0 && l->stage->kept_out_node == 0) {
+    } else if (l->stage->total.sinks == 0 && l->stage->kept_out_node == 0 &&
+               l->stage->peers_count == 0) {
         remedy = "Check that a worker or another sink of the stage is running.";
     }
     add(l, node, remedy, "%s", wait->text);

@@ -2,35 +2,20 @@
 
 #include <inttypes.h>
 
-#include "base/array.h"
 #include "base/macros.h"
-#include "base/sort.h"
 #include "base/text/build_json.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
-#include "node/core/cluster/named_text.h"
+#include "node/core/cluster/member_view.h"
+#include "node/monitor/pipeline/peer_states.h"
+#include "node/monitor/programs/incidents_json.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 #include "shuffle/data_path/stage.h"
+#include "shuffle/peers/progress.h"
 
-enum {
-    SLOW_PERCENT = 50,
-    LOSS_SHOWN_MS = 15 * 60 * 1000,
-};
-
-/* The rows of an answer are in this order. */
-enum peer_state {
-    PEER_UNRESPONSIVE,
-    PEER_SLOW,
-    PEER_UNKNOWN,
-    PEER_WAITING,
-    PEER_RUNNING,
-    PEER_LEAVING,
-    PEER_GONE,
-};
-
-static const char *const state_names[] = {
-        "unresponsive", "slow", "unknown", "waiting", "running", "leaving", "gone"};
+static const char *const state_names[] = {"unresponsive", "blocking", "crashed", "slow", "unknown",
+        "waiting", "running", "leaving", "gone"};
 
 /* --- the summary --- */
 
@@ -59,13 +44,29 @@ static void write_stream(
             shuffle_pair_wait_percent(pair, n->now_ms, waiting_ms));
 }
 
+static void write_progress(
+        struct json_object *row, const struct node *n, const struct shuffle_sink *sink)
+{
+    const struct shuffle_sink_progress *p = &sink->progress;
+
+    json_add_number(row, "unread", sink->output.delivered_records - p->latest.taken);
+    if (n->now_ms < p->taken_ms + PIPELINE_LONG_WAIT_MS) {
+        json_add_number(row, "taken_per_minute", p->taken_per_minute);
+    }
+    json_add_digits(row, "awaited", p->latest.awaited);
+    json_add_number(row, "wait_ms", n->now_ms - p->wait_began_ms);
+    json_add_number(row, "alignments", p->latest.alignments);
+    json_add_number(row, "alignment_ms", p->alignment_ms);
+}
+
 static void write_peer(
         struct json_object *peer, const struct node *n, const struct shuffle_sink *sink)
 {
     json_add_flag(peer, "is_leaving", sink->departure != SHUFFLE_DEPARTURE_NONE);
-    json_add_number(peer, "wait", sink->progress.latest.wait);
-    if (sink->output.acked_records < sink->output.delivered_records) {
-        json_add_number(peer, "silent_ms", n->now_ms - sink->output.progress_ms);
+    json_add_number(peer, "wait", shuffle_progress_wait(sink, n->now_ms));
+    json_add_number(peer, "silent_ms", shuffle_progress_silent_ms(sink, n->now_ms));
+    if (sink->progress.is_reported) {
+        write_progress(peer, n, sink);
     }
 }
 
@@ -83,35 +84,13 @@ void pipeline_peers_write(
     for (size_t i = 0; i < stage->pairs.count; i++) {
         const struct shuffle_pair *pair = &stage->pairs.items[i];
 
-        if (pair->lost_messages > 0 && n->now_ms < pair->lost_ms + LOSS_SHOWN_MS) {
+        if (pair->lost_messages > 0 && n->now_ms < pair->lost_ms + NODE_INCIDENT_MS) {
             struct json_object *receiver = add_receiver(row, pair->node);
 
             json_add_number(receiver, "lost_messages", pair->lost_messages);
             json_add_number(receiver, "lost_ms", n->now_ms - pair->lost_ms);
         }
     }
-}
-
-/* Finds or adds a peer, which is valid until the next call. Returns NULL if the view is full. */
-static struct pipeline_peer *peer_of(
-        struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node)
-{
-    size_t at = sort_position(
-            &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
-
-    if (at < stage->peers_count && stage->peers[at].node == node) {
-        return &stage->peers[at];
-    }
-    if (view->peer_rows == PIPELINE_PEER_ROWS_MAX) {
-        view->is_truncated = true;
-        return NULL;
-    }
-    view->peer_rows++;
-    stage->peers = array_grow(stage->peers, stage->peers_count, sizeof(*stage->peers));
-    memmove(stage->peers + at + 1, stage->peers + at,
-            (stage->peers_count++ - at) * sizeof(*stage->peers));
-    stage->peers[at] = (struct pipeline_peer){.node = node, .lost_ms = UINT64_MAX};
-    return &stage->peers[at];
 }
 
 /* Returns the share of its time that the sender waits for the peer. */
@@ -144,7 +123,7 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
         uint64_t id;
 
         if (!bytes_to_u64(json_text(receiver, "node"), &id) ||
-                (peer = peer_of(view, stage, id)) == NULL) {
+                (peer = pipeline_peer_of(view, stage, id)) == NULL) {
             continue;
         }
         percent = read_receiver(peer, receiver);
@@ -152,7 +131,7 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
             waiting_percent = MAX(waiting_percent, percent);
         }
     }
-    if (own == NULL || (peer = peer_of(view, stage, node->id)) == NULL) {
+    if (own == NULL || (peer = pipeline_peer_of(view, stage, node->id)) == NULL) {
         return;
     }
     peer->is_attached = true;
@@ -163,73 +142,115 @@ void pipeline_peers_read(struct pipeline_view *view, struct pipeline_stage *stag
     peer->received = node->counters.records_out;
     peer->silent_ms = json_number(own, "silent_ms");
     peer->waiting_percent = waiting_percent;
+    peer->progress = (struct pipeline_progress){.unread = json_number(own, "unread"),
+            .taken_per_minute = json_number(own, "taken_per_minute"),
+            .wait_ms = json_number(own, "wait_ms"),
+            .alignments = json_number(own, "alignments"),
+            .alignment_ms = json_number(own, "alignment_ms")};
+    peer->progress.is_known = bytes_to_u64(json_text(own, "awaited"), &peer->progress.awaited);
 }
 
 /* --- the answer --- */
 
-static enum peer_state state_of(const struct pipeline_peer *peer)
+/* Gossip may have forgotten the node of an incident. */
+static struct bytes name_of(const struct node *n, uint64_t node)
 {
-    if (peer->silent_ms >= PIPELINE_LONG_WAIT_MS || peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
-        return PEER_UNRESPONSIVE;
+    struct bytes name = pipeline_cut_text(node_value_of(n, node, NODE_NAME_KEY));
+
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        if (name.size == 0 && n->incidents.items[i].node == node) {
+            name = bytes_text(n->incidents.items[i].name);
+        }
     }
-    if (peer->waiting_percent >= SLOW_PERCENT) {
-        return PEER_WAITING;
+    return bytes_is_utf8(name) ? name : bytes_text("");
+}
+
+/* True for the earlier ids of a container that keeps crashing, whose latest row has the note. */
+static bool is_superseded(const struct node *n, const struct pipeline_peer *peer)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        if (n->incidents.items[i].is_crash && n->incidents.items[i].node == peer->node) {
+            return peer->state == PEER_GONE;
+        }
     }
-    if (peer->awaited_percent >= SLOW_PERCENT) {
-        return PEER_SLOW;
+    return false;
+}
+
+/* Completes the sentence "the peer on node 2", unless there is nothing to report. */
+static void describe(const struct pipeline_peer *peer, struct error *note)
+{
+    char count[FORMAT_TEXT_BYTES];
+    char time[FORMAT_TEXT_BYTES];
+
+    if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+        (void)error_set(note, 0, SHUFFLE_OTHER_HANDLE_TEXT);
+    } else if (peer->state == PEER_UNRESPONSIVE) {
+        (void)error_set(
+                note, 0, "has not read its messages for %s", format_ms(peer->silent_ms, time));
+    } else if (peer->state == PEER_BLOCKING && peer->wait == SHUFFLE_PEER_WAIT_RESUME) {
+        (void)error_set(note, 0, "has not resumed its paused senders for %s",
+                format_ms(peer->late_ms, time));
+    } else if (peer->late_ms > 0) {
+        (void)error_set(note, 0, "has kept an alignment waiting for its barrier for %s",
+                format_ms(peer->late_ms, time));
+    } else if (peer->crashes == 1) {
+        (void)error_set(note, 0, "crashed %s ago", format_ms(peer->crashed_ms, time));
+    } else if (peer->crashes > 1) {
+        (void)error_set(note, 0, "has crashed %s times, most recently %s ago",
+                format_count(peer->crashes, count), format_ms(peer->crashed_ms, time));
+    } else if (peer->state == PEER_WAITING && peer->wait == SHUFFLE_PEER_WAIT_PEERS) {
+        (void)error_set(note, 0, "has been waiting for %s until the stage has %s peers",
+                format_ms(peer->progress.wait_ms, time),
+                format_count(peer->progress.awaited, count));
+    } else if (peer->state == PEER_SLOW) {
+        (void)error_set(note, 0, "is slow, and a sender waits for it %" PRIu64 "%% of the time",
+                peer->awaited_percent);
+    } else if (peer->crashed_sender != 0) {
+        (void)error_set(note, 0, "has missed messages from the crashed peer on node %" PRIu64,
+                peer->crashed_sender);
+    } else if (peer->lost_messages > 0) {
+        (void)error_set(note, 0, "has lost %s of its messages, most recently %s ago",
+                format_count(peer->lost_messages, count), format_ms(peer->lost_ms, time));
     }
-    if (!peer->is_attached) {
-        return peer->has_sender ? PEER_UNKNOWN : PEER_GONE;
-    }
-    return peer->is_leaving ? PEER_LEAVING : PEER_RUNNING;
 }
 
 static void add_note(
         struct json_object *row, const struct node *n, const struct pipeline_peer *peer)
 {
+    struct bytes name = name_of(n, peer->node);
     struct error note = {.text = ""};
-    char named[sizeof(note)];
-    char count[FORMAT_TEXT_BYTES];
-    char time[FORMAT_TEXT_BYTES];
 
-    if (peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
-        (void)error_set(
-                &note, 0, "the peer on node %" PRIu64 " " SHUFFLE_OTHER_HANDLE_TEXT, peer->node);
-    } else if (state_of(peer) == PEER_UNRESPONSIVE) {
-        (void)error_set(&note, 0, "the peer on node %" PRIu64 " has not read its messages for %s",
-                peer->node, format_ms(peer->silent_ms, time));
-    } else if (state_of(peer) == PEER_SLOW) {
-        (void)error_set(&note, 0,
-                "the peer on node %" PRIu64 " is slow, and a sender waits for it %" PRIu64
-                "%% of the time",
-                peer->node, peer->awaited_percent);
-    } else if (peer->lost_messages > 0) {
-        (void)error_set(&note, 0,
-                "the peer on node %" PRIu64 " has lost %s of its messages, most recently %s ago",
-                peer->node, format_count(peer->lost_messages, count),
-                format_ms(peer->lost_ms, time));
-    } else {
+    describe(peer, &note);
+    if (note.text[0] == '\0' || is_superseded(n, peer)) {
         json_add(row, "note", NULL);
         return;
     }
-    json_add_bytes(row, "note",
-            node_named_text(n, peer->node, bytes_text(note.text), writer_of(named, sizeof(named))));
+    if (name.size > 0 && name.size < NODE_INCIDENT_NAME_BYTES) {
+        (void)error_prefix(&note, 0, "(%.*s) ", (int)name.size, (const char *)name.data);
+    }
+    (void)error_prefix(&note, 0, "the peer on node %" PRIu64 " ", peer->node);
+    json_add_text(row, "note", note.text);
 }
 
 static void add_peer(
         struct json_object *row, const struct node *n, const struct pipeline_peer *peer)
 {
-    struct bytes name = pipeline_cut_text(node_value_of(n, peer->node, NODE_NAME_KEY));
+    struct bytes name = name_of(n, peer->node);
+    const struct pipeline_progress *p = &peer->progress;
 
     json_add_digits(row, "node", peer->node);
-    json_add_bytes_or_null(row, "name", bytes_is_utf8(name) ? name : bytes_text(""));
+    json_add_bytes_or_null(row, "name", name);
     json_add_digits_or_null(row, "generation", peer->generation);
-    json_add_text(row, "state", state_names[state_of(peer)]);
+    json_add_text(row, "state", state_names[peer->state]);
     json_add_number_or_null(row, "records_in", peer->is_attached, peer->sent);
     json_add_number_or_null(row, "records_out", peer->is_attached, peer->received);
     json_add_number(row, "wait_percent", peer->awaited_percent);
     json_add_number(row, "lost_messages", peer->lost_messages);
     json_add_number_or_null(row, "lost_ms", peer->lost_messages > 0, peer->lost_ms);
+    json_add_number_or_null(row, "taken_per_minute", p->is_known, p->taken_per_minute);
+    json_add_number_or_null(row, "alignment_ms", p->alignments > 0, p->alignment_ms);
+    json_add_number(row, "crashes", peer->crashes);
+    json_add_number_or_null(row, "crashed_ms", peer->crashes > 0, peer->crashed_ms);
     add_note(row, n, peer);
 }
 
@@ -238,7 +259,7 @@ size_t pipeline_peers_answer(struct json_object *rows, const struct node *n,
 {
     for (size_t state = 0; state < COUNT_OF(state_names); state++) {
         for (size_t i = 0; i < stage->peers_count; i++) {
-            if (state_of(&stage->peers[i]) == state && json_count(rows) < limit) {
+            if (stage->peers[i].state == state && json_count(rows) < limit) {
                 add_peer(json_append_object(rows), n, &stage->peers[i]);
             }
         }

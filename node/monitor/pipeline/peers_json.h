@@ -1,8 +1,7 @@
 /* The peers of a stage, in a node's summary and in the answer to the request `pipeline`.
  *
- * Each node reports its own peer, and its waits and losses towards the others. Back-pressure
- * spreads upstream, so a peer counts as *slow* only if others wait for it while it waits for
- * nobody. Such findings are notes, and do not change the state of the stage. */
+ * Each node reports its own peer, and its waits and losses towards the others. peer_states.h
+ * draws the conclusions. */
 #pragma once
 
 #include "node/core/state/state.h"

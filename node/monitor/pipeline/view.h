@@ -67,6 +67,30 @@ struct pipeline_node {
     struct shuffle_stage_info counters; /* Only the fields with ROW_SUMMARY are set. */
 };
 
+/* The rows of an answer are in this order. The manual defines the states. */
+enum pipeline_peer_state {
+    PEER_UNRESPONSIVE,
+    PEER_BLOCKING,
+    PEER_CRASHED,
+    PEER_SLOW,
+    PEER_UNKNOWN,
+    PEER_WAITING,
+    PEER_RUNNING,
+    PEER_LEAVING,
+    PEER_GONE,
+};
+
+/* What follows from the progress reports of a peer's handle. */
+struct pipeline_progress {
+    bool is_known;
+    uint64_t unread;
+    uint64_t taken_per_minute;
+    uint64_t awaited; /* See enum shuffle_peer_wait. */
+    uint64_t wait_ms;
+    uint64_t alignments;
+    uint64_t alignment_ms;
+};
+
 /* The peer of a stage on one node, as that node and its senders report it. */
 struct pipeline_peer {
     uint64_t node;
@@ -82,6 +106,14 @@ struct pipeline_peer {
     uint64_t waiting_percent; /* The largest share of its own time that it waits for another. */
     uint64_t lost_messages;
     uint64_t lost_ms; /* The age of the latest loss. */
+    struct pipeline_progress progress;
+
+    /* pipeline_peers_complete sets the remaining fields. */
+    enum pipeline_peer_state state;
+    uint64_t late_ms; /* How long an alignment has been held up by this peer, or 0. */
+    uint64_t crashes;
+    uint64_t crashed_ms; /* The age of the latest crash. */
+    uint64_t crashed_sender; /* A sender that has crashed and lost messages to this peer, or 0. */
 };
 
 /* The reason why a node is waiting for a stage. */

@@ -10,6 +10,7 @@
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
 #include "node/monitor/pipeline/faults_json.h"
+#include "node/monitor/pipeline/peer_states.h"
 
 enum {
     ENVELOPE_BYTES = 128, /* This is enough for everything in a sample except its stages. */
@@ -53,6 +54,7 @@ static struct json_object *write_stage(const struct node *n, const struct pipeli
         const struct pipeline_stage *stage, const struct pipeline_diagnosis *diagnosis)
 {
     struct json_object *row = json_object_new_object();
+    const struct pipeline_peer *stuck = pipeline_find_stuck_peer(stage);
 
     json_add_text(row, "name", stage->name);
     json_add_text(row, "state", pipeline_state_name(diagnosis->state));
@@ -63,6 +65,10 @@ static struct json_object *write_stage(const struct node *n, const struct pipeli
         json_add_bytes(row, "summary", cut_cause(json_text(json_item(faults, 0), "cause")));
         json_close(faults);
         json_add_bytes(row, "cause", cut_cause(bytes_text(diagnosis->cause)));
+    }
+    if (stuck != NULL) {
+        json_add_digits(row, "stuck_peer", stuck->node);
+        json_add_flag(row, "is_peer_blocking", stuck->state == PEER_BLOCKING);
     }
     json_add_digits(row, "counters_id", stage->counters_id);
     json_add_number(row, "records_in", stage->total.records_in);
@@ -145,6 +151,10 @@ static bool read_stage(struct json_object *row, struct sample_stage *stage)
         return false;
     }
     memcpy(stage->name, name.data, name.size);
+    if (!bytes_to_u64(json_text(row, "stuck_peer"), &stage->stuck_peer)) {
+        stage->stuck_peer = 0;
+    }
+    stage->is_peer_blocking = json_flag(row, "is_peer_blocking");
     if (pipeline_state_is_fault(stage->state)) {
         stage->cause = read_cause(row, "cause");
         stage->summary = read_cause(row, "summary");

@@ -96,6 +96,11 @@ class Culprits(ClusterTest, Handles):
             nodes[1].log()))
         wait_until("the loss is shown",
                    lambda: f"{shown()[1]['3']['lost_messages']:,}" == logged[1])
+        nodes[1].stop()
+        nodes[2].kill()
+        wait_until("the dead node's peer is unknown",
+                   lambda: shown()[1]["3"]["state"] == "unknown")
+        self.assertEqual(f"{shown()[1]['3']['lost_messages']:,}", logged[1])
 
 
 class Replacements(ClusterTest):
@@ -143,7 +148,7 @@ class Console(console_test.ConsoleTest):
         page.wait_for("stalled", "#changes")
         self.assertNotEqual(self.tone(page), "good")
         programs[2].kill()
-        page.wait_for("node 3 (n3)\tgone", "#peers")
+        page.wait_for("node 3 (n3)\tcrashed", "#peers")
         page.wait_for("messages lost", "#changes")
         self.assertNotEqual(self.tone(page), "good")
         self.keep(page, "peers-lost")

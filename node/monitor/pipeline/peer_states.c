@@ -1,0 +1,259 @@
+#include "node/monitor/pipeline/peer_states.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/array.h"
+#include "base/macros.h"
+#include "base/sort.h"
+#include "node/core/cluster/member_view.h"
+#include "node/monitor/programs/incidents_json.h"
+
+enum {
+    SLOW_PERCENT = 50,
+    /* A wait is about a second old when it is first reported. */
+    LONG_REPORTED_MS = PIPELINE_LONG_WAIT_MS - 1000,
+    CHAIN_MAX = 16, /* A longer chain of waits counts as a cycle. */
+};
+
+static struct pipeline_peer *find_peer(const struct pipeline_stage *stage, uint64_t node)
+{
+    size_t at = sort_position(
+            &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
+
+    return at < stage->peers_count && stage->peers[at].node == node ? &stage->peers[at] : NULL;
+}
+
+struct pipeline_peer *pipeline_peer_of(
+        struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node)
+{
+    size_t at = sort_position(
+            &node, stage->peers, stage->peers_count, sizeof(*stage->peers), sort_compare_id);
+
+    if (at < stage->peers_count && stage->peers[at].node == node) {
+        return &stage->peers[at];
+    }
+    if (view->peer_rows == PIPELINE_PEER_ROWS_MAX) {
+        view->is_truncated = true;
+        return NULL;
+    }
+    view->peer_rows++;
+    stage->peers = array_grow(stage->peers, stage->peers_count, sizeof(*stage->peers));
+    memmove(stage->peers + at + 1, stage->peers + at,
+            (stage->peers_count++ - at) * sizeof(*stage->peers));
+    stage->peers[at] = (struct pipeline_peer){.node = node, .lost_ms = UINT64_MAX};
+    return &stage->peers[at];
+}
+
+/* --- incidents --- */
+
+static bool is_present(const struct node *n, uint64_t node)
+{
+    const struct gossip_member *m = node_member(n, node);
+
+    return m != NULL && !node_member_has_left(m);
+}
+
+/* The summaries lack the losses of nodes that have restarted, and the table lacks those of release
+ * 0.10, so the larger total is shown. */
+static void add_loss(
+        struct pipeline_peer *peer, const struct node *n, const struct node_incident *loss)
+{
+    uint64_t total = 0;
+
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        const struct node_incident *other = &n->incidents.items[i];
+
+        if (strcmp(other->stage, loss->stage) != 0) {
+            continue;
+        }
+        if (!other->is_crash && other->node == loss->node) {
+            total += other->count;
+        } else if (other->is_crash && other->origin == loss->origin && loss->origin != loss->node) {
+            peer->crashed_sender = other->origin;
+        }
+    }
+    peer->lost_messages = MAX(peer->lost_messages, total);
+    peer->lost_ms = MIN(peer->lost_ms, node_incident_age_ms(n, loss));
+}
+
+/* The crashes of a container that keeps returning are listed under its latest id. */
+static void add_incident(
+        struct pipeline_view *view, const struct node *n, const struct node_incident *incident)
+{
+    struct pipeline_stage *stage = pipeline_view_stage(view, bytes_text(incident->stage));
+    uint64_t node = incident->node;
+    struct pipeline_peer *peer;
+
+    if (incident->is_crash && !is_present(n, node)) {
+        node = node_latest_crash(n, incident)->node;
+    }
+    if (stage == NULL || (peer = pipeline_peer_of(view, stage, node)) == NULL) {
+        return;
+    }
+    if (!incident->is_crash) {
+        add_loss(peer, n, incident);
+        return;
+    }
+    if (peer->crashes == 0) {
+        peer->crashed_ms = node_incident_age_ms(n, incident);
+    }
+    peer->crashes += incident->count;
+}
+
+/* --- alignments --- */
+
+static bool has_waited(const struct pipeline_peer *peer)
+{
+    return peer->wait != SHUFFLE_PEER_WAIT_NONE && peer->progress.wait_ms >= LONG_REPORTED_MS;
+}
+
+/* Follows the missing barriers to the peer that lacks none, or only its own. In a cycle, the
+ * barrier that the earliest alignment lacks was never sent. Returns NULL for an unknown peer. */
+static struct pipeline_peer *find_late_peer(
+        const struct pipeline_stage *stage, struct pipeline_peer *peer)
+{
+    const struct pipeline_peer *earliest = peer;
+
+    for (int i = 0; i < CHAIN_MAX; i++) {
+        if (peer == NULL || peer->wait != SHUFFLE_PEER_WAIT_BARRIER ||
+                peer->progress.awaited == peer->node) {
+            return peer;
+        }
+        if (peer->progress.alignments < earliest->progress.alignments) {
+            earliest = peer;
+        }
+        peer = find_peer(stage, peer->progress.awaited);
+    }
+    return find_peer(stage, earliest->progress.awaited);
+}
+
+static void note_late_peer(const struct pipeline_stage *stage, struct pipeline_peer *peer)
+{
+    bool is_aligning =
+            peer->wait == SHUFFLE_PEER_WAIT_BARRIER || peer->wait == SHUFFLE_PEER_WAIT_RESUME;
+    struct pipeline_peer *late = find_late_peer(stage, peer);
+
+    if (is_aligning && has_waited(peer) && late != NULL && late->progress.is_known) {
+        late->late_ms = MAX(late->late_ms, peer->progress.wait_ms);
+    }
+}
+
+/* --- states --- */
+
+/* True if the peer is reading a backlog that will last for more than two seconds. */
+static bool is_catching_up(const struct pipeline_peer *peer)
+{
+    return peer->wait == SHUFFLE_PEER_WAIT_NONE && peer->progress.taken_per_minute > 0 &&
+           peer->progress.unread > peer->progress.taken_per_minute / 30;
+}
+
+static enum pipeline_peer_state state_of(const struct pipeline_view *view, const struct node *n,
+        const struct pipeline_peer *peer, bool has_back_pressure)
+{
+    const struct pipeline_member *asked = pipeline_view_member(view, peer->node);
+    bool has_answered = peer->node == n->options.id || (asked != NULL && asked->has_answered);
+
+    if (!has_answered && is_present(n, peer->node)) {
+        return PEER_UNKNOWN;
+    }
+    if (!peer->is_attached && peer->crashes > 0) {
+        return PEER_CRASHED;
+    }
+    if (peer->silent_ms >= PIPELINE_LONG_WAIT_MS || peer->wait == SHUFFLE_PEER_WAIT_OTHER_HANDLE) {
+        return PEER_UNRESPONSIVE;
+    }
+    if (peer->late_ms > 0 && is_catching_up(peer)) {
+        return PEER_SLOW;
+    }
+    if (peer->late_ms > 0 && !has_back_pressure) {
+        return PEER_BLOCKING;
+    }
+    if (peer->waiting_percent >= SLOW_PERCENT || has_waited(peer)) {
+        return PEER_WAITING;
+    }
+    if (peer->awaited_percent >= SLOW_PERCENT) {
+        return PEER_SLOW;
+    }
+    if (!peer->is_attached) {
+        return peer->has_sender ? PEER_UNKNOWN : PEER_GONE;
+    }
+    return peer->is_leaving ? PEER_LEAVING : PEER_RUNNING;
+}
+
+const struct pipeline_peer *pipeline_find_stuck_peer(const struct pipeline_stage *stage)
+{
+    const struct pipeline_peer *blocking = NULL;
+
+    for (size_t i = 0; i < stage->peers_count; i++) {
+        if (stage->peers[i].state == PEER_UNRESPONSIVE) {
+            return &stage->peers[i];
+        }
+        if (stage->peers[i].state == PEER_BLOCKING) {
+            blocking = &stage->peers[i];
+        }
+    }
+    return blocking;
+}
+
+static void blame(struct pipeline_wait *wait, const struct pipeline_peer *peer)
+{
+    const char *action = "read its messages";
+
+    if (peer->state == PEER_BLOCKING) {
+        action = peer->wait == SHUFFLE_PEER_WAIT_RESUME ? "resume its senders" : "send its barrier";
+    }
+    if (wait->node == 0) {
+        wait->node = peer->node;
+    }
+    if (peer->late_ms > 0) {
+        wait->duration_ms = MAX(peer->late_ms, PIPELINE_LONG_WAIT_MS);
+    }
+    wait->reason = (struct shuffle_wire_reason){SHUFFLE_WAIT_SINK_NOT_READING, peer->node};
+    (void)snprintf(wait->text, sizeof(wait->text), "waiting for the peer on node %" PRIu64 " to %s",
+            peer->node, action);
+}
+
+/* The longest wait may be for a peer that is merely slow, or that waits for another one. */
+static void correct_wait(struct pipeline_stage *stage, bool has_back_pressure)
+{
+    const struct pipeline_peer *stuck = pipeline_find_stuck_peer(stage);
+    const struct pipeline_peer *awaited = find_peer(stage, stage->wait.reason.node);
+
+    if (stage->wait.node != 0 && stage->wait.reason.code != SHUFFLE_WAIT_SINK_NOT_READING) {
+        return;
+    }
+    if (stuck != NULL && (stage->wait.node != 0 || stuck->late_ms > 0)) {
+        blame(&stage->wait, stuck);
+    } else if (awaited != NULL && awaited->progress.is_known &&
+               (has_back_pressure || awaited->progress.taken_per_minute > 0)) {
+        stage->wait = (struct pipeline_wait){.node = 0};
+    }
+}
+
+static void complete_stage(
+        const struct pipeline_view *view, const struct node *n, struct pipeline_stage *stage)
+{
+    bool has_back_pressure = false;
+
+    for (size_t i = 0; i < stage->peers_count; i++) {
+        note_late_peer(stage, &stage->peers[i]);
+        has_back_pressure |= is_catching_up(&stage->peers[i]);
+    }
+    for (size_t i = 0; i < stage->peers_count; i++) {
+        stage->peers[i].state = state_of(view, n, &stage->peers[i], has_back_pressure);
+    }
+    correct_wait(stage, has_back_pressure);
+}
+
+void pipeline_peers_complete(struct pipeline_view *view, const struct node *n)
+{
+    for (size_t i = 0; i < n->incidents.count; i++) {
+        add_incident(view, n, &n->incidents.items[i]);
+    }
+    for (size_t i = 0; i < view->stages_count; i++) {
+        if (view->stages[i]->peers_count > 0) {
+            complete_stage(view, n, view->stages[i]);
+        }
+    }
+}
