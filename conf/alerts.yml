@@ -20,6 +20,20 @@ groups:
           summary: >-
             A program of stage {{ $labels.stage }} has failed, or has set records aside; run
             `weft stages` to see which
+      - alert: WeftPeerStuck
+        expr: max by (job, cluster, stage, id, name, state) (weft_stage_peer_stuck)
+        for: 3m
+        annotations:
+          summary: >-
+            The peer of {{ $labels.stage }} on node {{ $labels.id }} ({{ $labels.name }}) is
+            {{ $labels.state }}; run `weft stages` to see why
+      # A container returns with a new id, and its node cannot be scraped in the meantime.
+      - alert: WeftPeerCrashLoop
+        expr: max by (job, cluster, stage, name) (max_over_time(weft_stage_peer_crashes[2m])) >= 3
+        annotations:
+          summary: >-
+            The peer of {{ $labels.stage }} on {{ $labels.name }} has crashed {{ $value }} times;
+            check the log of its program
       - alert: WeftNodeDown
         expr: up{job="weft"} == 0
         for: 2m
@@ -71,8 +85,8 @@ groups:
           last_over_time(weft_stage_lost_records_total[1d] offset 5m)
         annotations:
           summary: >-
-            Sources of {{ $labels.stage }} at {{ $labels.instance }} failed, and
-            {{ printf "%.0f" $value }} records may have been lost since the node started
+            {{ printf "%.0f" $value }} records that {{ $labels.instance }} sent to
+            {{ $labels.stage }} may have been lost since it started; run `weft stages` to see why
       - alert: WeftCheckpointsFail
         expr: weft_checkpoints_aborted_in_a_row >= 3
         for: 2m

@@ -208,6 +208,12 @@ class AlertRules(unittest.TestCase):
                         for name in values for node in "ab"},
                        WeftKeysFailing=(5, 6), WeftDatabaseBacklogGrowing=minutes)
 
+    def test_peer_is_reported_if_it_stays_stuck_or_keeps_crashing(self):
+        self.check({'weft_stage_peer_stuck{id="1"}': "1 stale 1 1 1 1 stale",
+                    'weft_stage_peer_crashes{id="2",name="b"}': "1 2 2 stale",
+                    'weft_stage_peer_crashes{id="3",name="b"}': "_ _ _ 3 3 3 3"},
+                   WeftPeerStuck=(5,), WeftPeerCrashLoop=range(3, 7))
+
     def test_failed_scrape_does_not_repeat_an_old_loss(self):
         self.check({'weft_stage_lost_records_total{stage="s"}': "0 7 7 7 7 7 7 stale" + 8 * " 7"},
                    WeftRecordsLost=range(1, 6))
