@@ -33,12 +33,7 @@ static void *run_linger_thread(void *context)
 
 static bool start_linger_thread(struct linger *l)
 {
-    pthread_mutexattr_t recursive;
-
-    (void)pthread_mutexattr_init(&recursive);
-    (void)pthread_mutexattr_settype(&recursive, PTHREAD_MUTEX_RECURSIVE);
-    (void)pthread_mutex_init(&l->mutex, &recursive);
-    (void)pthread_mutexattr_destroy(&recursive);
+    thread_init_recursive_mutex(&l->mutex);
     thread_init_condition(&l->changed);
 
     (void)pthread_mutex_lock(&l->mutex); /* the caller will unlock it */

@@ -21,6 +21,16 @@ bool thread_start(pthread_t *thread, void *(*run)(void *), void *context)
     return is_started;
 }
 
+void thread_init_recursive_mutex(pthread_mutex_t *mutex)
+{
+    pthread_mutexattr_t recursive;
+
+    (void)pthread_mutexattr_init(&recursive);
+    (void)pthread_mutexattr_settype(&recursive, PTHREAD_MUTEX_RECURSIVE);
+    (void)pthread_mutex_init(mutex, &recursive);
+    (void)pthread_mutexattr_destroy(&recursive);
+}
+
 void thread_init_condition(pthread_cond_t *condition)
 {
     pthread_condattr_t monotonic;

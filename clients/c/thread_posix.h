@@ -9,6 +9,8 @@
  * threads. */
 bool thread_start(pthread_t *thread, void *(*run)(void *), void *context);
 
+void thread_init_recursive_mutex(pthread_mutex_t *mutex);
+
 /* Initializes a condition variable whose timed waits use the monotonic clock. */
 void thread_init_condition(pthread_cond_t *condition);
 

@@ -268,7 +268,7 @@ struct weft_peers *weft_peers_open_with(const char *path, const char *stage, uns
     }
     p->sockets.process = getpid();
     p->is_own_process = map_fork_flag();
-    (void)pthread_mutex_init(&p->mutex, NULL);
+    thread_init_recursive_mutex(&p->mutex);
     p->background.mutex = &p->mutex;
     p->background.core = &p->core;
     p->background.on_tended = on_tended;
@@ -306,8 +306,7 @@ struct weft_peers *weft_peers_open(const char *path, const char *stage)
     return weft_peers_open_with(path, stage, 0);
 }
 
-/* The wait for the lock is limited, because exit may be called by a signal handler that has
- * interrupted a call. */
+/* The wait for the lock is limited, so that no other thread can prevent the exit. */
 static void prepare_exit(struct weft_peers *p)
 {
     if (is_inherited(p)) {
