@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/sort.h"
-#include "clients/c/packer.h"
+#include "shuffle/wire/wire.h"
 
 void peer_roster_close(struct peer_roster *r)
 {
@@ -116,27 +116,4 @@ bool peer_roster_lists(const struct peer_roster *r, uint64_t node)
     size_t at = sort_position(&node, r->nodes, r->count, sizeof(node), sort_compare_id);
 
     return at < r->count && r->nodes[at] == node;
-}
-
-/* Rendezvous hashing, with the score of shuffle/tables/key_owners.c. The larger id wins a tie. */
-uint64_t weft_peers_owner(const uint64_t *nodes, size_t count, const void *key, size_t size)
-{
-    uint64_t hash = packer_hash(bytes_of(key, size));
-    uint64_t best = 0;
-    uint64_t owner = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        uint8_t pair[2 * sizeof(uint64_t)];
-        struct writer w = writer_of(pair, sizeof(pair));
-        uint64_t score;
-
-        writer_u64le(&w, hash);
-        writer_u64le(&w, nodes[i]);
-        score = packer_hash(writer_bytes(&w));
-        if (score > best || (score == best && nodes[i] > owner)) {
-            best = score;
-            owner = nodes[i];
-        }
-    }
-    return owner;
 }
