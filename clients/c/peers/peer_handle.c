@@ -158,6 +158,9 @@ bool peer_handle_advance(struct peer_handle *h)
     size_t count = serve_sockets(h, true);
 
     h->served_ms = peer_handle_now_ms(h);
+    if (count < EVENTS_MAX) {
+        h->sources.polled_ms = h->served_ms;
+    }
     if (h->served_ms >= h->swept_ms + SWEEP_INTERVAL_MS) {
         h->swept_ms = h->served_ms;
         peer_sources_sweep(&h->sources, &h->sink.roster);

@@ -18,6 +18,7 @@ enum {
     LAPSE_EXTRA_BYTES = 512 << 10,
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
+    IDLE_MS = 2, /* After this long without a write, a stream's next record is written at once. */
     /* A source stops waiting for its peer when no send has tried for this long. */
     UNUSED_MS = 5000,
     OUTAGE_MEMORY_MS = 10 * 60 * 1000, /* Its outage is forgotten after this time. */
@@ -160,6 +161,9 @@ static void write_with_tail(struct peer_sources *pool, struct peer_source *s, st
     pool->written_bytes += peer_socket_write(&s->socket, tail);
     if (pool->may_share && s->link.state == PEER_LINK_RUNNING) {
         peer_area_request(&s->area, s->unwritten_bytes);
+    }
+    if (s->unwritten_bytes > 0) {
+        s->written_ms = read_clock_ms(pool);
     }
     s->unwritten_bytes = 0;
     pool->has_unsent |= peer_socket_unsent_bytes(&s->socket) > 0;
@@ -363,9 +367,11 @@ static bool pack(struct peer_sources *pool, struct peer_source *s, enum shuffle_
         return true;
     }
     writer_put(&w, content);
-    pool->has_unsent = true;
-    if (s->unwritten_bytes + content.size >= QUEUE_BYTES) {
+    if (kind == SHUFFLE_ENVELOPE_BARRIER || s->used_ms >= s->written_ms + IDLE_MS ||
+            s->unwritten_bytes + content.size >= QUEUE_BYTES) {
         write_source(pool, s);
+    } else {
+        pool->has_unsent = true;
     }
     return true;
 }
@@ -401,19 +407,21 @@ static int send_in_stream(
     }
     if (send->kind == SHUFFLE_ENVELOPE_BARRIER) {
         s->open_barriers++;
-        write_source(pool, s);
     }
     return WEFT_OK;
 }
 
 /* The stream of an idle source may have ended long ago. The source is read before each new buffer,
- * so that the message goes into a new stream instead of vanishing. */
+ * unless that has just happened, so that the message goes into a new stream instead of vanishing. */
 static void prepare_to_send(struct peer_sources *pool, struct peer_source *s)
 {
+    bool may_have_news;
+
     s->used_ms = read_clock_ms(pool);
     close_frame(s);
-    if (peer_socket_unsent_bytes(&s->socket) == 0 || s->unwritten_bytes >= QUEUE_BYTES ||
-            is_buffer_full(s) || is_at_pace(pool, s)) {
+    may_have_news = peer_socket_unsent_bytes(&s->socket) == 0 && s->used_ms > pool->polled_ms;
+    if (may_have_news || s->unwritten_bytes >= QUEUE_BYTES || is_buffer_full(s) ||
+            is_at_pace(pool, s)) {
         serve_socket(pool, s);
     }
 }

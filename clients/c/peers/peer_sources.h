@@ -49,6 +49,7 @@ struct peer_source {
     struct peer_send *line;
     uint64_t number; /* Counts the connections of the pool. */
     uint64_t used_ms; /* When a send last took the slow path. */
+    uint64_t written_ms; /* When messages were last written. */
     /* The barriers that were sent to the peer, less the times that the program has resumed it. */
     uint64_t open_barriers;
     struct peer_link link;
@@ -62,6 +63,7 @@ struct peer_sources {
     uint64_t last_number;
     uint64_t accepted_bytes; /* The total size of the messages whose sends have succeeded. */
     uint64_t written_bytes;
+    uint64_t polled_ms; /* When every source that had input was last served. */
     uint64_t changes; /* Counts the events after which a call that waits should try again. */
     bool ignores_pace; /* This lasts until the program next receives. */
     bool may_share; /* The node supports shared memory. */
