@@ -83,6 +83,9 @@ static bool send_rows(void)
             continue;
         }
         error = query_find_key(row, &key);
+        if (error != NULL && strcmp(error, QUERY_SKIP) == 0) {
+            continue;
+        }
         if (error != NULL) {
             reject_line(error);
         }

@@ -8,13 +8,19 @@
 #include <stddef.h>
 #include <stdio.h>
 
+enum {
+    ROW_BYTES = 64 << 10 /* A row is shorter than this. */
+};
+
+#define QUERY_SKIP ""
+
 struct key {
     const char *data;
     size_t size;
 };
 
-/* Finds the part of a row that selects its peer. Returns NULL, or else what is wrong with the
- * row. */
+/* Finds the key of a row, which selects its peer and must stay valid until the query's next call.
+ * Returns NULL, or QUERY_SKIP to ignore a row such as a header, or else what is wrong with it. */
 const char *query_find_key(const char *row, struct key *key);
 
 /* Adds a valid row to the state. Rows arrive in no particular order. */

@@ -15,7 +15,7 @@
 
 enum {
     PEERS_MAX = 64,
-    BATCH_BYTES = 64 << 10 /* A row must be shorter than this. */
+    BATCH_BYTES = ROW_BYTES
 };
 
 enum barrier_flag {

@@ -163,6 +163,8 @@ class Reruns(GroupBy):
         for data, cause in ((b"a,2\n", "other input"), (b"key,value\n", "header"),
                             ("a,1\n".encode("utf-16"), "UTF-8"), (b"a,1\rb,2\r", "line feed"),
                             (b"a,1\nb;2\n", "line 2"), (b"a" * 70_000, "too long"),
+                            (b'"a,1\nb",2\n', "quote"), (b'a,"1,234"', "integer"),
+                            (b"a,%d" % (1 << 63), "integer"), (b"a,-", "integer"),
                             (b"a,%d\n" % (1 << 62) * 2, "64 bits")):
             (self.folder / "1.csv").write_bytes(data)
             self.assertEqual(self.start(1, count=1).wait(LIMIT_S), 1)
