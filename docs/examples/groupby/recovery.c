@@ -4,16 +4,19 @@
 
 #include <err.h>
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 #include <weft.h>
 
+#include "hash.h"
 #include "snapshots.h"
 
 enum {
     FAREWELL_MS = 10000, /* A peer that has its result waits this long for the others. */
+    REPORT_MS = 5000, /* Any other peer keeps waiting, and reports that at this interval. */
+    DISCOVERY_MS = 2000, /* Peers that start together see each other within this time. */
     RETRY_US = 100000
 };
 
@@ -36,26 +39,59 @@ static struct agreement arrived;
 /* --- failures --- */
 
 /* The other peers exit when all have their results. A peer that has missed that must not hang. */
-static void set_timeout(void)
+static void set_timeout(int without_result_ms)
 {
-    weft_peers_set_timeout(peers, snapshots_have_result() ? FAREWELL_MS : -1);
+    weft_peers_set_timeout(peers, snapshots_have_result() ? FAREWELL_MS : without_result_ms);
 }
 
 static void require_ok(int result)
 {
-    if (result == WEFT_AGAIN && snapshots_have_result()) {
+    if (result == WEFT_AGAIN && snapshots_result_is_current()) {
         errx(0, "this peer has its result, and the others have gone");
+    }
+    if (result == WEFT_AGAIN && snapshots_have_result()) {
+        errx(1, "a peer is missing, so the earlier result may be outdated; run all peers again");
     }
     if (result != WEFT_OK) {
         errx(1, "%s", weft_peers_error(peers));
     }
 }
 
-static void await_peers(uint64_t *found)
+static bool must_keep_waiting(int result)
+{
+    if (result == WEFT_AGAIN && !snapshots_have_result()) {
+        return true;
+    }
+    require_ok(result);
+    return false;
+}
+
+/* The rows of a further peer would be missing from the totals. */
+static _Noreturn void reject_extra_peer(void)
+{
+    warnx("there are more peers than the %zu of this job; check PEERS and the ids of the nodes",
+            node_count);
+    sleep(DISCOVERY_MS / 1000); /* The others must see this peer, so that they fail too. */
+    exit(EXIT_FAILURE);
+}
+
+static int list_peers(size_t wait, uint64_t *found)
 {
     size_t count;
+    int result = weft_peers_list(peers, wait, found, node_count, &count);
 
-    require_ok(weft_peers_list(peers, node_count, found, node_count, &count));
+    if (count > node_count) {
+        reject_extra_peer();
+    }
+    return result;
+}
+
+static void await_peers(uint64_t *found)
+{
+    set_timeout(REPORT_MS);
+    while (must_keep_waiting(list_peers(node_count, found))) {
+        warnx("waiting for %zu peers: %s", node_count, weft_peers_error(peers));
+    }
 }
 
 /* `announcer` is the peer whose barrier belongs to the new epoch, and which stays paused, or 0. */
@@ -99,7 +135,7 @@ static size_t index_of(uint64_t node)
             return i;
         }
     }
-    errx(1, "node %" PRIu64 " is not one of this job's peers", node);
+    reject_extra_peer();
 }
 
 static void on_batch(struct weft_record batch)
@@ -124,28 +160,28 @@ static bool on_barrier(uint64_t from, struct weft_barrier barrier)
         begin_epoch(barrier.epoch, from);
     }
     if (barrier_count++ == 0) {
-        arrived = (struct agreement){barrier.checkpoint, barrier.flags};
+        arrived = (struct agreement){.lowest = UINT64_MAX, .flags = barrier.flags};
     }
     /* A peer that has just started can meet others that are in the middle of the same epoch. */
     if ((barrier.flags == ROLLBACK) != (arrived.flags == ROLLBACK)) {
         begin_epoch(epoch + 1, 0);
         return false;
     }
-    if (barrier.checkpoint < arrived.lowest_snapshot) {
-        arrived.lowest_snapshot = barrier.checkpoint;
-    }
+    arrived.lowest = MIN(arrived.lowest, barrier.checkpoint);
+    arrived.highest = MAX(arrived.highest, barrier.checkpoint);
+    arrived.checksum += hash_number(from, barrier.checkpoint);
     arrived.flags |= barrier.flags;
     return !is_new_epoch;
 }
 
 static bool on_message(const struct weft_message *message)
 {
+    (void)index_of(message->from); /* This rejects a peer that is not part of the job. */
     switch (message->kind) {
     case WEFT_MESSAGE_RECORD:
         on_batch(message->record);
         return true;
     case WEFT_MESSAGE_BARRIER:
-        (void)index_of(message->from);
         return on_barrier(message->from, message->barrier);
     case WEFT_MESSAGE_LEFT:
         return true; /* That peer may have finished. If it has crashed, it will join again. */
@@ -156,6 +192,18 @@ static bool on_message(const struct weft_message *message)
     }
     begin_epoch(epoch + 1, 0);
     return false;
+}
+
+static bool receive_next(void)
+{
+    struct weft_message message;
+
+    set_timeout(REPORT_MS);
+    while (must_keep_waiting(weft_peers_recv(peers, &message))) {
+        warnx("waiting for %zu of the %zu peers; restart any that have exited",
+                node_count - barrier_count, node_count);
+    }
+    return on_message(&message);
 }
 
 static bool receive_what_has_arrived(void)
@@ -197,12 +245,11 @@ bool recovery_send(const char *row, struct key key)
     return true;
 }
 
-bool recovery_align(uint64_t snapshot, uint64_t flags, struct agreement *agreement)
+bool recovery_align(uint64_t value, uint64_t flags, struct agreement *agreement)
 {
-    const struct weft_barrier barrier = {snapshot, epoch, flags};
-    struct weft_message message;
+    const struct weft_barrier barrier = {value, epoch, flags};
 
-    set_timeout();
+    set_timeout(-1);
     for (size_t i = 0; i < node_count; i++) {
         if (!send_batch(i)) {
             return false;
@@ -212,8 +259,7 @@ bool recovery_align(uint64_t snapshot, uint64_t flags, struct agreement *agreeme
         return false;
     }
     while (barrier_count < node_count) {
-        require_ok(weft_peers_recv(peers, &message));
-        if (!on_message(&message)) {
+        if (!receive_next()) {
             return false;
         }
     }
@@ -226,32 +272,57 @@ bool recovery_align(uint64_t snapshot, uint64_t flags, struct agreement *agreeme
 
 /* --- starting and stopping --- */
 
+static size_t count_live_nodes(void)
+{
+    struct weft_node *node = weft_node_open(NULL);
+    struct weft_member member;
+    size_t count = 0;
+
+    if (weft_node_list_members(node, 0) != WEFT_OK) {
+        errx(1, "%s", weft_node_error(node));
+    }
+    while (weft_node_next_member(node, &member) == WEFT_OK) {
+        if (member.is_live && member.node != 0) {
+            count++;
+        }
+    }
+    weft_node_close(node);
+    return count;
+}
+
+/* If PEERS is too low, a short job could finish before the remaining peers have appeared. */
+static void look_for_extra_peers(void)
+{
+    uint64_t found[PEERS_MAX];
+
+    if (count_live_nodes() > node_count) {
+        weft_peers_set_timeout(peers, DISCOVERY_MS);
+        (void)list_peers(node_count + 1, found);
+    }
+}
+
 void recovery_open(size_t peer_count)
 {
-    char text[(PEERS_MAX + 1) * sizeof(" 18446744073709551615")];
     uint64_t self;
-    int size;
 
     node_count = peer_count;
     peers = weft_peers_open_with(
             NULL, "groupby", WEFT_PEERS_ALIGN | WEFT_PEERS_WATCH | WEFT_PEERS_PACE);
-    set_timeout();
     await_peers(nodes);
     require_ok(weft_peers_id(peers, &self));
-    size = sprintf(text, "%" PRIu64 ":", self);
-    for (size_t i = 0; i < node_count; i++) {
-        size += sprintf(text + size, " %" PRIu64, nodes[i]);
-    }
-    snapshots_claim("peers", text);
+    look_for_extra_peers();
+    snapshots_claim("peers",
+            hash_number(hash_bytes(0, (const char *)nodes, node_count * sizeof(*nodes)), self));
     begin_epoch(snapshots_read_epoch() + 1, 0);
 }
 
-/* The flush delivers the last barrier. Its failure cannot affect the results any more. */
+/* The flush delivers the last barrier. Its errors are harmless, because they concern peers that
+ * have already finished, or losses that a rollback has repaired. */
 void recovery_close(void)
 {
-    set_timeout();
-    if (weft_peers_flush(peers) != WEFT_OK) {
-        warnx("%s", weft_peers_error(peers));
+    weft_peers_set_timeout(peers, FAREWELL_MS);
+    if (weft_peers_flush(peers) == WEFT_AGAIN) {
+        warnx("a peer has not confirmed the end of the job");
     }
     weft_peers_close(peers);
 }

@@ -23,13 +23,15 @@ enum barrier_flag {
     MORE_INPUT = 2
 };
 
-/* What the barriers of all peers have said. */
+/* A summary of the values and flags in the barriers of all peers. */
 struct agreement {
-    uint64_t lowest_snapshot;
+    uint64_t lowest;
+    uint64_t highest;
+    uint64_t checksum;
     uint64_t flags; /* A flag is set if any peer has set it. */
 };
 
-/* Waits for the peers, and begins an epoch. */
+/* Waits for the peers, and begins an epoch. The program fails whenever a further peer appears. */
 void recovery_open(size_t peer_count);
 
 /* Adds a row to the batch for the owner of its key. Rows that arrive are passed to query_add. */
@@ -38,6 +40,6 @@ bool recovery_send(const char *row, struct key key);
 /* Sends the batches and then a barrier, and receives until it has the barriers of all peers. Until
  * the next call, the query's state contains exactly the rows that were sent before those
  * barriers. */
-bool recovery_align(uint64_t snapshot, uint64_t flags, struct agreement *agreement);
+bool recovery_align(uint64_t value, uint64_t flags, struct agreement *agreement);
 
 void recovery_close(void);

@@ -7,7 +7,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -17,6 +16,8 @@
 /* No peer can be more than one snapshot ahead of another, so two files are enough. */
 static const char *const names[] = {"snapshot-even", "snapshot-odd"};
 static int directory_fd;
+static const char *directory_name;
+static bool is_result_current;
 
 /* --- files --- */
 
@@ -74,10 +75,22 @@ static void delete_file(const char *name)
     }
 }
 
+static bool has_file(const char *name)
+{
+    return faccessat(directory_fd, name, F_OK, 0) == 0;
+}
+
 /* --- the directory --- */
+
+static void refuse_directory(const char *part)
+{
+    errx(1, "the directory %s belongs to a job with other %s; delete it to start again",
+            directory_name, part);
+}
 
 void snapshots_open(const char *directory)
 {
+    directory_name = directory;
     if (mkdir(directory, 0777) != 0 && errno != EEXIST) {
         err(1, "cannot create the directory %s", directory);
     }
@@ -88,19 +101,23 @@ void snapshots_open(const char *directory)
     if (flock(directory_fd, LOCK_EX | LOCK_NB) != 0) {
         err(1, "cannot lock %s; each peer needs a directory of its own", directory);
     }
+    if (has_file("input") && !has_file("code")) {
+        refuse_directory("code"); /* Nothing shows which query has written these files. */
+    }
 }
 
-void snapshots_claim(const char *part, const char *description)
+void snapshots_claim(const char *part, uint64_t checksum)
 {
-    char stored[4096] = "";
-    FILE *file = begin_reading(part, stored, 0);
+    uint64_t stored = 0;
 
-    if (file == NULL) {
-        finish_writing(begin_writing(description, strlen(description)), part);
-    } else if (fgets(stored, sizeof(stored), file) == NULL || strcmp(stored, description) != 0) {
-        errx(1, "the directory belongs to a job with other %s; delete it to start again", part);
+    finish_reading(begin_reading(part, &stored, sizeof(stored)));
+    if (has_file(part) && stored == checksum) {
+        return;
     }
-    finish_reading(file);
+    if (has_file(names[0]) || has_file(names[1])) {
+        refuse_directory(part);
+    }
+    finish_writing(begin_writing(&checksum, sizeof(checksum)), part);
 }
 
 /* --- snapshots --- */
@@ -121,6 +138,16 @@ uint64_t snapshots_newest(void)
     return even > odd ? even : odd;
 }
 
+uint64_t snapshots_size(uint64_t number)
+{
+    struct stat file = {0};
+
+    if (number > 0 && fstatat(directory_fd, names[number % 2], &file, 0) != 0) {
+        err(1, "cannot find snapshot %" PRIu64, number);
+    }
+    return (uint64_t)file.st_size;
+}
+
 void snapshots_save(struct position position)
 {
     FILE *file = begin_writing(&position, sizeof(position));
@@ -129,9 +156,9 @@ void snapshots_save(struct position position)
     finish_writing(file, names[position.snapshot % 2]);
 }
 
-struct position snapshots_restore(uint64_t number)
+struct position snapshots_restore(uint64_t number, uint64_t inputs_checksum)
 {
-    struct position position = {0};
+    struct position position = {.inputs_checksum = inputs_checksum};
     FILE *file = NULL;
 
     if (number > 0) {
@@ -140,17 +167,26 @@ struct position snapshots_restore(uint64_t number)
     if (position.snapshot != number) {
         errx(1, "snapshot %" PRIu64 " is missing; delete the directory to start again", number);
     }
+    if (position.inputs_checksum != inputs_checksum) {
+        refuse_directory("input at another peer");
+    }
     query_load(file);
     finish_reading(file);
 
     /* A newer snapshot would not fit the ones that the other peers are about to take. */
+    snapshots_delete_after(number);
+    return position;
+}
+
+void snapshots_delete_after(uint64_t number)
+{
+    is_result_current = false;
     delete_file("result");
     for (size_t i = 0; i < 2; i++) {
         if (number_in(names[i]) > number) {
             delete_file(names[i]);
         }
     }
-    return position;
 }
 
 /* --- the epoch and the result --- */
@@ -174,9 +210,15 @@ void snapshots_write_result(void)
 
     query_print_result(file);
     finish_writing(file, "result");
+    is_result_current = true;
 }
 
 bool snapshots_have_result(void)
 {
-    return faccessat(directory_fd, "result", F_OK, 0) == 0;
+    return has_file("result");
+}
+
+bool snapshots_result_is_current(void)
+{
+    return is_result_current;
 }

@@ -54,7 +54,7 @@ class GroupBy(ClusterTest):
         shutil.copytree(pathlib.Path(ROOT, "docs/examples/groupby"), self.folder)
         recovery = self.folder / "recovery.c"
         recovery.write_text(recovery.read_text().replace("#include <weft.h>", header))
-        compile_sources(self.folder / "groupby", "-DROUND_LINES=1000", *self.folder.glob("*.c"))
+        self.compile("groupby")
         port = free_port()
         self.proxy = TcpProxy(port)
         self.addCleanup(self.proxy.close)
@@ -71,9 +71,20 @@ class GroupBy(ClusterTest):
                 values[key].append(value)
         self.expected = sorted(f"{key},{len(each)},{sum(each)}" for key, each in values.items())
 
-    def start(self, n, count=3):
+    def compile(self, name):
+        compile_sources(self.folder / name, "-DROUND_LINES=1000", *self.folder.glob("*.c"))
+
+    def start_all(self, **options):
+        return {n: self.start(n, **options) for n in self.nodes}
+
+    def assert_failure(self, programs, cause):
+        for n, program in programs.items():
+            self.assertEqual(program.wait(2 * LIMIT_S), 1, self.log(n))
+            self.assertIn(cause, self.log(n).splitlines()[-1])
+
+    def start(self, n, count=3, name="groupby"):
         with open(self.folder / f"{n}.log", "ab") as log:
-            return self.start_process(["./groupby", str(count), f"{n}.csv", str(n)],
+            return self.start_process([f"./{name}", str(count), f"{n}.csv", str(n)],
                                       {"WEFT_NODE_SOCKET": self.nodes[n].socket},
                                       cwd=self.folder, stderr=log)
 
@@ -89,24 +100,26 @@ class GroupBy(ClusterTest):
         return sorted(line for path in self.results() for line in path.read_text().splitlines())
 
     def kill_one(self, programs):
-        """Kills a program or a node after a snapshot. Returns whether work was pending."""
+        """Kills a program or a node after a snapshot. Returns False if no work is pending."""
         n = self.chance.randint(1, 3)
         saved = self.log(n).count("saved") if self.chance.random() < 0.7 else 0
         wait_until("a snapshot is saved", lambda: self.results() or (
             self.log(n).count("saved") > saved), every=0.005, quiet=True)
         time.sleep(self.chance.uniform(0, 0.03))
         subprocess.Popen.send_signal(programs[n], signal.SIGSTOP)
-        is_pending = not self.results()
+        if self.results():
+            subprocess.Popen.send_signal(programs[n], signal.SIGCONT)
+            return False
         if self.chance.random() < 0.3:
             self.nodes[n].restart()
         programs[n].end()
         programs[n] = self.start(n)
-        return is_pending
+        return True
 
     def run_jobs(self, kills):
         """Runs jobs until so many kills have hit, and yields whether each was exact."""
         for _ in range(kills):
-            programs = {n: self.start(n) for n in self.nodes}
+            programs = self.start_all()
             while kills > 0 and self.kill_one(programs):
                 kills -= 1
             yield self.totals(programs) == self.expected
@@ -146,18 +159,21 @@ class WithoutAlignment(GroupBy):
 class Reruns(GroupBy):
     usual_seconds = 20
 
-    def test_job_survives_a_second_run_a_lost_disk_and_a_missed_end(self):
+    def test_second_run_survives_a_lost_disk_but_needs_all_peers(self):
         self.prepare(3000)
         for is_lost in False, False, True:
             if is_lost:
                 shutil.rmtree(self.folder / "2")
-            self.assertEqual(self.totals({n: self.start(n) for n in self.nodes}), self.expected)
-        self.assertEqual(self.totals({3: self.start(3)}), self.expected)
+            self.assertEqual(self.totals(self.start_all()), self.expected)
+        self.assertNotIn("lost", "".join(map(self.log, self.nodes)))
+        self.assert_failure({3: self.start(3)}, "may be outdated")
         self.assertEqual(self.start(3, count=1).wait(LIMIT_S), 1)
         self.assertIn("other peers", self.log(3))
 
     def test_input_is_read_as_saved_or_refused_with_its_cause(self):
         self.prepare(0)
+        for n in 2, 3:
+            self.nodes[n].stop()
         (self.folder / "1.csv").write_bytes(b'\xef\xbb\xbfa,1\r\n\r\n"b,c",2\r\na,-4')
         self.assertEqual(self.totals({1: self.start(1, count=1)}), ['"b,c",1,2', "a,2,-3"])
         for data, cause in ((b"a,2\n", "other input"), (b"key,value\n", "header"),
@@ -170,3 +186,72 @@ class Reruns(GroupBy):
             self.assertEqual(self.start(1, count=1).wait(LIMIT_S), 1)
             self.assertIn(cause, self.log(1).splitlines()[-1])
             shutil.rmtree(self.folder / "1")
+
+
+class ChangedJobs(GroupBy):
+    usual_seconds = 15
+
+    def test_new_query_accepts_neither_old_snapshots_nor_old_peers(self):
+        self.prepare(0)
+        self.assertEqual(self.totals(self.start_all()), self.expected)
+        query = self.folder / "query.c"
+        query.write_text(query.read_text().replace(
+            "return parse_row(", 'return strstr(row, "key 1") ? QUERY_SKIP : parse_row('))
+        self.compile("filter")
+        (self.folder / "3/code").unlink()  # The example of release 0.10 has no such file.
+        files = {path: path.read_bytes() for path in self.folder.glob("?/*")}
+        self.assert_failure(self.start_all(name="filter"), "other code")
+        self.assertEqual({path: path.read_bytes() for path in self.folder.glob("?/*")}, files)
+        for n in self.nodes:
+            shutil.rmtree(self.folder / str(n))
+        self.assert_failure({1: self.start(1), 2: self.start(2), 3: self.start(3, name="filter")},
+                            "different queries")
+        self.assertEqual(self.totals(self.start_all(name="filter")),
+                         [line for line in self.expected if "key 1" not in line])
+
+    def test_directories_of_two_jobs_are_not_combined(self):
+        self.prepare(0)
+        self.totals(self.start_all())
+        (self.folder / "1").rename(self.folder / "earlier")
+        shutil.rmtree(self.folder / "2")
+        (self.folder / "2.csv").write_text("a,1\n")
+        self.totals(self.start_all())
+        shutil.rmtree(self.folder / "1")
+        (self.folder / "earlier").rename(self.folder / "1")
+        self.assert_failure({1: self.start_all()[1]}, "other input at another peer")
+
+
+class Mistakes(GroupBy):
+    usual_seconds = 20
+
+    def test_wrong_count_is_reported(self):
+        self.prepare(0)
+        self.assert_failure(self.start_all(count=2), "more peers than the 2")
+        self.assertEqual(self.results(), [])
+        self.start_all(count=4)
+        wait_until("the wait is reported", lambda: "waiting for 4 peers" in self.log(1))
+
+    def test_job_finishes_after_rejected_rows_are_removed(self):
+        self.prepare(3000)
+        path = self.folder / "3.csv"
+        rows = path.read_text()
+        others = {n: self.start(n) for n in (1, 2)}
+        for text in "key,value\n" + rows, rows + "key,value\n":
+            path.write_text(text)
+            self.assert_failure({3: self.start(3)}, "header")
+        self.assertIn("saved snapshot", self.log(3))
+        path.write_text(rows)
+        self.assertEqual(self.totals({**others, 3: self.start(3)}), self.expected)
+
+
+class Keys(GroupBy):
+    def test_many_keys_lengthen_the_rounds_and_match_however_they_are_quoted(self):
+        self.prepare(0)
+        keys = range(50_000)
+        for n, row, last in ((1, "{},1\n", 'a"b,1'), (2, '"{}",2\n', '"a""b",2'),
+                             (3, '{},"3"\n', "")):
+            (self.folder / f"{n}.csv").write_text("".join(map(row.format, keys)) + last)
+        expected = sorted(['"a""b",2,3', *(f"{key},3,6" for key in keys)])
+        for _ in "computed", "restored":
+            self.assertEqual(self.totals(self.start_all()), expected)
+        self.assertIn(self.log(1).count("saved"), range(3, 15))
