@@ -19,6 +19,7 @@ enum {
     STEPS_MAX = 200, /* Each step shrinks the change by 15%, so every graph converges earlier. */
     VERTEX_MAX = 9999999,
     TEXT_BYTES = 512,
+    JOIN_REPORT_MS = 10 * 1000, /* A member reports its wait after this time. */
     JOIN_TIMEOUT_MS = 60 * 1000
 };
 
@@ -30,7 +31,6 @@ struct edge {
 struct graph {
     uint32_t vertex_count;
     int64_t edge_count;
-    uint64_t checksum;
     struct edge *own_edges; /* The edges that start at this member's vertices. */
     size_t own_count;
     size_t own_capacity;
@@ -39,6 +39,7 @@ struct graph {
 struct member {
     struct weft_group *group;
     struct graph graph;
+    uint64_t checksum; /* This identifies the job, and covers the program and the graph. */
     int64_t change; /* How far the latest step has moved the scores of all members, in total. */
 
     /* These arrays are indexed by vertex, and are valid only for this member's vertices. */
@@ -74,6 +75,28 @@ static bool owns(const struct member *member, uint32_t vertex)
     uint32_t owner = weft_group_owner(member->group, &vertex, sizeof(vertex));
 
     return owner == weft_group_rank(member->group);
+}
+
+static void add_to_checksum(struct member *member, uint32_t number)
+{
+    member->checksum = (member->checksum + number + 1) * UINT64_C(0x9e3779b97f4a7c15);
+    member->checksum ^= member->checksum >> 32;
+}
+
+/* A program with another formula must not resume from this program's scores. */
+static void add_program_to_checksum(struct member *member)
+{
+    FILE *file = fopen("/proc/self/exe", "rb");
+
+    if (file == NULL) {
+        fail(member, "cannot open /proc/self/exe: %s", strerror(errno));
+    }
+    for (int c = getc(file); c != EOF; c = getc(file)) {
+        add_to_checksum(member, (uint32_t)c);
+    }
+    if (ferror(file) || fclose(file) != 0) {
+        fail(member, "cannot read /proc/self/exe: %s", strerror(errno));
+    }
 }
 
 /* --- reading the graph --- */
@@ -125,13 +148,12 @@ static void keep_edge(struct member *member, struct edge edge)
     graph->own_edges[graph->own_count++] = edge;
 }
 
-static void count_vertex(struct graph *graph, uint32_t vertex)
+static void count_vertex(struct member *member, uint32_t vertex)
 {
-    if (vertex >= graph->vertex_count) {
-        graph->vertex_count = vertex + 1;
+    if (vertex >= member->graph.vertex_count) {
+        member->graph.vertex_count = vertex + 1;
     }
-    graph->checksum = (graph->checksum + vertex + 1) * UINT64_C(0x9e3779b97f4a7c15);
-    graph->checksum ^= graph->checksum >> 32;
+    add_to_checksum(member, vertex);
 }
 
 /* Adds the edge of a line to the graph. Returns false unless the line is an edge or is blank. */
@@ -152,8 +174,8 @@ static bool add_line(struct member *member, char *line)
     if (!parse_number(from, VERTEX_MAX, &edge.from) || !parse_number(to, VERTEX_MAX, &edge.to)) {
         return false;
     }
-    count_vertex(&member->graph, edge.from);
-    count_vertex(&member->graph, edge.to);
+    count_vertex(member, edge.from);
+    count_vertex(member, edge.to);
     member->graph.edge_count++;
     if (owns(member, edge.from)) {
         keep_edge(member, edge);
@@ -290,12 +312,11 @@ static bool has_converged(const struct member *member)
 
 /* --- snapshots --- */
 
-/* A snapshot is valid only for the same graph, rank and size, so its name contains all three. */
+/* A snapshot is valid only for the same job, rank and size, so its name contains all three. */
 static void name_snapshot(const struct member *member, uint32_t step, char name[TEXT_BYTES])
 {
     snprintf(name, TEXT_BYTES, "pagerank-%016" PRIx64 "-%" PRIu32 "-of-%" PRIu32 ".%" PRIu32,
-            member->graph.checksum, weft_group_rank(member->group), weft_group_size(member->group),
-            step);
+            member->checksum, weft_group_rank(member->group), weft_group_size(member->group), step);
 }
 
 static void save_snapshot(const struct member *member, uint32_t step)
@@ -345,12 +366,12 @@ static void remove_snapshot(const struct member *member, uint32_t step)
 
 /* --- resuming --- */
 
-static void require_same_graph(const struct member *member)
+static void require_same_job(const struct member *member)
 {
-    int64_t checksum = (int64_t)(member->graph.checksum & INT64_MAX);
+    int64_t checksum = (int64_t)(member->checksum & INT64_MAX);
 
     if (combine(member, checksum, WEFT_MIN) != checksum) {
-        fail(member, "the members have read different graphs");
+        fail(member, "the members have read different graphs, or run different executables");
     }
 }
 
@@ -384,9 +405,17 @@ static uint32_t resume(struct member *member)
 
 static void join_group(struct member *member, uint32_t size)
 {
+    int result;
+
     member->group = weft_group_open(NULL, "pagerank", size, on_record, member);
-    weft_group_set_timeout(member->group, JOIN_TIMEOUT_MS);
-    require_ok(member, weft_group_join(member->group));
+    weft_group_set_timeout(member->group, JOIN_REPORT_MS);
+    result = weft_group_join(member->group);
+    if (result == WEFT_AGAIN) {
+        fprintf(stderr, "pagerank: still waiting: %s\n", weft_group_error(member->group));
+        weft_group_set_timeout(member->group, JOIN_TIMEOUT_MS - JOIN_REPORT_MS);
+        result = weft_group_join(member->group);
+    }
+    require_ok(member, result);
     weft_group_set_timeout(member->group, -1); /* A step may take any length of time. */
 }
 
@@ -441,9 +470,10 @@ int main(int argc, char **argv)
         return EXIT_FAILURE;
     }
     join_group(&member, size);
+    add_program_to_checksum(&member);
     read_graph(&member, argv[2]);
     init_vertices(&member);
-    require_same_graph(&member);
+    require_same_job(&member);
     compute_scores(&member);
     print_scores(&member);
     require_ok(&member, weft_group_finish(member.group));

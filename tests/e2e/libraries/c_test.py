@@ -119,6 +119,12 @@ class PageRankExample(ClusterTest):
         self.assert_run(self.EDGES, 0, size=1)
         self.assert_run(self.EDGES[:-1], 0)
 
+    def test_changed_program_does_not_resume_from_old_scores(self) -> None:
+        self.assert_run([(0, 1)], 0, size=1)
+        code = pathlib.Path(ROOT, "docs/examples/pagerank.c").read_text(encoding="utf-8")
+        build(self.program, code.replace("DAMPING_PERCENT = 85", "DAMPING_PERCENT = 50"))
+        self.assertEqual(self.run_members(b"0 1\n")[0], ["0 0.500000000", "1 0.750000000"])
+
     def test_edge_list_is_read_completely_or_refused(self) -> None:
         for content in (b"# Directed graph\r\n# FromNodeId\tToNodeId\r\n0\t1\r\n1\t2\r\n",
                         b"%" + b" long" * 1000 + b"\n\n  0  1 # first\n1 2",
