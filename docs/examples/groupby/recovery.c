@@ -90,7 +90,7 @@ static void await_peers(uint64_t *found)
 {
     set_timeout(REPORT_MS);
     while (must_keep_waiting(list_peers(node_count, found))) {
-        warnx("waiting for %zu peers: %s", node_count, weft_peers_error(peers));
+        warnx("%s", weft_peers_error(peers));
     }
 }
 
