@@ -9,6 +9,7 @@
 
 #include <err.h>
 #include <inttypes.h>
+#include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -56,14 +57,17 @@ static uint64_t checksum_of(const char *path)
 /* Rows are read again after a rollback, so the input must be a file that does not change. */
 static void open_input(const char *name)
 {
+    static char buffer[64 << 10];
+
     input_name = name;
     input = fopen(name, "r");
-    if (input == NULL) {
+    if (input == NULL || setvbuf(input, buffer, _IOFBF, sizeof(buffer)) != 0) {
         err(1, "cannot open %s", name);
     }
     if (fstat(fileno(input), &input_at_start) != 0 || !S_ISREG(input_at_start.st_mode)) {
         errx(1, "%s is not a regular file", name);
     }
+    __fsetlocking(input, FSETLOCKING_BYCALLER); /* Otherwise, getline takes a lock for each row. */
     input_checksum = checksum_of(name);
 }
 

@@ -130,12 +130,16 @@ static bool check_send(int result)
 /* Another set of nodes would divide the keys differently. */
 static size_t index_of(uint64_t node)
 {
+    size_t index = 0;
+
+    /* The ids are sorted. Counting the lower ones avoids an unpredictable branch for each row. */
     for (size_t i = 0; i < node_count; i++) {
-        if (nodes[i] == node) {
-            return i;
-        }
+        index += nodes[i] < node;
     }
-    reject_extra_peer();
+    if (index == node_count || nodes[index] != node) {
+        reject_extra_peer();
+    }
+    return index;
 }
 
 static void on_batch(struct weft_record batch)
