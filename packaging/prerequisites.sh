@@ -228,7 +228,7 @@ need_tool() {
 }
 
 # need_for_bench [ARGS]: fetches the servers and Python packages of the benchmarks "keys", "group",
-# "large", "peers", "job" and "service", if a run with ARGS includes them.
+# "large", "peers", "streaming", "job" and "service", if a run with ARGS includes them.
 need_for_bench() {
     if [[ " $* " == *" keys "* ]]; then
         need_postgresql
@@ -237,6 +237,14 @@ need_for_bench() {
     if [[ " $* " == *" large "* ]]; then
         need iproute2
         need_server serf usr/bin/serf
+    fi
+    if [[ " $* " == *" streaming "* ]]; then
+        need iproute2
+        [[ ${BASELINES-} != *timely* ]] || need_cargo
+        if [[ ${BASELINES-} == *flink* ]]; then
+            command -v javac >/dev/null || need default-jdk-headless
+            need_from_pip flink
+        fi
     fi
     if [[ " $* " == *" peers "* || ! " $*" =~ \ [a-z] ]]; then
         need_from_pip pyzmq
@@ -257,7 +265,7 @@ need_for_bench() {
 need_cargo() {
     PATH=$PATH:$HOME/.cargo/bin
     cargo_is_new || need cargo-web
-    cargo_is_new || fail "the interop peers need cargo 1.86 or newer" \
+    cargo_is_new || fail "the programs in Rust need cargo 1.86 or newer" \
         "(rustup, or Debian's package cargo-web)"
 }
 
