@@ -77,7 +77,7 @@ void *table_value(struct table *table, struct key key)
     uint64_t hash = hash_bytes(0, key.data, key.size);
     struct table_slot *slot;
 
-    if (table->entry_count == table->slot_count / 2) {
+    if (table->entry_count == table->slot_count / 4 * 3) {
         grow(table);
     }
     slot = find_slot(table, hash, &key);
@@ -106,7 +106,9 @@ static void clear(struct table *table)
         free(entry);
     }
     free(table->slots);
-    *table = (struct table){.value_size = table->value_size};
+    table->slots = NULL;
+    table->slot_count = 0;
+    table->entry_count = 0;
 }
 
 void table_load(struct table *table, FILE *file)

@@ -18,7 +18,7 @@ struct table {
     struct table_entry *entries; /* A list of all entries, with the newest first. */
     size_t entry_count;
     struct table_slot *slots;
-    size_t slot_count; /* A power of two. At least half of the slots are free. */
+    size_t slot_count; /* A power of two. At least a quarter of the slots are free. */
 };
 
 /* Returns the value of a key. A new key is copied, and its value is filled with zeros. */
