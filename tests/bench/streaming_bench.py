@@ -115,7 +115,7 @@ def bench_latency(rounds: int, cluster: Optional[flink.Cluster]) -> None:
         for name, settings in ("Flink", []), ("unbuffered Flink", flink.UNBUFFERED):
             starters[name] = partial(FlinkJob, cluster, settings, "latency", *schedule)
         # Java compiles only code that has run often, so the warm-up sends 50 times as fast.
-        with FlinkJob(cluster, flink.UNBUFFERED, "latency", LATENCY_RECORDS * 50,
+        with FlinkJob(cluster, flink.UNBUFFERED, "latency", LATENCY_RECORDS * 200,
                       LATENCY_PERIOD_NS // 50) as warm_up:
             warm_up.measure()
     report("latency of peers", {"p50": "ms", "p99": "ms"},
