@@ -139,6 +139,7 @@ class Inbox:
     def note_result(self, count: int, now: float) -> None:
         """Notes that a receive is about to return this many messages of `rest`."""
         self._is_idle = not count
+        self.was_starved |= not count
         if self.paces:
             is_record = count and self._batch[-length_hint(self.rest)].kind == "record"
             self._work_began_at = now if is_record else None
@@ -284,7 +285,6 @@ class Inbox:
             at_once(partial(self.changes.clear), *self._replacing_rest(batch))
         while not length_hint(self.rest):
             if not (self.queued_bytes and self._take_turn()):
-                self.was_starved = True
                 return False
         return True
 

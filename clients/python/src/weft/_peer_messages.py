@@ -88,6 +88,8 @@ def to_u64(name: str, value: SupportsIndex, least: int = 0) -> int:
 
 
 def node_id(node: NodeId, least: int = 1) -> int:
+    if type(node) is int and least <= node < 1 << 64:
+        return node
     if not isinstance(node, str):
         return to_u64("node", node, least)
     if not (node.isascii() and node.isdigit()):

@@ -70,6 +70,7 @@ class PeerStream(SourceStream):
     The source stays attached while sends keep trying, so it starts as soon as the peer appears."""
 
     default_waits_for = "its program has not received the earlier messages yet"
+    may_read = True
 
     def __init__(self, stage: str, node: int, now: float, previous: Optional[PeerStream]) -> None:
         super().__init__(stage, None, 1, None, None, f"\0{node}:peer")

@@ -85,9 +85,6 @@ class PeerSockets:
             link.close()
             stream.area.close()
 
-    def _may_read(self, stream: AnyStream) -> bool:
-        return stream is not self._core or self._core.may_read
-
     def write(self, stream: AnyStream) -> None:
         link = self.links.get(stream)
         if link is None:
@@ -104,7 +101,7 @@ class PeerSockets:
             self.written_bytes += before - len(stream.output)
             if was_full and not stream.is_full:
                 self._on_change(stream)
-        events = select.EPOLLIN if self._may_read(stream) else 0
+        events = select.EPOLLIN if stream.may_read else 0
         if link.can_send:
             if not self._events.get(stream, 0) & select.EPOLLOUT:
                 self.wake_thread()  # The thread must begin to watch for room too.
@@ -171,13 +168,14 @@ class PeerSockets:
         is_open = None
         has_news = stream in self._ready
         self._ready.add(stream)
-        if stream in self.links and self._may_read(stream):
+        if stream in self.links and stream.may_read:
             area = stream.area
             descriptors = area.descriptors if area.is_requested and area.memory is None else None
             is_open = self.links[stream].receive_into(stream.input, descriptors)
             if stream.input or is_open is False:
                 stream.receive(time.monotonic(), is_open is not False)
-        self.write(stream)
+        if is_open is not None or has_news or stream in self._unsent or stream is self._core:
+            self.write(stream)
         if stream.is_over:
             self._drop(stream)
             if isinstance(stream, PeerStream):

@@ -22,10 +22,11 @@ from typing import Callable, Optional, SupportsIndex, TypeVar
 from ._buffers import Buffer
 from ._crashes import uncaught_exception
 from ._link import fork_flag, left_to_parent
+from ._peer_inbox import INBOX_BYTES
 from ._peer_messages import PREFIX, LostMessagesError, to_u64
 from ._peer_protocol import UNUSED_S, PeerCore, PeerStream
 from ._peer_siblings import Sibling
-from ._peer_sockets import READS_MAX, PeerSockets
+from ._peer_sockets import READS_MAX, SWEEP_S, PeerSockets
 from ._peer_waits import Call, Caller, PeerWaits, Wait, Waits
 from ._protocol import LENGTH_BYTES, WeftError
 from ._steps import LINGER_S, PAUSE_S, QUEUE_BYTES
@@ -490,7 +491,7 @@ class PeerSteps:
 
     def _take(self, fill: Callable[[], int]) -> int:
         """Moves messages to the inbox's `rest`, and returns their credit."""
-        if self.inbox.is_full or not self.core.may_read:
+        if self.inbox.queued_bytes >= INBOX_BYTES or not self.core.may_read:
             self._sockets.write_soon(self.core)  # This resumes reading once there is room.
         count = fill()
         self.inbox.note_result(count, time.monotonic())
@@ -510,12 +511,17 @@ class PeerSteps:
         self._waits.note_receive(caller, now)
 
     def _fill(self, caller: Caller) -> bool:
-        now = time.monotonic()
+        now, inbox, core = time.monotonic(), self.inbox, self.core
         self._begin_receive(caller, now)
-        # Other senders and the notices must not wait for a backlog.
-        if now >= self._sockets.served_at + SERVE_S and self.core.has_credit:
-            self._sockets.advance(READS_MAX)
         self.fresh_until = now + SERVE_S
+        has_work = inbox.queued_bytes or inbox.changes or inbox.owes_credit or inbox.is_in_turn
+        # Other senders and the notices must not wait for a backlog. Without a backlog, the receive
+        # is about to serve the sockets anyway.
+        if now >= self._sockets.served_at + (SERVE_S if has_work else SWEEP_S) and core.has_credit:
+            self._sockets.advance(READS_MAX)
+        elif not (has_work or core.is_over or core.is_stopping):
+            inbox.note_result(0, now)
+            return False
         return bool(self._take(self.inbox.fill))
 
     def await_briefly(self, caller: Caller, until: float) -> bool:

@@ -127,6 +127,9 @@ class PeerWaits:
             call.wake()
 
     def _on_change(self, stream: AnyStream) -> None:
+        if not self.sleeping:
+            self._alerts = self.core.inbox.alerts
+            return
         if self._alerts != self.core.inbox.alerts or self.core.is_over:
             self.wake_all()
             self._alerts = self.core.inbox.alerts
@@ -145,9 +148,10 @@ class PeerWaits:
         return self.core.accepted_bytes - self.core.inbox.taken_bytes - self._ignored_bytes
 
     def note_receive(self, caller: Caller, now: float) -> None:
-        surplus = self._surplus_bytes()
-        self._earlier_surplus = min(max(surplus, 0), INBOX_BYTES)
-        self._ignored_bytes += surplus - self._earlier_surplus
+        self._earlier_surplus = surplus = self._surplus_bytes()
+        if not 0 <= surplus <= INBOX_BYTES:
+            self._earlier_surplus = min(max(surplus, 0), INBOX_BYTES)
+            self._ignored_bytes += surplus - self._earlier_surplus
         self._receiver, self._blocked_at = caller, None
         self.ignores_pace = self.core.is_neglected = False
         if self._visited_bytes:

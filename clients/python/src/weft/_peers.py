@@ -9,6 +9,7 @@ import threading
 from time import monotonic
 from typing import Iterable, Optional, SupportsIndex, Union
 
+from ._blocking import deadline_of
 from ._peer_messages import (
     EndOfMessagesError,
     Message,
@@ -151,11 +152,14 @@ class Peers:
         self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
 
     def _fill(self, timeout: Optional[float]) -> None:
-        if self._steps.fill(self._thread.caller):
+        caller = self._thread.caller
+        if self._steps.fill(caller):
             return
-        call = self._call("receive", timeout)
-        until = min(call.deadline, monotonic() + BRIEF_S)
-        if len(self._threads) > 1 or not self._steps.await_briefly(call.caller, until):
+        deadline = deadline_of(self.timeout if timeout is None else timeout)
+        until = min(deadline, monotonic() + BRIEF_S)
+        if len(self._threads) > 1 or not self._steps.await_briefly(caller, until):
+            call = self._call("receive", timeout)
+            call.deadline = deadline
             self._run(call, self._steps.receive())
 
     def recv(self, timeout: Optional[float] = None) -> Message:

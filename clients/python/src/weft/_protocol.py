@@ -344,9 +344,10 @@ def split_data(data: Union[bytes, mmap.mmap], start: int = 0, end: int = 0) -> l
 
 def sink_grant(records: int, size: int, interval_ms: int = 0, flags: int = 0) -> bytes:
     """Returns the GRANT that acknowledges these totals of records and bytes."""
-    grant = _GRANT.pack(0, records, size + WINDOW_BYTES, 0, RECORD_BYTES + _KEYED.size)
+    fields = 0, records, size + WINDOW_BYTES, 0, RECORD_BYTES + _KEYED.size
     if flags:
-        return frame(GRANT, grant + _LENGTH.pack(interval_ms) + _LENGTH.pack(flags))
+        return frame(GRANT, _SOURCE_GRANT.pack(*fields, interval_ms, flags))
+    grant = _GRANT.pack(*fields)
     return frame(GRANT, grant + (_LENGTH.pack(interval_ms) if interval_ms else b""))
 
 
