@@ -68,19 +68,25 @@ if(CMAKE_BUILD_TYPE MATCHES "^Rel" AND NOT WEFT_SANITIZE AND NOT WEFT_FUZZ)
     target_link_options(weft_flags INTERFACE LINKER:-z,relro,-z,now)
 endif()
 
-# gcc's release builds see the program as a whole: a frame passes many small
-# functions of several files, and costs a third less when they are one. Objects
-# keep ordinary code as well, for the tests, which need not be fast. The static
-# executable has no tests, so its build saves that second compilation.
+# Adds a compiler option to the C files in some folders.
+function(weft_compile_with option)
+    list(TRANSFORM ARGN APPEND /*.c)
+    file(GLOB_RECURSE sources ${ARGN})
+    set_property(SOURCE ${sources} APPEND PROPERTY COMPILE_OPTIONS ${option})
+endfunction()
+
+# gcc's release builds use link-time optimization: a frame passes many small functions of several
+# files, and costs a third less when they are inlined. Folders that handle no records do without
+# it. An object contains machine code as well only if libweft.a or the tests need that, because the
+# code is then generated twice.
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE MATCHES "^Rel"
         AND NOT WEFT_SANITIZE)
     target_compile_options(weft_flags INTERFACE -flto=auto)
-    if(WEFT_STATIC)
-        set(CMAKE_AR ${CMAKE_C_COMPILER_AR})
-        set(CMAKE_RANLIB ${CMAKE_C_COMPILER_RANLIB})
-    else()
-        target_compile_options(weft_flags INTERFACE -ffat-lto-objects)
-    endif()
+    weft_compile_with(-fno-lto commit control conf sim cli/admin cli/common cli/run
+        node/admission node/checkpoint node/http node/monitor node/placement)
+    set(CMAKE_AR ${CMAKE_C_COMPILER_AR})
+    set(CMAKE_RANLIB ${CMAKE_C_COMPILER_RANLIB})
+    set(WEFT_KEEP_CODE -ffat-lto-objects)
     set(WEFT_LINK_WHOLE -flto=auto)
     set(WEFT_LINK_PARTS -fno-lto)
 endif()
@@ -185,8 +191,9 @@ execute_process(COMMAND ${find_commit} COMMAND_ERROR_IS_FATAL ANY)
 add_custom_target(weft_revision COMMAND ${find_commit} BYPRODUCTS ${commit_header} VERBATIM)
 set_source_files_properties(cli/run/cmd_version_uv.c PROPERTIES
     COMPILE_DEFINITIONS
-    "WEFT_INIH_VERSION=\"${WEFT_INIH_VERSION}\";WEFT_LIBRARIES=\"${WEFT_LIBRARIES}\""
-    COMPILE_OPTIONS "-include;${commit_header}")
+    "WEFT_INIH_VERSION=\"${WEFT_INIH_VERSION}\";WEFT_LIBRARIES=\"${WEFT_LIBRARIES}\"")
+set_property(SOURCE cli/run/cmd_version_uv.c APPEND PROPERTY
+    COMPILE_OPTIONS -include ${commit_header})
 
 file(GLOB program_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/cli/run/*.c)
 add_executable(weft cli/main_posix.c ${program_sources})
@@ -243,6 +250,7 @@ if(WEFT_TESTS STREQUAL AUTO)
     endif()
 endif()
 if(WEFT_TESTS)
+    target_compile_options(weft_flags INTERFACE ${WEFT_KEEP_CODE})
     enable_testing()
     add_subdirectory(tests)
 endif()

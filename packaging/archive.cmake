@@ -9,6 +9,8 @@ set(archive_objects $<TARGET_OBJECTS:weft_clients_c> $<TARGET_OBJECTS:weft_clien
 set(archive_parts weft_api_adaptors weft_api weft_shuffle weft_conf weft_base_adaptors weft_base)
 list(TRANSFORM archive_parts REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE archive_files)
 
+weft_compile_with("${WEFT_KEEP_CODE}" base api clients/c shuffle/wire)
+
 # Unused functions are dropped. One of them calls getgrnam, about which each static link would warn.
 target_compile_options(weft_api_adaptors PRIVATE -ffunction-sections)
 

@@ -3,7 +3,8 @@
 # servers and Python packages for the tests, which it unpacks in build/.
 
 cmake_min=3.25
-compile_packages=(gcc libc6-dev cmake ninja-build pkg-config libuv1-dev libinih-dev libzstd-dev
+# gcc needs make to link on several cores.
+compile_packages=(gcc make libc6-dev cmake ninja-build pkg-config libuv1-dev libinih-dev libzstd-dev
     zlib1g-dev libxxhash-dev libjson-c-dev libsodium-dev libmicrohttpd-dev)
 unit_packages=("${compile_packages[@]}" libcmocka-dev)
 test_packages=("${unit_packages[@]}" python3 python3-pip iproute2 nftables libsqlite3-dev mandoc)
