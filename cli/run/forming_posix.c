@@ -68,7 +68,51 @@ static void describe(struct json_object *group, char line[static LINE_BYTES])
     }
 }
 
-/* Reports the group of a KV entry, unless that would repeat the line in `reported`. */
+/* Prints the line with the fault that the node knows, unless that would repeat `reported`. */
+static void print_once(
+        const char *socket, char line[static LINE_BYTES], char reported[static LINE_BYTES])
+{
+    struct error cause = progress_ask_cause(socket);
+
+    append(line, "", bytes_text(cause.text));
+    if (strcmp(line, reported) != 0) {
+        cmd_notice("%s", line);
+        memcpy(reported, line, LINE_BYTES);
+    }
+}
+
+/* Reports the first stage in which the node's peer waits for others. Returns false if none does. */
+static bool report_peers(const char *socket, char reported[static LINE_BYTES])
+{
+    struct json_object *stages = ask(socket, &(struct request){.command = REQUEST_STAGES});
+    char line[LINE_BYTES] = "";
+
+    for (size_t i = 0; i < json_count(stages); i++) {
+        uint64_t missing = json_number(json_item(stages, i), "missing_peers");
+
+        if (missing > 0) {
+            (void)snprintf(line, sizeof(line), "the program is waiting for %" PRIu64 " more peer%s",
+                    missing, missing == 1 ? "" : "s");
+            append(line, " of stage ", json_text(json_item(stages, i), "name"));
+            print_once(socket, line, reported);
+            break;
+        }
+    }
+    json_close(stages);
+    return line[0] != '\0';
+}
+
+static void report_first_peer(
+        const char *const *sockets, size_t count, char reported[static LINE_BYTES])
+{
+    for (size_t i = 0; i < count; i++) {
+        if (report_peers(sockets[i], reported)) {
+            return;
+        }
+    }
+}
+
+/* Reports the group of a KV entry. */
 static void report(const char *socket, struct bytes key, char reported[static LINE_BYTES])
 {
     size_t prefix = strlen(NODE_GROUP_PREFIX);
@@ -79,14 +123,8 @@ static void report(const char *socket, struct bytes key, char reported[static LI
     char line[LINE_BYTES] = "";
 
     if (json_number(group, "joining") > 0 && json_text(group, "wait").size > 0) {
-        struct error cause = progress_ask_cause(socket);
-
         describe(group, line);
-        append(line, "", bytes_text(cause.text));
-        if (strcmp(line, reported) != 0) {
-            cmd_notice("%s", line);
-            memcpy(reported, line, LINE_BYTES);
-        }
+        print_once(socket, line, reported);
     }
     json_close(answer);
 }
@@ -115,8 +153,11 @@ _Noreturn void forming_report(const char *const *sockets, size_t count)
             append(watched, "", json_text(entry, "value"));
             polls = 0;
         }
-        if (entry != NULL && ++polls % POLLS_PER_REPORT == 0) {
+        polls = (polls + 1) % POLLS_PER_REPORT;
+        if (polls == 0 && entry != NULL) {
             report(socket, json_text(entry, "key"), reported);
+        } else if (polls == 0) {
+            report_first_peer(sockets, count, reported);
         }
         json_close(entries);
     }

@@ -1,4 +1,4 @@
-/* Tells the user when the programs of `weft run` or `weft dev` wait for a group to form.
+/* Tells the user when the programs of `weft run` or `weft dev` wait for a group or for peers.
  *
  * A node has a KV entry for each member that waits, which is cheap to poll. The whole cluster is
  * asked for the details only when the same entry has been there for five seconds. */

@@ -5,6 +5,7 @@
 #include "shuffle/peers/leave.h"
 
 enum {
+    USUAL_START_MS = 3000, /* A shorter wait for the other peers is not worth a message. */
     REPORT_INTERVAL_MS = 1000,
     WAIT_EXPIRY_MS = 4000,
 };
@@ -121,4 +122,15 @@ uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms)
         return SHUFFLE_PEER_WAIT_NONE;
     }
     return sink->progress.latest.wait;
+}
+
+uint64_t shuffle_progress_missing_peers(const struct shuffle_stage *stage, uint64_t now_ms)
+{
+    const struct shuffle_sink *sink = stage->sink;
+
+    if (sink == NULL || sink->progress.latest.wait != SHUFFLE_PEER_WAIT_PEERS ||
+            now_ms < sink->progress.wait_began_ms + USUAL_START_MS) {
+        return 0;
+    }
+    return MAX(sink->progress.latest.awaited, sink->peers.count) - sink->peers.count;
 }

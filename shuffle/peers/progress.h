@@ -29,3 +29,6 @@ uint64_t shuffle_progress_silent_ms(const struct shuffle_sink *sink, uint64_t no
 
 /* Returns the enum shuffle_peer_wait of the latest report, unless that report has expired. */
 uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms);
+
+/* Returns for how many more peers the stage's local peer has been waiting a few seconds, or 0. */
+uint64_t shuffle_progress_missing_peers(const struct shuffle_stage *stage, uint64_t now_ms);

@@ -12,6 +12,7 @@
 #include "node/monitor/programs/rows_json.h"
 #include "node/monitor/programs/sink_reports.h"
 #include "shuffle/link/info.h"
+#include "shuffle/peers/progress.h"
 
 enum {
     WAIT_MIN_MS = 1000, /* Shorter waits are not reported. */
@@ -152,6 +153,7 @@ static void add_stage(
         struct json_object *object, const struct node *n, const struct shuffle_stage_info *stage)
 {
     size_t count = shuffle_wire_sinks_count(&stage->placement);
+    uint64_t missing_peers = shuffle_progress_missing_peers(stage->stage, n->now_ms);
     struct json_object *placement;
 
     json_add_bytes(object, "name", stage->name);
@@ -167,6 +169,9 @@ static void add_stage(
     rows_write(rows_stage_fields, ROW_INFO, stage, object);
     json_add_digits_or_null(object, "waits_for", stage->waits_for);
     add_wait(object, n, stage->name);
+    if (missing_peers > 0) {
+        json_add_number(object, "missing_peers", missing_peers);
+    }
     json_add_text_or_null(object, "mode", stage->mode);
     json_add_digits_or_null(object, "last_commit_epoch", stage->last_commit_epoch);
     json_add_number_or_null(object, "last_commit_ms", stage->last_commit_epoch != 0,

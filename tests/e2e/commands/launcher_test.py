@@ -251,6 +251,11 @@ class Copies(ProgramTest):
         for number in 1, 2, 3:
             self.assertNotIn("warn", (self.dir / f"weft-dev/{number}.log").read_text())
 
+    def test_wait_for_peers_is_reported(self):
+        peer = "import weft; weft.connect().peers('mesh').list(wait=3)"
+        dev = self.spawn("weft", "dev", "--nodes", "2", "--", sys.executable, "-c", peer)
+        self.await_text(dev, "waiting for 1 more peer of stage mesh")
+
     def test_ports_stay_reserved_while_no_node_has_bound_them(self):
         first = self.dev("--nodes", "1")
         os.kill(self.pid(1), signal.SIGTERM)
