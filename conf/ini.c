@@ -142,8 +142,6 @@ static int check_pair(struct bytes line, struct bytes *value, struct error *err)
 
 struct reading {
     const struct conf_ini_reader *reader;
-    struct conf_report *report;
-    const char *file;
     struct bytes rest;
     unsigned line;
     char section[CONF_SECTION_MAX + 1]; /* Empty before the first section header. */
@@ -218,7 +216,7 @@ static int read_section(struct reading *r, struct bytes line, struct error *err)
 bool conf_ini_read(struct bytes text, const char *file, const struct conf_ini_reader *reader,
         struct conf_report *report)
 {
-    struct reading r = {.reader = reader, .report = report, .file = file, .rest = text};
+    struct reading r = {.reader = reader, .rest = text};
     struct error err;
 
     if (conf_ini_check_encoding(&r.rest, &err) != 0) {

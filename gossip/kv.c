@@ -162,14 +162,13 @@ static const struct gossip_member *next_node(const struct gossip *g, size_t *ind
 }
 
 bool gossip_kv_scan(const struct gossip *g, struct bytes key, struct gossip_kv_cursor *cursor,
-        struct gossip_kv_found *found)
+        uint64_t *node_id)
 {
     while (cursor->index < g->members.count) {
         const struct gossip_member *m = next_node(g, &cursor->index);
         const struct kv_entry *entry = m != NULL ? kv_state_get(&m->state, key) : NULL;
 
-        if (entry != NULL && gossip_member_node_id(m, &found->node_id)) {
-            found->value = entry->value;
+        if (entry != NULL && gossip_member_node_id(m, node_id)) {
             return true;
         }
     }

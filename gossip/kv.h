@@ -38,12 +38,7 @@ struct gossip_kv_cursor {
     size_t index; /* The index of the next member to examine. Start at 0. */
 };
 
-struct gossip_kv_found {
-    uint64_t node_id;
-    struct bytes value;
-};
-
 /* Finds the next live node, including this node, that has an entry with this key. Nodes are visited
  * in the order of their names. Returns false at the end. */
 bool gossip_kv_scan(const struct gossip *g, struct bytes key, struct gossip_kv_cursor *cursor,
-        struct gossip_kv_found *found);
+        uint64_t *node_id);

@@ -459,10 +459,9 @@ struct checkpoint_health checkpoint_health(const struct checkpoint *c, uint64_t 
     const struct checkpoint_peer *peer = checkpoint_peers_find(c, id);
 
     if (peer == NULL) {
-        return (struct checkpoint_health){.id = id};
+        return (struct checkpoint_health){.is_suspended = false};
     }
     return (struct checkpoint_health){
-            .id = id,
             .is_suspended = peer->is_suspended,
             .epochs = peer->failed,
             .epochs_count = peer->failed_count,

@@ -175,7 +175,6 @@ const struct checkpoint_history *checkpoint_history(const struct checkpoint *c);
 
 /* A member's record of failed checkpoints, as the leader sees it. */
 struct checkpoint_health {
-    uint64_t id;
     bool is_suspended;
     /* The epochs of the member's latest consecutive failures, oldest first. */
     const uint64_t *epochs;

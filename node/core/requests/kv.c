@@ -259,13 +259,13 @@ static int check_key(const struct request *r, struct error *err)
 static void explain_missing_entry(const struct node *n, const struct request *r, struct error *err)
 {
     struct gossip_kv_cursor cursor = {.index = 0};
-    struct gossip_kv_found found;
+    uint64_t found_id;
 
-    if (r->node == 0 && gossip_kv_scan(&n->gossip, r->key, &cursor, &found)) {
+    if (r->node == 0 && gossip_kv_scan(&n->gossip, r->key, &cursor, &found_id)) {
         (void)error_set(err, ERR_NOT_FOUND,
                 "this node has no KV entry \"%.*s\", but node %" PRIu64
                 " does; read it with --node %" PRIu64,
-                (int)r->key.size, (const char *)r->key.data, found.node_id, found.node_id);
+                (int)r->key.size, (const char *)r->key.data, found_id, found_id);
         return;
     }
     (void)error_set(err, ERR_NOT_FOUND, "there is no KV entry \"%.*s\"", (int)r->key.size,
@@ -477,14 +477,14 @@ void node_notify_liveness(struct node *n, const struct gossip_member *m)
 static void send_entries(struct node *n, uint32_t client, struct bytes prefix)
 {
     struct gossip_kv_cursor cursor = {.index = 0};
-    struct gossip_kv_found found;
+    uint64_t found_id;
 
-    while (gossip_kv_scan(&n->gossip, bytes_text(NODE_STATE_KEY), &cursor, &found)) {
-        const struct gossip_member *m = node_member(n, found.node_id);
+    while (gossip_kv_scan(&n->gossip, bytes_text(NODE_STATE_KEY), &cursor, &found_id)) {
+        const struct gossip_member *m = node_member(n, found_id);
 
         for (const struct kv_entry *e = kv_state_first(&m->state, prefix); e != NULL;
                 e = kv_state_next(&m->state, e, prefix)) {
-            struct report_kv_entry key = describe_entry(found.node_id, e);
+            struct report_kv_entry key = describe_entry(found_id, e);
 
             send_entry(n, client, &key);
         }

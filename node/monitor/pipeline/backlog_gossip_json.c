@@ -268,13 +268,13 @@ static void add_absent_workers(const struct node *n, struct stage_reasons *fault
 static void add_storage_faults(const struct node *n, const char *key, struct stage_reasons *faults)
 {
     struct gossip_kv_cursor cursor = {.index = 0};
-    struct gossip_kv_found found;
+    uint64_t found_id;
 
     while (n->streams.sources != NULL &&
-            gossip_kv_scan(&n->gossip, bytes_text(key), &cursor, &found)) {
+            gossip_kv_scan(&n->gossip, bytes_text(key), &cursor, &found_id)) {
         struct json_object *rows = json_object_new_array();
 
-        read_entry(n, node_member(n, found.node_id), key, rows);
+        read_entry(n, node_member(n, found_id), key, rows);
         for (size_t i = 0; i < json_count(rows); i++) {
             struct json_object *row = json_item(rows, i);
             bool is_disk = bytes_equal_text(json_text(row, "error_kind"), "disk");
@@ -282,11 +282,10 @@ static void add_storage_faults(const struct node *n, const char *key, struct sta
             struct shuffle_reason why;
 
             if (is_disk || request_report_kind_is_database(json_text(row, "kind"))) {
-                (void)shuffle_reason_set(&why, SHUFFLE_WAIT_SINK_CANNOT_STORE, found.node_id,
+                (void)shuffle_reason_set(&why, SHUFFLE_WAIT_SINK_CANNOT_STORE, found_id,
                         is_disk ? "the sink on node %" PRIu64 " " SHUFFLE_LEGACY_CANNOT_STORE ": %s"
                                 : "the database is unavailable to node %" PRIu64 ": %s",
-                        found.node_id,
-                        format_printable(json_text(row, "error"), error, sizeof(error)));
+                        found_id, format_printable(json_text(row, "error"), error, sizeof(error)));
                 stage_reasons_add(faults, json_text(row, "stage"), &why);
             }
         }

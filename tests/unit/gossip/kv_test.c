@@ -83,12 +83,12 @@ static void assert_read(const struct gossip *g, uint64_t node_id, const char *va
 static bool scans(const struct gossip *g, uint64_t node_id, const char *value)
 {
     struct gossip_kv_cursor cursor = {0};
-    struct gossip_kv_found found;
+    uint64_t found_id;
     size_t count = 0;
 
-    while (gossip_kv_scan(g, bytes_text("key"), &cursor, &found)) {
-        if (found.node_id == node_id) {
-            assert_true(bytes_equal_text(found.value, value));
+    while (gossip_kv_scan(g, bytes_text("key"), &cursor, &found_id)) {
+        if (found_id == node_id) {
+            assert_read(g, node_id, value);
             count++;
         }
     }
@@ -246,7 +246,7 @@ WORLD_TEST(member_without_a_node_id_is_not_read)
     struct world *w = *state;
     struct gossip *g = world_add(w, 1, reference_options());
     struct gossip_kv_cursor cursor = {0};
-    struct gossip_kv_found found;
+    uint64_t found_id;
     struct bytes value;
 
     send_key(w, g, "node-007", 5, "key", "v");
@@ -254,7 +254,7 @@ WORLD_TEST(member_without_a_node_id_is_not_read)
     assert_int_equal(gossip_live_count(g), 1);
     assert_false(gossip_kv_read(g, 7, bytes_text("key"), &value));
     assert_false(gossip_kv_read(g, 0, bytes_text("key"), &value));
-    assert_false(gossip_kv_scan(g, bytes_text("key"), &cursor, &found));
+    assert_false(gossip_kv_scan(g, bytes_text("key"), &cursor, &found_id));
 }
 
 /* --- changes -------------------------------------------------------------- */
