@@ -9,9 +9,11 @@
  */
 #pragma once
 
+#include <assert.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 /* Returns the array with room for `count` + 1 items.
  *
@@ -24,5 +26,27 @@ void *array_grow(void *items, size_t count, size_t item_bytes);
  * at least doubles when it changes, and never shrinks. Use this function to append several items
  * at once, or for an array that is emptied and refilled often. */
 void *array_reserve(void *items, size_t *capacity, size_t needed, size_t item_bytes);
+
+/* Opens a gap at index `at`, which the caller must fill, and increments `*count`. The array must
+ * have room for another item. Inserting and removing never allocate, and work on any array. */
+static inline void array_insert(void *items, size_t *count, size_t at, size_t item_bytes)
+{
+    uint8_t *gap = (uint8_t *)items + at * item_bytes;
+
+    assert(at <= *count);
+    memmove(gap + item_bytes, gap, (*count - at) * item_bytes);
+    (*count)++;
+}
+
+/* Removes `length` items from index `at` onwards, and keeps the other items in order. */
+static inline void array_remove(
+        void *items, size_t *count, size_t at, size_t length, size_t item_bytes)
+{
+    uint8_t *gap = (uint8_t *)items + at * item_bytes;
+
+    assert(at + length <= *count);
+    *count -= length;
+    memmove(gap, gap + length * item_bytes, (*count - at) * item_bytes);
+}
 
 bool array_has_u64(const uint64_t *items, size_t count, uint64_t value);

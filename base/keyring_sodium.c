@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/reader.h"
 
 enum {
@@ -111,9 +112,7 @@ void keyring_remove(struct keyring *ring, uint64_t id)
 
     assert(key != NULL);
     index = (size_t)(key - ring->keys);
-    ring->count--;
-    memmove(&ring->keys[index], &ring->keys[index + 1],
-            (ring->count - index) * sizeof(ring->keys[0]));
+    array_remove(ring->keys, &ring->count, index, 1, sizeof(*ring->keys));
     sodium_memzero(&ring->keys[ring->count], sizeof(ring->keys[0]));
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "gossip/digest.h"
 #include "gossip/gossip.h"
@@ -13,9 +14,8 @@ static struct gossip_deferred *take_oldest(struct gossip_receiving *r)
 {
     struct gossip_deferred *oldest = r->deferred[0];
 
-    r->deferred_count--;
     r->deferred_bytes -= oldest->bytes.size;
-    memmove(&r->deferred[0], &r->deferred[1], r->deferred_count * sizeof(r->deferred[0]));
+    array_remove(r->deferred, &r->deferred_count, 0, 1, sizeof(*r->deferred));
     return oldest;
 }
 

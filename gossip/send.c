@@ -2,8 +2,8 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "base/array.h"
 #include "gossip/digest.h"
 #include "gossip/gossip.h"
 
@@ -706,8 +706,7 @@ static bool next_syn(struct gossip *g, struct addr *to, struct bytes *datagram)
     }
     *to = syn.to;
     *datagram = syn.is_open ? next_span(g, &syn) : open_exchange(g, &syn);
-    s->pending_count--;
-    memmove(&s->pending[0], &s->pending[1], s->pending_count * sizeof(syn));
+    array_remove(s->pending, &s->pending_count, 0, 1, sizeof(*s->pending));
     if (syn.is_open) {
         s->pending[s->pending_count++] = syn;
     }

@@ -5,6 +5,8 @@
  * fault can interrupt a turn anywhere. */
 #include "sim/internal.h"
 
+#include "base/array.h"
+
 enum {
     PIECES_MAX = 64, /* The most buffers that one write gathers. */
 };
@@ -51,8 +53,7 @@ static void feed_datagram(struct world *w, struct world_node *n, void *unused)
     struct addr from = world_gossip_addr(packet->from_address);
 
     (void)unused;
-    n->socket_count--;
-    memmove(n->socket, n->socket + 1, n->socket_count * sizeof(n->socket[0]));
+    array_remove(n->socket, &n->socket_count, 0, 1, sizeof(*n->socket));
     world_set_clock(w, n);
     if (w->accepts == NULL || w->accepts(w, n, packet)) {
         node_datagram(&n->core, world_clock_ms(n), &from, bytes_of(packet->bytes, packet->size));

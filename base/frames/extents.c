@@ -1,7 +1,8 @@
 #include "base/frames/extents.h"
 
 #include <assert.h>
-#include <string.h>
+
+#include "base/array.h"
 
 enum {
     LINE_BYTES = 64, /* Two ranges never share a cache line. */
@@ -36,9 +37,8 @@ void extents_add(struct extents *all, struct extent range)
 
     assert(all->count < EXTENTS_MAX);
     assert(at == all->count || range.offset + range.size <= all->items[at].offset);
-    memmove(all->items + at + 1, all->items + at, (all->count - at) * sizeof(range));
+    array_insert(all->items, &all->count, at, sizeof(*all->items));
     all->items[at] = range;
-    all->count++;
     all->used_bytes += range.size;
 }
 
@@ -50,7 +50,6 @@ bool extents_remove(struct extents *all, uint32_t offset)
         return false;
     }
     all->used_bytes -= all->items[at].size;
-    all->count--;
-    memmove(all->items + at, all->items + at + 1, (all->count - at) * sizeof(all->items[0]));
+    array_remove(all->items, &all->count, at, 1, sizeof(*all->items));
     return true;
 }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
@@ -219,11 +220,9 @@ bool progress_is_due(struct progress *p, uint64_t now_ms, uint64_t records)
     if (!p->has_line || (p->samples_count > 0 && now_ms - p->samples[0].at_ms < PROGRESS_MS)) {
         return false;
     }
-    memmove(p->samples + 1, p->samples, (PROGRESS_SAMPLES - 1) * sizeof(p->samples[0]));
+    p->samples_count = MIN(p->samples_count, PROGRESS_SAMPLES - 1);
+    array_insert(p->samples, &p->samples_count, 0, sizeof(*p->samples));
     p->samples[0] = (struct progress_sample){now_ms, records};
-    if (p->samples_count < PROGRESS_SAMPLES) {
-        p->samples_count++;
-    }
     return is_shown(p);
 }
 

@@ -1,12 +1,11 @@
 #include "clients/c/marks.h"
 
-#include <string.h>
+#include "base/array.h"
 
 void marks_add(struct marks *marks, const struct shuffle_wire_mark *wire)
 {
     if (marks->count == MARKS_MAX) {
-        marks->count--;
-        memmove(&marks->items[0], &marks->items[1], marks->count * sizeof(marks->items[0]));
+        array_remove(marks->items, &marks->count, 0, 1, sizeof(*marks->items));
     }
     marks->items[marks->count] = (struct mark){.wire = *wire};
     marks->count++;

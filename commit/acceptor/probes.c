@@ -1,7 +1,5 @@
 #include "commit/acceptor/probes.h"
 
-#include <string.h>
-
 #include "base/array.h"
 #include "base/deadline.h"
 #include "base/sort.h"
@@ -36,7 +34,7 @@ static void watch(struct commit *c, uint64_t id)
 
         links->items = array_grow(links->items, links->count, sizeof(*link));
         link = &links->items[at];
-        memmove(link + 1, link, (links->count++ - at) * sizeof(*link));
+        array_insert(links->items, &links->count, at, sizeof(*links->items));
         *link = (struct commit_link){.id = id};
     }
     link->is_watched = true;

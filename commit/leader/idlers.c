@@ -1,7 +1,5 @@
 #include "commit/leader/idlers.h"
 
-#include <string.h>
-
 #include "base/array.h"
 #include "base/sort.h"
 #include "commit/acceptor/messenger.h"
@@ -26,9 +24,8 @@ static void note_request(struct commit *c, struct commit_idler next)
                 &next.id, lead->idlers, lead->idlers_count, sizeof(next), sort_compare_id);
 
         lead->idlers = array_grow(lead->idlers, lead->idlers_count, sizeof(next));
-        idler = &lead->idlers[at];
-        memmove(idler + 1, idler, (lead->idlers_count++ - at) * sizeof(next));
-        *idler = next;
+        array_insert(lead->idlers, &lead->idlers_count, at, sizeof(*lead->idlers));
+        lead->idlers[at] = next;
     } else if (idler != NULL && !is_older(&next.request, &idler->request)) {
         *idler = next;
     }

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/deadline.h"
 #include "base/macros.h"
 #include "commit/state/participants.h"
@@ -49,7 +50,7 @@ static void add_entry(struct commit_schedule *schedule, struct bytes stage)
     struct commit_schedule_entry *items = schedule->items;
 
     if (schedule->count == COMMIT_STAGES_MAX) {
-        memmove(items, items + 1, --schedule->count * sizeof(*items));
+        array_remove(items, &schedule->count, 0, 1, sizeof(*items));
     }
     items[schedule->count] = (struct commit_schedule_entry){.stage = ""};
     memcpy(items[schedule->count++].stage, stage.data, stage.size);

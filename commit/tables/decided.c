@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/tables/unfinished.h"
@@ -34,9 +35,7 @@ static struct commit_placement *add_placement(struct commit_decided *d, struct b
 
     if (d->placements_count == COMMIT_STAGES_MAX) {
         free_placement(&d->placements[0]);
-        d->placements_count--;
-        memmove(&d->placements[0], &d->placements[1],
-                d->placements_count * sizeof(d->placements[0]));
+        array_remove(d->placements, &d->placements_count, 0, 1, sizeof(*d->placements));
     }
     placement = &d->placements[d->placements_count++];
     *placement = (struct commit_placement){.cut_epoch = d->cut_epoch};

@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 
 uint64_t commit_cut_id(uint64_t leader, uint64_t generation, uint64_t attempt)
@@ -26,16 +26,14 @@ static void insert(struct commit_log *log, const struct commit_range *range)
     size_t at;
 
     if (log->count == COMMIT_RANGES_MAX) {
-        log->count--;
-        memmove(&log->ranges[0], &log->ranges[1], log->count * sizeof(log->ranges[0]));
+        array_remove(log->ranges, &log->count, 0, 1, sizeof(*log->ranges));
     }
     at = log->count;
     while (at > 0 && log->ranges[at - 1].last > range->last) {
         at--;
     }
-    memmove(&log->ranges[at + 1], &log->ranges[at], (log->count - at) * sizeof(log->ranges[0]));
+    array_insert(log->ranges, &log->count, at, sizeof(*log->ranges));
     log->ranges[at] = *range;
-    log->count++;
 }
 
 void commit_log_add(struct commit_log *log, uint64_t epoch, uint64_t leader, uint64_t generation,
@@ -162,9 +160,7 @@ static void merge_range(struct commit_log *log, const struct commit_range *r)
             return;
         }
         if (has_same_cuts(known, r) && known->first >= r->first && known->last <= r->last) {
-            log->count--;
-            memmove(&log->ranges[i], &log->ranges[i + 1],
-                    (log->count - i) * sizeof(log->ranges[0]));
+            array_remove(log->ranges, &log->count, i, 1, sizeof(*log->ranges));
         } else {
             i++;
         }

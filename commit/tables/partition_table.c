@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "shuffle/wire/passed_position.h"
 
@@ -73,9 +74,7 @@ static void remove_stage(struct commit_partition_table *table, size_t at)
 
     memmove(&passed[at], &passed[end], (entries->count - end) * sizeof(*passed));
     memset(&passed[entries->count - (end - at)], 0, (end - at) * sizeof(*passed));
-    memmove(&entries->items[at], &entries->items[end],
-            (entries->count - end) * sizeof(*entries->items));
-    entries->count -= end - at;
+    array_remove(entries->items, &entries->count, at, end - at, sizeof(*entries->items));
 }
 
 bool commit_partition_table_set(

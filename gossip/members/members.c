@@ -4,9 +4,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/deadline.h"
-#include "base/macros.h"
 #include "base/error.h"
+#include "base/macros.h"
 #include "base/sort.h"
 
 enum {
@@ -278,9 +279,8 @@ static void insert(struct gossip_members *t, struct gossip_member *member)
     size_t i = gossip_members_index(t, &member->id);
 
     assert(i == t->count || !gossip_id_equal(&t->list[i]->id, &member->id));
-    memmove(&t->list[i + 1], &t->list[i], (t->count - i) * sizeof(t->list[0]));
+    array_insert(t->list, &t->count, i, sizeof(*t->list));
     t->list[i] = member;
-    t->count++;
 }
 
 static void remove_from_list(struct gossip_members *t, const struct gossip_member *member)
@@ -288,8 +288,7 @@ static void remove_from_list(struct gossip_members *t, const struct gossip_membe
     size_t i = gossip_members_index(t, &member->id);
 
     assert(i < t->count && t->list[i] == member);
-    t->count--;
-    memmove(&t->list[i], &t->list[i + 1], (t->count - i) * sizeof(t->list[0]));
+    array_remove(t->list, &t->count, i, 1, sizeof(*t->list));
 }
 
 struct gossip_member *gossip_members_add(

@@ -8,8 +8,9 @@
 #include <zstd.h>
 #include <zstd_errors.h>
 
-#include "base/macros.h"
+#include "base/array.h"
 #include "base/error.h"
+#include "base/macros.h"
 
 enum {
     DEFAULT_LEVEL = 3,
@@ -165,7 +166,6 @@ struct writer gossip_blocks_item(struct gossip_blocks_writer *b)
 static void flush(struct gossip_blocks_writer *b)
 {
     size_t size = MIN(b->pending_size, b->threshold_bytes);
-    size_t left = b->pending_size - size;
     uint8_t *body = b->out.data + b->out.size + TAG_AND_LENGTH_BYTES;
     size_t stored;
 
@@ -180,8 +180,7 @@ static void flush(struct gossip_blocks_writer *b)
         writer_u16le(&b->out, (uint16_t)stored);
         b->out.size += stored;
     }
-    memmove(b->pending, b->pending + size, left);
-    b->pending_size = left;
+    array_remove(b->pending, &b->pending_size, 0, size, sizeof(*b->pending));
 }
 
 bool gossip_blocks_append(struct gossip_blocks_writer *b, const struct writer *item)

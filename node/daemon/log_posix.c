@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/array.h"
 #include "base/text/format.h"
 #include "base/text/write_json.h"
 
@@ -131,8 +132,7 @@ static void flush_oldest(struct log *log)
     if (log->repeats[0].count > 0) {
         write_line(log, &log->repeats[0]);
     }
-    log->repeats_count--;
-    memmove(log->repeats, log->repeats + 1, log->repeats_count * sizeof(log->repeats[0]));
+    array_remove(log->repeats, &log->repeats_count, 0, 1, sizeof(*log->repeats));
 }
 
 static void remember(struct log *log, const struct log_repeat *message)

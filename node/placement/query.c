@@ -315,8 +315,7 @@ static void drop_expired(struct placement *p, uint64_t now_ms)
         close_recent(&p->recent[old++]);
     }
     if (old > 0) {
-        p->recent_count -= old;
-        memmove(p->recent, p->recent + old, p->recent_count * sizeof(*p->recent));
+        array_remove(p->recent, &p->recent_count, 0, old, sizeof(*p->recent));
     }
 }
 

@@ -2,8 +2,8 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "base/array.h"
 #include "base/sort.h"
 #include "base/xmalloc.h"
 
@@ -57,10 +57,8 @@ struct shuffle_peer *shuffle_peers_add(struct shuffle_peers *peers, uint64_t id)
     }
     peer = xcalloc(1, sizeof(*peer));
     peer->id = id;
-    memmove(peers->items + position + 1, peers->items + position,
-            (peers->count - position) * sizeof(peers->items[0]));
+    array_insert(peers->items, &peers->count, position, sizeof(*peers->items));
     peers->items[position] = peer;
-    peers->count++;
     return peer;
 }
 
@@ -70,9 +68,7 @@ void shuffle_peers_remove(struct shuffle_peers *peers, struct shuffle_peer *peer
 
     assert(position < peers->count && peers->items[position] == peer);
     assert(outbox_is_empty(&peer->pending));
-    peers->count--;
-    memmove(peers->items + position, peers->items + position + 1,
-            (peers->count - position) * sizeof(peers->items[0]));
+    array_remove(peers->items, &peers->count, position, 1, sizeof(*peers->items));
     free(peer);
 }
 

@@ -48,13 +48,11 @@ static void store_account(struct shuffle_sink *sink, struct shuffle_wire_credit 
             return; /* A client must not fill the node's memory with windows for arbitrary ids. */
         }
         all->items = array_grow(all->items, all->count, sizeof(*all->items));
-        memmove(&all->items[at + 1], &all->items[at], (all->count - at) * sizeof(*all->items));
-        all->count++;
+        array_insert(all->items, &all->count, at, sizeof(*all->items));
     }
     all->items[at] = account;
     if (is_blank(account)) {
-        all->count--;
-        memmove(&all->items[at], &all->items[at + 1], (all->count - at) * sizeof(*all->items));
+        array_remove(all->items, &all->count, at, 1, sizeof(*all->items));
     }
     if (is_held != (before.bytes >= SHUFFLE_SENDER_WINDOW_BYTES)) {
         hold_streams(sink, account.node, is_held);

@@ -1,17 +1,15 @@
 #include "shuffle/tables/marks.h"
 
 #include <assert.h>
-#include <string.h>
+
+#include "base/array.h"
+#include "base/hash.h"
+#include "base/macros.h"
 
 static void remove_outcome(struct shuffle_pending_outcomes *pending, size_t at)
 {
-    pending->count--;
-    memmove(pending->cut_ids + at, pending->cut_ids + at + 1,
-            (pending->count - at) * sizeof(pending->cut_ids[0]));
+    array_remove(pending->cut_ids, &pending->count, at, 1, sizeof(*pending->cut_ids));
 }
-
-#include "base/hash.h"
-#include "base/macros.h"
 
 void shuffle_pending_outcomes_add(struct shuffle_pending_outcomes *pending, uint64_t cut_id)
 {
@@ -59,8 +57,7 @@ bool shuffle_pending_echoes_take(
     if (pending->count == 0 || !is_same(&pending->marks[0], mark)) {
         return false;
     }
-    pending->count--;
-    memmove(pending->marks, pending->marks + 1, pending->count * sizeof(pending->marks[0]));
+    array_remove(pending->marks, &pending->count, 0, 1, sizeof(*pending->marks));
     return true;
 }
 

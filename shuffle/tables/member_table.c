@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/array.h"
 #include "base/sort.h"
@@ -50,9 +49,8 @@ struct shuffle_member_entry *shuffle_members_entry(struct shuffle_members *m, ui
         return known;
     }
     m->items = array_grow(m->items, m->count, sizeof(*m->items));
-    memmove(m->items + at + 1, m->items + at, (m->count - at) * sizeof(*m->items));
+    array_insert(m->items, &m->count, at, sizeof(*m->items));
     m->items[at] = (struct shuffle_member_entry){.facts = {.id = id}};
-    m->count++;
     return &m->items[at];
 }
 
@@ -133,8 +131,7 @@ void shuffle_members_remove(struct shuffle_members *m, uint64_t id)
         return;
     }
     at = (size_t)(entry - m->items);
-    m->count--;
-    memmove(entry, entry + 1, (m->count - at) * sizeof(*entry));
+    array_remove(m->items, &m->count, at, 1, sizeof(*m->items));
 }
 
 bool shuffle_members_note_claim(

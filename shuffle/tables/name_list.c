@@ -1,7 +1,6 @@
 #include "shuffle/tables/name_list.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/array.h"
 #include "base/xmalloc.h"
@@ -74,9 +73,7 @@ void shuffle_names_set(struct shuffle_names *names, const struct shuffle_name *n
 void shuffle_names_remove(struct shuffle_names *names, size_t index)
 {
     free_bytes(&names->items[index]);
-    names->count--;
-    memmove(&names->items[index], &names->items[index + 1],
-            (names->count - index) * sizeof(*names->items));
+    array_remove(names->items, &names->count, index, 1, sizeof(*names->items));
 }
 
 void shuffle_names_clear(struct shuffle_names *names)

@@ -3,6 +3,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "base/array.h"
+
 const struct shuffle_position *shuffle_positions_find(
         const struct shuffle_positions *positions, uint64_t records)
 {
@@ -21,8 +23,8 @@ static void drop_superseded(struct shuffle_positions *positions, uint64_t routed
     const struct shuffle_position *needed = shuffle_positions_find(positions, routed);
 
     if (needed != NULL) {
-        positions->count -= (size_t)(needed - positions->items);
-        memmove(positions->items, needed, positions->count * sizeof(*needed));
+        array_remove(positions->items, &positions->count, 0, (size_t)(needed - positions->items),
+                sizeof(*positions->items));
     }
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 
@@ -12,7 +13,7 @@ void follow_history_add(struct follow_history *h, struct follow_fingerprint file
         h->files = xcalloc(FOLLOW_HISTORY_MAX, sizeof(file));
     } else if (h->count == FOLLOW_HISTORY_MAX) {
         free(h->files[0].memory);
-        memmove(h->files, h->files + 1, --h->count * sizeof(file));
+        array_remove(h->files, &h->count, 0, 1, sizeof(*h->files));
     }
     file.memory = memcpy(xmalloc(file.start.size + 1), file.start.data, file.start.size);
     file.start.data = file.memory;

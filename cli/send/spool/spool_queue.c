@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 
@@ -46,8 +47,7 @@ static void insert(struct spool_queue *q, size_t index, const struct spool_file 
         q->capacity = 2 * q->count + 16;
         q->slots = xreallocarray(q->slots, q->capacity, sizeof(*file));
     }
-    q->count++;
-    memmove(file_at(q, index) + 1, file_at(q, index), (q->count - index - 1) * sizeof(*file));
+    array_insert(q->slots + q->first, &q->count, index, sizeof(*q->slots));
     *file_at(q, index) = *file;
     q->serial = file->serial > q->serial ? file->serial : q->serial;
 }

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/sort.h"
 #include "shuffle/wire/record.h"
@@ -51,9 +52,8 @@ static struct peer_queue *find_or_add(struct peer_inbox *in, uint64_t node)
     q->node = node;
     q->pace.window_bytes = in->first_window_bytes;
     at = position_of(in, node);
-    memmove(&queues[at + 1], &queues[at], (in->count - at) * sizeof(queues[0]));
+    array_insert(queues, &in->count, at, sizeof(*queues));
     queues[at] = q;
-    in->count++;
     return q;
 }
 
@@ -61,9 +61,7 @@ void peer_inbox_remove(struct peer_inbox *in, size_t index)
 {
     assert(in->queues[index]->first == NULL);
     free(in->queues[index]);
-    in->count--;
-    memmove(&in->queues[index], &in->queues[index + 1],
-            (in->count - index) * sizeof(in->queues[0]));
+    array_remove(in->queues, &in->count, index, 1, sizeof(*in->queues));
 }
 
 /* --- arrivals --- */

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/sort.h"
 #include "shuffle/wire/wire.h"
 
@@ -29,9 +30,7 @@ bool peer_roster_has_departed(const struct peer_roster *r, uint64_t node)
 static void forget_departure(struct peer_roster *r, size_t at)
 {
     if (at < r->departed_count) {
-        r->departed_count--;
-        memmove(r->departed + at, r->departed + at + 1,
-                (r->departed_count - at) * sizeof(r->departed[0]));
+        array_remove(r->departed, &r->departed_count, at, 1, sizeof(*r->departed));
     }
 }
 

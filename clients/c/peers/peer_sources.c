@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/list.h"
 #include "base/macros.h"
 #include "shuffle/wire/reason.h"
@@ -80,8 +81,7 @@ static bool forget(struct peer_sources *pool, size_t i)
     }
     pool->has_forgotten_break |= pool->items[i]->link.owes_lost;
     free(pool->items[i]);
-    pool->count--;
-    memmove(&pool->items[i], &pool->items[i + 1], (pool->count - i) * sizeof(pool->items[0]));
+    array_remove(pool->items, &pool->count, i, 1, sizeof(*pool->items));
     return true;
 }
 
@@ -117,9 +117,8 @@ static struct peer_source *find_or_add(struct peer_sources *pool, uint64_t node,
             .area.socket = &s->socket,
             .link.owes_lost = pool->has_forgotten_break};
     at = position_of(pool, node);
-    memmove(&pool->items[at + 1], &pool->items[at], (pool->count - at) * sizeof(pool->items[0]));
+    array_insert(pool->items, &pool->count, at, sizeof(*pool->items));
     pool->items[at] = s;
-    pool->count++;
     return s;
 }
 

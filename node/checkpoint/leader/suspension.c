@@ -1,7 +1,6 @@
 #include "node/checkpoint/leader/suspension.h"
 
-#include <string.h>
-
+#include "base/array.h"
 #include "node/checkpoint/state/outgoing.h"
 #include "node/checkpoint/state/peers.h"
 
@@ -33,8 +32,7 @@ bool checkpoint_suspension_count_failure(
 
     assert(peer != NULL);
     if (peer->failed_count == CHECKPOINT_FAILED_MAX) {
-        peer->failed_count--;
-        memmove(peer->failed, peer->failed + 1, peer->failed_count * sizeof(peer->failed[0]));
+        array_remove(peer->failed, &peer->failed_count, 0, 1, sizeof(*peer->failed));
     }
     peer->failed[peer->failed_count++] = epoch;
     peer->failed_us = now_us;

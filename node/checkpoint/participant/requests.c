@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "node/checkpoint/state/outgoing.h"
 #include "node/checkpoint/state/peers.h"
 
@@ -27,9 +28,8 @@ static void answer_request(struct checkpoint *c, uint32_t client,
 
 static void remove_client(struct checkpoint *c, size_t at)
 {
-    c->requests.clients_count--;
-    memmove(&c->requests.clients[at], &c->requests.clients[at + 1],
-            (c->requests.clients_count - at) * sizeof(c->requests.clients[0]));
+    array_remove(
+            c->requests.clients, &c->requests.clients_count, at, 1, sizeof(*c->requests.clients));
 }
 
 static size_t find_client(const struct checkpoint *c, uint32_t client)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/sort.h"
 #include "base/writer.h"
@@ -116,9 +117,8 @@ static void add_stage(struct checkpoint_stages *s, struct bytes stage)
     }
     memmove(s->names[at + 1], s->names[at], (s->count - at) * sizeof(s->names[0]));
     memcpy(s->names[at], stage.data, stage.size);
-    memmove(&s->list[at + 1], &s->list[at], (s->count - at) * sizeof(s->list[0]));
+    array_insert(s->list, &s->count, at, sizeof(*s->list));
     s->list[at].size = stage.size;
-    s->count++;
     for (size_t i = at; i < s->count; i++) {
         s->list[i].data = s->names[i];
     }

@@ -1,7 +1,5 @@
 #include "node/checkpoint/state/peers.h"
 
-#include <string.h>
-
 #include "base/array.h"
 #include "base/sort.h"
 #include "control/leader_choice.h"
@@ -24,16 +22,14 @@ struct checkpoint_peer *checkpoint_peers_add(struct checkpoint *c, uint64_t id)
     size_t at = index_of(c, id);
 
     c->peers = array_grow(c->peers, c->peers_count, sizeof(*c->peers));
-    memmove(&c->peers[at + 1], &c->peers[at], (c->peers_count - at) * sizeof(c->peers[0]));
+    array_insert(c->peers, &c->peers_count, at, sizeof(*c->peers));
     c->peers[at] = (struct checkpoint_peer){.facts.id = id};
-    c->peers_count++;
     return &c->peers[at];
 }
 
 void checkpoint_peers_remove(struct checkpoint *c, struct checkpoint_peer *peer)
 {
-    memmove(peer, peer + 1, (size_t)(&c->peers[c->peers_count] - (peer + 1)) * sizeof(*peer));
-    c->peers_count--;
+    array_remove(c->peers, &c->peers_count, (size_t)(peer - c->peers), 1, sizeof(*c->peers));
 }
 
 const char *checkpoint_peers_describe_loss(

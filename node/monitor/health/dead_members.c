@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
@@ -17,9 +18,7 @@ static void drop(struct node *n, uint64_t id)
 {
     for (size_t i = 0; i < n->gone.count; i++) {
         if (n->gone.members[i].id == id) {
-            n->gone.count--;
-            memmove(&n->gone.members[i], &n->gone.members[i + 1],
-                    (n->gone.count - i) * sizeof(n->gone.members[0]));
+            array_remove(n->gone.members, &n->gone.count, i, 1, sizeof(*n->gone.members));
             return;
         }
     }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "node/monitor/pipeline/complete.h"
@@ -67,9 +68,7 @@ static void finish(struct node *n)
 
 static void remove_query(struct node_gathering *g, size_t index)
 {
-    g->queries_count--;
-    memmove(&g->queries[index], &g->queries[index + 1],
-            (g->queries_count - index) * sizeof(g->queries[0]));
+    array_remove(g->queries, &g->queries_count, index, 1, sizeof(*g->queries));
 }
 
 /* A member that cannot be reached is not waited for. */

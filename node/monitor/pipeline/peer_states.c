@@ -39,8 +39,7 @@ struct pipeline_peer *pipeline_peer_of(
     }
     view->peer_rows++;
     stage->peers = array_grow(stage->peers, stage->peers_count, sizeof(*stage->peers));
-    memmove(stage->peers + at + 1, stage->peers + at,
-            (stage->peers_count++ - at) * sizeof(*stage->peers));
+    array_insert(stage->peers, &stage->peers_count, at, sizeof(*stage->peers));
     stage->peers[at] = (struct pipeline_peer){.node = node, .lost_ms = UINT64_MAX};
     return &stage->peers[at];
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/text/build_json.h"
@@ -200,9 +201,7 @@ static void copy_text(char *out, size_t capacity, struct bytes text)
 
 static void drop(struct node_programs *table, size_t index)
 {
-    table->count--;
-    memmove(&table->reports[index], &table->reports[index + 1],
-            (table->count - index) * sizeof(table->reports[0]));
+    array_remove(table->reports, &table->count, index, 1, sizeof(*table->reports));
 }
 
 static bool evict_stale_report(struct node *n)

@@ -5,6 +5,7 @@
 
 #include <json-c/json.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/text/build_json.h"
 #include "base/text/format.h"
@@ -163,9 +164,8 @@ static void drop(struct node *n, struct node_source *source)
     struct node_sources *table = &n->sources;
 
     if (source != NULL) {
-        table->count--;
-        memmove(source, source + 1,
-                (size_t)(table->items + table->count - source) * sizeof(*source));
+        array_remove(table->items, &table->count, (size_t)(source - table->items), 1,
+                sizeof(*table->items));
     }
 }
 

@@ -1,6 +1,6 @@
 #include "clients/c/exactly_once/files/batch_ages.h"
 
-#include <string.h>
+#include "base/array.h"
 
 void batch_ages_init(
         struct batch_ages *a, uint64_t now_ms, uint64_t now_unix_ms, uint64_t inherited_epoch)
@@ -13,8 +13,7 @@ void batch_ages_init(
 
 static void remove_notes(struct batch_ages *a, size_t first, size_t count)
 {
-    a->count -= count;
-    memmove(a->notes + first, a->notes + first + count, (a->count - first) * sizeof(a->notes[0]));
+    array_remove(a->notes, &a->count, first, count, sizeof(*a->notes));
 }
 
 /* Returns the time that the note at `index` and its successor cover together. */

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
+#include "base/array.h"
 #include "base/files/descriptor_posix.h"
 #include "base/writer.h"
 #include "clients/c/exactly_once/files/epoch_marker_posix.h"
@@ -279,9 +280,8 @@ int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
     if (count >= f->names_first) {
         close_file(f);
     }
-    f->names_count -= count;
     f->names_first = count < f->names_first ? f->names_first - count : 0;
-    memmove(f->names, f->names + count, f->names_count * sizeof(*f->names));
+    array_remove(f->names, &f->names_count, 0, count, sizeof(*f->names));
     return fsync(f->fd) != 0 && errno != EINVAL ? fail_batch_file(f, "sync", "", err) : 0;
 }
 
