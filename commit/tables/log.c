@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/hash.h"
+#include "base/sort.h"
 
 uint64_t commit_cut_id(uint64_t leader, uint64_t generation, uint64_t attempt)
 {
@@ -130,22 +131,15 @@ static bool has_same_cuts(const struct commit_range *a, const struct commit_rang
            a->attempt - a->first == b->attempt - b->first;
 }
 
+static int compare_to_last(const void *epoch, const void *range)
+{
+    return sort_compare_id(epoch, &((const struct commit_range *)range)->last);
+}
+
 /* Returns the index of the first range that ends at or after the epoch. */
 static size_t find_range_from(const struct commit_log *log, uint64_t epoch)
 {
-    size_t low = 0;
-    size_t high = log->count;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (log->ranges[middle].last < epoch) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return sort_position(&epoch, log->ranges, log->count, sizeof(*log->ranges), compare_to_last);
 }
 
 /* Adds the range, and removes the ranges that it contains. */

@@ -70,22 +70,18 @@ void pipeline_view_free(struct pipeline_view *view)
     free(view);
 }
 
+static int compare_to_name(const void *name, const void *item)
+{
+    const struct pipeline_stage *const *stage = item;
+
+    return bytes_compare(*(const struct bytes *)name, bytes_text((*stage)->name));
+}
+
 /* Returns the index of the first stage whose name is not less than `name`. */
 static size_t lower_bound(const struct pipeline_view *view, struct bytes name)
 {
-    size_t low = 0;
-    size_t high = view->stages_count;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (bytes_compare(bytes_text(view->stages[middle]->name), name) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return sort_position(
+            &name, view->stages, view->stages_count, sizeof(*view->stages), compare_to_name);
 }
 
 struct pipeline_stage *pipeline_view_find(const struct pipeline_view *view, struct bytes name)
