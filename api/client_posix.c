@@ -110,41 +110,18 @@ void client_close(struct client *c)
         /* Wipe the send queue, because a request may have contained a cluster key. */
         explicit_bzero(c->out.data, c->out.capacity);
     }
-    free(c->in.data);
-    free(c->out.data);
-    free(c->full_answer.data);
+    byte_queue_close(&c->in);
+    byte_queue_close(&c->out);
+    byte_queue_close(&c->full_answer);
     *c = (struct client){.fd = -1, .watched_fd = -1};
 }
 
-/* Ensures that `size` bytes are free at the end of the buffer, by moving its contents to the front
- * and growing it if necessary. Returns false if there is no memory. */
-static bool buffer_reserve(struct client *c, struct client_buffer *b, size_t size)
+static uint8_t *make_room(struct client *c, struct byte_queue *q, size_t size)
 {
-    size_t used_bytes = b->end - b->start;
-    size_t new_capacity = b->capacity == 0 ? 1 << 12 : b->capacity;
+    uint8_t *room = byte_queue_reserve(q, size);
 
-    if (b->capacity - b->end >= size) {
-        return true;
-    }
-    if (b->start > 0) {
-        memmove(b->data, b->data + b->start, used_bytes);
-        b->start = 0;
-        b->end = used_bytes;
-    }
-    while (new_capacity - used_bytes < size) {
-        new_capacity *= 2;
-    }
-    if (new_capacity > b->capacity) {
-        uint8_t *data = realloc(b->data, new_capacity);
-
-        if (data == NULL) {
-            c->is_out_of_memory = true;
-            return false;
-        }
-        b->data = data;
-        b->capacity = new_capacity;
-    }
-    return true;
+    c->is_out_of_memory |= room == NULL;
+    return room;
 }
 
 static int fail_out_of_memory(struct error *err)
@@ -152,19 +129,9 @@ static int fail_out_of_memory(struct error *err)
     return error_set(err, ERR_FULL, CLIENT_NO_MEMORY);
 }
 
-/* Discards the first `size` bytes of the buffer. */
-static void buffer_consume(struct client_buffer *b, size_t size)
-{
-    b->start += size;
-    if (b->start == b->end) {
-        b->start = 0;
-        b->end = 0;
-    }
-}
-
 uint8_t *client_reserve(struct client *c, size_t size)
 {
-    return buffer_reserve(c, &c->out, size) ? c->out.data + c->out.end : NULL;
+    return make_room(c, &c->out, size);
 }
 
 void client_queue_reserved(struct client *c, size_t size)
@@ -175,7 +142,7 @@ void client_queue_reserved(struct client *c, size_t size)
 
 size_t client_queued_bytes(const struct client *c)
 {
-    return c->out.end - c->out.start;
+    return byte_queue_size(&c->out);
 }
 
 /* Copies the bytes to `to`, and returns the position after them. */
@@ -224,11 +191,11 @@ void client_flush(struct client *c)
         if (sent < 0) {
             c->is_send_closed = true;
         } else {
-            buffer_consume(&c->out, (size_t)sent);
+            c->out.start += (size_t)sent;
         }
     }
     /* Whatever is still queued can never be sent. */
-    buffer_consume(&c->out, client_queued_bytes(c));
+    c->out.start = c->out.end;
 }
 
 void client_send_frames(struct client *c, struct bytes frames)
@@ -254,16 +221,14 @@ bool client_has_frame(const struct client *c)
     struct frame frame;
     size_t size;
 
-    return c->in.end > c->in.start &&
-           frame_peek(bytes_of(c->in.data + c->in.start, c->in.end - c->in.start), &frame, &size) !=
-                   FRAME_PARTIAL;
+    return frame_peek(byte_queue_peek(&c->in), &frame, &size) != FRAME_PARTIAL;
 }
 
 int client_receive(struct client *c, struct error *err)
 {
     ssize_t got;
 
-    if (!buffer_reserve(c, &c->in, CLIENT_READ_BYTES) || c->is_out_of_memory) {
+    if (make_room(c, &c->in, CLIENT_READ_BYTES) == NULL || c->is_out_of_memory) {
         return fail_out_of_memory(err);
     }
     /* One byte is left free, so that the caller can put a NUL after the last frame. */
@@ -283,17 +248,13 @@ int client_receive(struct client *c, struct error *err)
 
 int client_next_frame(struct client *c, struct frame *frame, struct error *err)
 {
-    size_t buffered = c->in.end - c->in.start;
     size_t size;
     enum frame_status status;
 
     if (c->is_out_of_memory) {
         return fail_out_of_memory(err);
     }
-    if (buffered == 0) {
-        return 0;
-    }
-    status = frame_peek(bytes_of(c->in.data + c->in.start, buffered), frame, &size);
+    status = frame_peek(byte_queue_peek(&c->in), frame, &size);
     /* `size` includes the four bytes of the length field, which `frame_max` does not. */
     if (status == FRAME_EMPTY || size > 4 + c->frame_max) {
         return error_set(err, ERR_INVALID,
@@ -304,7 +265,7 @@ int client_next_frame(struct client *c, struct frame *frame, struct error *err)
     if (status == FRAME_PARTIAL) {
         return 0;
     }
-    buffer_consume(&c->in, size);
+    c->in.start += size;
     return 1;
 }
 
@@ -410,7 +371,7 @@ int client_wait_full_answer(
 
     do {
         rc = client_wait_answer(c, deadline_ms, answer, err);
-        if (rc == 0 && !buffer_reserve(c, &c->full_answer, answer->json.size + 1)) {
+        if (rc == 0 && make_room(c, &c->full_answer, answer->json.size + 1) == NULL) {
             rc = fail_out_of_memory(err);
         }
         if (rc == 0) {

@@ -18,6 +18,7 @@
 #pragma once
 
 #include "api/request.h"
+#include "base/byte_queue.h"
 #include "base/bytes.h"
 #include "base/error.h"
 #include "base/frames/frame.h"
@@ -33,14 +34,6 @@ enum {
 
 #define CLIENT_NO_MEMORY "out of memory"
 
-/* A growable buffer, whose unconsumed bytes lie between `start` and `end`. */
-struct client_buffer {
-    uint8_t *data;
-    size_t start;
-    size_t end;
-    size_t capacity;
-};
-
 struct client {
     int fd;
     /* A descriptor, such as standard output, whose closing by its reader ends the wait for an
@@ -51,11 +44,11 @@ struct client {
     bool is_send_closed; /* A send has failed, so all further output is discarded. */
     bool is_out_of_memory; /* a frame was lost because an allocation failed */
     size_t frame_max; /* the largest length field that the node may send */
-    struct client_buffer in; /* received data */
-    struct client_buffer out; /* queued output */
+    struct byte_queue in; /* received data */
+    struct byte_queue out; /* queued output */
     uint32_t last_call_id; /* The id of the latest CALL frame. */
     /* Collects the parts of an answer that spans several frames. */
-    struct client_buffer full_answer;
+    struct byte_queue full_answer;
 };
 
 /* Connects to the node at `path`. Returns ERR_NOT_FOUND if no node answers there, and ERR_DENIED if

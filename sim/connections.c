@@ -9,31 +9,21 @@ enum {
 
 /* --- byte queues ------------------------------------------------------------- */
 
-void world_bytes_add(struct world_bytes *b, struct bytes more)
+void world_bytes_add(struct byte_queue *b, struct bytes more)
 {
-    if (more.size == 0) {
-        return;
+    if (more.size > 0) {
+        uint8_t *room = byte_queue_reserve(b, more.size);
+
+        assert(room != NULL);
+        memcpy(room, more.data, more.size);
+        b->end += more.size;
     }
-    if (b->at + b->size + more.size > b->capacity) {
-        if (b->size > 0) {
-            memmove(b->data, b->data + b->at, b->size);
-        }
-        b->at = 0;
-        b->capacity = 2 * (b->size + more.size);
-        b->data = xrealloc(b->data, b->capacity);
-    }
-    memcpy(b->data + b->at + b->size, more.data, more.size);
-    b->size += more.size;
 }
 
-void world_bytes_drop(struct world_bytes *b, size_t size)
+void world_bytes_drop(struct byte_queue *b, size_t size)
 {
-    assert(size <= b->size);
-    b->at += size;
-    b->size -= size;
-    if (b->size == 0) {
-        b->at = 0;
-    }
+    assert(size <= byte_queue_size(b));
+    b->start += size;
 }
 
 /* --- reachability --------------------------------------------------------------- */
@@ -130,7 +120,7 @@ void world_connect(struct world *w, struct world_node *from, uint32_t link, cons
 
 static void drop_output(struct world_endpoint *end)
 {
-    world_bytes_drop(&end->outbound, end->outbound.size);
+    world_bytes_drop(&end->outbound, byte_queue_size(&end->outbound));
     end->arrived_bytes = 0;
     end->unacked_bytes = 0;
 }
@@ -161,7 +151,7 @@ static void send_reset(struct world *w, struct world_endpoint *to)
 
 size_t world_send_space(const struct world *w, const struct world_endpoint *end)
 {
-    size_t used = end->outbound.size;
+    size_t used = byte_queue_size(&end->outbound);
 
     if (is_unreachable(w, world_peer_endpoint(end))) {
         used += end->unacked_bytes;
@@ -178,14 +168,14 @@ static size_t least(size_t a, size_t b)
 static void deliver(struct world *w, struct world_endpoint *end)
 {
     struct world_endpoint *other = world_peer_endpoint(end);
-    struct bytes bytes = world_bytes_view(&end->outbound);
+    struct bytes bytes = byte_queue_peek(&end->outbound);
 
     bytes.size = least(bytes.size, end->arrived_bytes);
-    bytes.size = least(bytes.size, w->options.buffer_bytes - other->inbound.size);
+    bytes.size = least(bytes.size, w->options.buffer_bytes - byte_queue_size(&other->inbound));
     world_bytes_add(&other->inbound, bytes);
     world_bytes_drop(&end->outbound, bytes.size);
     end->arrived_bytes -= bytes.size;
-    other->is_at_end = end->has_ended && end->outbound.size == 0;
+    other->is_at_end = end->has_ended && byte_queue_size(&end->outbound) == 0;
     world_wake(w, w->nodes[other->node]);
     /* The acknowledgement is lost if the opposite direction is cut. */
     if (is_unreachable(w, other)) {
@@ -269,12 +259,6 @@ void world_consume_input(struct world *w, struct world_endpoint *end, size_t byt
 
 /* --- closing ----------------------------------------------------------------------- */
 
-static void close_bytes(struct world_bytes *b)
-{
-    free(b->data);
-    *b = (struct world_bytes){.data = NULL};
-}
-
 static void remove_end(struct world *w, struct world_endpoint *end)
 {
     struct world_endpoint **at = &w->nodes[end->node]->ends;
@@ -294,10 +278,10 @@ static void remove_end(struct world *w, struct world_endpoint *end)
 /* Output is still delivered, but unread input causes a reset. */
 void world_close_endpoint(struct world *w, struct world_endpoint *end)
 {
-    bool is_unread = end->inbound.size > 0;
+    bool is_unread = byte_queue_size(&end->inbound) > 0;
 
     remove_end(w, end);
-    close_bytes(&end->inbound);
+    byte_queue_close(&end->inbound);
     if (is_unread) {
         drop_output(end);
         send_reset(w, world_peer_endpoint(end));
@@ -310,7 +294,7 @@ void world_discard_endpoint(struct world *w, struct world_endpoint *end)
 {
     remove_end(w, end);
     drop_output(end);
-    close_bytes(&end->inbound);
+    byte_queue_close(&end->inbound);
 }
 
 void world_free_conns(struct world *w)
@@ -327,8 +311,8 @@ void world_free_conns(struct world *w)
         }
         *at = c->next;
         for (size_t i = 0; i < 2; i++) {
-            close_bytes(&c->ends[i].outbound);
-            close_bytes(&c->ends[i].inbound);
+            byte_queue_close(&c->ends[i].outbound);
+            byte_queue_close(&c->ends[i].inbound);
         }
         free(c);
     }

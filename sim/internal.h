@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/byte_queue.h"
 #include "base/frames/frame.h"
 #include "base/prng.h"
 #include "base/xmalloc.h"
@@ -29,21 +30,8 @@ static inline void *grow(void *items, size_t count, size_t item_bytes)
     return (count & (count - 1)) == 0 ? xrealloc(items, (2 * count + 1) * item_bytes) : items;
 }
 
-/* A byte queue. */
-struct world_bytes {
-    uint8_t *data;
-    size_t at; /* The offset of the first byte. */
-    size_t size; /* The bytes queued, starting at `at`. */
-    size_t capacity;
-};
-
-void world_bytes_add(struct world_bytes *b, struct bytes more);
-void world_bytes_drop(struct world_bytes *b, size_t size);
-
-static inline struct bytes world_bytes_view(const struct world_bytes *b)
-{
-    return b->data == NULL ? bytes_of(NULL, 0) : bytes_of(b->data + b->at, b->size);
-}
+void world_bytes_add(struct byte_queue *b, struct bytes more);
+void world_bytes_drop(struct byte_queue *b, size_t size);
 
 /* --- events --- */
 
@@ -105,7 +93,7 @@ struct world_endpoint {
     bool has_output; /* The node has output for it. */
 
     /* Data for the other endpoint. */
-    struct world_bytes outbound; /* Bytes that were written, but that the peer has not received. */
+    struct byte_queue outbound; /* Bytes that were written, but that the peer has not received. */
     /* Bytes of `outbound` that have reached the other host, which may have no room for them yet. */
     size_t arrived_bytes;
     size_t unacked_bytes; /* Bytes that were received, but whose acks are blocked by a cut. */
@@ -115,7 +103,7 @@ struct world_endpoint {
     bool has_ended;
 
     /* Data that has been received, but that the node has not read yet. */
-    struct world_bytes inbound;
+    struct byte_queue inbound;
     bool is_at_end;
     bool is_reset;
 };
@@ -278,8 +266,8 @@ struct world_program {
     bool has_promised_end; /* The source has made that promise. */
     bool has_drained; /* The source has sent its final MARK, with the DRAIN flag. */
     uint64_t at_us; /* The time of its next step, or UINT64_MAX. */
-    struct world_bytes to_node;
-    struct world_bytes from_node;
+    struct byte_queue to_node;
+    struct byte_queue from_node;
 
     uint64_t records_max; /* The number of records to send, or UINT64_MAX for no limit. */
     uint64_t pace_us;

@@ -76,14 +76,14 @@ static bool has_input(const struct world_endpoint *end)
     return end->state == WORLD_END_CONNECTED || end->state == WORLD_END_REFUSED ||
            end->state == WORLD_END_BACKLOG ||
            (end->state == WORLD_END_UP && end->is_read &&
-                   (end->inbound.size > 0 || end->is_at_end || end->is_reset));
+                   (byte_queue_size(&end->inbound) > 0 || end->is_at_end || end->is_reset));
 }
 
 static void close_link(struct world_node *n, struct world_endpoint *end, const char *why)
 {
     end->state = WORLD_END_PEER_CLOSED;
-    shuffle_pool_unsent(
-            &n->core.pool, end->link, end->outbound.size, end->outbound.size + end->unacked_bytes);
+    shuffle_pool_unsent(&n->core.pool, end->link, byte_queue_size(&end->outbound),
+            byte_queue_size(&end->outbound) + end->unacked_bytes);
     shuffle_pool_closed(&n->core.pool, world_clock_ms(n), end->link, why);
 }
 
@@ -104,7 +104,7 @@ static void read_link(struct world *w, struct world_node *n, struct world_endpoi
 {
     size_t most = WORLD_READ_BYTES;
     uint8_t *to = shuffle_pool_room(&n->core.pool, end->link, &most);
-    struct bytes waiting = world_bytes_view(&end->inbound);
+    struct bytes waiting = byte_queue_peek(&end->inbound);
     size_t size;
 
     if (to == NULL) {
@@ -141,7 +141,7 @@ static void feed_link(struct world *w, struct world_node *n, void *about)
         accept_link(w, n, end);
         break;
     case WORLD_END_UP:
-        if (end->inbound.size > 0) {
+        if (byte_queue_size(&end->inbound) > 0) {
             read_link(w, n, end);
         } else {
             close_link(n, end, end->is_reset ? "connection reset by peer" : NULL);
@@ -173,7 +173,7 @@ static void accept_client(struct world *w, struct world_node *n, void *about)
 static void feed_client(struct world *w, struct world_node *n, void *about)
 {
     struct world_program *c = about;
-    struct bytes bytes = world_bytes_view(&c->to_node);
+    struct bytes bytes = byte_queue_peek(&c->to_node);
 
     if (bytes.size == 0 || !c->is_read) {
         world_disconnect(w, c);
@@ -221,7 +221,9 @@ static struct input choose_input(struct world *w, struct world_node *n)
     }
     for (struct world_program *c = n->first_client; c != NULL; c = c->next) {
         offer(w, &i, !c->is_accepted, accept_client, c);
-        offer(w, &i, c->is_accepted && (world_has_ended(c) || (c->is_read && c->to_node.size > 0)),
+        offer(w, &i,
+                c->is_accepted &&
+                        (world_has_ended(c) || (c->is_read && byte_queue_size(&c->to_node) > 0)),
                 feed_client, c);
     }
     return i;
@@ -302,11 +304,11 @@ static size_t receive_space(const struct world_program *c)
     struct frame frame;
     size_t size;
 
-    (void)frame_peek(world_bytes_view(&c->from_node), &frame, &size);
+    (void)frame_peek(byte_queue_peek(&c->from_node), &frame, &size);
     if (size > most) {
         most = size;
     }
-    return c->from_node.size < most ? most - c->from_node.size : 0;
+    return byte_queue_size(&c->from_node) < most ? most - byte_queue_size(&c->from_node) : 0;
 }
 
 static bool write_client(struct world *w, struct world_node *n, struct world_program *c)

@@ -373,7 +373,7 @@ static bool read_frame(struct world *w, struct world_program *c)
     struct frame frame;
     size_t size;
 
-    if (frame_peek(world_bytes_view(&c->from_node), &frame, &size) != FRAME_WHOLE) {
+    if (frame_peek(byte_queue_peek(&c->from_node), &frame, &size) != FRAME_WHOLE) {
         return false;
     }
     if (handlers[frame.tag] == NULL || !shuffle_wire_decode(frame.tag, frame.payload, &message)) {
@@ -462,7 +462,7 @@ static void put_position(struct world *w, struct world_program *c)
 
 static void step_source(struct world *w, struct world_program *c)
 {
-    while (has_record_due(w, c) && c->to_node.size < WORLD_LOCAL_BYTES / 2) {
+    while (has_record_due(w, c) && byte_queue_size(&c->to_node) < WORLD_LOCAL_BYTES / 2) {
         send_batch(w, c);
         if (c->name[0] != '\0') {
             put_position(w, c);
@@ -610,8 +610,8 @@ void world_free_programs(struct world *w)
     for (size_t i = 0; i < w->programs_count; i++) {
         struct world_program *c = w->programs[i];
 
-        free(c->to_node.data);
-        free(c->from_node.data);
+        byte_queue_close(&c->to_node);
+        byte_queue_close(&c->from_node);
         free(c->records);
         free(c->marks);
         free(c->nexts);

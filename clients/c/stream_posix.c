@@ -127,7 +127,7 @@ int stream_result(const struct stream *st)
  * frame. */
 bool stream_notify(struct stream *st, const struct weft_event *event, struct bytes text)
 {
-    struct client_buffer *in = &st->client.in;
+    struct byte_queue *in = &st->client.in;
     struct weft_event with_text = *event;
     uint8_t *end;
     uint8_t next;

@@ -705,7 +705,7 @@ static void read_answers(struct fuzz *f, struct world_program *c)
     struct frame frame;
     size_t size;
 
-    while (frame_peek(world_bytes_view(&c->from_node), &frame, &size) == FRAME_WHOLE) {
+    while (frame_peek(byte_queue_peek(&c->from_node), &frame, &size) == FRAME_WHOLE) {
         if (frame.tag == SHUFFLE_TAG_RESULT) {
             assert(shuffle_wire_decode(frame.tag, frame.payload, &result));
             if (result.id == METRICS_CALL && result.exit == 0) {

@@ -150,10 +150,10 @@ static inline void put(struct world *w, size_t program, uint8_t tag, const void 
 static inline bool take(struct world *w, size_t program, struct frame *frame)
 {
     static uint8_t payload[STORY_FRAME_BYTES + 1];
-    struct world_bytes *from = &world_program(w, program)->from_node;
+    struct byte_queue *from = &world_program(w, program)->from_node;
     size_t size;
 
-    if (frame_peek(world_bytes_view(from), frame, &size) != FRAME_WHOLE) {
+    if (frame_peek(byte_queue_peek(from), frame, &size) != FRAME_WHOLE) {
         return false;
     }
     assert_true(frame->payload.size <= STORY_FRAME_BYTES);
@@ -177,7 +177,7 @@ static inline bool take_until(struct world *w, size_t program, uint8_t tag, stru
 
 static inline void expect_silence(struct world *w, size_t program)
 {
-    assert_int_equal(world_program(w, program)->from_node.size, 0);
+    assert_int_equal(byte_queue_size(&world_program(w, program)->from_node), 0);
 }
 
 /* The next frame is a RESULT; returns its JSON. */

@@ -1,7 +1,6 @@
 #include "clients/c/peers/peer_socket.h"
 
 #include <assert.h>
-#include <stdlib.h>
 
 #include "base/macros.h"
 #include "clients/c/weft.h"
@@ -13,33 +12,15 @@ enum {
     FRAME_MAX_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX,
 };
 
-/* The content moves to the front only if that gains a fair amount of room. A long backlog would
- * otherwise be moved again for every record. */
-static uint8_t *make_room(struct peer_socket *s, struct peer_buffer *b, size_t size)
+static uint8_t *make_room(struct peer_socket *s, struct byte_queue *q, size_t size)
 {
-    size_t used = b->end - b->start;
-    size_t capacity = MAX(b->capacity, 1024);
+    uint8_t *room = byte_queue_reserve(q, size);
 
-    if (b->start > used / 4 && (used == 0 || b->capacity - b->end < size)) {
-        memmove(b->data, b->data + b->start, used);
-        b->start = 0;
-        b->end = used;
+    if (room == NULL) {
+        s->is_out_of_memory = true;
+        s->has_ended = true;
     }
-    while (capacity - b->end < size) {
-        capacity *= 2;
-    }
-    if (capacity > b->capacity) {
-        uint8_t *data = realloc(b->data, capacity);
-
-        if (data == NULL) {
-            s->is_out_of_memory = true;
-            s->has_ended = true;
-            return NULL;
-        }
-        b->data = data;
-        b->capacity = capacity;
-    }
-    return b->data + b->end;
+    return room;
 }
 
 struct peer_socket peer_socket_of(const struct peer_sockets *all, uint64_t key)
@@ -65,8 +46,8 @@ void peer_socket_close(struct peer_socket *s)
     if (peer_socket_is_open(s)) {
         s->all->io.close(s->all->io.owner, &s->connection);
     }
-    free(s->in.data);
-    free(s->out.data);
+    byte_queue_close(&s->in);
+    byte_queue_close(&s->out);
     *s = peer_socket_of(s->all, s->connection.key);
 }
 
@@ -122,8 +103,7 @@ size_t peer_socket_write(struct peer_socket *s, struct bytes tail)
         memcpy(s->out.data + s->out.end - copied, tail.data + tail.size - copied, copied);
     }
     if (peer_socket_unsent_bytes(s) == 0 && s->out.capacity > KEPT_BUFFER_BYTES) {
-        free(s->out.data);
-        s->out = (struct peer_buffer){.data = NULL};
+        byte_queue_close(&s->out);
     }
     return size;
 }
@@ -178,7 +158,7 @@ size_t peer_socket_read(struct peer_socket *s, size_t size)
 
 struct bytes peer_socket_input(const struct peer_socket *s)
 {
-    return bytes_skip(bytes_of(s->in.data, s->in.end), s->in.start);
+    return byte_queue_peek(&s->in);
 }
 
 void peer_socket_clear_input(struct peer_socket *s)

@@ -2,6 +2,7 @@
  * written, and the connection counts as ended. */
 #pragma once
 
+#include "base/byte_queue.h"
 #include "base/frames/frame.h"
 #include "clients/c/peers/peer_io.h"
 #include "shuffle/wire/wire.h"
@@ -12,22 +13,14 @@ struct peer_sockets {
     char stage[SHUFFLE_STAGE_MAX + 1];
 };
 
-/* The bytes between `start` and `end` have not been consumed. */
-struct peer_buffer {
-    uint8_t *data;
-    size_t start;
-    size_t end;
-    size_t capacity;
-};
-
 struct peer_socket {
     const struct peer_sockets *all;
     struct peer_connection connection;
     unsigned events; /* The events that are being watched. */
     bool has_ended; /* The frames that were read before the end are still valid. */
     bool is_out_of_memory;
-    struct peer_buffer in;
-    struct peer_buffer out;
+    struct byte_queue in;
+    struct byte_queue out;
 };
 
 /* Returns a socket without a connection. */
@@ -46,7 +39,7 @@ static inline bool peer_socket_is_open(const struct peer_socket *s)
 
 static inline size_t peer_socket_unsent_bytes(const struct peer_socket *s)
 {
-    return s->out.end - s->out.start;
+    return byte_queue_size(&s->out);
 }
 
 /* Returns room for `size` bytes at the end of the output, or NULL. The room is valid until the next

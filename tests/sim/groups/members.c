@@ -276,7 +276,7 @@ static bool receive_frame(struct member *m)
     struct frame frame;
     size_t size;
 
-    if (frame_peek(world_bytes_view(&c->from_node), &frame, &size) != FRAME_WHOLE) {
+    if (frame_peek(byte_queue_peek(&c->from_node), &frame, &size) != FRAME_WHOLE) {
         return false;
     }
     on_frame(m, &frame);
@@ -288,7 +288,7 @@ static bool receive_frame(struct member *m)
 static bool follow_plan(struct member *m)
 {
     if (m->plan.rounds == 0 || !m->has_joined || m->arrivals > m->passes ||
-            m->program->to_node.size >= WORLD_LOCAL_BYTES / 2) {
+            byte_queue_size(&m->program->to_node) >= WORLD_LOCAL_BYTES / 2) {
         return false;
     }
     if (m->frames_left > 0) {

@@ -431,7 +431,7 @@ TEST(member_that_is_ahead_gets_no_more_memory)
     assert_in_range(held, WINDOW / 2, 2 * WINDOW);
     world_run(s.w, EXPLAINED_MS);
     assert_int_equal(world_node(s.w, 3)->streams.window_budget.used_bytes, held);
-    assert_true(s.on[2]->program->to_node.size > 0);
+    assert_true(byte_queue_size(&s.on[2]->program->to_node) > 0);
     world_set_tcp_cut(s.w, 1, 3, false);
     world_run(s.w, EXPLAINED_MS);
     finish(&s, SOON_MS);

@@ -29,7 +29,7 @@ static const char *take_removals(struct world *w, size_t watch)
     struct shuffle_wire_result result;
 
     names[0] = '\0';
-    while (world_program(w, watch)->from_node.size > 0) {
+    while (byte_queue_size(&world_program(w, watch)->from_node) > 0) {
         const char *json = expect_result(w, watch, &result);
         const char *name = strstr(json, "w/");
         size_t size = strlen(names);

@@ -75,7 +75,7 @@ TEST(members_wait_for_the_generation_that_is_listed)
         size_t program = call(w, 1, "{\"cmd\":\"members\",\"wait\":2}");
 
         world_run(w, 1);
-        if (world_program(w, program)->from_node.size > 0) {
+        if (byte_queue_size(&world_program(w, program)->from_node) > 0) {
             assert_int_equal(listed_as_active(expect_result(w, program, &result)), 2);
         } else {
             waits++;
@@ -523,7 +523,8 @@ static size_t attach_laminar(struct world *w)
     size_t source = attach_source(w, 1, "laminar");
 
     assert_int_equal(shuffle_pool_register(&n->core.pool, world_clock_ms(n), 42, &nowhere), 0);
-    world_bytes_drop(&world_program(w, source)->to_node, world_program(w, source)->to_node.size);
+    world_bytes_drop(&world_program(w, source)->to_node,
+            byte_queue_size(&world_program(w, source)->to_node));
     put(w, source, SHUFFLE_TAG_ATTACH, &attach);
     return source;
 }
@@ -562,8 +563,8 @@ static void feed(struct world *w, size_t program)
     struct world_node *n = world_node_at(w, 1);
     struct world_program *c = world_program(w, program);
 
-    node_client_received(&n->core, world_clock_ms(n), c->client, world_bytes_view(&c->to_node));
-    world_bytes_drop(&c->to_node, c->to_node.size);
+    node_client_received(&n->core, world_clock_ms(n), c->client, byte_queue_peek(&c->to_node));
+    world_bytes_drop(&c->to_node, byte_queue_size(&c->to_node));
 }
 
 /* It leaves before our Barrier does, and so it is before the cut. */

@@ -136,7 +136,7 @@ static size_t count_events(struct world *w, size_t program, const char *kind, co
     struct shuffle_wire_result result;
     size_t count = 0;
 
-    while (world_program(w, program)->from_node.size > 0) {
+    while (byte_queue_size(&world_program(w, program)->from_node) > 0) {
         const char *json = expect_result(w, program, &result);
 
         assert_false(result.last);

@@ -107,7 +107,7 @@ static void use_outlet(struct peer_faults *f, struct handle *h, uint64_t to)
 
     if (o == NULL || o->is_finishing || world_has_ended(o->program)) {
         (void)outlet_open(h, to);
-    } else if (can_send(o) && o->program->to_node.size == 0 && below(f, 3) == 0) {
+    } else if (can_send(o) && byte_queue_size(&o->program->to_node) == 0 && below(f, 3) == 0) {
         send_some(f, o);
         if (below(f, 16) == 0) {
             outlet_finish(o);

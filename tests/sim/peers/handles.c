@@ -281,7 +281,7 @@ static bool receive_frame(struct world *w, struct world_program *c, bool is_sink
     struct frame frame;
     size_t size;
 
-    if (frame_peek(world_bytes_view(&c->from_node), &frame, &size) != FRAME_WHOLE ||
+    if (frame_peek(byte_queue_peek(&c->from_node), &frame, &size) != FRAME_WHOLE ||
             !shuffle_wire_decode(frame.tag, frame.payload, &m)) {
         return false;
     }

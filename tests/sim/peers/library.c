@@ -42,11 +42,11 @@ static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to
     struct library *l = owner;
     struct world_program *socket = l->connections[c->key];
 
-    size = MIN(size, socket->from_node.size);
+    size = MIN(size, byte_queue_size(&socket->from_node));
     if (size == 0) {
         return has_ended(socket) ? -1 : 0;
     }
-    memcpy(to, world_bytes_view(&socket->from_node).data, size);
+    memcpy(to, byte_queue_peek(&socket->from_node).data, size);
     world_bytes_drop(&socket->from_node, size);
     world_wake(l->w, world_node_at(l->w, l->node));
     return (ptrdiff_t)size;
@@ -54,7 +54,7 @@ static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to
 
 static size_t put_bytes(struct world_program *socket, struct bytes bytes)
 {
-    bytes.size = MIN(bytes.size, WORLD_LOCAL_BYTES - socket->to_node.size);
+    bytes.size = MIN(bytes.size, WORLD_LOCAL_BYTES - byte_queue_size(&socket->to_node));
     if (bytes.size > 0) {
         world_bytes_add(&socket->to_node, bytes);
     }
@@ -88,8 +88,10 @@ static void watch_socket(void *owner, const struct peer_connection *c, unsigned 
 
 static bool is_ready(const struct world_program *socket, unsigned events)
 {
-    return has_ended(socket) || ((events & PEER_IO_READABLE) != 0 && socket->from_node.size > 0) ||
-           ((events & PEER_IO_WRITABLE) != 0 && socket->to_node.size < WORLD_LOCAL_BYTES);
+    return has_ended(socket) ||
+           ((events & PEER_IO_READABLE) != 0 && byte_queue_size(&socket->from_node) > 0) ||
+           ((events & PEER_IO_WRITABLE) != 0 &&
+                   byte_queue_size(&socket->to_node) < WORLD_LOCAL_BYTES);
 }
 
 static size_t poll_sockets(void *owner, uint64_t *keys, size_t capacity)

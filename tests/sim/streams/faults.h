@@ -127,7 +127,7 @@ static inline void end_program(struct choices c)
     if (s == NULL || !script_is_attached(s)) {
         return;
     }
-    if (choose(c, 2) == 1 && s->state >= 0 && s->program->to_node.size == 0 &&
+    if (choose(c, 2) == 1 && s->state >= 0 && byte_queue_size(&s->program->to_node) == 0 &&
             !s->program->is_cut_off) {
         script_cancel(s);
     } else {

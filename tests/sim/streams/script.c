@@ -62,7 +62,8 @@ static void step_source(struct script *s)
     if (s->input != NULL) {
         s->total = s->input->received;
     }
-    if (p->state != WORLD_RUNNING || !p->is_read || p->to_node.size > 0 || s->has_drained) {
+    if (p->state != WORLD_RUNNING || !p->is_read || byte_queue_size(&p->to_node) > 0 ||
+            s->has_drained) {
         return;
     }
     if (s->sent < s->total && s->pace > 0) {
@@ -293,7 +294,7 @@ static bool step(struct world *w, struct world_program *p)
     struct frame frame;
     size_t size;
 
-    while (frame_peek(world_bytes_view(&p->from_node), &frame, &size) == FRAME_WHOLE) {
+    while (frame_peek(byte_queue_peek(&p->from_node), &frame, &size) == FRAME_WHOLE) {
         on_frame(s, &frame);
         world_bytes_drop(&p->from_node, size);
         world_wake(w, w->nodes[p->node]);
@@ -418,7 +419,7 @@ bool script_inject(const struct script *s, uint8_t tag, struct bytes payload)
 
 void script_inject_records(struct script *source)
 {
-    assert_int_equal(source->program->to_node.size, 0);
+    assert_int_equal(byte_queue_size(&source->program->to_node), 0);
     assert_true(source->sent < source->total);
     assert_true(script_inject(source, SHUFFLE_TAG_DATA, next_records(source)));
 }

@@ -11,6 +11,7 @@
 #include "api/client_posix.h"
 #include "base/array.h"
 #include "base/files/descriptor_posix.h"
+#include "base/macros.h"
 #include "base/writer.h"
 #include "clients/c/exactly_once/files/epoch_marker_posix.h"
 #include "shuffle/wire/record.h"
@@ -66,8 +67,7 @@ static void close_file(struct batch_files *f)
 {
     descriptor_close(&f->file_fd);
     f->offset = 0;
-    f->start = 0;
-    f->end = 0;
+    f->in.start = f->in.end;
 }
 
 void batch_files_close(struct batch_files *f)
@@ -75,7 +75,7 @@ void batch_files_close(struct batch_files *f)
     close_file(f);
     descriptor_close(&f->fd);
     free(f->names);
-    free(f->data);
+    byte_queue_close(&f->in);
     free(f->header);
     *f = (struct batch_files){.fd = -1, .file_fd = -1};
 }
@@ -291,24 +291,14 @@ int batch_files_remove(struct batch_files *f, uint64_t epoch, struct error *err)
 static int fill(struct batch_files *f, size_t size, struct error *err)
 {
     char name[COMMIT_NAME_BYTES];
+    size_t buffered = byte_queue_size(&f->in);
 
-    if (size > f->capacity) {
-        size_t capacity = size < READ_BYTES ? (size_t)READ_BYTES : size;
-        void *grown = realloc(f->data, capacity);
-
-        if (grown == NULL) {
-            return error_set(err, ERR_FULL, "%s", CLIENT_NO_MEMORY);
-        }
-        f->data = grown;
-        f->capacity = capacity;
+    if (buffered < size && byte_queue_reserve(&f->in, MAX(size, READ_BYTES) - buffered) == NULL) {
+        return error_set(err, ERR_FULL, "%s", CLIENT_NO_MEMORY);
     }
-    if (f->start + size > f->capacity) {
-        memmove(f->data, f->data + f->start, f->end - f->start);
-        f->end -= f->start;
-        f->start = 0;
-    }
-    while (f->end - f->start < size) {
-        ssize_t got = pread(f->file_fd, f->data + f->end, f->capacity - f->end, f->offset);
+    while (byte_queue_size(&f->in) < size) {
+        ssize_t got =
+                pread(f->file_fd, f->in.data + f->in.end, f->in.capacity - f->in.end, f->offset);
 
         if (got < 0 && errno != EINTR) {
             name_batch(f, &f->names[f->names_first - 1], name);
@@ -317,7 +307,7 @@ static int fill(struct batch_files *f, size_t size, struct error *err)
         if (got == 0) {
             return 0;
         }
-        f->end += got < 0 ? 0 : (size_t)got;
+        f->in.end += got < 0 ? 0 : (size_t)got;
         f->offset += got < 0 ? 0 : got;
     }
     return 1;
@@ -343,15 +333,15 @@ static int read_part(struct batch_files *f, size_t max, struct bytes *part, stru
 
     *part = bytes_of("", 0);
     if (rc != 1) {
-        return rc < 0 || f->start == f->end ? rc : fail_format(f, err);
+        return rc < 0 || f->in.start == f->in.end ? rc : fail_format(f, err);
     }
-    size = shuffle_record_u32(f->data + f->start);
+    size = shuffle_record_u32(f->in.data + f->in.start);
     rc = size > max ? 0 : fill(f, LENGTH_BYTES + size, err);
     if (rc != 1) {
         return rc < 0 ? rc : fail_format(f, err);
     }
-    *part = bytes_of(f->data + f->start + LENGTH_BYTES, size);
-    f->start += LENGTH_BYTES + size;
+    *part = bytes_of(f->in.data + f->in.start + LENGTH_BYTES, size);
+    f->in.start += LENGTH_BYTES + size;
     return 1;
 }
 
@@ -375,10 +365,10 @@ static int read_header(struct batch_files *f, struct error *err)
     if (rc < 0) {
         return rc;
     }
-    if (rc == 0 || memcmp(f->data + f->start, MAGIC, sizeof(MAGIC)) != 0) {
+    if (rc == 0 || memcmp(f->in.data + f->in.start, MAGIC, sizeof(MAGIC)) != 0) {
         return fail_format(f, err);
     }
-    f->start += sizeof(MAGIC);
+    f->in.start += sizeof(MAGIC);
     rc = read_part(f, BATCH_HEADER_MAX, &header, err);
     if (rc != 1) {
         return rc < 0 ? rc : fail_format(f, err);

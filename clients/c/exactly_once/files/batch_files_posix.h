@@ -16,6 +16,7 @@
 
 #include <sys/types.h>
 
+#include "base/byte_queue.h"
 #include "clients/c/exactly_once/files/commit_files.h"
 
 enum {
@@ -40,10 +41,7 @@ struct batch_files {
     size_t names_first; /* The index of the next file to open. Earlier files are not removed yet. */
     int file_fd; /* the open file, or -1 */
     off_t offset; /* The read position, kept here so that a forked child cannot move it. */
-    uint8_t *data; /* A read buffer, whose unread bytes lie between `start` and `end`. */
-    size_t start;
-    size_t end;
-    size_t capacity;
+    struct byte_queue in; /* The bytes that were read from the file, but not parsed yet. */
     char *header; /* The open file's CSV header as a string, which is empty if there is none. */
 };
 
