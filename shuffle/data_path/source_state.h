@@ -72,7 +72,7 @@ struct shuffle_source_opening {
     uint64_t retry_ms; /* the earliest time of the next attempt */
     unsigned quick_retries; /* How many of the retries came after a shortened pause. */
     /* The node of a sink whose job does not list the source's name, or 0. An established source
-     * with such a sink is *parked* (open_send.h). */
+     * with such a sink is *unlisted* (open_send.h). */
     uint64_t unlisted_at;
     uint64_t asked_ms; /* when the node was asked for a placement, plus 1; 0 if it was not */
     uint8_t *hint; /* the memory of `hint_sinks` */
@@ -233,7 +233,7 @@ static inline bool shuffle_source_is_unlisted(const struct shuffle_source *sourc
     return source->opening.unlisted_at != 0;
 }
 
-/* True if a cut of its stage can commit a part of the source's input. A parked source that has
+/* True if a cut of its stage can commit a part of the source's input. An unlisted source that has
  * records to resend only repeats the marks of its last commit. */
 static inline bool shuffle_source_can_advance(const struct shuffle_source *source)
 {

@@ -44,7 +44,7 @@ static void check_peer(struct shuffle_streams *st, const struct shuffle_stage *s
 /* ---- sources ---- */
 
 /* Blocks the source's stage if a sink is lost or has no open stream, or if records must be
- * resent. A parked source waits for the end of a job, and must let that job commit. */
+ * resent. An unlisted source waits for the end of a job, and must let that job commit. */
 static void check_source(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {

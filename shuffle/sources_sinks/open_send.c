@@ -789,7 +789,7 @@ static void wait_for_memory(struct shuffle_streams *st, struct shuffle_source *s
 
 /* Rule: a cut contains a prefix of each source's input. If the source has records to resend, its
  * other uncommitted records are no such prefix, so it gives up the sinks that have them. */
-static void park(struct shuffle_streams *st, struct shuffle_outstream *refused)
+static void set_unlisted(struct shuffle_streams *st, struct shuffle_outstream *refused)
 {
     const struct shuffle_source *source = refused->source;
 
@@ -817,7 +817,7 @@ static void wait_for_job(struct shuffle_streams *st, struct shuffle_outstream *o
         node = source->opening.unlisted_at; /* The message must not change with each answer. */
     }
     if (shuffle_source_is_established(source)) {
-        park(st, out);
+        set_unlisted(st, out);
     } else {
         shuffle_open_send_withdraw(st, source, node, "another job was using the stage");
         source->opening.retry_ms = st->now_ms + UNLISTED_RETRY_MS;

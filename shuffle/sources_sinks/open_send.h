@@ -13,7 +13,7 @@
  * other forever.
  *
  * The sink of a job refuses a name that it does not list. A source that is already established is
- * then *parked* until its next placement: it routes no record, and its stage is cut without the
+ * then *unlisted* until its next placement: it routes no record, and its stage is cut without the
  * refused streams. It keeps repeating their OPENs, which tells it when such a sink has exited.
  *
  * While the source waits, its client is sent the reason in STATE 1, at once and then every 10 s. */

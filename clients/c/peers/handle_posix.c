@@ -132,26 +132,26 @@ static void on_tended(void *owner)
 struct sleeper {
     struct sharing *sharing;
     bool is_sleeping;
-    pthread_cond_t *parked; /* The condition on which a parked call sleeps, or NULL. */
+    pthread_cond_t *condition; /* The condition on which a queued call sleeps, or NULL. */
 };
 
 static void wake_call(void *sleeper)
 {
     const struct sleeper *s = sleeper;
 
-    if (s->parked != NULL) {
-        (void)pthread_cond_signal(s->parked);
+    if (s->condition != NULL) {
+        (void)pthread_cond_signal(s->condition);
     } else if (s->is_sleeping) {
         (void)sharing_wake_leader(s->sharing);
     }
 }
 
-static void park(struct weft_peers *p, struct sleeper *s, uint64_t until_ms)
+static void sleep_in_queue(struct weft_peers *p, struct sleeper *s, uint64_t until_ms)
 {
     pthread_cond_t condition;
 
     thread_init_condition(&condition);
-    s->parked = &condition;
+    s->condition = &condition;
     if (until_ms == UINT64_MAX) {
         (void)pthread_cond_wait(&condition, &p->mutex);
     } else {
@@ -159,7 +159,7 @@ static void park(struct weft_peers *p, struct sleeper *s, uint64_t until_ms)
 
         (void)pthread_cond_timedwait(&condition, &p->mutex, &until);
     }
-    s->parked = NULL;
+    s->condition = NULL;
     (void)pthread_cond_destroy(&condition);
 }
 
@@ -180,8 +180,8 @@ static void sleep_call(struct weft_peers *p, const struct peer_call *call)
     background_notify(&p->background);
     announce_changes(p);
     s->is_sleeping = true;
-    if (call->is_parked) {
-        park(p, s, until_ms);
+    if (call->is_queued) {
+        sleep_in_queue(p, s, until_ms);
     } else {
         (void)sharing_wait(&p->sharing, (struct weft_poll){p->sockets.fd, POLLIN}, until_ms);
     }

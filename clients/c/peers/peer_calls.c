@@ -74,13 +74,13 @@ static int try_sends(struct peer_handle *h, struct peer_call *call, bool may_ove
             try_send(h, send);
         }
     }
-    call->is_parked = true;
+    call->is_queued = true;
     for (size_t i = 0; i < call->sends_count; i++) {
         const struct peer_send *send = &call->sends[i];
 
         if (send->result == WEFT_AGAIN) {
             rc = WEFT_AGAIN;
-            call->is_parked &= send->source != NULL && send->source->line != send;
+            call->is_queued &= send->source != NULL && send->source->line != send;
         }
     }
     return rc;

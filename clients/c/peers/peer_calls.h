@@ -7,7 +7,7 @@
  *     }
  *
  * A sleep ends at `outcome.retry_ms`, or with a call of `outcome.wake`. Unless the
- * call is parked, it also ends when a socket is ready or peer_handle_changes rises. Each step
+ * call is queued, it also ends when a socket is ready or peer_handle_changes rises. Each step
  * serves all sockets, which is why every call that waits also receives. */
 #pragma once
 
@@ -37,7 +37,7 @@ struct peer_call {
 
     struct peer_outcome outcome;
     /* Each send of this call is waiting for an earlier send, so the call need not poll. */
-    bool is_parked;
+    bool is_queued;
 
     uint64_t deadline_ms;
     uint64_t last_number; /* FLUSH waits for the streams up to this number. */

@@ -192,7 +192,7 @@ HANDLE_TEST(sends_that_wait_proceed_in_the_order_of_their_calls)
     back_up_stream(2);
     assert_int_equal(send_within(-1, 2, BYTES("a")), PEER_CALL_SLEEPS);
     assert_int_equal(fake_call(&h, &later), PEER_CALL_SLEEPS);
-    assert_true(later.is_parked);
+    assert_true(later.is_queued);
     node.connections[2].is_full = false;
     assert_int_equal(peer_calls_resume(&h, &later), WEFT_OK);
     assert_int_equal(peer_calls_resume(&h, &call), WEFT_OK);
