@@ -9,22 +9,22 @@ static int try_list(const struct peer_handle *h, size_t wanted, struct error *er
 {
     int rc = peer_handle_check(h, err);
 
-    if (rc == WEFT_OK && h->sink.roster.count < wanted) {
+    if (rc == WEFT_OK && h->sink.peers.count < wanted) {
         return error_set(err, WEFT_AGAIN, "waiting for %zu peers of stage %s, which has only %zu",
-                wanted, h->sockets.stage, h->sink.roster.count);
+                wanted, h->sockets.stage, h->sink.peers.count);
     }
     return rc;
 }
 
 static bool has_left(struct peer_handle *h, uint64_t node)
 {
-    if (node == h->sink.roster.self) {
+    if (node == h->sink.peers.self) {
         return h->sink.state != PEER_SINK_ATTACHED;
     }
-    if (peer_roster_has_departed(&h->sink.roster, node)) {
+    if (peer_list_has_departed(&h->sink.peers, node)) {
         peer_handle_catch_up(h); /* A program that only sends must notice the peer's return. */
     }
-    return peer_roster_has_departed(&h->sink.roster, node);
+    return peer_list_has_departed(&h->sink.peers, node);
 }
 
 static int check_send(struct peer_handle *h, const struct peer_send *send, struct error *err)
@@ -127,7 +127,7 @@ static int attempt(struct peer_handle *h, struct peer_call *call)
 static void describe_queues(const struct peer_handle *h, struct peer_wait *wait)
 {
     const struct peer_inbox *in = &h->sink.inbox;
-    const struct peer_roster *roster = &h->sink.roster;
+    const struct peer_list *peers = &h->sink.peers;
 
     wait->unsent_bytes = peer_sources_unsent_bytes(&h->sources);
     wait->has_event = in->changes.events > 0;
@@ -142,10 +142,10 @@ static void describe_queues(const struct peer_handle *h, struct peer_wait *wait)
         }
     }
     wait->are_all_paused = true;
-    for (size_t i = 0; i < roster->count; i++) {
-        const struct peer_queue *q = peer_inbox_find(in, roster->nodes[i]);
+    for (size_t i = 0; i < peers->count; i++) {
+        const struct peer_queue *q = peer_inbox_find(in, peers->nodes[i]);
 
-        wait->are_all_paused &= roster->nodes[i] == roster->self || (q != NULL && q->is_paused);
+        wait->are_all_paused &= peers->nodes[i] == peers->self || (q != NULL && q->is_paused);
     }
 }
 

@@ -163,7 +163,7 @@ bool peer_handle_advance(struct peer_handle *h)
     }
     if (h->served_ms >= h->swept_ms + SWEEP_INTERVAL_MS) {
         h->swept_ms = h->served_ms;
-        peer_sources_sweep(&h->sources, &h->sink.roster);
+        peer_sources_sweep(&h->sources, &h->sink.peers);
         peer_sink_sweep(&h->sink);
     }
     return count > 0;

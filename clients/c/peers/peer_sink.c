@@ -108,7 +108,7 @@ static uint64_t find_missing_barrier(const struct peer_sink *sink)
         const struct peer_queue *q = sink->inbox.queues[i];
         bool is_expected = q->was_resumed || sink->progress.alignments == 0;
 
-        if (is_expected && !q->is_paused && peer_roster_lists(&sink->roster, q->node)) {
+        if (is_expected && !q->is_paused && peer_list_contains(&sink->peers, q->node)) {
             return q->node;
         }
     }
@@ -224,7 +224,7 @@ void peer_sink_sweep(struct peer_sink *sink)
     for (size_t i = sink->inbox.count; i > 0; i--) {
         const struct peer_queue *q = sink->inbox.queues[i - 1];
 
-        if (q->first == NULL && !q->is_paused && !peer_roster_lists(&sink->roster, q->node)) {
+        if (q->first == NULL && !q->is_paused && !peer_list_contains(&sink->peers, q->node)) {
             close_account(sink, q);
             peer_inbox_remove(&sink->inbox, i - 1);
         }
@@ -246,7 +246,7 @@ void peer_sink_close(struct peer_sink *sink)
     peer_inbox_close(&sink->inbox);
     peer_area_close(&sink->area);
     peer_socket_close(&sink->socket);
-    peer_roster_close(&sink->roster);
+    peer_list_close(&sink->peers);
     free(sink->large);
 }
 
@@ -266,7 +266,7 @@ static void on_data(struct peer_sink *sink, struct peer_chunk *chunk)
     if (chunk != NULL && !peer_inbox_push_data(&sink->inbox, sink->sender, chunk)) {
         peer_sink_fail(sink, PEER_NODE_DOWN, "the node sent a truncated record");
     }
-    peer_roster_on_message(&sink->roster, &sink->sender);
+    peer_list_on_message(&sink->peers, &sink->sender);
     peer_sources_on_sign_of_life(sink->sources, sink->sender.node);
 }
 
@@ -284,18 +284,18 @@ static void on_shared(struct peer_sink *sink, struct bytes payload)
 
 static void on_peers(struct peer_sink *sink, const struct shuffle_wire_peers *peers)
 {
-    require_memory(sink, peer_roster_set_nodes(&sink->roster, peers));
+    require_memory(sink, peer_list_set_nodes(&sink->peers, peers));
     if (sink->inbox.options != 0 && !peer_sink_has_credit(sink)) {
         peer_sink_fail(sink, PEER_INVALID, WITHOUT_OPTIONS);
     }
     if (peer_inbox_paces(&sink->inbox)) {
-        sink->inbox.first_window_bytes = SHUFFLE_PACE_START_BYTES / MAX(sink->roster.count, 1);
+        sink->inbox.first_window_bytes = SHUFFLE_PACE_START_BYTES / MAX(sink->peers.count, 1);
     }
     if (sink->state == PEER_SINK_ATTACHING) {
         sink->state = PEER_SINK_ATTACHED;
     }
-    for (size_t i = 0; i < sink->roster.count; i++) {
-        peer_sources_on_sign_of_life(sink->sources, sink->roster.nodes[i]);
+    for (size_t i = 0; i < sink->peers.count; i++) {
+        peer_sources_on_sign_of_life(sink->sources, sink->peers.nodes[i]);
     }
 }
 
@@ -349,7 +349,7 @@ static void on_frame(struct peer_sink *sink, uint8_t tag, struct bytes payload)
         sink->sender = sender;
     } else if (tag == SHUFFLE_TAG_ROSTER) {
         sink->sources->may_share = true;
-        require_memory(sink, peer_roster_set_sinks(&sink->roster, &sink->inbox, payload));
+        require_memory(sink, peer_list_set_sinks(&sink->peers, &sink->inbox, payload));
     } else if (tag == SHUFFLE_TAG_PEERS && shuffle_wire_decode(tag, payload, &peers)) {
         on_peers(sink, &peers);
     } else if (tag == SHUFFLE_TAG_MARK) {

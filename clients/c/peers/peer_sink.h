@@ -1,5 +1,5 @@
-/* The receiving side of a handle: reads the frames of its sink into the inbox and the roster, and
- * returns acknowledgements and credit.
+/* The receiving side of a handle: reads the frames of its sink into the inbox and the peer list,
+ * and returns acknowledgements and credit.
  *
  *   ATTACHING ──PEERS──► ATTACHED ──leave──► LEAVING
  *
@@ -24,7 +24,7 @@ struct peer_sink {
     struct peer_socket socket;
     struct peer_area area;
     struct peer_inbox inbox;
-    struct peer_roster roster;
+    struct peer_list peers;
     enum peer_sink_state state;
     int failure; /* An enum peer_failure, or 0. */
     uint8_t reason_code; /* The latest enum shuffle_reason_code. */
@@ -81,5 +81,5 @@ bool peer_sink_is_node_stopping(const struct peer_sink *sink);
 
 static inline bool peer_sink_has_credit(const struct peer_sink *sink)
 {
-    return sink->roster.sinks != NULL;
+    return sink->peers.sinks != NULL;
 }

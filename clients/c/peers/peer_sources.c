@@ -564,7 +564,7 @@ int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct 
     return rc;
 }
 
-void peer_sources_sweep(struct peer_sources *pool, const struct peer_roster *roster)
+void peer_sources_sweep(struct peer_sources *pool, const struct peer_list *peers)
 {
     uint64_t now_ms = read_clock_ms(pool);
 
@@ -572,7 +572,7 @@ void peer_sources_sweep(struct peer_sources *pool, const struct peer_roster *ros
         struct peer_source *s = pool->items[i - 1];
         uint64_t unused_ms = now_ms - s->used_ms;
 
-        if (unused_ms < UNUSED_MS || s->line != NULL || peer_roster_lists(roster, s->node)) {
+        if (unused_ms < UNUSED_MS || s->line != NULL || peer_list_contains(peers, s->node)) {
             continue;
         }
         if (s->link.state == PEER_LINK_ATTACHING) {

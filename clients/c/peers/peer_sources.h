@@ -11,7 +11,7 @@
 
 #include "clients/c/packer.h"
 #include "clients/c/peers/peer_link.h"
-#include "clients/c/peers/peer_roster.h"
+#include "clients/c/peers/peer_list.h"
 #include "clients/c/peers/peer_socket.h"
 
 enum {
@@ -109,7 +109,7 @@ size_t peer_sources_unsent_bytes(const struct peer_sources *pool);
 int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct error *err);
 
 /* Closes and frees the unused sources for peers that are not listed. */
-void peer_sources_sweep(struct peer_sources *pool, const struct peer_roster *roster);
+void peer_sources_sweep(struct peer_sources *pool, const struct peer_list *peers);
 
 /* True if a flush would have nothing to wait for. */
 bool peer_sources_are_flushed(const struct peer_sources *pool);

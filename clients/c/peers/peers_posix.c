@@ -52,7 +52,7 @@ int weft_peers_id(struct weft_peers *p, uint64_t *id)
         return WEFT_ERROR;
     }
     rc = await_peers(p, 0);
-    *id = p->core.sink.roster.self;
+    *id = p->core.sink.peers.self;
     return handle_unlock(p, rc);
 }
 
@@ -68,10 +68,10 @@ int weft_peers_list(
     peer_handle_catch_up(&p->core);
     rc = await_peers(p, wanted);
     if (rc == WEFT_OK) {
-        *count = p->core.sink.roster.count;
+        *count = p->core.sink.peers.count;
     }
     for (size_t i = 0; i < MIN(*count, capacity); i++) {
-        nodes[i] = p->core.sink.roster.nodes[i];
+        nodes[i] = p->core.sink.peers.nodes[i];
     }
     if (*count > capacity) {
         rc = error_set(&p->error, PEER_INVALID,

@@ -132,7 +132,7 @@ static bool is_complete(const struct streaming *t, uint64_t node)
     const struct streamer *s = &t->all.programs[node];
 
     return s->library != NULL && !s->must_leave &&
-           s->library->handle.sink.roster.count == nodes_of(t);
+           s->library->handle.sink.peers.count == nodes_of(t);
 }
 
 static bool has_exited(const struct streaming *t, uint64_t node)

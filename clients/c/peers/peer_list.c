@@ -1,4 +1,4 @@
-#include "clients/c/peers/peer_roster.h"
+#include "clients/c/peers/peer_list.h"
 
 #include <stdlib.h>
 
@@ -6,13 +6,13 @@
 #include "base/sort.h"
 #include "shuffle/wire/wire.h"
 
-void peer_roster_close(struct peer_roster *r)
+void peer_list_close(struct peer_list *r)
 {
     free(r->nodes);
     free(r->sinks);
 }
 
-static size_t find_departed(const struct peer_roster *r, uint64_t node)
+static size_t find_departed(const struct peer_list *r, uint64_t node)
 {
     size_t at = 0;
 
@@ -22,19 +22,19 @@ static size_t find_departed(const struct peer_roster *r, uint64_t node)
     return at;
 }
 
-bool peer_roster_has_departed(const struct peer_roster *r, uint64_t node)
+bool peer_list_has_departed(const struct peer_list *r, uint64_t node)
 {
     return find_departed(r, node) < r->departed_count;
 }
 
-static void forget_departure(struct peer_roster *r, size_t at)
+static void forget_departure(struct peer_list *r, size_t at)
 {
     if (at < r->departed_count) {
         array_remove(r->departed, &r->departed_count, at, 1, sizeof(*r->departed));
     }
 }
 
-void peer_roster_on_message(struct peer_roster *r, const struct shuffle_wire_sender *sender)
+void peer_list_on_message(struct peer_list *r, const struct shuffle_wire_sender *sender)
 {
     size_t at = find_departed(r, sender->node);
     const struct shuffle_sink_id *id = r->departed + at;
@@ -45,7 +45,7 @@ void peer_roster_on_message(struct peer_roster *r, const struct shuffle_wire_sen
     }
 }
 
-static void note_departure(struct peer_roster *r, struct shuffle_sink_id id)
+static void note_departure(struct peer_list *r, struct shuffle_sink_id id)
 {
     if (r->departed_count == PEER_DEPARTED_MAX) {
         forget_departure(r, 0);
@@ -54,8 +54,8 @@ static void note_departure(struct peer_roster *r, struct shuffle_sink_id id)
 }
 
 /* Reports each sink that is in `these` but not in `others`. */
-static void report_changes(struct peer_roster *r, struct peer_inbox *in,
-        enum weft_message_kind kind, struct bytes these, struct bytes others)
+static void report_changes(struct peer_list *r, struct peer_inbox *in, enum weft_message_kind kind,
+        struct bytes these, struct bytes others)
 {
     const struct shuffle_wire_sinks sinks = {.packed = these};
 
@@ -74,7 +74,7 @@ static void report_changes(struct peer_roster *r, struct peer_inbox *in,
     }
 }
 
-bool peer_roster_set_sinks(struct peer_roster *r, struct peer_inbox *in, struct bytes sinks)
+bool peer_list_set_sinks(struct peer_list *r, struct peer_inbox *in, struct bytes sinks)
 {
     struct bytes before = bytes_of(r->sinks, r->sinks_bytes);
     uint8_t *copy = malloc(sinks.size + 1);
@@ -92,7 +92,7 @@ bool peer_roster_set_sinks(struct peer_roster *r, struct peer_inbox *in, struct 
     return true;
 }
 
-bool peer_roster_set_nodes(struct peer_roster *r, const struct shuffle_wire_peers *peers)
+bool peer_list_set_nodes(struct peer_list *r, const struct shuffle_wire_peers *peers)
 {
     struct reader reader = reader_of(peers->nodes);
     size_t count = peers->nodes.size / sizeof(uint64_t);
@@ -110,7 +110,7 @@ bool peer_roster_set_nodes(struct peer_roster *r, const struct shuffle_wire_peer
     return true;
 }
 
-bool peer_roster_lists(const struct peer_roster *r, uint64_t node)
+bool peer_list_contains(const struct peer_list *r, uint64_t node)
 {
     size_t at = sort_position(&node, r->nodes, r->count, sizeof(node), sort_compare_id);
 
