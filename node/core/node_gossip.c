@@ -30,7 +30,7 @@ enum {
 static void update_pool(
         struct node *n, uint64_t id, const struct gossip_member *m, bool speaks_weft)
 {
-    struct shuffle_peer_facts facts = {
+    struct shuffle_remote_facts facts = {
             .id = id,
             .generation = m->id.generation,
             .speaks_weft = speaks_weft,

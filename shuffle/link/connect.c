@@ -8,11 +8,11 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-static void store_failure(struct shuffle_peer *peer, const char *format, ...)
+static void store_failure(struct shuffle_remote *peer, const char *format, ...)
         __attribute__((format(printf, 2, 3)));
 
 /* Stores why an attempt has failed before it could try an address. */
-static void store_failure(struct shuffle_peer *peer, const char *format, ...)
+static void store_failure(struct shuffle_remote *peer, const char *format, ...)
 {
     va_list args;
 
@@ -25,14 +25,14 @@ static void store_failure(struct shuffle_peer *peer, const char *format, ...)
 
 /* --- facts about peers --- */
 
-struct shuffle_peer *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id)
+struct shuffle_remote *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id)
 {
-    struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
+    struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
 
     if (peer != NULL) {
         return peer;
     }
-    peer = shuffle_peers_add(&pool->peers, id);
+    peer = shuffle_remotes_add(&pool->peers, id);
     if (peer != NULL) {
         outbox_init(&peer->pending, pool->options.blocks, &pool->control,
                 pool->options.queue_max_bytes);
@@ -41,14 +41,14 @@ struct shuffle_peer *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_
     return peer;
 }
 
-static bool is_wanted(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+static bool is_wanted(const struct shuffle_pool *pool, const struct shuffle_remote *peer)
 {
     return !pool->leaving && pool->now_ms < peer->wanted_until_ms;
 }
 
-static void end_backoff(struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void end_backoff(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
-    shuffle_peer_set_state(peer, SHUFFLE_PEER_IDLE);
+    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_IDLE);
     if (is_wanted(pool, peer)) {
         shuffle_connect_start(pool, peer);
     }
@@ -56,17 +56,17 @@ static void end_backoff(struct shuffle_pool *pool, struct shuffle_peer *peer)
 
 /* Resets the back-off after the peer's generation or address has changed, because an attempt
  * that failed before may succeed now. */
-static void facts_changed(struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void facts_changed(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
     peer->backoff_ms = pool->options.reconnect_min_ms;
-    if (peer->state == SHUFFLE_PEER_BACKOFF || peer->state == SHUFFLE_PEER_STOPPED) {
+    if (peer->state == SHUFFLE_REMOTE_BACKOFF || peer->state == SHUFFLE_REMOTE_STOPPED) {
         end_backoff(pool, peer);
     }
 }
 
-void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_peer *peer)
+void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
-    if (peer->state == SHUFFLE_PEER_BACKOFF) {
+    if (peer->state == SHUFFLE_REMOTE_BACKOFF) {
         facts_changed(pool, peer);
     }
 }
@@ -77,7 +77,7 @@ static bool is_valid_target(const struct shuffle_pool *pool, const struct addr *
 }
 
 /* Closes an outgoing link to an earlier generation of the peer. */
-static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
     static const struct shuffle_ending ending = {SHUFFLE_CLOSE_GENERATION, SHUFFLE_DROP_COUNT,
             "generation: the other node has restarted"};
@@ -93,12 +93,12 @@ static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_peer *peer
     }
 }
 
-static void attempt_failed(struct shuffle_pool *pool, struct shuffle_peer *peer, int code);
+static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *peer, int code);
 
 /* Continues after RESOLVE if there is an address. */
-static void continue_resolving(struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void continue_resolving(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
-    if (peer->state != SHUFFLE_PEER_RESOLVING || peer->discovered.family == ADDR_NONE) {
+    if (peer->state != SHUFFLE_REMOTE_RESOLVING || peer->discovered.family == ADDR_NONE) {
         return;
     }
     if (addr_equal(&peer->discovered, &peer->failed)) {
@@ -109,9 +109,9 @@ static void continue_resolving(struct shuffle_pool *pool, struct shuffle_peer *p
 }
 
 int shuffle_pool_peer(
-        struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_peer_facts *facts)
+        struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_remote_facts *facts)
 {
-    struct shuffle_peer *peer;
+    struct shuffle_remote *peer;
     bool has_changed;
 
     pool->now_ms = now_ms;
@@ -143,7 +143,7 @@ int shuffle_pool_peer(
 
 void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
 {
-    struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
+    struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
 
     pool->now_ms = now_ms;
     if (peer == NULL) {
@@ -155,7 +155,7 @@ void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
     peer->speaks_weft = false;
     peer->key = 0;
     peer->discovered = (struct addr){.family = ADDR_NONE};
-    if (peer->state == SHUFFLE_PEER_RESOLVING) {
+    if (peer->state == SHUFFLE_REMOTE_RESOLVING) {
         store_failure(peer, "node %" PRIu64 " is unknown", id);
         attempt_failed(pool, peer, ERR_NOT_FOUND);
     }
@@ -165,7 +165,7 @@ void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
 int shuffle_pool_register(
         struct shuffle_pool *pool, uint64_t now_ms, uint64_t id, const struct addr *address)
 {
-    struct shuffle_peer *peer;
+    struct shuffle_remote *peer;
 
     pool->now_ms = now_ms;
     if (id == 0 || id == pool->options.id || !is_valid_target(pool, address)) {
@@ -182,27 +182,28 @@ int shuffle_pool_register(
     return 0;
 }
 
-void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_peer *peer)
+void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
-    bool is_busy = peer->state == SHUFFLE_PEER_RESOLVING ||
-                   peer->state == SHUFFLE_PEER_CONNECTING || peer->state == SHUFFLE_PEER_LINKED;
+    bool is_busy = peer->state == SHUFFLE_REMOTE_RESOLVING ||
+                   peer->state == SHUFFLE_REMOTE_CONNECTING || peer->state == SHUFFLE_REMOTE_LINKED;
 
-    if (!shuffle_peer_is_known(peer) && !is_busy && peer->accepted_count == 0) {
-        shuffle_peers_remove(&pool->peers, peer);
+    if (!shuffle_remote_is_known(peer) && !is_busy && peer->accepted_count == 0) {
+        shuffle_remotes_remove(&pool->peers, peer);
     }
 }
 
 /* --- attempts --- */
 
-static void set_deadline(struct shuffle_pool *pool, struct shuffle_peer *peer, uint64_t deadline_ms)
+static void set_deadline(
+        struct shuffle_pool *pool, struct shuffle_remote *peer, uint64_t deadline_ms)
 {
     peer->deadline_ms = deadline_ms;
     shuffle_pool_arm(pool, deadline_ms);
 }
 
-static void begin_resolving(struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void begin_resolving(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
-    shuffle_peer_set_state(peer, SHUFFLE_PEER_RESOLVING);
+    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_RESOLVING);
     set_deadline(pool, peer, pool->now_ms + pool->options.connect_timeout_ms);
     shuffle_pool_emit(pool, SHUFFLE_POOL_RESOLVE)->action.peer = peer->id;
 }
@@ -214,7 +215,7 @@ static bool has_keys(const struct shuffle_pool *pool)
 
 /* A peer that is known only by its registered address is assumed to have the primary key. */
 const struct keyring_key *shuffle_connect_key(
-        const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+        const struct shuffle_pool *pool, const struct shuffle_remote *peer)
 {
     if (!has_keys(pool)) {
         return NULL;
@@ -223,13 +224,13 @@ const struct keyring_key *shuffle_connect_key(
                            : &pool->options.keys->keys[0];
 }
 
-static bool may_connect(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+static bool may_connect(const struct shuffle_pool *pool, const struct shuffle_remote *peer)
 {
     return !has_keys(pool) || pool->options.is_insecure || shuffle_connect_key(pool, peer) != NULL;
 }
 
 static void begin_connecting(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct addr *address)
+        struct shuffle_pool *pool, struct shuffle_remote *peer, const struct addr *address)
 {
     struct shuffle_link *link;
     struct shuffle_pool_event *event;
@@ -250,16 +251,16 @@ static void begin_connecting(
     link->dialect = peer->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT;
     peer->link = link->number;
     peer->tried = *address;
-    shuffle_peer_set_state(peer, SHUFFLE_PEER_CONNECTING);
+    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_CONNECTING);
     event = shuffle_pool_emit(pool, SHUFFLE_POOL_CONNECT);
     event->action.link = link->number;
     event->action.peer = peer->id;
     event->action.address = *address;
 }
 
-void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_peer *peer)
+void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
-    const struct addr *address = shuffle_peer_candidate(peer);
+    const struct addr *address = shuffle_remote_candidate(peer);
 
     if (address != NULL) {
         begin_connecting(pool, peer, address);
@@ -270,7 +271,7 @@ void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_peer *peer)
     }
 }
 
-static void end_round(struct shuffle_peer *peer)
+static void end_round(struct shuffle_remote *peer)
 {
     peer->registered_failed = false;
     peer->failed = (struct addr){.family = ADDR_NONE};
@@ -279,7 +280,7 @@ static void end_round(struct shuffle_peer *peer)
 
 /* Reports the result of each barrier that was waiting for the link. */
 static void report_barriers(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, int code, const char *why)
+        struct shuffle_pool *pool, struct shuffle_remote *peer, int code, const char *why)
 {
     for (size_t i = 0; i < peer->barriers_count; i++) {
         shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, peer->id, code, why)
@@ -289,7 +290,7 @@ static void report_barriers(
 }
 
 void shuffle_connect_drop_pending(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, int code, const char *why)
+        struct shuffle_pool *pool, struct shuffle_remote *peer, int code, const char *why)
 {
     report_barriers(pool, peer, code, why);
     pool->drops[SHUFFLE_DROP_UNSENT] += peer->pending.queued_frames;
@@ -297,7 +298,7 @@ void shuffle_connect_drop_pending(
 }
 
 static struct shuffle_pool_action *emit_unreachable(
-        struct shuffle_pool *pool, const struct shuffle_peer *peer, int code)
+        struct shuffle_pool *pool, const struct shuffle_remote *peer, int code)
 {
     struct shuffle_pool_event *event =
             shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, peer->id, code, peer->why);
@@ -309,15 +310,15 @@ static struct shuffle_pool_action *emit_unreachable(
 }
 
 /* Ends a failed round of connection attempts. The caller has stored the reason in `peer->why`. */
-static void end_failed_round(struct shuffle_pool *pool, struct shuffle_peer *peer, int code,
-        enum shuffle_peer_state next)
+static void end_failed_round(struct shuffle_pool *pool, struct shuffle_remote *peer, int code,
+        enum shuffle_remote_state next)
 {
     end_round(peer);
     emit_unreachable(pool, peer, code)->is_port_closed = peer->is_port_closed;
     peer->is_port_closed = false;
     peer->ups_at_failure = peer->ups;
     shuffle_connect_drop_pending(pool, peer, code, peer->why);
-    shuffle_peer_set_state(peer, next);
+    shuffle_remote_set_state(peer, next);
 }
 
 /* A stream waits only for a limited time, so the back-off is short while its peer is wanted. */
@@ -328,7 +329,7 @@ static uint64_t wanted_backoff_max_ms(const struct shuffle_pool *pool)
 
 /* Returns the next back-off with a random jitter of up to 25% either way, and doubles the back-off
  * for the attempt after that. */
-static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_peer *peer)
+static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
     uint64_t base_ms = peer->backoff_ms;
     uint64_t jittered_ms = base_ms - base_ms / 4 + prng_below(&pool->prng, base_ms / 2 + 1);
@@ -343,15 +344,15 @@ static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_peer *
 
 /* Handles the failure of this round of attempts. The caller has stored the reason in
  * `peer->why`. */
-static void attempt_failed(struct shuffle_pool *pool, struct shuffle_peer *peer, int code)
+static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *peer, int code)
 {
-    end_failed_round(pool, peer, code, SHUFFLE_PEER_BACKOFF);
+    end_failed_round(pool, peer, code, SHUFFLE_REMOTE_BACKOFF);
     set_deadline(pool, peer, pool->now_ms + next_backoff_ms(pool, peer));
 }
 
 /* Handles an address that is unreachable or belongs to another node. Forgets the address if it
  * was discovered, and tries the next one. */
-static void address_failed(struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void address_failed(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
     if (peer->is_registered && !peer->registered_failed) {
         peer->registered_failed = true;
@@ -364,7 +365,7 @@ static void address_failed(struct shuffle_pool *pool, struct shuffle_peer *peer)
     shuffle_connect_start(pool, peer);
 }
 
-static void store_reason(struct shuffle_peer *peer, const struct shuffle_ending *ending)
+static void store_reason(struct shuffle_remote *peer, const struct shuffle_ending *ending)
 {
     char address[ADDR_TEXT_BYTES];
     size_t at = (size_t)snprintf(peer->why, sizeof(peer->why), "node %" PRIu64 " at %s: ", peer->id,
@@ -376,7 +377,7 @@ static void store_reason(struct shuffle_peer *peer, const struct shuffle_ending 
 }
 
 static void lost_while_connecting(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending)
+        struct shuffle_pool *pool, struct shuffle_remote *peer, const struct shuffle_ending *ending)
 {
     switch (ending->reason) {
     case SHUFFLE_CLOSE_BUSY:
@@ -392,14 +393,14 @@ static void lost_while_connecting(
         /* The right node has answered there, but gossip has not reported its restart yet. */
         attempt_failed(pool, peer, ERR_IO);
     } else if (shuffle_close_reason_advice(ending->reason) == SHUFFLE_ADVICE_STOP) {
-        end_failed_round(pool, peer, ERR_INVALID, SHUFFLE_PEER_STOPPED);
+        end_failed_round(pool, peer, ERR_INVALID, SHUFFLE_REMOTE_STOPPED);
     } else {
         address_failed(pool, peer);
     }
 }
 
 static void lost_while_linked(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending)
+        struct shuffle_pool *pool, struct shuffle_remote *peer, const struct shuffle_ending *ending)
 {
     enum shuffle_advice advice = shuffle_close_reason_advice(ending->reason);
     bool was_short = pool->now_ms - peer->up_ms < pool->options.connect_timeout_ms;
@@ -408,7 +409,7 @@ static void lost_while_linked(
     end_round(peer);
     peer->was_short = was_short;
     if (advice == SHUFFLE_ADVICE_STOP) {
-        shuffle_peer_set_state(peer, SHUFFLE_PEER_STOPPED);
+        shuffle_remote_set_state(peer, SHUFFLE_REMOTE_STOPPED);
         return;
     }
     if (advice == SHUFFLE_ADVICE_RESOLVE && addr_equal(&peer->discovered, &peer->tried)) {
@@ -419,21 +420,21 @@ static void lost_while_linked(
         peer->backoff_ms = pool->options.reconnect_min_ms;
     }
     if (is_repeated) {
-        shuffle_peer_set_state(peer, SHUFFLE_PEER_BACKOFF);
+        shuffle_remote_set_state(peer, SHUFFLE_REMOTE_BACKOFF);
         set_deadline(pool, peer, pool->now_ms + next_backoff_ms(pool, peer));
         return;
     }
     if (!was_short) {
         peer->backoff_ms = pool->options.reconnect_min_ms;
     }
-    shuffle_peer_set_state(peer, SHUFFLE_PEER_IDLE);
+    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_IDLE);
 }
 
 void shuffle_connect_lost(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending)
+        struct shuffle_pool *pool, struct shuffle_remote *peer, const struct shuffle_ending *ending)
 {
     store_reason(peer, ending);
-    if (peer->state == SHUFFLE_PEER_LINKED) {
+    if (peer->state == SHUFFLE_REMOTE_LINKED) {
         lost_while_linked(pool, peer, ending);
     } else if (pool->leaving) {
         attempt_failed(pool, peer, ERR_IO);
@@ -444,11 +445,11 @@ void shuffle_connect_lost(
 }
 
 void shuffle_connect_up(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, struct shuffle_link *link)
+        struct shuffle_pool *pool, struct shuffle_remote *peer, struct shuffle_link *link)
 {
     bool was_empty = outbox_is_empty(&link->out);
 
-    shuffle_peer_set_state(peer, SHUFFLE_PEER_LINKED);
+    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_LINKED);
     peer->up_ms = pool->now_ms;
     peer->ups++;
     peer->wanted_until_ms = 0;
@@ -461,15 +462,15 @@ void shuffle_connect_up(
     report_barriers(pool, peer, 0, "");
 }
 
-void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_peer *peer)
+void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
-    if (peer->state == SHUFFLE_PEER_RESOLVING) {
+    if (peer->state == SHUFFLE_REMOTE_RESOLVING) {
         store_failure(peer, "this node is leaving");
         attempt_failed(pool, peer, ERR_IO);
     }
 }
 
-static void resolving_timed_out(struct shuffle_pool *pool, struct shuffle_peer *peer)
+static void resolving_timed_out(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
     bool has_failed = peer->failed.family != ADDR_NONE || peer->registered_failed;
 
@@ -480,9 +481,10 @@ static void resolving_timed_out(struct shuffle_pool *pool, struct shuffle_peer *
     attempt_failed(pool, peer, has_failed ? ERR_IO : ERR_NOT_FOUND);
 }
 
-void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_peer *peer)
+void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
-    bool is_timed = peer->state == SHUFFLE_PEER_RESOLVING || peer->state == SHUFFLE_PEER_BACKOFF;
+    bool is_timed =
+            peer->state == SHUFFLE_REMOTE_RESOLVING || peer->state == SHUFFLE_REMOTE_BACKOFF;
 
     if (!is_timed) {
         return;
@@ -491,7 +493,7 @@ void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_peer *peer)
         shuffle_pool_arm(pool, peer->deadline_ms);
         return;
     }
-    if (peer->state == SHUFFLE_PEER_RESOLVING) {
+    if (peer->state == SHUFFLE_REMOTE_RESOLVING) {
         resolving_timed_out(pool, peer);
     } else {
         end_backoff(pool, peer);
@@ -503,26 +505,26 @@ void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_peer *peer)
 
 void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
 {
-    struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
+    struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
     struct error err;
 
     pool->now_ms = now_ms;
-    if (peer == NULL || !shuffle_peer_is_known(peer)) {
+    if (peer == NULL || !shuffle_remote_is_known(peer)) {
         (void)error_set(&err, 0, "node %" PRIu64 " is unknown", id);
         shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, id, ERR_NOT_FOUND, err.text);
         return;
     }
-    if (peer->state == SHUFFLE_PEER_LINKED) {
+    if (peer->state == SHUFFLE_REMOTE_LINKED) {
         return;
     }
-    if (pool->leaving || peer->state == SHUFFLE_PEER_STOPPED) {
+    if (pool->leaving || peer->state == SHUFFLE_REMOTE_STOPPED) {
         (void)emit_unreachable(pool, peer, ERR_INVALID);
         return;
     }
     peer->wanted_until_ms = now_ms + SHUFFLE_RECONNECT_TIMEOUTS * pool->options.connect_timeout_ms;
-    if (peer->state == SHUFFLE_PEER_IDLE) {
+    if (peer->state == SHUFFLE_REMOTE_IDLE) {
         shuffle_connect_start(pool, peer);
-    } else if (peer->state == SHUFFLE_PEER_BACKOFF) {
+    } else if (peer->state == SHUFFLE_REMOTE_BACKOFF) {
         set_deadline(pool, peer, MIN(peer->deadline_ms, now_ms + wanted_backoff_max_ms(pool)));
     }
 }

@@ -16,7 +16,7 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
     link->is_up_reported = true;
     up = shuffle_link_emit(pool, link, SHUFFLE_POOL_UP, NULL);
     if (link->outgoing) {
-        struct shuffle_peer *peer = shuffle_link_peer(pool, link);
+        struct shuffle_remote *peer = shuffle_link_peer(pool, link);
 
         up->address = peer->tried;
         up->is_first_contact = !addr_equal(&peer->tried, &peer->reached);
@@ -30,7 +30,7 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
 /* Returns the peer's generation from its greeting on this link or, failing that, from gossip. */
 static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
-    const struct shuffle_peer *peer = shuffle_link_peer(pool, link);
+    const struct shuffle_remote *peer = shuffle_link_peer(pool, link);
 
     return link->generation != 0 || peer == NULL ? link->generation : peer->generation;
 }
@@ -223,7 +223,7 @@ int shuffle_pool_accepted(
 void shuffle_handshake_hello(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
-    struct shuffle_peer *peer;
+    struct shuffle_remote *peer;
     uint64_t id = 0;
     bool is_whole = shuffle_wire_decode(SHUFFLE_TAG_HELLO, frame->payload, &id);
 

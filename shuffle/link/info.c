@@ -3,12 +3,12 @@
 #include "shuffle/link/internal.h"
 
 static const char *const peer_states[] = {
-        [SHUFFLE_PEER_IDLE] = "idle",
-        [SHUFFLE_PEER_RESOLVING] = "resolving",
-        [SHUFFLE_PEER_CONNECTING] = "connecting",
-        [SHUFFLE_PEER_LINKED] = "up",
-        [SHUFFLE_PEER_BACKOFF] = "backoff",
-        [SHUFFLE_PEER_STOPPED] = "refused",
+        [SHUFFLE_REMOTE_IDLE] = "idle",
+        [SHUFFLE_REMOTE_RESOLVING] = "resolving",
+        [SHUFFLE_REMOTE_CONNECTING] = "connecting",
+        [SHUFFLE_REMOTE_LINKED] = "up",
+        [SHUFFLE_REMOTE_BACKOFF] = "backoff",
+        [SHUFFLE_REMOTE_STOPPED] = "refused",
 };
 
 static const char *const link_states[] = {
@@ -22,13 +22,13 @@ static const char *const link_states[] = {
         [SHUFFLE_LINK_FINISHING] = "closing",
 };
 
-static bool was_ever_used(const struct shuffle_peer *peer)
+static bool was_ever_used(const struct shuffle_remote *peer)
 {
-    return peer->state != SHUFFLE_PEER_IDLE || peer->count.frames_out > 0 || peer->why[0] != '\0';
+    return peer->state != SHUFFLE_REMOTE_IDLE || peer->count.frames_out > 0 || peer->why[0] != '\0';
 }
 
-static void describe_peer(
-        const struct shuffle_pool *pool, const struct shuffle_peer *peer, struct shuffle_info *row)
+static void describe_peer(const struct shuffle_pool *pool, const struct shuffle_remote *peer,
+        struct shuffle_info *row)
 {
     const struct shuffle_link *link = shuffle_link_find(pool, peer->link);
 
@@ -77,7 +77,7 @@ static void describe_link(const struct shuffle_link *link, struct shuffle_info *
 bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuffle_info *row)
 {
     for (size_t i = 0; i < pool->peers.count; i++) {
-        const struct shuffle_peer *peer = pool->peers.items[i];
+        const struct shuffle_remote *peer = pool->peers.items[i];
 
         if (was_ever_used(peer) && index-- == 0) {
             describe_peer(pool, peer, row);
@@ -112,7 +112,7 @@ uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer
 
 bool shuffle_info_has_left(const struct shuffle_pool *pool, uint64_t id, uint64_t generation)
 {
-    const struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
+    const struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
 
     return peer != NULL && generation != 0 && peer->left_generation == generation;
 }

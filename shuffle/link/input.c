@@ -152,7 +152,7 @@ static void handle_close(
     char text[SHUFFLE_TEXT_BYTES];
     struct shuffle_ending ending = {shuffle_close_reason_parse(reason), SHUFFLE_DROP_COUNT, text};
     int size = reason.size < sizeof(text) ? (int)reason.size : (int)sizeof(text) - 1;
-    struct shuffle_peer *peer = shuffle_link_peer(pool, link);
+    struct shuffle_remote *peer = shuffle_link_peer(pool, link);
 
     if (ending.reason == SHUFFLE_CLOSE_LEAVING && peer != NULL) {
         peer->left_generation = link->generation;
@@ -535,7 +535,7 @@ void shuffle_pool_unsent(
  * during the handshake, it is stopping. Only a peer known by its address alone may lack the key. */
 static bool may_lack_key(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
-    const struct shuffle_peer *peer = shuffle_link_peer(pool, link);
+    const struct shuffle_remote *peer = shuffle_link_peer(pool, link);
 
     return link->secure != NULL && !link->secure->is_ready && peer != NULL && !peer->is_member;
 }

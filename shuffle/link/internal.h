@@ -69,7 +69,7 @@ static inline struct shuffle_link *shuffle_link_find(
 }
 
 /* Returns the peer at the other end, or NULL if its Hello has not arrived yet. */
-struct shuffle_peer *shuffle_link_peer(
+struct shuffle_remote *shuffle_link_peer(
         const struct shuffle_pool *pool, const struct shuffle_link *link);
 
 /* Queues and returns an UP or DOWN action for the link. `ending` supplies the reason for DOWN. */
@@ -179,36 +179,36 @@ void shuffle_link_end_scout(
 /* --- shuffle/link/connect.c --- */
 
 /* Finds or adds the peer. Returns NULL if it is new and there are already `peers_max` peers. */
-struct shuffle_peer *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id);
+struct shuffle_remote *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id);
 
 /* Returns the cluster key for a connection to the peer, or NULL if there is none. */
 const struct keyring_key *shuffle_connect_key(
-        const struct shuffle_pool *pool, const struct shuffle_peer *peer);
+        const struct shuffle_pool *pool, const struct shuffle_remote *peer);
 
 /* Starts connecting to the peer's next address, resolving the address first if necessary. */
-void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_peer *peer);
+void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_remote *peer);
 
 /* Cancels the back-off for a peer that has just connected to this node. */
-void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_peer *peer);
+void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_remote *peer);
 
 /* Called when the outgoing link to the peer has been established. */
 void shuffle_connect_up(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, struct shuffle_link *link);
+        struct shuffle_pool *pool, struct shuffle_remote *peer, struct shuffle_link *link);
 
 /* Called when the outgoing link to the peer has ended. */
-void shuffle_connect_lost(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, const struct shuffle_ending *ending);
+void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_remote *peer,
+        const struct shuffle_ending *ending);
 
 /* Stops waiting for the peer's address, because this node is leaving. */
-void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_peer *peer);
+void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *peer);
 
 /* Drops the frames queued for the peer and reports each barrier among them as
  * failed. */
 void shuffle_connect_drop_pending(
-        struct shuffle_pool *pool, struct shuffle_peer *peer, int code, const char *why);
+        struct shuffle_pool *pool, struct shuffle_remote *peer, int code, const char *why);
 
 /* Frees a peer that is neither a member, nor registered, nor connected. */
-void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_peer *peer);
+void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_remote *peer);
 
 /* Checks the peer's deadline, which may free it. */
-void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_peer *peer);
+void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *peer);

@@ -84,10 +84,10 @@ struct shuffle_link *shuffle_link_open(
     return link;
 }
 
-struct shuffle_peer *shuffle_link_peer(
+struct shuffle_remote *shuffle_link_peer(
         const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
-    return link->peer == 0 ? NULL : shuffle_peers_find(&pool->peers, link->peer);
+    return link->peer == 0 ? NULL : shuffle_remotes_find(&pool->peers, link->peer);
 }
 
 void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
@@ -150,7 +150,7 @@ struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct 
 static void detach_link(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
-    struct shuffle_peer *peer = shuffle_link_peer(pool, link);
+    struct shuffle_remote *peer = shuffle_link_peer(pool, link);
 
     if (ending->drop < SHUFFLE_DROP_COUNT) {
         pool->drops[ending->drop]++;
@@ -172,7 +172,7 @@ static void detach_link(
 /* Frees the link and adds its counters to the peer's. */
 static void free_link(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    struct shuffle_peer *peer = shuffle_link_peer(pool, link);
+    struct shuffle_remote *peer = shuffle_link_peer(pool, link);
 
     pool->drops[SHUFFLE_DROP_UNSENT] += link->out.queued_frames;
     if (peer != NULL) {

@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/deadline.h"
 #include "base/macros.h"
@@ -55,7 +54,7 @@ void shuffle_pool_init(
     pool->pieces.fallback = options->granted;
     prng_init(&pool->prng, options->seed);
     actions_init(&pool->events, sizeof(struct shuffle_pool_event));
-    shuffle_peers_init(&pool->peers, options->peers_max);
+    shuffle_remotes_init(&pool->peers, options->peers_max);
     pool->links = xcalloc(options->links_max, sizeof(pool->links[0]));
     pool->serials = xcalloc(options->links_max, sizeof(pool->serials[0]));
 }
@@ -74,7 +73,7 @@ void shuffle_pool_close(struct shuffle_pool *pool)
     for (size_t i = 0; i < pool->peers.count; i++) {
         shuffle_connect_drop_pending(pool, pool->peers.items[i], ERR_IO, ending.text);
     }
-    shuffle_peers_close(&pool->peers);
+    shuffle_remotes_close(&pool->peers);
     block_pool_close(&pool->pieces);
     block_pool_close(&pool->control);
     budget_release(pool->options.blocks->budget, pool->options.reserve_bytes);
@@ -235,13 +234,13 @@ void shuffle_pool_stream_open(
 /* --- frames for a peer --- */
 
 /* Returns 0 if frames for the peer can be sent or queued, and an error otherwise. */
-static int check_peer_state(const struct shuffle_pool *pool, const struct shuffle_peer *peer,
+static int check_peer_state(const struct shuffle_pool *pool, const struct shuffle_remote *peer,
         uint64_t id, struct error *err)
 {
-    if (peer == NULL || !shuffle_peer_is_known(peer)) {
+    if (peer == NULL || !shuffle_remote_is_known(peer)) {
         return error_set(err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown", id);
     }
-    if (peer->state == SHUFFLE_PEER_BACKOFF || peer->state == SHUFFLE_PEER_STOPPED) {
+    if (peer->state == SHUFFLE_REMOTE_BACKOFF || peer->state == SHUFFLE_REMOTE_STOPPED) {
         return error_set(err, ERR_IO, "%s", peer->why);
     }
     return pool->leaving ? error_set(err, ERR_IO, "this node is leaving") : 0;
@@ -253,12 +252,12 @@ static int fail_full(uint64_t id, struct error *err)
 }
 
 /* Sends a frame on the link to the peer, or queues it until that link is up. */
-static int send_to(struct shuffle_pool *pool, struct shuffle_peer *peer,
+static int send_to(struct shuffle_pool *pool, struct shuffle_remote *peer,
         const struct outbox_frame *frame, struct error *err)
 {
     struct shuffle_link *link = shuffle_link_find(pool, peer->link);
 
-    if (peer->state == SHUFFLE_PEER_LINKED) {
+    if (peer->state == SHUFFLE_REMOTE_LINKED) {
         assert(link != NULL);
         return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(peer->id, err);
     }
@@ -266,7 +265,7 @@ static int send_to(struct shuffle_pool *pool, struct shuffle_peer *peer,
         pool->drops[SHUFFLE_DROP_QUEUE]++;
         return fail_full(peer->id, err);
     }
-    if (peer->state == SHUFFLE_PEER_IDLE) {
+    if (peer->state == SHUFFLE_REMOTE_IDLE) {
         shuffle_connect_start(pool, peer);
     }
     return 0;
@@ -287,20 +286,20 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
         const struct outbox_frame *frame, struct error *err)
 {
     struct shuffle_link *link = cached_link(pool, id);
-    struct shuffle_peer *peer;
+    struct shuffle_remote *peer;
     int code;
 
     pool->now_ms = now_ms;
     if (link != NULL) { /* This is the usual case of several frames in a row to one peer. */
         return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(id, err);
     }
-    peer = shuffle_peers_find(&pool->peers, id);
+    peer = shuffle_remotes_find(&pool->peers, id);
     code = check_peer_state(pool, peer, id, err);
     if (code == 0) {
         code = send_to(pool, peer, frame, err);
     }
     if (code == 0) {
-        pool->latest = peer->state == SHUFFLE_PEER_LINKED ? peer->link : 0;
+        pool->latest = peer->state == SHUFFLE_REMOTE_LINKED ? peer->link : 0;
     }
     return code;
 }
@@ -358,7 +357,7 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
 static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes payload,
         uint64_t cut_id, struct error *err)
 {
-    struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
+    struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
     int code = check_peer_state(pool, peer, id, err);
     struct outbox_frame frame = {.tag = SHUFFLE_TAG_BARRIER, .body = payload};
 
@@ -366,12 +365,12 @@ static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes pay
         return code;
     }
     frame.kind = peer->speaks_weft ? OUTBOX_URGENT : OUTBOX_CONTROL;
-    if (peer->state == SHUFFLE_PEER_LINKED) {
+    if (peer->state == SHUFFLE_REMOTE_LINKED) {
         return send_to(pool, peer, &frame, err);
     }
-    if (peer->barriers_count == SHUFFLE_PEER_BARRIERS_MAX) {
+    if (peer->barriers_count == SHUFFLE_REMOTE_BARRIERS_MAX) {
         return error_set(err, ERR_FULL, "%d barriers are already queued for node %" PRIu64,
-                SHUFFLE_PEER_BARRIERS_MAX, id);
+                SHUFFLE_REMOTE_BARRIERS_MAX, id);
     }
     peer->barriers[peer->barriers_count++] = cut_id;
     code = send_to(pool, peer, &frame, err);
@@ -400,9 +399,9 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t p
 }
 
 /* Returns the peer, or NULL if it is unknown or does not speak Weft's dialect. */
-static const struct shuffle_peer *weft_peer(const struct shuffle_pool *pool, uint64_t id)
+static const struct shuffle_remote *weft_peer(const struct shuffle_pool *pool, uint64_t id)
 {
-    const struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
+    const struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
 
     return peer != NULL && peer->speaks_weft ? peer : NULL;
 }
@@ -415,10 +414,10 @@ bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t number)
 }
 
 /* True if the present link to the peer is encrypted or, if there is none, the next link will be. */
-static bool will_encrypt(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+static bool will_encrypt(const struct shuffle_pool *pool, const struct shuffle_remote *peer)
 {
-    return peer->state == SHUFFLE_PEER_LINKED ? shuffle_pool_is_encrypted(pool, peer->link)
-                                              : shuffle_connect_key(pool, peer) != NULL;
+    return peer->state == SHUFFLE_REMOTE_LINKED ? shuffle_pool_is_encrypted(pool, peer->link)
+                                                : shuffle_connect_key(pool, peer) != NULL;
 }
 
 int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
@@ -579,9 +578,9 @@ size_t shuffle_pool_idle_bytes(const struct shuffle_pool *pool)
 
 uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t id)
 {
-    const struct shuffle_peer *peer = shuffle_peers_find(&pool->peers, id);
+    const struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
 
-    return peer != NULL && peer->state == SHUFFLE_PEER_LINKED ? peer->link : 0;
+    return peer != NULL && peer->state == SHUFFLE_REMOTE_LINKED ? peer->link : 0;
 }
 
 uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t id)
@@ -600,18 +599,19 @@ uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t id)
 static void check_link(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     bool may_write = link->outgoing || link->dialect == SHUFFLE_WEFT_DIALECT;
-    const struct shuffle_peer *peer = shuffle_link_peer(pool, link);
+    const struct shuffle_remote *peer = shuffle_link_peer(pool, link);
 
     assert(may_write || outbox_is_empty(&link->out));
     assert(link->outgoing || link->peer == 0 || peer != NULL);
     assert(!link->is_up_reported || link->state == SHUFFLE_LINK_UP);
 }
 
-static void check_peer(const struct shuffle_pool *pool, const struct shuffle_peer *peer)
+static void check_peer(const struct shuffle_pool *pool, const struct shuffle_remote *peer)
 {
-    bool has_link = peer->state == SHUFFLE_PEER_CONNECTING || peer->state == SHUFFLE_PEER_LINKED;
+    bool has_link =
+            peer->state == SHUFFLE_REMOTE_CONNECTING || peer->state == SHUFFLE_REMOTE_LINKED;
     bool is_waiting =
-            peer->state == SHUFFLE_PEER_CONNECTING || peer->state == SHUFFLE_PEER_RESOLVING;
+            peer->state == SHUFFLE_REMOTE_CONNECTING || peer->state == SHUFFLE_REMOTE_RESOLVING;
 
     assert(has_link == (shuffle_link_find(pool, peer->link) != NULL));
     assert(is_waiting || outbox_is_empty(&peer->pending));

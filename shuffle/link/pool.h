@@ -46,7 +46,7 @@
 #include "base/frames/block.h"
 #include "base/prng.h"
 #include "shuffle/link/link.h"
-#include "shuffle/link/peer.h"
+#include "shuffle/link/remote.h"
 #include "shuffle/wire/drop_counters.h"
 #include "shuffle/wire/wire.h"
 
@@ -165,7 +165,7 @@ void shuffle_pool_close(struct shuffle_pool *pool);
  * back-off, and allows a peer that rejected us to be tried again. Facts about this node itself are
  * ignored. Returns ERR_FULL if there would be more than `peers_max` peers. */
 int shuffle_pool_peer(
-        struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_peer_facts *facts);
+        struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_remote_facts *facts);
 
 /* Reports that a member was removed. A registered peer and established links are kept. */
 void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
@@ -346,7 +346,7 @@ struct shuffle_pool {
     struct prng prng;
     /* This node's own address, which the owner sets. The pool never connects to it. */
     struct addr listening;
-    struct shuffle_peers peers;
+    struct shuffle_remotes peers;
     struct shuffle_link **links; /* indexed by slot; NULL if the slot is free */
     uint16_t *serials; /* the serial number of the latest link in each slot */
     uint32_t latest; /* cache: the link that shuffle_pool_send used last, or 0 */

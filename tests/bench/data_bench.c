@@ -346,7 +346,7 @@ static void tell_of_sink(struct node *node, uint64_t id, const struct addr *at)
 {
     uint64_t now_ms = uv_now(&loop);
     struct shuffle_member_sink sink = {.stage = bytes_text("words"), .number = 1};
-    struct shuffle_peer_facts peer = {
+    struct shuffle_remote_facts peer = {
             .id = id, .generation = 1, .speaks_weft = true, .address = *at};
     struct shuffle_member member = {.id = id,
             .generation = 1,

@@ -109,7 +109,7 @@ static const uint8_t welcome[] = {0, 0, 0, 0x30, 0x11, 1, 0, 1, 0, 7, 0, 0, 0, 0
 /* An outgoing link to a Weft peer or a LaminarDB peer. */
 static uint32_t connect_one(struct fixture *f, bool speaks_weft)
 {
-    struct shuffle_peer_facts facts = {.id = 7,
+    struct shuffle_remote_facts facts = {.id = 7,
             .generation = 7,
             .speaks_weft = speaks_weft,
             .address = addr_ipv4(10, 0, 0, 7, 7742)};

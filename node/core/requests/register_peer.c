@@ -11,7 +11,7 @@ enum {
     ANSWER_BYTES = 64 + ADDR_TEXT_BYTES,
 };
 
-static size_t count_other_registrations(const struct shuffle_peers *peers, uint64_t id)
+static size_t count_other_registrations(const struct shuffle_remotes *peers, uint64_t id)
 {
     size_t count = 0;
 

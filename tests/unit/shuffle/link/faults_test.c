@@ -20,7 +20,7 @@ static struct net *begin(bool speaks_weft)
 {
     net_init(&fixture);
     net_add(&fixture, 0);
-    fixture.kv[3] = (struct shuffle_peer_facts){
+    fixture.kv[3] = (struct shuffle_remote_facts){
             .id = 3,
             .generation = 300,
             .speaks_weft = speaks_weft,

@@ -34,7 +34,7 @@ POOL_TEST(greet_is_answered_with_welcome)
 POOL_TEST(a_weft_connector_waits_for_welcome)
 {
     struct net *net = begin(1, false);
-    struct shuffle_peer_facts facts = {.id = 3, .generation = 300, .speaks_weft = true};
+    struct shuffle_remote_facts facts = {.id = 3, .generation = 300, .speaks_weft = true};
     struct wire *wire;
 
     facts.address = net->fake_peer_address;
@@ -100,7 +100,7 @@ POOL_TEST(an_incompatible_greeting_is_closed_with_its_reason)
     for (size_t i = 0; i < COUNT_OF(greetings); i++) {
         struct net *net = begin_9();
         struct wire *wire = peer_connects(net, 0);
-        struct shuffle_peer_facts known = {.id = 7, .generation = 7};
+        struct shuffle_remote_facts known = {.id = 7, .generation = 7};
         const struct pipe *heard = &wire->pipe[1];
 
         print_message("  %s\n", greetings[i].name);
@@ -321,7 +321,7 @@ POOL_TEST(a_busy_older_link_delays_the_newer_for_a_limited_time)
 /* Node 1 with an outgoing Weft link to a simulated peer with id 3. */
 static struct wire *greet_stranger(struct net *net)
 {
-    struct shuffle_peer_facts facts = {.id = 3, .generation = 300, .speaks_weft = true};
+    struct shuffle_remote_facts facts = {.id = 3, .generation = 300, .speaks_weft = true};
     struct wire *wire;
 
     facts.address = net->fake_peer_address;

@@ -60,7 +60,7 @@ struct net {
     struct net_node nodes[NET_NODES_MAX];
     struct wire wires[NET_WIRES_MAX];
     int wires_count;
-    struct shuffle_peer_facts kv[16]; /* by id; 0 = unused */
+    struct shuffle_remote_facts kv[16]; /* by id; 0 = unused */
     struct addr fake_peer_address; /* a simulated peer listens there */
     struct addr silent_address; /* connections there get no answer */
     size_t pipe_max; /* bytes in transit in one direction */
@@ -102,7 +102,7 @@ static inline struct shuffle_pool *net_add_with(
     node->address = addr_ipv4(10, 0, 0, (uint8_t)options.id, 7742);
     node->is_listening = true;
     node->pool.listening = node->address;
-    net->kv[options.id] = (struct shuffle_peer_facts){
+    net->kv[options.id] = (struct shuffle_remote_facts){
             .id = options.id,
             .generation = options.generation,
             .speaks_weft = true,

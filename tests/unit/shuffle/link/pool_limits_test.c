@@ -48,7 +48,7 @@ POOL_TEST(no_welcome_in_time_fails_the_attempt)
 {
     struct net *net = begin(1, false);
 
-    net->kv[3] = (struct shuffle_peer_facts){
+    net->kv[3] = (struct shuffle_remote_facts){
             .id = 3, .generation = 300, .speaks_weft = true, .address = net->fake_peer_address};
     net_report(net, 0, 3);
     shuffle_pool_want(pool_of(net, 0), net->now_ms, 3);
@@ -554,7 +554,7 @@ POOL_TEST(a_frame_can_be_rejected_by_its_reader)
 POOL_TEST(counters_add_up_per_peer)
 {
     struct net *net = begin(2, false);
-    const struct shuffle_peer *peer;
+    const struct shuffle_remote *peer;
 
     send_batch(net, 0, 2, 1);
     net_run(net);

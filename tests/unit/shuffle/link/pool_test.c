@@ -375,7 +375,7 @@ POOL_TEST(an_unpublished_address_is_waited_for_and_reported)
 POOL_TEST(an_address_is_resolved_on_first_contact)
 {
     struct net *net = begin(1, false);
-    struct shuffle_peer_facts known = {.id = 2, .generation = 5};
+    struct shuffle_remote_facts known = {.id = 2, .generation = 5};
 
     net_add(net, 1);
     net->kv[2].speaks_weft = false;

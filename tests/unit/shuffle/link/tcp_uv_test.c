@@ -49,7 +49,7 @@ static void arm(struct end *end);
 
 static void resolve(struct end *end, uint64_t peer)
 {
-    struct shuffle_peer_facts facts = {.id = peer, .generation = 1, .address = end->known};
+    struct shuffle_remote_facts facts = {.id = peer, .generation = 1, .address = end->known};
 
     (void)shuffle_pool_peer(&end->pool, uv_now(end->loop), &facts);
 }
@@ -263,7 +263,7 @@ TEST(a_frame_crosses_on_an_ephemeral_port)
 
 TEST(a_published_address_is_found_on_first_contact)
 {
-    struct shuffle_peer_facts facts = {.id = 2, .generation = 1};
+    struct shuffle_remote_facts facts = {.id = 2, .generation = 1};
 
     open_end(0);
     open_end(1);

@@ -27,7 +27,7 @@
 #include "shuffle/wire/close_reason.h"
 #include "shuffle/wire/drop_counters.h"
 
-struct shuffle_peer_facts {
+struct shuffle_remote_facts {
     uint64_t id;
     uint64_t generation;
     bool speaks_weft; /* its newest generation publishes weft:protocol 1 */
@@ -35,31 +35,31 @@ struct shuffle_peer_facts {
     uint64_t key; /* the fingerprint of a cluster key that both nodes have, or 0 */
 };
 
-enum shuffle_peer_state {
-    SHUFFLE_PEER_IDLE,
-    SHUFFLE_PEER_RESOLVING,
-    SHUFFLE_PEER_CONNECTING,
-    SHUFFLE_PEER_LINKED,
-    SHUFFLE_PEER_BACKOFF,
-    SHUFFLE_PEER_STOPPED,
+enum shuffle_remote_state {
+    SHUFFLE_REMOTE_IDLE,
+    SHUFFLE_REMOTE_RESOLVING,
+    SHUFFLE_REMOTE_CONNECTING,
+    SHUFFLE_REMOTE_LINKED,
+    SHUFFLE_REMOTE_BACKOFF,
+    SHUFFLE_REMOTE_STOPPED,
 };
 
 enum {
-    SHUFFLE_PEER_BARRIERS_MAX = 8, /* barriers that may wait for a connection to one peer */
+    SHUFFLE_REMOTE_BARRIERS_MAX = 8, /* barriers that may wait for a connection to one peer */
 };
 
-struct shuffle_peer {
+struct shuffle_remote {
     uint64_t id;
     uint64_t generation; /* 0 if unknown */
     uint64_t left_generation; /* the generation that has sent a Close with `leaving`, or 0 */
     bool is_member; /* known from gossip */
     bool speaks_weft;
-    uint64_t key; /* see struct shuffle_peer_facts */
+    uint64_t key; /* see struct shuffle_remote_facts */
     bool is_registered; /* registered by the operator or a program */
     struct addr registered_addr;
     struct addr discovered; /* ADDR_NONE after a failed connection to it */
 
-    enum shuffle_peer_state state;
+    enum shuffle_remote_state state;
     uint32_t link; /* the outgoing link; valid in CONNECTING and LINKED */
     struct addr tried; /* the address of the latest attempt */
     struct addr reached; /* the address of the latest successful attempt */
@@ -76,7 +76,7 @@ struct shuffle_peer {
 
     struct outbox pending; /* frames that wait until the link is up */
     /* The cut ids of the barriers in `pending`. */
-    uint64_t barriers[SHUFFLE_PEER_BARRIERS_MAX];
+    uint64_t barriers[SHUFFLE_REMOTE_BARRIERS_MAX];
     size_t barriers_count;
     uint32_t accepted_count; /* links that the peer has opened */
     char why[128]; /* why the latest attempt failed */
@@ -88,30 +88,30 @@ struct shuffle_peer {
     struct shuffle_count count; /* traffic sent on links that have ended */
 };
 
-struct shuffle_peers {
-    struct shuffle_peer **items; /* sorted by id */
+struct shuffle_remotes {
+    struct shuffle_remote **items; /* sorted by id */
     size_t count;
     size_t max;
 };
 
-void shuffle_peers_init(struct shuffle_peers *peers, size_t max);
-void shuffle_peers_close(struct shuffle_peers *peers);
+void shuffle_remotes_init(struct shuffle_remotes *peers, size_t max);
+void shuffle_remotes_close(struct shuffle_remotes *peers);
 
-struct shuffle_peer *shuffle_peers_find(const struct shuffle_peers *peers, uint64_t id);
+struct shuffle_remote *shuffle_remotes_find(const struct shuffle_remotes *peers, uint64_t id);
 
 /* Adds a peer, whose id must not be in the table yet. The caller initialises `pending`. Returns
  * NULL if the table is full. */
-struct shuffle_peer *shuffle_peers_add(struct shuffle_peers *peers, uint64_t id);
+struct shuffle_remote *shuffle_remotes_add(struct shuffle_remotes *peers, uint64_t id);
 
-void shuffle_peers_remove(struct shuffle_peers *peers, struct shuffle_peer *peer);
+void shuffle_remotes_remove(struct shuffle_remotes *peers, struct shuffle_remote *peer);
 
 /* True if the peer is a member or was registered, so that frames for it are
  * accepted. */
-bool shuffle_peer_is_known(const struct shuffle_peer *peer);
+bool shuffle_remote_is_known(const struct shuffle_remote *peer);
 
 /* Returns the address to try next, preferring the registered address to the discovered one. Returns
  * NULL if there is none. */
-const struct addr *shuffle_peer_candidate(const struct shuffle_peer *peer);
+const struct addr *shuffle_remote_candidate(const struct shuffle_remote *peer);
 
 /* Changes the state, and asserts that the diagram at the top of this file allows the transition. */
-void shuffle_peer_set_state(struct shuffle_peer *peer, enum shuffle_peer_state state);
+void shuffle_remote_set_state(struct shuffle_remote *peer, enum shuffle_remote_state state);

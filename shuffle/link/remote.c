@@ -1,4 +1,4 @@
-#include "shuffle/link/peer.h"
+#include "shuffle/link/remote.h"
 
 #include <assert.h>
 #include <stdlib.h>
@@ -7,16 +7,16 @@
 #include "base/sort.h"
 #include "base/xmalloc.h"
 
-void shuffle_peers_init(struct shuffle_peers *peers, size_t max)
+void shuffle_remotes_init(struct shuffle_remotes *peers, size_t max)
 {
-    *peers = (struct shuffle_peers){.max = max};
+    *peers = (struct shuffle_remotes){.max = max};
     peers->items = xcalloc(max, sizeof(peers->items[0]));
 }
 
-void shuffle_peers_close(struct shuffle_peers *peers)
+void shuffle_remotes_close(struct shuffle_remotes *peers)
 {
     while (peers->count > 0) {
-        shuffle_peers_remove(peers, peers->items[peers->count - 1]);
+        shuffle_remotes_remove(peers, peers->items[peers->count - 1]);
     }
     free(peers->items);
     peers->items = NULL;
@@ -24,19 +24,19 @@ void shuffle_peers_close(struct shuffle_peers *peers)
 
 static int compare_id(const void *id, const void *item)
 {
-    struct shuffle_peer *const *peer = item;
+    struct shuffle_remote *const *peer = item;
 
     return sort_compare_id(id, &(*peer)->id);
 }
 
 /* Returns the index of the first peer whose id is at least `id`, or the number of peers if there is
  * none. */
-static size_t position_of(const struct shuffle_peers *peers, uint64_t id)
+static size_t position_of(const struct shuffle_remotes *peers, uint64_t id)
 {
     return sort_position(&id, peers->items, peers->count, sizeof(peers->items[0]), compare_id);
 }
 
-struct shuffle_peer *shuffle_peers_find(const struct shuffle_peers *peers, uint64_t id)
+struct shuffle_remote *shuffle_remotes_find(const struct shuffle_remotes *peers, uint64_t id)
 {
     size_t position = position_of(peers, id);
 
@@ -46,12 +46,12 @@ struct shuffle_peer *shuffle_peers_find(const struct shuffle_peers *peers, uint6
     return NULL;
 }
 
-struct shuffle_peer *shuffle_peers_add(struct shuffle_peers *peers, uint64_t id)
+struct shuffle_remote *shuffle_remotes_add(struct shuffle_remotes *peers, uint64_t id)
 {
     size_t position = position_of(peers, id);
-    struct shuffle_peer *peer;
+    struct shuffle_remote *peer;
 
-    assert(shuffle_peers_find(peers, id) == NULL);
+    assert(shuffle_remotes_find(peers, id) == NULL);
     if (peers->count == peers->max) {
         return NULL;
     }
@@ -62,7 +62,7 @@ struct shuffle_peer *shuffle_peers_add(struct shuffle_peers *peers, uint64_t id)
     return peer;
 }
 
-void shuffle_peers_remove(struct shuffle_peers *peers, struct shuffle_peer *peer)
+void shuffle_remotes_remove(struct shuffle_remotes *peers, struct shuffle_remote *peer)
 {
     size_t position = position_of(peers, peer->id);
 
@@ -72,12 +72,12 @@ void shuffle_peers_remove(struct shuffle_peers *peers, struct shuffle_peer *peer
     free(peer);
 }
 
-bool shuffle_peer_is_known(const struct shuffle_peer *peer)
+bool shuffle_remote_is_known(const struct shuffle_remote *peer)
 {
     return peer->is_member || peer->is_registered;
 }
 
-const struct addr *shuffle_peer_candidate(const struct shuffle_peer *peer)
+const struct addr *shuffle_remote_candidate(const struct shuffle_remote *peer)
 {
     if (peer->is_registered && !peer->registered_failed) {
         return &peer->registered_addr;
@@ -85,19 +85,19 @@ const struct addr *shuffle_peer_candidate(const struct shuffle_peer *peer)
     return peer->discovered.family == ADDR_NONE ? NULL : &peer->discovered;
 }
 
-/* The transitions of the diagram in peer.h, with one bit for each state that may follow. */
+/* The transitions of the diagram in remote.h, with one bit for each state that may follow. */
 static const uint8_t next_states[] = {
-        [SHUFFLE_PEER_IDLE] = 1 << SHUFFLE_PEER_RESOLVING | 1 << SHUFFLE_PEER_CONNECTING |
-                              1 << SHUFFLE_PEER_BACKOFF,
-        [SHUFFLE_PEER_RESOLVING] = 1 << SHUFFLE_PEER_CONNECTING | 1 << SHUFFLE_PEER_BACKOFF,
-        [SHUFFLE_PEER_CONNECTING] = 0xff & ~(1 << SHUFFLE_PEER_IDLE),
-        [SHUFFLE_PEER_LINKED] =
-                1 << SHUFFLE_PEER_IDLE | 1 << SHUFFLE_PEER_BACKOFF | 1 << SHUFFLE_PEER_STOPPED,
-        [SHUFFLE_PEER_BACKOFF] = 1 << SHUFFLE_PEER_IDLE,
-        [SHUFFLE_PEER_STOPPED] = 1 << SHUFFLE_PEER_IDLE,
+        [SHUFFLE_REMOTE_IDLE] = 1 << SHUFFLE_REMOTE_RESOLVING | 1 << SHUFFLE_REMOTE_CONNECTING |
+                                1 << SHUFFLE_REMOTE_BACKOFF,
+        [SHUFFLE_REMOTE_RESOLVING] = 1 << SHUFFLE_REMOTE_CONNECTING | 1 << SHUFFLE_REMOTE_BACKOFF,
+        [SHUFFLE_REMOTE_CONNECTING] = 0xff & ~(1 << SHUFFLE_REMOTE_IDLE),
+        [SHUFFLE_REMOTE_LINKED] = 1 << SHUFFLE_REMOTE_IDLE | 1 << SHUFFLE_REMOTE_BACKOFF |
+                                  1 << SHUFFLE_REMOTE_STOPPED,
+        [SHUFFLE_REMOTE_BACKOFF] = 1 << SHUFFLE_REMOTE_IDLE,
+        [SHUFFLE_REMOTE_STOPPED] = 1 << SHUFFLE_REMOTE_IDLE,
 };
 
-void shuffle_peer_set_state(struct shuffle_peer *peer, enum shuffle_peer_state state)
+void shuffle_remote_set_state(struct shuffle_remote *peer, enum shuffle_remote_state state)
 {
     assert((next_states[peer->state] & 1 << state) != 0);
     peer->state = state;
