@@ -7,82 +7,83 @@
 #include "base/sort.h"
 #include "base/xmalloc.h"
 
-void shuffle_remotes_init(struct shuffle_remotes *peers, size_t max)
+void shuffle_remotes_init(struct shuffle_remotes *remotes, size_t max)
 {
-    *peers = (struct shuffle_remotes){.max = max};
-    peers->items = xcalloc(max, sizeof(peers->items[0]));
+    *remotes = (struct shuffle_remotes){.max = max};
+    remotes->items = xcalloc(max, sizeof(remotes->items[0]));
 }
 
-void shuffle_remotes_close(struct shuffle_remotes *peers)
+void shuffle_remotes_close(struct shuffle_remotes *remotes)
 {
-    while (peers->count > 0) {
-        shuffle_remotes_remove(peers, peers->items[peers->count - 1]);
+    while (remotes->count > 0) {
+        shuffle_remotes_remove(remotes, remotes->items[remotes->count - 1]);
     }
-    free(peers->items);
-    peers->items = NULL;
+    free(remotes->items);
+    remotes->items = NULL;
 }
 
 static int compare_id(const void *id, const void *item)
 {
-    struct shuffle_remote *const *peer = item;
+    struct shuffle_remote *const *remote = item;
 
-    return sort_compare_id(id, &(*peer)->id);
+    return sort_compare_id(id, &(*remote)->id);
 }
 
-/* Returns the index of the first peer whose id is at least `id`, or the number of peers if there is
- * none. */
-static size_t position_of(const struct shuffle_remotes *peers, uint64_t id)
+/* Returns the index of the first remote whose id is at least `id`, or the number of remotes if
+ * there is none. */
+static size_t position_of(const struct shuffle_remotes *remotes, uint64_t id)
 {
-    return sort_position(&id, peers->items, peers->count, sizeof(peers->items[0]), compare_id);
+    return sort_position(
+            &id, remotes->items, remotes->count, sizeof(remotes->items[0]), compare_id);
 }
 
-struct shuffle_remote *shuffle_remotes_find(const struct shuffle_remotes *peers, uint64_t id)
+struct shuffle_remote *shuffle_remotes_find(const struct shuffle_remotes *remotes, uint64_t id)
 {
-    size_t position = position_of(peers, id);
+    size_t position = position_of(remotes, id);
 
-    if (position < peers->count && peers->items[position]->id == id) {
-        return peers->items[position];
+    if (position < remotes->count && remotes->items[position]->id == id) {
+        return remotes->items[position];
     }
     return NULL;
 }
 
-struct shuffle_remote *shuffle_remotes_add(struct shuffle_remotes *peers, uint64_t id)
+struct shuffle_remote *shuffle_remotes_add(struct shuffle_remotes *remotes, uint64_t id)
 {
-    size_t position = position_of(peers, id);
-    struct shuffle_remote *peer;
+    size_t position = position_of(remotes, id);
+    struct shuffle_remote *remote;
 
-    assert(shuffle_remotes_find(peers, id) == NULL);
-    if (peers->count == peers->max) {
+    assert(shuffle_remotes_find(remotes, id) == NULL);
+    if (remotes->count == remotes->max) {
         return NULL;
     }
-    peer = xcalloc(1, sizeof(*peer));
-    peer->id = id;
-    array_insert(peers->items, &peers->count, position, sizeof(*peers->items));
-    peers->items[position] = peer;
-    return peer;
+    remote = xcalloc(1, sizeof(*remote));
+    remote->id = id;
+    array_insert(remotes->items, &remotes->count, position, sizeof(*remotes->items));
+    remotes->items[position] = remote;
+    return remote;
 }
 
-void shuffle_remotes_remove(struct shuffle_remotes *peers, struct shuffle_remote *peer)
+void shuffle_remotes_remove(struct shuffle_remotes *remotes, struct shuffle_remote *remote)
 {
-    size_t position = position_of(peers, peer->id);
+    size_t position = position_of(remotes, remote->id);
 
-    assert(position < peers->count && peers->items[position] == peer);
-    assert(outbox_is_empty(&peer->pending));
-    array_remove(peers->items, &peers->count, position, 1, sizeof(*peers->items));
-    free(peer);
+    assert(position < remotes->count && remotes->items[position] == remote);
+    assert(outbox_is_empty(&remote->pending));
+    array_remove(remotes->items, &remotes->count, position, 1, sizeof(*remotes->items));
+    free(remote);
 }
 
-bool shuffle_remote_is_known(const struct shuffle_remote *peer)
+bool shuffle_remote_is_known(const struct shuffle_remote *remote)
 {
-    return peer->is_member || peer->is_registered;
+    return remote->is_member || remote->is_registered;
 }
 
-const struct addr *shuffle_remote_candidate(const struct shuffle_remote *peer)
+const struct addr *shuffle_remote_candidate(const struct shuffle_remote *remote)
 {
-    if (peer->is_registered && !peer->registered_failed) {
-        return &peer->registered_addr;
+    if (remote->is_registered && !remote->registered_failed) {
+        return &remote->registered_addr;
     }
-    return peer->discovered.family == ADDR_NONE ? NULL : &peer->discovered;
+    return remote->discovered.family == ADDR_NONE ? NULL : &remote->discovered;
 }
 
 /* The transitions of the diagram in remote.h, with one bit for each state that may follow. */
@@ -97,8 +98,8 @@ static const uint8_t next_states[] = {
         [SHUFFLE_REMOTE_STOPPED] = 1 << SHUFFLE_REMOTE_IDLE,
 };
 
-void shuffle_remote_set_state(struct shuffle_remote *peer, enum shuffle_remote_state state)
+void shuffle_remote_set_state(struct shuffle_remote *remote, enum shuffle_remote_state state)
 {
-    assert((next_states[peer->state] & 1 << state) != 0);
-    peer->state = state;
+    assert((next_states[remote->state] & 1 << state) != 0);
+    remote->state = state;
 }

@@ -1,9 +1,9 @@
-/* Peer table: the identity, addresses and reconnect state of each peer, and the frames that wait
- * for a connection to it.
+/* Table of remote nodes, or remotes for short: the identity, addresses and reconnect state of each
+ * one, and the frames that wait for a connection to it.
  *
- * A peer can have two addresses. The registered address is tried first and is never removed. The
- * discovered address is published by the peer, and is removed when a connection to it fails.
- * Connecting to a peer goes through these states:
+ * A remote can have two addresses. The registered address is tried first and is never removed. The
+ * discovered address is published by the remote, and is removed when a connection to it fails.
+ * Connecting to a remote goes through these states:
  *
  *   IDLE ─► RESOLVING ─► CONNECTING ─► LINKED        (wanted, address, up)
  *
@@ -17,9 +17,9 @@
  *   BACKOFF ─► IDLE                                  timeout, or new facts
  *   STOPPED ─► IDLE                                  new facts
  *
- * "New facts" means that the peer has a new generation or a new address.
+ * "New facts" means that the remote has a new generation or a new address.
  *
- * The table is sorted by id. A pointer to a peer stays valid until the peer is removed. */
+ * The table is sorted by id. A pointer to a remote stays valid until the remote is removed. */
 #pragma once
 
 #include "base/addr.h"
@@ -45,7 +45,7 @@ enum shuffle_remote_state {
 };
 
 enum {
-    SHUFFLE_REMOTE_BARRIERS_MAX = 8, /* barriers that may wait for a connection to one peer */
+    SHUFFLE_REMOTE_BARRIERS_MAX = 8, /* barriers that may wait for a connection to one remote */
 };
 
 struct shuffle_remote {
@@ -66,7 +66,7 @@ struct shuffle_remote {
     struct addr failed; /* the address that made RESOLVE necessary */
     bool registered_failed; /* the registered address has failed in this round of attempts */
     bool is_port_closed; /* the system at `tried` has refused the connection */
-    uint64_t up_ms; /* when the peer entered LINKED */
+    uint64_t up_ms; /* when the remote entered LINKED */
     bool was_short; /* the latest link was lost within `connect_timeout` */
     uint64_t wanted_until_ms; /* connection attempts continue until then; 0 if no link is wanted */
     uint64_t deadline_ms; /* when RESOLVING or BACKOFF ends */
@@ -78,7 +78,7 @@ struct shuffle_remote {
     /* The cut ids of the barriers in `pending`. */
     uint64_t barriers[SHUFFLE_REMOTE_BARRIERS_MAX];
     size_t barriers_count;
-    uint32_t accepted_count; /* links that the peer has opened */
+    uint32_t accepted_count; /* links that the remote has opened */
     char why[128]; /* why the latest attempt failed */
     /* If that attempt tried an address, the offset in `why` of the message with which its link
      * ended, and the reason. Otherwise 0 and SHUFFLE_CLOSE_NONE. */
@@ -94,24 +94,24 @@ struct shuffle_remotes {
     size_t max;
 };
 
-void shuffle_remotes_init(struct shuffle_remotes *peers, size_t max);
-void shuffle_remotes_close(struct shuffle_remotes *peers);
+void shuffle_remotes_init(struct shuffle_remotes *remotes, size_t max);
+void shuffle_remotes_close(struct shuffle_remotes *remotes);
 
-struct shuffle_remote *shuffle_remotes_find(const struct shuffle_remotes *peers, uint64_t id);
+struct shuffle_remote *shuffle_remotes_find(const struct shuffle_remotes *remotes, uint64_t id);
 
-/* Adds a peer, whose id must not be in the table yet. The caller initialises `pending`. Returns
+/* Adds a remote, whose id must not be in the table yet. The caller initialises `pending`. Returns
  * NULL if the table is full. */
-struct shuffle_remote *shuffle_remotes_add(struct shuffle_remotes *peers, uint64_t id);
+struct shuffle_remote *shuffle_remotes_add(struct shuffle_remotes *remotes, uint64_t id);
 
-void shuffle_remotes_remove(struct shuffle_remotes *peers, struct shuffle_remote *peer);
+void shuffle_remotes_remove(struct shuffle_remotes *remotes, struct shuffle_remote *remote);
 
-/* True if the peer is a member or was registered, so that frames for it are
+/* True if the remote is a member or was registered, so that frames for it are
  * accepted. */
-bool shuffle_remote_is_known(const struct shuffle_remote *peer);
+bool shuffle_remote_is_known(const struct shuffle_remote *remote);
 
 /* Returns the address to try next, preferring the registered address to the discovered one. Returns
  * NULL if there is none. */
-const struct addr *shuffle_remote_candidate(const struct shuffle_remote *peer);
+const struct addr *shuffle_remote_candidate(const struct shuffle_remote *remote);
 
 /* Changes the state, and asserts that the diagram at the top of this file allows the transition. */
-void shuffle_remote_set_state(struct shuffle_remote *peer, enum shuffle_remote_state state);
+void shuffle_remote_set_state(struct shuffle_remote *remote, enum shuffle_remote_state state);

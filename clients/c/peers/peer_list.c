@@ -6,56 +6,56 @@
 #include "base/sort.h"
 #include "shuffle/wire/wire.h"
 
-void peer_list_close(struct peer_list *r)
+void peer_list_close(struct peer_list *list)
 {
-    free(r->nodes);
-    free(r->sinks);
+    free(list->nodes);
+    free(list->sinks);
 }
 
-static size_t find_departed(const struct peer_list *r, uint64_t node)
+static size_t find_departed(const struct peer_list *list, uint64_t node)
 {
     size_t at = 0;
 
-    while (at < r->departed_count && r->departed[at].node != node) {
+    while (at < list->departed_count && list->departed[at].node != node) {
         at++;
     }
     return at;
 }
 
-bool peer_list_has_departed(const struct peer_list *r, uint64_t node)
+bool peer_list_has_departed(const struct peer_list *list, uint64_t node)
 {
-    return find_departed(r, node) < r->departed_count;
+    return find_departed(list, node) < list->departed_count;
 }
 
-static void forget_departure(struct peer_list *r, size_t at)
+static void forget_departure(struct peer_list *list, size_t at)
 {
-    if (at < r->departed_count) {
-        array_remove(r->departed, &r->departed_count, at, 1, sizeof(*r->departed));
+    if (at < list->departed_count) {
+        array_remove(list->departed, &list->departed_count, at, 1, sizeof(*list->departed));
     }
 }
 
-void peer_list_on_message(struct peer_list *r, const struct shuffle_wire_sender *sender)
+void peer_list_on_message(struct peer_list *list, const struct shuffle_wire_sender *sender)
 {
-    size_t at = find_departed(r, sender->node);
-    const struct shuffle_sink_id *id = r->departed + at;
+    size_t at = find_departed(list, sender->node);
+    const struct shuffle_sink_id *id = list->departed + at;
 
-    if (at < r->departed_count &&
+    if (at < list->departed_count &&
             sender->incarnation != shuffle_incarnation(id->generation, id->number)) {
-        forget_departure(r, at);
+        forget_departure(list, at);
     }
 }
 
-static void note_departure(struct peer_list *r, struct shuffle_sink_id id)
+static void note_departure(struct peer_list *list, struct shuffle_sink_id id)
 {
-    if (r->departed_count == PEER_DEPARTED_MAX) {
-        forget_departure(r, 0);
+    if (list->departed_count == PEER_DEPARTED_MAX) {
+        forget_departure(list, 0);
     }
-    r->departed[r->departed_count++] = id;
+    list->departed[list->departed_count++] = id;
 }
 
 /* Reports each sink that is in `these` but not in `others`. */
-static void report_changes(struct peer_list *r, struct peer_inbox *in, enum weft_message_kind kind,
-        struct bytes these, struct bytes others)
+static void report_changes(struct peer_list *list, struct peer_inbox *in,
+        enum weft_message_kind kind, struct bytes these, struct bytes others)
 {
     const struct shuffle_wire_sinks sinks = {.packed = these};
 
@@ -67,36 +67,36 @@ static void report_changes(struct peer_list *r, struct peer_inbox *in, enum weft
         }
         peer_inbox_push_notice(in, kind, id.node, bytes_of(NULL, 0));
         if (kind == WEFT_MESSAGE_LEFT) {
-            note_departure(r, id);
+            note_departure(list, id);
         } else {
-            forget_departure(r, find_departed(r, id.node));
+            forget_departure(list, find_departed(list, id.node));
         }
     }
 }
 
-bool peer_list_set_sinks(struct peer_list *r, struct peer_inbox *in, struct bytes sinks)
+bool peer_list_set_sinks(struct peer_list *list, struct peer_inbox *in, struct bytes sinks)
 {
-    struct bytes before = bytes_of(r->sinks, r->sinks_bytes);
+    struct bytes before = bytes_of(list->sinks, list->sinks_bytes);
     uint8_t *copy = malloc(sinks.size + 1);
 
     if (copy == NULL) {
         return false;
     }
     if ((in->options & WEFT_PEERS_WATCH) != 0) {
-        report_changes(r, in, WEFT_MESSAGE_LEFT, before, sinks);
-        report_changes(r, in, WEFT_MESSAGE_JOINED, sinks, before);
+        report_changes(list, in, WEFT_MESSAGE_LEFT, before, sinks);
+        report_changes(list, in, WEFT_MESSAGE_JOINED, sinks, before);
     }
-    free(r->sinks);
-    r->sinks = memcpy(copy, sinks.data, sinks.size);
-    r->sinks_bytes = sinks.size;
+    free(list->sinks);
+    list->sinks = memcpy(copy, sinks.data, sinks.size);
+    list->sinks_bytes = sinks.size;
     return true;
 }
 
-bool peer_list_set_nodes(struct peer_list *r, const struct shuffle_wire_peers *peers)
+bool peer_list_set_nodes(struct peer_list *list, const struct shuffle_wire_peers *peers)
 {
     struct reader reader = reader_of(peers->nodes);
     size_t count = peers->nodes.size / sizeof(uint64_t);
-    uint64_t *nodes = realloc(r->nodes, (count + 1) * sizeof(uint64_t));
+    uint64_t *nodes = realloc(list->nodes, (count + 1) * sizeof(uint64_t));
 
     if (nodes == NULL) {
         return false;
@@ -104,15 +104,15 @@ bool peer_list_set_nodes(struct peer_list *r, const struct shuffle_wire_peers *p
     for (size_t i = 0; i < count; i++) {
         nodes[i] = reader_u64le(&reader);
     }
-    r->self = peers->self;
-    r->nodes = nodes;
-    r->count = count;
+    list->self = peers->self;
+    list->nodes = nodes;
+    list->count = count;
     return true;
 }
 
-bool peer_list_contains(const struct peer_list *r, uint64_t node)
+bool peer_list_contains(const struct peer_list *list, uint64_t node)
 {
-    size_t at = sort_position(&node, r->nodes, r->count, sizeof(node), sort_compare_id);
+    size_t at = sort_position(&node, list->nodes, list->count, sizeof(node), sort_compare_id);
 
-    return at < r->count && r->nodes[at] == node;
+    return at < list->count && list->nodes[at] == node;
 }

@@ -21,16 +21,16 @@ struct peer_list {
     size_t departed_count;
 };
 
-void peer_list_close(struct peer_list *r);
+void peer_list_close(struct peer_list *list);
 
 /* These handle ROSTER and PEERS, and return false if there is no memory. A ROSTER also queues LEFT
  * and JOINED if the inbox has the option WEFT_PEERS_WATCH. */
-bool peer_list_set_sinks(struct peer_list *r, struct peer_inbox *in, struct bytes sinks);
-bool peer_list_set_nodes(struct peer_list *r, const struct shuffle_wire_peers *peers);
+bool peer_list_set_sinks(struct peer_list *list, struct peer_inbox *in, struct bytes sinks);
+bool peer_list_set_nodes(struct peer_list *list, const struct shuffle_wire_peers *peers);
 
 /* Handles the arrival of messages. The first messages of a successor may precede its JOINED, and
  * then permit sends to its node again. The last messages of the departed handle do not. */
-void peer_list_on_message(struct peer_list *r, const struct shuffle_wire_sender *sender);
+void peer_list_on_message(struct peer_list *list, const struct shuffle_wire_sender *sender);
 
-bool peer_list_contains(const struct peer_list *r, uint64_t node);
-bool peer_list_has_departed(const struct peer_list *r, uint64_t node);
+bool peer_list_contains(const struct peer_list *list, uint64_t node);
+bool peer_list_has_departed(const struct peer_list *list, uint64_t node);
