@@ -49,6 +49,7 @@ ARROWS = {
     "clients/c/batches": ["clients/c/sources_sinks"],
     "clients/c/groups": ["clients/c"],
     "clients/c/peers": ["clients/c"],
+    "clients/c/peers/posix": ["clients/c/peers"],
     "control": ["base/text", "shuffle/tables"],
     "node/checkpoint/state": ["control"],
     "node/checkpoint/participant": ["node/checkpoint/state"],
@@ -120,7 +121,7 @@ CORE_HEADERS = {
 
 # The library has a single public header, so other folders define some of its functions.
 SECOND_HOMES = {
-    "clients/c/weft.h": ("clients/c/batches", "clients/c/groups", "clients/c/peers",
+    "clients/c/weft.h": ("clients/c/batches", "clients/c/groups", "clients/c/peers/posix",
                          "clients/c/sources_sinks"),
     "clients/c/weft_extra.h": ("clients/c/batches", "clients/c/sources_sinks"),
 }

@@ -128,7 +128,7 @@ class Layers(unittest.TestCase):
         self.assertEqual(users, ["shuffle/exactly_once"])
 
     def test_peers_and_groups_of_the_library_cannot_include_exactly_once(self):
-        for folder in "clients/c/peers", "clients/c/groups":
+        for folder in "clients/c/peers", "clients/c/peers/posix", "clients/c/groups":
             self.assertEqual([end for end in layers.ALLOWED[folder] if "exactly_once" in end], [])
 
     def test_a_folder_without_arrows_is_found(self):

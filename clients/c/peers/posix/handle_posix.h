@@ -6,10 +6,10 @@
  * timer, which a second epoll set combines with the first. */
 #pragma once
 
-#include "clients/c/peers/background_posix.h"
 #include "clients/c/peers/peer_calls.h"
-#include "clients/c/peers/peer_epoll_posix.h"
-#include "clients/c/peers/siblings_posix.h"
+#include "clients/c/peers/posix/background_posix.h"
+#include "clients/c/peers/posix/peer_epoll_posix.h"
+#include "clients/c/peers/posix/siblings_posix.h"
 #include "clients/c/sharing_posix.h"
 
 struct weft_peers {

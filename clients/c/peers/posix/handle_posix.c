@@ -1,4 +1,4 @@
-#include "clients/c/peers/handle_posix.h"
+#include "clients/c/peers/posix/handle_posix.h"
 
 #include <errno.h>
 #include <poll.h>

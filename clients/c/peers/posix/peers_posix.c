@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/macros.h"
-#include "clients/c/peers/handle_posix.h"
+#include "clients/c/peers/posix/handle_posix.h"
 
 enum {
     NAMED_FAILURES_MAX = 8,

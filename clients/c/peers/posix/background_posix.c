@@ -1,4 +1,4 @@
-#include "clients/c/peers/background_posix.h"
+#include "clients/c/peers/posix/background_posix.h"
 
 #include <sys/eventfd.h>
 #include <unistd.h>

@@ -1,4 +1,4 @@
-#include "clients/c/peers/siblings_posix.h"
+#include "clients/c/peers/posix/siblings_posix.h"
 
 #include <pthread.h>
 

@@ -1,6 +1,6 @@
 #define _GNU_SOURCE /* mremap */
 
-#include "clients/c/peers/peer_mapping_posix.h"
+#include "clients/c/peers/posix/peer_mapping_posix.h"
 
 #include <pthread.h>
 #include <stdbool.h>

@@ -5,7 +5,7 @@
 #include <sys/types.h>
 
 #include "clients/c/peers/peer_io.h"
-#include "clients/c/peers/peer_mapping_posix.h"
+#include "clients/c/peers/posix/peer_mapping_posix.h"
 
 /* The owner fills in and frees these fields. */
 struct peer_epoll {

@@ -1,4 +1,4 @@
-#include "clients/c/peers/peer_epoll_posix.h"
+#include "clients/c/peers/posix/peer_epoll_posix.h"
 
 #include <errno.h>
 #include <sys/epoll.h>
