@@ -10,7 +10,7 @@
  *    handle until a barrier arrives that depends on this program, so the send must return.
  *  - If none of these is possible and nothing moves, the call gives up with WEFT_AGAIN.
  *
- * _peer_flow.py is the counterpart in Python. Times are monotonic milliseconds. */
+ * _peers/flow.py is the counterpart in Python. Times are monotonic milliseconds. */
 #pragma once
 
 #include <stdbool.h>

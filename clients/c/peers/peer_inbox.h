@@ -12,7 +12,7 @@
  * its first message. With WEFT_PEERS_PACE, only the messages of the current turn count, and a turn
  * covers about a quarter of its sender's window. It exceeds PEER_TURN_MESSAGES only up to a 64th of
  * that quarter, which is under 2 ms of work, because short turns slow down a fast Python program.
- * _peer_inbox.py is the counterpart in Python. */
+ * _peers/inbox.py is the counterpart in Python. */
 #pragma once
 
 #include "base/macros.h"

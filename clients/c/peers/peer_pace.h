@@ -11,7 +11,7 @@
  * deadlock: it lapses unless it is renewed (peer_link.h), and a sender ignores it while others wait
  * for that sender (peer_flow.h). Credit still bounds the memory (shuffle/peers/credit.h).
  *
- * This file is pure arithmetic. _peer_pace.py is the counterpart in Python. */
+ * This file is pure arithmetic. _peers/pace.py is the counterpart in Python. */
 #pragma once
 
 #include <stdbool.h>
