@@ -97,7 +97,7 @@ static void add_sink(const struct shuffle_sink *sink, struct shuffle_stage_info 
         info->placement = shuffle_sink_placement(sink);
     }
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        info->waiting_bytes += in->waiting_bytes;
+        info->waiting_bytes += in->waiting.bytes;
     }
 }
 

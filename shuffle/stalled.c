@@ -226,7 +226,7 @@ static bool is_sink_awaited(const struct shuffle_streams *st, const struct shuff
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         bool is_unacked = in->acked_records < in->received_records;
 
-        if (in->waiting.head != NULL ||
+        if (in->waiting.blocks.head != NULL ||
                 (is_unacked && (in->state == SHUFFLE_IN_DRAINED || !has_credit(in)))) {
             return true;
         }

@@ -166,7 +166,7 @@ static bool receive_mark(struct shuffle_streams *st, struct shuffle_instream *in
         if (in->is_from_handle) {
             in->incarnation = mark->cut_id;
         } else if (mark->cut_id != 0) {
-            in->first_epoch = mark->cut_id;
+            in->exactly_once.first_epoch = mark->cut_id;
         }
         return true;
     }
@@ -509,7 +509,7 @@ void shuffle_streams_check(const struct shuffle_streams *st)
         }
     }
     for (const struct shuffle_instream *in = st->ended; in != NULL; in = in->next) {
-        assert(in->link == 0 && in->waiting.head == NULL);
+        assert(in->link == 0 && in->waiting.blocks.head == NULL);
         ended++;
     }
     assert(streams == st->instreams_count);

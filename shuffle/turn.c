@@ -55,7 +55,7 @@ static bool needs_epoch(const struct shuffle_source *source)
 static bool owes_frame(const struct shuffle_instream *in)
 {
     return in->is_grant_due || in->needed_limit != 0 ||
-           (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) ||
+           (in->state == SHUFFLE_IN_LOST && in->waiting.blocks.head == NULL) ||
            (in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records);
 }
 
@@ -64,7 +64,7 @@ static bool has_busy_stream(const struct shuffle_sink *sink)
     const struct shuffle_instream *in = sink->due;
 
     while (in != NULL && !owes_frame(in)) {
-        in = in->next_due;
+        in = in->lists.next_due;
     }
     return in != NULL;
 }

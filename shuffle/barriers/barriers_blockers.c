@@ -229,7 +229,7 @@ uint64_t shuffle_streams_count_parked_bytes(const struct shuffle_streams *st)
 
     while ((in = shuffle_cut_next_stream(st, &st->barriers->cut, in)) != NULL) {
         if (in->park_at != UINT64_MAX) {
-            bytes += in->waiting_bytes -
+            bytes += in->waiting.bytes -
                      shuffle_window_bytes_before(in, in->park_at - in->delivered_records);
         }
     }

@@ -382,7 +382,7 @@ static bool is_delivered(const struct shuffle_cut *cut, const struct shuffle_ins
 {
     return in->mark.cut_id == cut->cut_id
                    ? in->delivered_records == in->mark.records_before
-                   : in->state != SHUFFLE_IN_OPEN && in->waiting.head == NULL;
+                   : in->state != SHUFFLE_IN_OPEN && in->waiting.blocks.head == NULL;
 }
 
 /* True if the sink has been sent all records before the cut, from all its streams. */

@@ -39,7 +39,7 @@ static void unbind(struct shuffle_streams *st, struct shuffle_instream *in)
     if (link == 0) {
         return;
     }
-    LIST_UNLINK(shuffle_instream, instream_bucket(st, link, in->number), in, next_in_bucket);
+    LIST_UNLINK(shuffle_instream, instream_bucket(st, link, in->number), in, lists.next_in_bucket);
     in->link = 0;
     shuffle_streams_use_link(st, link, false);
 }
@@ -52,7 +52,7 @@ void shuffle_instream_bind(
     unbind(st, in);
     in->link = link;
     in->number = number;
-    in->next_in_bucket = *first;
+    in->lists.next_in_bucket = *first;
     *first = in;
     shuffle_streams_use_link(st, link, true);
 }
@@ -63,7 +63,7 @@ struct shuffle_instream *shuffle_instream_find(
     struct shuffle_instream *in = st->in_buckets[(link * 31 + number) % SHUFFLE_BUCKETS];
 
     while (in != NULL && !(in->link == link && in->number == number)) {
-        in = in->next_in_bucket;
+        in = in->lists.next_in_bucket;
     }
     return in;
 }
@@ -82,8 +82,8 @@ struct shuffle_instream *shuffle_instream_of_source(
 /* Frees a stream that has already been removed from its sink or from the remembered streams. */
 static void free_instream(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    LIST_UNLINK(
-            shuffle_instream, &st->source_buckets[source_bucket(&in->source)], in, next_of_source);
+    LIST_UNLINK(shuffle_instream, &st->source_buckets[source_bucket(&in->source)], in,
+            lists.next_of_source);
     free(in);
 }
 
@@ -122,7 +122,7 @@ struct shuffle_instream *shuffle_instream_new(
     in->expires_ms = UINT64_MAX;
     in->park_at = UINT64_MAX;
     memcpy(in->stage, open->stage.data, open->stage.size);
-    in->next_of_source = shuffle_instream_of_source(st, &in->source);
+    in->lists.next_of_source = shuffle_instream_of_source(st, &in->source);
     st->source_buckets[source_bucket(&in->source)] = in;
     st->instreams_count++;
     shuffle_sink_add(st, sink, in);
@@ -197,7 +197,7 @@ void shuffle_instream_block(
     assert(fits_credit(in, block->size));
     in->received_records += block->records;
     in->received_bytes += block->size;
-    in->waiting_bytes += block->size;
+    in->waiting.bytes += block->size;
     in->got_data = true;
     block_charge(block, &st->window_budget);
     shuffle_window_push(in, block);
@@ -347,13 +347,13 @@ void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream 
  * record, so the hashes by which shares.c recognises it are kept. */
 void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header)
 {
-    if (in->header != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
+    if (in->header.data != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
         return;
     }
-    in->header = xmalloc(header.size);
-    in->header_bytes = header.size;
-    in->header_hash = hash_xxh3(header);
-    memcpy(in->header, header.data, header.size);
+    in->header.data = xmalloc(header.size);
+    in->header.size = header.size;
+    in->header.hash = hash_xxh3(header);
+    memcpy(in->header.data, header.data, header.size);
     if (in->sink->mode->sends_header_separately && in->sink->workers != NULL &&
             !shuffle_source_has_name(&in->source)) {
         shuffle_window_keep_keys(in);
@@ -451,8 +451,8 @@ static void detach_instream(struct shuffle_streams *st, struct shuffle_instream 
 {
     unbind(st, in);
     shuffle_window_release(st, in);
-    free(in->header);
-    in->header = NULL;
+    free(in->header.data);
+    in->header.data = NULL;
     shuffle_sink_remove(in->sink, in);
     st->instreams_count--;
 }
@@ -520,12 +520,12 @@ void shuffle_instream_check(const struct shuffle_instream *in)
     uint64_t bytes = 0;
     uint64_t records = 0;
 
-    for (const struct block *b = in->waiting.head; b != NULL; b = b->next) {
+    for (const struct block *b = in->waiting.blocks.head; b != NULL; b = b->next) {
         assert(b->records > 0);
         bytes += b->size;
         records += b->records;
     }
-    assert(bytes == in->waiting_bytes);
+    assert(bytes == in->waiting.bytes);
     assert(in->acked_records <= in->delivered_records);
     assert(in->delivered_records + records == in->received_records);
     assert(in->delivered_records <= in->park_at);

@@ -58,13 +58,13 @@ struct shuffle_instream {
     uint64_t committed_records; /* exactly-once only */
     uint64_t commits_count; /* The commits that have included this stream. */
 
-    struct shuffle_instream **at; /* the pointer to this stream in the sink's list */
-    struct shuffle_instream *next_due; /* in the sink's list of due streams */
-    struct shuffle_instream *
-            *due_at; /* the pointer to this stream in that list; NULL if it is not due */
-    struct shuffle_instream *next_in_bucket;
-    /* The next stream in the same bucket of `source_buckets`. */
-    struct shuffle_instream *next_of_source;
+    struct {
+        struct shuffle_instream **at; /* the pointer to this stream in the sink's list */
+        struct shuffle_instream *next_due; /* in the sink's list of due streams */
+        struct shuffle_instream **due_at; /* the pointer to this stream in that list, or NULL */
+        struct shuffle_instream *next_in_bucket;
+        struct shuffle_instream *next_of_source; /* in the same bucket of `source_buckets` */
+    } lists;
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t placement_id; /* from the latest OPEN */
     /* The number of the sink's streams that must end before this one is delivered. */
@@ -73,16 +73,20 @@ struct shuffle_instream {
     uint64_t incarnation; /* The incarnation of the sending handle, or 0 if it is not known. */
     bool needs_receipt; /* DONE waits until the program has read everything (peers/leave.h). */
     uint64_t total_records; /* the total number of records; valid if `has_end` is set */
-    uint8_t *header; /* the CSV header of its records, or NULL */
-    size_t header_bytes;
-    uint64_t header_hash; /* 0 without a header */
-    /* The epoch of the source's first cut, as announced by the source. Without an announcement, it
-     * is the epoch that was next when the stream was opened. */
-    uint64_t first_epoch;
-    bool has_other_columns; /* The source was stopped because of its header. */
-    bool is_source_absent; /* The sink was evicted because the source's node was absent. */
-    bool is_end_marked; /* it was drained when the sink was sent the node's own mark */
-    bool is_published; /* the client has published the stream's last records */
+    struct {
+        uint8_t *data; /* the CSV header of the stream's records, or NULL */
+        size_t size;
+        uint64_t hash; /* 0 without a header */
+        bool has_other_columns; /* The source was stopped because of its header. */
+    } header;
+    struct {
+        /* The epoch of the source's first cut, as announced by the source. Without an announcement,
+         * it is the epoch that was next when the stream was opened. */
+        uint64_t first_epoch;
+        bool is_source_absent; /* The sink was evicted because the source's node was absent. */
+        bool is_end_marked; /* it was drained when the sink was sent the node's own mark */
+        bool is_published; /* the client has published the stream's last records */
+    } exactly_once;
 
     uint64_t received_bytes;
     uint64_t acked_records; /* records that the local sink has acknowledged */
@@ -104,11 +108,13 @@ struct shuffle_instream {
     size_t extra_bytes; /* reserved beyond the window, for a large record */
     struct budget *extra_budget; /* backs `extra_bytes`: the shared budget or a reserve */
 
-    struct block_list waiting; /* records that have not been delivered yet */
-    /* Records from this number onwards are stored with their keys. UINT64_MAX if none are. */
-    uint64_t keyed_at;
-    bool is_tail_full; /* no more records are added to the last block */
-    uint64_t waiting_bytes;
+    struct {
+        struct block_list blocks; /* records that have not been delivered yet */
+        /* Records from this number onwards are stored with their keys. UINT64_MAX if none are. */
+        uint64_t keyed_at;
+        bool is_tail_full; /* no more records are added to the last block */
+        uint64_t bytes;
+    } waiting;
     /* When a stream without a link is given up, or a remembered one is forgotten. Otherwise
      * UINT64_MAX. */
     uint64_t expires_ms;

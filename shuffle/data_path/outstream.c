@@ -64,21 +64,22 @@ static void set_link(struct shuffle_streams *st, struct shuffle_outstream *out, 
 
 static size_t filling_bytes(const struct shuffle_outstream *out)
 {
-    return out->filling == NULL ? 0 : (size_t)(out->at - block_end(out->filling));
+    return out->filling.block == NULL ? 0
+                                      : (size_t)(out->filling.at - block_end(out->filling.block));
 }
 
 /* Completes the block that is being filled, so that it can be sent or can wait for credit. */
 static struct block *seal_block(struct shuffle_outstream *out)
 {
-    struct block *block = out->filling;
+    struct block *block = out->filling.block;
     size_t bytes = filling_bytes(out);
 
     block_grow(block, bytes);
-    block->records = out->filling_records;
-    out->filling = NULL;
-    out->filling_records = 0;
-    out->at = NULL;
-    out->end = NULL;
+    block->records = out->filling.records;
+    out->filling.block = NULL;
+    out->filling.records = 0;
+    out->filling.at = NULL;
+    out->filling.end = NULL;
     return block;
 }
 
@@ -123,12 +124,12 @@ static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
     block->first_record = first;
     block->frame_start = block->start;
     block->frame_size = block->size;
-    if (out->kept == NULL) {
-        out->kept = block;
+    if (out->kept.first == NULL) {
+        out->kept.first = block;
     } else {
-        out->last_kept->next_kept = block;
+        out->kept.last->next_kept = block;
     }
-    out->last_kept = block;
+    out->kept.last = block;
     st->kept_bytes += block->capacity;
     out->source->stage->kept_bytes += block->capacity;
 }
@@ -136,17 +137,17 @@ static void keep_sent(struct shuffle_streams *st, struct shuffle_outstream *out,
 /* Frees the kept blocks whose records all have numbers below `end`. */
 static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t end)
 {
-    struct block *block = out->kept;
+    struct block *block = out->kept.first;
 
     while (block != NULL && block->first_record + block->records <= end) {
-        out->kept = block->next_kept;
-        if (out->merged == block) {
-            out->merged = NULL;
+        out->kept.first = block->next_kept;
+        if (out->kept.merged == block) {
+            out->kept.merged = NULL;
         }
         st->kept_bytes -= block->capacity;
         out->source->stage->kept_bytes -= block->capacity;
         block_free(block);
-        block = out->kept;
+        block = out->kept.first;
     }
 }
 
@@ -168,8 +169,8 @@ static bool merge_next(struct shuffle_streams *st, struct shuffle_outstream *out
     to->frame_size += bytes;
     to->records += from->records;
     to->next_kept = from->next_kept;
-    if (out->last_kept == from) {
-        out->last_kept = to;
+    if (out->kept.last == from) {
+        out->kept.last = to;
     }
     st->kept_bytes -= from->capacity;
     out->source->stage->kept_bytes -= from->capacity;
@@ -182,7 +183,7 @@ static bool merge_next(struct shuffle_streams *st, struct shuffle_outstream *out
  * blocks are never resent as frames, so their outdated frame headers do not matter. */
 static void merge_acked(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    struct block *to = out->merged != NULL ? out->merged : out->kept;
+    struct block *to = out->kept.merged != NULL ? out->kept.merged : out->kept.first;
 
     while (to != NULL && to->next_kept != NULL &&
             to->next_kept->first_record + to->next_kept->records <= out->acked_records) {
@@ -190,7 +191,7 @@ static void merge_acked(struct shuffle_streams *st, struct shuffle_outstream *ou
             to = to->next_kept;
         }
     }
-    out->merged = to;
+    out->kept.merged = to;
 }
 
 /* Returns `size` bytes of a kept block, starting at `start`, for another owner. Usually that is the
@@ -222,7 +223,7 @@ static struct block *share_kept_block(
 bool shuffle_outstream_resume(
         struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t next)
 {
-    struct block *block = out->kept;
+    struct block *block = out->kept.first;
 
     while (block != NULL && block->first_record < next) {
         block = block->next_kept;
@@ -256,12 +257,12 @@ bool shuffle_outstream_take_back(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct block_list *to)
 {
     assert(out->source->mode->retains_records);
-    while (out->kept != NULL) {
-        uint64_t first = out->kept->first_record;
-        size_t end = out->kept->frame_start + out->kept->frame_size;
+    while (out->kept.first != NULL) {
+        uint64_t first = out->kept.first->first_record;
+        size_t end = out->kept.first->frame_start + out->kept.first->frame_size;
         size_t start =
-                out->kept->frame_start + (out->sink.node == st->options.id ? 0 : FRAME_BYTES);
-        struct block *block = share_kept_block(st, out->kept, start, end - start);
+                out->kept.first->frame_start + (out->sink.node == st->options.id ? 0 : FRAME_BYTES);
+        struct block *block = share_kept_block(st, out->kept.first, start, end - start);
 
         if (block == NULL) {
             return false;
@@ -278,7 +279,7 @@ bool shuffle_outstream_take_back(
         out->routed_bytes -= block->size;
         block_list_push(to, block);
     }
-    while (out->full != NULL || out->filling != NULL) {
+    while (out->full != NULL || out->filling.block != NULL) {
         struct block *block = out->full != NULL ? out->full : seal_block(out);
 
         out->full = NULL;
@@ -319,7 +320,7 @@ void shuffle_outstream_free(struct shuffle_streams *st, struct shuffle_outstream
     set_link(st, out, 0, SHUFFLE_OUT_DONE);
     LIST_UNLINK(shuffle_outstream, outstream_bucket(st, out->number), out, next_in_bucket);
     remove_unsent(out);
-    block_free(out->filling);
+    block_free(out->filling.block);
     block_free(out->full);
     free(out);
 }
@@ -471,7 +472,7 @@ static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outs
     if (out->full != NULL && out->full->pool == &st->credited) {
         return true;
     }
-    return out->kept == NULL || out->source->spill.replay.head != NULL ||
+    return out->kept.first == NULL || out->source->spill.replay.head != NULL ||
            (out->has_cut_mark && out->sent_records < out->records_before_cut) ||
            stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
 }
@@ -629,7 +630,7 @@ static bool has_no_block(const struct shuffle_source *source)
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
 
-        if (out->filling != NULL || out->full != NULL || out->kept != NULL) {
+        if (out->filling.block != NULL || out->full != NULL || out->kept.first != NULL) {
             return false;
         }
     }
@@ -651,11 +652,11 @@ static struct block *new_block(
 
 bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    if (out->filling != NULL && out->full == NULL) {
+    if (out->filling.block != NULL && out->full == NULL) {
         out->full = seal_block(out);
         shuffle_outstream_pump(st, out);
     }
-    return out->filling == NULL && out->full == NULL;
+    return out->filling.block == NULL && out->full == NULL;
 }
 
 bool shuffle_outstream_make_room(
@@ -666,26 +667,26 @@ bool shuffle_outstream_make_room(
     if (bytes > SHUFFLE_RECORD_COMMON_MAX) {
         return false;
     }
-    if (out->filling != NULL) {
+    if (out->filling.block != NULL) {
         if (out->full != NULL) {
             return false;
         }
         (void)shuffle_outstream_finish_filling(st, out);
     }
-    out->filling = new_block(st, out->source, capacity);
+    out->filling.block = new_block(st, out->source, capacity);
     /* A single block would carry only one record at a time if the records alternate between
      * sinks, so an idle stream may always have a block of the smallest size. */
-    if (out->filling == NULL && out->full == NULL && out->kept == NULL &&
+    if (out->filling.block == NULL && out->full == NULL && out->kept.first == NULL &&
             bytes <= BLOCK_CLASS_MIN_BYTES) {
         capacity = BLOCK_CLASS_MIN_BYTES;
-        out->filling = block_new(&st->windows, capacity);
+        out->filling.block = block_new(&st->windows, capacity);
     }
-    if (out->filling == NULL) {
+    if (out->filling.block == NULL) {
         return false;
     }
-    out->at = block_end(out->filling);
-    out->end = out->at + capacity;
-    out->filling_ms = st->now_ms;
+    out->filling.at = block_end(out->filling.block);
+    out->filling.end = out->filling.at + capacity;
+    out->filling.began_ms = st->now_ms;
     add_unsent(out);
     return true;
 }
@@ -707,7 +708,7 @@ bool shuffle_outstream_prepare_large(
 void shuffle_outstream_add_block(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block)
 {
-    assert(out->filling == NULL && out->full == NULL);
+    assert(out->filling.block == NULL && out->full == NULL);
     out->full = block;
     out->routed_records += block->records;
     out->routed_bytes += block->size;
@@ -743,7 +744,7 @@ static uint64_t filling_limit_ms(const struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;
 
-    if (!source->input.is_reading || out->filling == NULL ||
+    if (!source->input.is_reading || out->filling.block == NULL ||
             filling_bytes(out) > out->credit_limit - out->sent_bytes || out->is_leaving ||
             (out->has_cut_mark && out->sent_records < out->records_before_cut)) {
         return 0;
@@ -759,7 +760,7 @@ void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_sour
     struct shuffle_outstream *next;
 
     for (struct shuffle_outstream *out = source->unsent; out != NULL; out = next) {
-        uint64_t due_ms = out->filling_ms + filling_limit_ms(out);
+        uint64_t due_ms = out->filling.began_ms + filling_limit_ms(out);
 
         next = out->next_unsent;
         if (st->now_ms < due_ms) {
@@ -767,7 +768,7 @@ void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_sour
             continue;
         }
         flush(st, out);
-        if (out->filling == NULL && out->full == NULL) {
+        if (out->filling.block == NULL && out->full == NULL) {
             remove_unsent(out);
         }
     }
@@ -840,7 +841,7 @@ size_t shuffle_outstream_waiting_bytes(const struct shuffle_outstream *out)
 
 void shuffle_outstream_check(const struct shuffle_outstream *out)
 {
-    uint64_t unsent = out->filling_records;
+    uint64_t unsent = out->filling.records;
 
     if (out->full != NULL) {
         unsent += out->full->records;
@@ -852,7 +853,7 @@ void shuffle_outstream_check(const struct shuffle_outstream *out)
     assert(out->sent_bytes <= out->credit_limit || out->sent_bytes == 0);
     assert((out->link != 0) ==
             (out->state == SHUFFLE_OUT_OPENING || out->state == SHUFFLE_OUT_OPEN));
-    assert(out->at <= out->end);
+    assert(out->filling.at <= out->filling.end);
     assert(!out->is_cut_mark_sent || out->has_cut_mark);
-    assert(out->unsent_at != NULL || (out->filling == NULL && out->full == NULL));
+    assert(out->unsent_at != NULL || (out->filling.block == NULL && out->full == NULL));
 }

@@ -95,15 +95,19 @@ struct shuffle_outstream {
     uint64_t next_known_records;
     uint64_t next_known_bytes;
 
-    uint8_t *at; /* where the next record goes, in `filling` */
-    uint8_t *end;
-    uint32_t filling_records;
-    uint64_t filling_ms; /* when the first record was added to `filling` */
-    struct block *filling;
+    struct {
+        uint8_t *at; /* where the next record goes in the block */
+        uint8_t *end;
+        uint32_t records;
+        uint64_t began_ms; /* when the first record was added */
+        struct block *block;
+    } filling;
     struct block *full;
-    struct block *kept; /* sent blocks that may have to be resent, the oldest first */
-    struct block *last_kept;
-    struct block *merged; /* the kept block into which later ones are merged next, or NULL */
+    struct {
+        struct block *first; /* sent blocks that may have to be resent, the oldest first */
+        struct block *last;
+        struct block *merged; /* the block into which later ones are merged next, or NULL */
+    } kept;
     /* The time at which the wait for credit began, plus 1. It is 0 while the stream is not
      * waiting. */
     uint64_t no_credit_ms;
@@ -146,8 +150,8 @@ void shuffle_outstream_unlink(struct shuffle_streams *st, struct shuffle_outstre
 /* Frees the kept blocks, and enters DONE. */
 void shuffle_outstream_finish(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Makes room at `at` for a record of that size. Returns false if credit or memory is lacking, or if
- * the record is a large one. */
+/* Makes room at `filling.at` for a record of that size. Returns false if credit or memory is
+ * lacking, or if the record is a large one. */
 bool shuffle_outstream_make_room(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes);
 

@@ -25,16 +25,17 @@ enum {
 static inline bool reserve_in_frame(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
-    return bytes <= (size_t)(out->end - out->at) || shuffle_outstream_make_room(st, out, bytes);
+    return bytes <= (size_t)(out->filling.end - out->filling.at) ||
+           shuffle_outstream_make_room(st, out, bytes);
 }
 
 /* Appends `count` records to the stream's current frame, which must have room for them. */
 static inline void append_to_frame(
         struct shuffle_outstream *out, struct bytes records, uint32_t count)
 {
-    memcpy(out->at, records.data, records.size);
-    out->at += records.size;
-    out->filling_records += count;
+    memcpy(out->filling.at, records.data, records.size);
+    out->filling.at += records.size;
+    out->filling.records += count;
     out->routed_records += count;
     out->routed_bytes += records.size;
 }
@@ -51,7 +52,8 @@ static void route_to_one(
     while (shuffle_records_next_keyed(&next, &record) &&
             reserve_in_frame(st, out, record.whole.size)) {
         const uint8_t *start = records->at;
-        uint32_t count = shuffle_records_skip(records, UINT64_MAX, (size_t)(out->end - out->at));
+        uint32_t count = shuffle_records_skip(
+                records, UINT64_MAX, (size_t)(out->filling.end - out->filling.at));
         struct bytes run = bytes_of(start, (size_t)(records->at - start));
 
         append_to_frame(out, run, count);

@@ -62,7 +62,7 @@ void shuffle_sink_add(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct shuffle_instream *in)
 {
     in->sink = sink;
-    in->keyed_at = UINT64_MAX;
+    in->waiting.keyed_at = UINT64_MAX;
     in->may_lack_keys = in->format == SHUFFLE_FORMAT_WHOLE &&
                         shuffle_compat_lacks_hashes(st, sink->mode, in->source.node);
     if (in->may_lack_keys) {
@@ -74,10 +74,10 @@ void shuffle_sink_add(
     }
 
     in->next = sink->streams;
-    in->at = &sink->streams;
+    in->lists.at = &sink->streams;
     sink->streams = in;
     if (in->next != NULL) {
-        in->next->at = &in->next;
+        in->next->lists.at = &in->next;
     }
 }
 
@@ -85,29 +85,29 @@ void shuffle_sink_wake_stream(struct shuffle_instream *in)
 {
     struct shuffle_instream **first = &in->sink->due;
 
-    if (in->due_at != NULL) {
+    if (in->lists.due_at != NULL) {
         return;
     }
-    in->next_due = *first;
-    in->due_at = first;
+    in->lists.next_due = *first;
+    in->lists.due_at = first;
     *first = in;
-    if (in->next_due != NULL) {
-        in->next_due->due_at = &in->next_due;
+    if (in->lists.next_due != NULL) {
+        in->lists.next_due->lists.due_at = &in->lists.next_due;
     }
 }
 
 void shuffle_sink_remove_due(struct shuffle_sink *sink, struct shuffle_instream *in)
 {
-    if (in->due_at == NULL) {
+    if (in->lists.due_at == NULL) {
         return;
     }
-    *in->due_at = in->next_due;
-    if (in->next_due != NULL) {
-        in->next_due->due_at = in->due_at;
+    *in->lists.due_at = in->lists.next_due;
+    if (in->lists.next_due != NULL) {
+        in->lists.next_due->lists.due_at = in->lists.due_at;
     }
-    in->due_at = NULL;
+    in->lists.due_at = NULL;
     if (sink->turn == in) {
-        sink->turn = in->next_due;
+        sink->turn = in->lists.next_due;
     }
 }
 
@@ -119,9 +119,9 @@ void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
         release_successors(sink, in);
     }
     sink->keyless_count -= in->may_lack_keys ? 1 : 0;
-    *in->at = in->next;
+    *in->lists.at = in->next;
     if (in->next != NULL) {
-        in->next->at = in->at;
+        in->next->lists.at = in->lists.at;
     }
     for (size_t i = 0; i < sink->deliveries.count; i++) {
         if (delivery_at(sink, i)->in == in) {

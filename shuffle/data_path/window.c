@@ -206,8 +206,8 @@ void shuffle_window_shrink(struct shuffle_streams *st, struct shuffle_instream *
 
 void shuffle_window_drop(struct shuffle_instream *in)
 {
-    block_list_free(&in->waiting);
-    in->waiting_bytes = 0;
+    block_list_free(&in->waiting.blocks);
+    in->waiting.bytes = 0;
     in->received_records = in->delivered_records;
 }
 
@@ -216,8 +216,8 @@ void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream 
     release_extra(st, in, 0);
     shuffle_window_unreserve(st, in->budget, in->reserved_bytes);
     in->reserved_bytes = 0;
-    block_list_free(&in->waiting);
-    in->waiting_bytes = 0;
+    block_list_free(&in->waiting.blocks);
+    in->waiting.bytes = 0;
 }
 
 /* Shrinks the window to `least`, but not below the credit that the source already has. */
@@ -280,21 +280,21 @@ void shuffle_window_fit_credit(struct shuffle_streams *st, struct shuffle_instre
 
 void shuffle_window_keep_keys(struct shuffle_instream *in)
 {
-    if (in->keyed_at == UINT64_MAX) {
-        in->keyed_at = in->received_records;
-        in->is_tail_full = true;
+    if (in->waiting.keyed_at == UINT64_MAX) {
+        in->waiting.keyed_at = in->received_records;
+        in->waiting.is_tail_full = true;
     }
 }
 
 uint8_t shuffle_window_format(const struct shuffle_instream *in)
 {
-    return in->keyed_at != UINT64_MAX ? in->format : in->sink->format;
+    return in->waiting.keyed_at != UINT64_MAX ? in->format : in->sink->format;
 }
 
 /* Returns the format of the stored block that begins with this record number. */
 static uint8_t format_at(const struct shuffle_instream *in, uint64_t record)
 {
-    return record >= in->keyed_at ? in->format : in->sink->format;
+    return record >= in->waiting.keyed_at ? in->format : in->sink->format;
 }
 
 uint8_t shuffle_window_first_format(const struct shuffle_instream *in)
@@ -322,8 +322,8 @@ static size_t room_in(const struct block *tail)
 
 static void add_block(struct shuffle_instream *in, struct block *block)
 {
-    block_list_push(&in->waiting, block);
-    in->is_tail_full = false;
+    block_list_push(&in->waiting.blocks, block);
+    in->waiting.is_tail_full = false;
 }
 
 /* Returns a block with room for `bytes` more: the last one, or a new one. The first block of a
@@ -332,10 +332,10 @@ static void add_block(struct shuffle_instream *in, struct block *block)
 static struct block *tail_with_room(
         struct shuffle_streams *st, struct shuffle_instream *in, size_t bytes, size_t rest)
 {
-    struct block *tail = in->waiting.tail;
+    struct block *tail = in->waiting.blocks.tail;
     size_t capacity = rest;
 
-    if (tail != NULL && !in->is_tail_full && room_in(tail) >= bytes) {
+    if (tail != NULL && !in->waiting.is_tail_full && room_in(tail) >= bytes) {
         return tail;
     }
     if (tail != NULL || capacity > SHUFFLE_PACK_BYTES) {
@@ -372,7 +372,7 @@ static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
         run = bytes_of(start, (size_t)(intake->records.at - start));
         block_append(tail, run);
         tail->records += count;
-        in->waiting_bytes += run.size;
+        in->waiting.bytes += run.size;
         intake->count += count;
         intake->bytes += run.size;
         next = intake->records;
@@ -402,7 +402,7 @@ static void copy_without_keys(struct shuffle_streams *st, struct shuffle_instrea
         assert(!w.failed);
         block_grow(tail, w.size);
         tail->records++;
-        in->waiting_bytes += size;
+        in->waiting.bytes += size;
         intake->count++;
         intake->bytes += head_bytes + record.body.size;
     }
@@ -431,7 +431,7 @@ static bool adopt(struct shuffle_streams *st, struct shuffle_instream *in, struc
     block_charge(block, &st->window_budget);
     block->records = (uint32_t)count;
     add_block(in, block);
-    in->waiting_bytes += records.size;
+    in->waiting.bytes += records.size;
     intake->count = count;
     intake->bytes = records.size;
     return true;
@@ -454,9 +454,9 @@ void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *i
 /* A block that fits into the last waiting block is copied into it and freed. */
 void shuffle_window_push(struct shuffle_instream *in, struct block *block)
 {
-    struct block *tail = in->waiting.tail;
+    struct block *tail = in->waiting.blocks.tail;
 
-    if (tail == NULL || in->is_tail_full || block->size > room_in(tail)) {
+    if (tail == NULL || in->waiting.is_tail_full || block->size > room_in(tail)) {
         add_block(in, block);
         return;
     }
@@ -471,7 +471,7 @@ uint64_t shuffle_window_bytes_before(const struct shuffle_instream *in, uint64_t
     uint64_t bytes = 0;
     uint32_t count;
 
-    for (const struct block *b = in->waiting.head; b != NULL && records > 0; b = b->next) {
+    for (const struct block *b = in->waiting.blocks.head; b != NULL && records > 0; b = b->next) {
         if (b->records > records) {
             return bytes + shuffle_records_prefix(
                                    block_bytes(b), format_at(in, first), records, SIZE_MAX, &count);

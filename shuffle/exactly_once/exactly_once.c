@@ -135,7 +135,7 @@ static enum shuffle_opened_code admit(const struct shuffle_streams *st, struct s
 
 static void stream_added(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    in->first_epoch = cut(st)->epoch + 1;
+    in->exactly_once.first_epoch = cut(st)->epoch + 1;
 }
 
 /* A new stream needs no implicit mark, because its source marks it. */
@@ -149,7 +149,7 @@ static void ignore_stream(struct shuffle_streams *st, struct shuffle_instream *i
  * ending its run, or by echoing a mark that the node sends for this purpose. */
 static void stream_drained(struct shuffle_streams *st, struct shuffle_instream *in)
 {
-    if (in->is_published) {
+    if (in->exactly_once.is_published) {
         shuffle_instream_end(st, in, SHUFFLE_IN_DONE, SHUFFLE_FAIL_NOT_STARTED);
     } else if (!shuffle_job_is_over(in->sink)) {
         (void)shuffle_own_mark_send(st, in->sink);

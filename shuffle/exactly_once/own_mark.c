@@ -24,7 +24,7 @@ bool shuffle_own_mark_send(struct shuffle_streams *st, struct shuffle_sink *sink
     }
     sink->own_mark = mark.cut_id;
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        in->is_end_marked = in->state == SHUFFLE_IN_DRAINED;
+        in->exactly_once.is_end_marked = in->state == SHUFFLE_IN_DRAINED;
     }
     shuffle_cut_send_mark(st, sink, &mark);
     return true;
@@ -44,8 +44,8 @@ bool shuffle_own_mark_on_echo(
     sink->own_mark = 0;
     (void)shuffle_cut_notify_sink(st, sink, &aborted, false);
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->is_end_marked) {
-            in->is_published = true;
+        if (in->exactly_once.is_end_marked) {
+            in->exactly_once.is_published = true;
             shuffle_sink_wake_stream(in);
         }
     }

@@ -89,8 +89,9 @@ static void evict_sinks(struct shuffle_streams *st, uint64_t node)
         next = sink->next;
         for (struct shuffle_instream *in = sink->streams;
                 in != NULL && shuffle_sink_is_service(sink); in = in->next) {
-            in->is_source_absent = in->state == SHUFFLE_IN_OPEN && in->source.node == node;
-            has_stream |= in->is_source_absent;
+            in->exactly_once.is_source_absent =
+                    in->state == SHUFFLE_IN_OPEN && in->source.node == node;
+            has_stream |= in->exactly_once.is_source_absent;
         }
         if (has_stream) {
             shuffle_sink_evict(st, sink,
@@ -139,10 +140,11 @@ static void review_absent_source(struct shuffle_streams *st, struct shuffle_inst
 
     if (!shuffle_members_has_restarted(&st->members, in->source.node, in->source.generation) &&
             !shuffle_streams_has_lost_node(st, in->source.node)) {
-        in->is_source_absent = entry == NULL || entry->absence.state != SHUFFLE_NODE_PRESENT;
+        in->exactly_once.is_source_absent =
+                entry == NULL || entry->absence.state != SHUFFLE_NODE_PRESENT;
     } else if (stage != NULL && stage->sink != NULL && shuffle_sink_is_service(stage->sink) &&
                stage->sink->placement.packed != NULL) {
-        in->is_source_absent = false;
+        in->exactly_once.is_source_absent = false;
         in->received_records = in->committed_records;
         shuffle_sink_notify_lost(st, stage->sink, in, "");
     }
@@ -156,7 +158,7 @@ static void review_absences(struct shuffle_streams *st)
         review_member(st, &st->members.items[i]);
     }
     for (struct shuffle_instream *in = st->ended; in != NULL; in = in->next) {
-        if (in->is_source_absent) {
+        if (in->exactly_once.is_source_absent) {
             review_absent_source(st, in);
         }
     }

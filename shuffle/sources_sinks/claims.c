@@ -447,7 +447,7 @@ void shuffle_claims_close(struct shuffle_streams *st, struct shuffle_sink *sink)
 bool shuffle_claims_is_undivided(const struct shuffle_instream *in)
 {
     return shuffle_window_first_format(in) == SHUFFLE_FORMAT_WHOLE &&
-           (!in->sink->workers->needs_keys || in->delivered_records < in->keyed_at);
+           (!in->sink->workers->needs_keys || in->delivered_records < in->waiting.keyed_at);
 }
 
 uint64_t shuffle_claims_route(
@@ -455,7 +455,7 @@ uint64_t shuffle_claims_route(
 {
     const struct shuffle_workers *all = in->sink->workers;
     struct shuffle_claims *claims = all->claims;
-    struct bytes bytes = block_bytes(in->waiting.head);
+    struct bytes bytes = block_bytes(in->waiting.blocks.head);
     struct shuffle_records records =
             shuffle_records_of(bytes, shuffle_window_first_format(in), SHUFFLE_RECORD_MAX);
     const bool is_hashed = records.format == SHUFFLE_FORMAT_HASHED;

@@ -103,7 +103,7 @@ static struct shuffle_instream *find_resumed(
     while (in != NULL &&
             !(in->number == open->stream && is_same_source(&in->source, &open->source) &&
                     bytes_equal_text(open->stage, in->stage))) {
-        in = in->next_of_source;
+        in = in->lists.next_of_source;
     }
     return in;
 }
@@ -117,7 +117,7 @@ static void free_withdrawn(struct shuffle_streams *st, uint32_t link,
 
     for (struct shuffle_instream *in = shuffle_instream_of_source(st, &open->source); in != NULL;
             in = next) {
-        next = in->next_of_source;
+        next = in->lists.next_of_source;
         if (in->sink == sink && in->link != link && in->state == SHUFFLE_IN_OPEN &&
                 in->received_records == 0 && !in->has_end &&
                 is_same_source(&in->source, &open->source)) {

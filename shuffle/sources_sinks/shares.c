@@ -214,7 +214,8 @@ static bool have_keys(const struct shuffle_sink *sink)
 {
     const struct shuffle_instream *in = sink->streams;
 
-    while (in != NULL && (in->waiting.head == NULL || in->delivered_records >= in->keyed_at)) {
+    while (in != NULL &&
+            (in->waiting.blocks.head == NULL || in->delivered_records >= in->waiting.keyed_at)) {
         in = in->next;
     }
     return in == NULL;
@@ -303,8 +304,9 @@ static bool is_header(const struct shuffle_streams *st, const struct shuffle_ins
     if (!in->sink->mode->sends_header_separately) {
         return hash < st->options.vnodes;
     }
-    return (hash < st->options.vnodes || hash < SHUFFLE_PARTITIONS_MAX) && in->header != NULL &&
-           bytes_equal(record->body, bytes_of(in->header, in->header_bytes));
+    return (hash < st->options.vnodes || hash < SHUFFLE_PARTITIONS_MAX) &&
+           in->header.data != NULL &&
+           bytes_equal(record->body, bytes_of(in->header.data, in->header.size));
 }
 
 /* Every at-most-once worker receives a CSV header as a record, whereas exactly-once workers already

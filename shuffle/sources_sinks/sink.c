@@ -416,7 +416,7 @@ static bool may_release_partitions(const struct shuffle_sink *sink)
 static void report_undelivered(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->state != SHUFFLE_IN_DRAINED || in->waiting.head != NULL) {
+        if (in->state != SHUFFLE_IN_DRAINED || in->waiting.blocks.head != NULL) {
             shuffle_sink_notify_gap(
                     st, sink, in, "the local node had to stop before that peer had finished");
         }
@@ -445,7 +445,8 @@ void shuffle_sink_drain(struct shuffle_streams *st, struct shuffle_sink *sink, b
 
 static const char *loss_reason(const struct shuffle_instream *in)
 {
-    return in->has_other_columns ? ", because it has different columns from an older source" : "";
+    return in->header.has_other_columns ? ", because it has different columns from an older source"
+                                        : "";
 }
 
 void shuffle_sink_notify_lost(struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -491,7 +492,7 @@ void shuffle_sink_fail_streams(
 
     assert(!sink->mode->retains_records);
     for (struct shuffle_instream *in = sink->streams; in != NULL; in = next) {
-        bool has_more = in->state == SHUFFLE_IN_OPEN || in->waiting.head != NULL;
+        bool has_more = in->state == SHUFFLE_IN_OPEN || in->waiting.blocks.head != NULL;
 
         next = in->next;
         if (in->acked_records == in->delivered_records && !(fails_open_streams && has_more)) {
@@ -517,17 +518,17 @@ static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
     struct shuffle_instream *next;
 
     for (struct shuffle_instream *in = sink->due; in != NULL; in = next) {
-        next = in->next_due;
+        next = in->lists.next_due;
         has_handle |= in->is_from_handle;
         shuffle_instream_flush(st, in);
-        if (in->state == SHUFFLE_IN_LOST && in->waiting.head == NULL) {
+        if (in->state == SHUFFLE_IN_LOST && in->waiting.blocks.head == NULL) {
             if (in->predecessors == 0 && sink->mode->is_loss_settled(in)) {
                 shuffle_sink_notify_lost(st, sink, in, loss_reason(in));
                 shuffle_instream_end(st, in, SHUFFLE_IN_FAILED, SHUFFLE_FAIL_NODE_LOST);
             }
         } else if (shuffle_instream_is_delivered(in) && !shuffle_leave_withholds_receipt(in)) {
             sink->mode->stream_drained(st, in);
-        } else if (in->waiting.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
+        } else if (in->waiting.blocks.head == NULL && !in->is_grant_due && in->needed_limit == 0) {
             shuffle_sink_remove_due(sink, in);
         }
     }
@@ -537,7 +538,7 @@ static bool settle_streams(struct shuffle_streams *st, struct shuffle_sink *sink
 bool shuffle_sink_has_delivered_all(const struct shuffle_sink *sink)
 {
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
-        if (in->waiting.head != NULL) {
+        if (in->waiting.blocks.head != NULL) {
             return false;
         }
     }
@@ -664,8 +665,8 @@ void shuffle_sink_check(const struct shuffle_sink *sink)
             sink->output.acked_records < sink->output.delivered_records);
     for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
         assert(in->sink == sink);
-        assert(in->due_at != NULL ||
-                (in->waiting.head == NULL && !in->is_grant_due && in->state != SHUFFLE_IN_LOST));
+        assert(in->lists.due_at != NULL || (in->waiting.blocks.head == NULL && !in->is_grant_due &&
+                                                   in->state != SHUFFLE_IN_LOST));
         shuffle_instream_check(in);
     }
 

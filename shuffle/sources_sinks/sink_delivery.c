@@ -43,7 +43,7 @@ enum {
 
 static struct bytes header_of(const struct shuffle_instream *in)
 {
-    return bytes_of(in->header, in->header_bytes);
+    return bytes_of(in->header.data, in->header.size);
 }
 
 /* True if the sink has uncommitted records of `other` that cannot share a file with the
@@ -51,7 +51,7 @@ static struct bytes header_of(const struct shuffle_instream *in)
 static bool conflicts(const struct shuffle_instream *in, const struct shuffle_instream *other)
 {
     return other->delivered_records > other->committed_records &&
-           other->header_hash != in->header_hash &&
+           other->header.hash != in->header.hash &&
            !shuffle_columns_equal(header_of(in), header_of(other));
 }
 
@@ -60,8 +60,10 @@ static bool is_older(const struct shuffle_instream *a, const struct shuffle_inst
     if (a->source.node == b->source.node) {
         return shuffle_source_serial(&a->source) < shuffle_source_serial(&b->source);
     }
-    return a->first_epoch != b->first_epoch ? a->first_epoch < b->first_epoch
-                                            : a->source.node < b->source.node;
+    if (a->exactly_once.first_epoch != b->exactly_once.first_epoch) {
+        return a->exactly_once.first_epoch < b->exactly_once.first_epoch;
+    }
+    return a->source.node < b->source.node;
 }
 
 static void stop_source(struct shuffle_streams *st, struct shuffle_instream *newer,
@@ -78,7 +80,7 @@ static void stop_source(struct shuffle_streams *st, struct shuffle_instream *new
             shuffle_columns_describe(header_of(newer), header_of(older), own),
             (unsigned long long)older->source.node,
             shuffle_columns_describe(header_of(older), header_of(newer), other));
-    newer->has_other_columns = true;
+    newer->header.has_other_columns = true;
     shuffle_instream_abort(st, newer, reason);
 }
 
@@ -89,7 +91,7 @@ static bool admit_header(struct shuffle_streams *st, struct shuffle_instream *in
     const struct shuffle_sink *sink = in->sink;
     bool is_admitted = true;
 
-    if (sink->output.header_hash == in->header_hash || shuffle_sink_is_fully_committed(sink)) {
+    if (sink->output.header_hash == in->header.hash || shuffle_sink_is_fully_committed(sink)) {
         return true;
     }
     for (struct shuffle_instream *other = sink->streams;
@@ -166,10 +168,10 @@ static size_t send_block(struct shuffle_streams *st, struct shuffle_sink *sink,
 {
     size_t bytes = block->size;
 
-    if (sink->output.header_hash != in->header_hash) {
-        sink->output.header_hash = in->header_hash;
+    if (sink->output.header_hash != in->header.hash) {
+        sink->output.header_hash = in->header.hash;
         shuffle_notify(st, sink->program.client, SHUFFLE_TAG_HEADER,
-                &(struct shuffle_wire_header){bytes_of(in->header, in->header_bytes)});
+                &(struct shuffle_wire_header){bytes_of(in->header.data, in->header.size)});
     }
     if (sink->workers != NULL) {
         return shuffle_shares_deliver(st, sink, in, block);
@@ -250,7 +252,7 @@ static bool deliver(
 {
     uint64_t credit = credit_of(sink);
     uint64_t records_max = in->park_at - in->delivered_records;
-    struct block *block = in->waiting.head;
+    struct block *block = in->waiting.blocks.head;
 
     if (block == NULL || records_max == 0 || in->predecessors > 0 ||
             !shuffle_sink_can_deliver(sink, in) || !admit_header(st, in)) {
@@ -275,9 +277,9 @@ static bool deliver(
             return false;
         }
     } else {
-        (void)block_list_pop(&in->waiting);
+        (void)block_list_pop(&in->waiting.blocks);
     }
-    in->waiting_bytes -= block->size;
+    in->waiting.bytes -= block->size;
     if (must_unwrap(in)) {
         hand_over_unwrapped(st, sink, in, block);
     } else {
@@ -297,7 +299,7 @@ static bool deliver_round(struct shuffle_streams *st, struct shuffle_sink *sink)
         return false;
     }
     do {
-        struct shuffle_instream *next = in->next_due != NULL ? in->next_due : sink->due;
+        struct shuffle_instream *next = in->lists.next_due != NULL ? in->lists.next_due : sink->due;
 
         if (deliver(st, sink, in)) {
             shuffle_sink_set_turn(sink, next);

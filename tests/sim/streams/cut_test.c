@@ -91,7 +91,7 @@ CLUSTER_TEST(marks_overtake_records_and_count_the_spill, 2)
     assert_int_equal(info.waiting_bytes, full->spill.block->size - full->spill.routed_bytes +
                                                  shuffle_outstream_waiting_bytes(full->streams[0]) +
                                                  shuffle_outstream_waiting_bytes(full->streams[1]) +
-                                                 cluster_streams(1)->sinks->streams->waiting_bytes);
+                                                 cluster_streams(1)->sinks->streams->waiting.bytes);
     sent = s.source->sent;
     a = cluster_cut(NULL);
     cluster_run(100);
@@ -169,7 +169,7 @@ CLUSTER_TEST(records_of_a_source_lost_before_the_cut_are_written_before_it, 2)
     script_leave(source);
     cluster_run(100);
     received = stream_at(2)->received_records;
-    assert_true(stream_at(2)->waiting_bytes > 0);
+    assert_true(stream_at(2)->waiting.bytes > 0);
     a = cluster_cut(NULL);
     cluster_run(100);
     assert_null(cluster_mark(sink, a));
@@ -278,7 +278,7 @@ CLUSTER_TEST(bytes_before_a_mark_are_counted_to_the_record, 2)
     cluster_run(3000);
     in = stream_at(2);
     waiting = in->received_records - in->delivered_records;
-    assert_non_null(in->waiting.head->next); /* several blocks */
+    assert_non_null(in->waiting.blocks.head->next); /* several blocks */
     for (uint64_t records = 1; records <= waiting; records++) {
         uint64_t before = bytes;
 
@@ -286,7 +286,7 @@ CLUSTER_TEST(bytes_before_a_mark_are_counted_to_the_record, 2)
         assert_true(bytes > before);
         assert_true(bytes - before < 1000);
     }
-    assert_int_equal(bytes, in->waiting_bytes);
+    assert_int_equal(bytes, in->waiting.bytes);
 }
 
 /* The source has marked its end, and some of its records find no room yet. */
@@ -327,7 +327,7 @@ CLUSTER_TEST(records_behind_the_cut_are_no_blockers, 2)
     parked = shuffle_streams_count_parked_bytes(cluster_streams(2));
     assert_true(parked > 4096);
     assert_true(stream_at(2)->delivered_records > 0);
-    unread = (32 << 10) + stream_at(2)->waiting_bytes - parked;
+    unread = (32 << 10) + stream_at(2)->waiting.bytes - parked;
     (void)snprintf(expected, sizeof(expected), "the sink of words has %" PRIu64 " KiB unread",
             unread >> 10);
     assert_contains(blockers_at(2).text, expected);

@@ -52,8 +52,8 @@ CLUSTER_TEST(a_single_record_waits_in_a_small_block, 2)
     f.source->pace = 0;
     cluster_run(100);
     in = stream_at(2);
-    assert_non_null(in->waiting.head);
-    assert_in_range(in->waiting.head->capacity, 1, 4096);
+    assert_non_null(in->waiting.blocks.head);
+    assert_in_range(in->waiting.blocks.head->capacity, 1, 4096);
 }
 
 CLUSTER_TEST(a_window_grows_while_the_sink_keeps_up, 2)
