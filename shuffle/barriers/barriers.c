@@ -567,7 +567,7 @@ static void check_source(const struct shuffle_streams *st, const struct shuffle_
 
     assert(!source->spill.is_held || is_cut);
     for (size_t i = 0; i < source->streams_count; i++) {
-        assert(!source->streams[i]->has_cut_mark || is_cut);
+        assert(source->streams[i]->cut_mark == SHUFFLE_CUT_MARK_NONE || is_cut);
     }
 }
 

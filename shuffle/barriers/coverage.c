@@ -15,7 +15,7 @@ static bool is_sink_marked(const struct shuffle_streams *st, const struct shuffl
 {
     struct shuffle_wire_sinks present;
 
-    if (out->has_cut_mark) {
+    if (out->cut_mark != SHUFFLE_CUT_MARK_NONE) {
         return true;
     }
     if (!shuffle_barriers_includes(st, out->sink.node)) {

@@ -108,8 +108,7 @@ void shuffle_cut_end(struct shuffle_streams *st, struct shuffle_cut *cut, bool i
     for (struct shuffle_source *s = shuffle_source_with_mode(st->sources, cut->mode); s != NULL;
             s = shuffle_source_with_mode(s->next, cut->mode)) {
         for (size_t i = 0; i < shuffle_source_marked_streams(s); i++) {
-            s->streams[i]->has_cut_mark = false;
-            s->streams[i]->is_cut_mark_sent = false;
+            s->streams[i]->cut_mark = SHUFFLE_CUT_MARK_NONE;
         }
         s->cut.marks = SHUFFLE_MARKS_OWN;
     }
@@ -129,7 +128,7 @@ static void mark_stream(struct shuffle_streams *st, struct shuffle_outstream *ou
 {
     if (!shuffle_source_is_uncut(out->source) &&
             out->source->mode->marks_node(st, out->sink.node)) {
-        out->has_cut_mark = true;
+        out->cut_mark = SHUFFLE_CUT_MARK_DUE;
         shuffle_outstream_mark_cut(st, out);
     }
 }

@@ -290,8 +290,7 @@ bool shuffle_outstream_take_back(
     out->sent_records = out->committed_records;
     out->acked_records = out->committed_records;
     out->sent_bytes = out->routed_bytes;
-    out->has_cut_mark = false;
-    out->is_cut_mark_sent = false;
+    out->cut_mark = SHUFFLE_CUT_MARK_NONE;
     set_link(st, out, 0, SHUFFLE_OUT_DONE);
     return true;
 }
@@ -399,7 +398,9 @@ void shuffle_outstream_unlink(struct shuffle_streams *st, struct shuffle_outstre
     assert(out->state != SHUFFLE_OUT_DONE);
     set_link(st, out, 0, SHUFFLE_OUT_WANTED);
     out->is_end_sent = false;
-    out->is_cut_mark_sent = false;
+    if (out->cut_mark == SHUFFLE_CUT_MARK_SENT) {
+        out->cut_mark = SHUFFLE_CUT_MARK_DUE;
+    }
     out->needed_limit = 0;
 }
 
@@ -473,7 +474,8 @@ static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outs
         return true;
     }
     return out->kept.first == NULL || out->source->spill.replay.head != NULL ||
-           (out->has_cut_mark && out->sent_records < out->records_before_cut) ||
+           (out->cut_mark != SHUFFLE_CUT_MARK_NONE &&
+                   out->sent_records < out->records_before_cut) ||
            stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
 }
 
@@ -746,7 +748,8 @@ static uint64_t filling_limit_ms(const struct shuffle_outstream *out)
 
     if (!source->input.is_reading || out->filling.block == NULL ||
             filling_bytes(out) > out->credit_limit - out->sent_bytes || out->is_leaving ||
-            (out->has_cut_mark && out->sent_records < out->records_before_cut)) {
+            (out->cut_mark != SHUFFLE_CUT_MARK_NONE &&
+                    out->sent_records < out->records_before_cut)) {
         return 0;
     }
     if (out->interval_ms != 0 && out->interval_ms < SHUFFLE_AWAIT_CUT_MS) {
@@ -806,11 +809,11 @@ void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_ou
 
 void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    if (out->state == SHUFFLE_OUT_OPEN && out->has_cut_mark && !out->is_cut_mark_sent) {
+    if (out->state == SHUFFLE_OUT_OPEN && out->cut_mark == SHUFFLE_CUT_MARK_DUE) {
         struct shuffle_wire_mark mark = out->source->mode->stream_mark(st, out);
 
         mark.stream = out->number;
-        out->is_cut_mark_sent = true;
+        out->cut_mark = SHUFFLE_CUT_MARK_SENT;
         shuffle_send(st, out->link, SHUFFLE_TAG_MARK, &mark);
     }
 }
@@ -820,7 +823,7 @@ bool shuffle_outstream_owes_mark(const struct shuffle_outstream *out)
     bool is_ending = out->is_leaving || out->source->state == SHUFFLE_SOURCE_DRAINING;
 
     return out->state != SHUFFLE_OUT_DONE &&
-           ((out->has_cut_mark && !out->is_cut_mark_sent) || (is_ending && !out->is_end_sent));
+           (out->cut_mark == SHUFFLE_CUT_MARK_DUE || (is_ending && !out->is_end_sent));
 }
 
 void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream *out,
@@ -854,6 +857,5 @@ void shuffle_outstream_check(const struct shuffle_outstream *out)
     assert((out->link != 0) ==
             (out->state == SHUFFLE_OUT_OPENING || out->state == SHUFFLE_OUT_OPEN));
     assert(out->filling.at <= out->filling.end);
-    assert(!out->is_cut_mark_sent || out->has_cut_mark);
     assert(out->unsent_at != NULL || (out->filling.block == NULL && out->full == NULL));
 }

@@ -42,6 +42,12 @@ enum shuffle_outstream_state {
     SHUFFLE_OUT_DONE,
 };
 
+enum shuffle_cut_mark_state {
+    SHUFFLE_CUT_MARK_NONE,
+    SHUFFLE_CUT_MARK_DUE, /* The running cut has placed a MARK in the stream. */
+    SHUFFLE_CUT_MARK_SENT, /* The MARK was sent. It is due again if the link ends. */
+};
+
 struct shuffle_source;
 struct shuffle_stage;
 struct shuffle_streams;
@@ -59,8 +65,7 @@ struct shuffle_outstream {
     bool is_leaving; /* its sink has left the placement, so the stream is draining */
     uint32_t interval_ms; /* the commit interval that the sink wants, or 0 for the default */
     bool is_paused; /* the sink has asked for a pause */
-    bool has_cut_mark; /* the running cut has placed a MARK in this stream */
-    bool is_cut_mark_sent; /* that MARK was sent on the present link */
+    enum shuffle_cut_mark_state cut_mark;
     /* At-most-once only: the sink has records, but missed the latest committed checkpoint. */
     bool is_uncovered;
     bool is_to_handle; /* The sink belongs to the handle of a peer. */

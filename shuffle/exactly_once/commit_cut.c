@@ -324,7 +324,7 @@ static void apply_outcome_to_source(struct shuffle_streams *st, struct shuffle_s
     for (size_t i = 0; i < shuffle_source_marked_streams(source); i++) {
         struct shuffle_outstream *out = source->streams[i];
 
-        if (out->has_cut_mark && is_committed) {
+        if (out->cut_mark != SHUFFLE_CUT_MARK_NONE && is_committed) {
             if (out->records_before_cut > out->committed_records) {
                 note_committed_records(st, source->stage, outcome->epoch);
             }
@@ -550,7 +550,7 @@ void shuffle_commit_check(const struct shuffle_streams *st)
             const struct shuffle_outstream *out = s->streams[i];
 
             assert(out->committed_records <= out->routed_records);
-            assert(!out->has_cut_mark || has_cut);
+            assert(out->cut_mark == SHUFFLE_CUT_MARK_NONE || has_cut);
         }
     }
 }

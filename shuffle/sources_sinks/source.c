@@ -753,7 +753,7 @@ void shuffle_source_check(const struct shuffle_streams *st, const struct shuffle
         assert(out->source == source);
         assert(out->is_leaving == (i >= source->placement.sinks_count));
 
-        assert(!source->spill.is_held || !out->has_cut_mark ||
+        assert(!source->spill.is_held || out->cut_mark == SHUFFLE_CUT_MARK_NONE ||
                 out->routed_records <= out->records_before_cut);
         assert(shuffle_outstream_find(st, out->link, out->number) == out);
         routed += out->routed_records;
