@@ -79,7 +79,7 @@ static void add_source(const struct shuffle_streams *st, const struct shuffle_so
     for (size_t i = 0; i < source->streams_count; i++) {
         const struct shuffle_outstream *out = source->streams[i];
         uint64_t unconfirmed = out->routed_records - out->acked_records;
-        uint64_t waits_ms = out->no_credit_ms == 0 ? 0 : st->now_ms + 1 - out->no_credit_ms;
+        uint64_t waits_ms = stopwatch_elapsed_ms(&out->no_credit, st->now_ms);
 
         if (unconfirmed > info->unconfirmed_records) {
             info->unconfirmed_records = unconfirmed;

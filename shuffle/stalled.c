@@ -57,7 +57,7 @@ static bool describe_peer_wait(
 /* True if the source is waiting for this stream, because the stream has no credit or is ending. */
 static bool is_awaited(const struct shuffle_outstream *out)
 {
-    if (out->no_credit_ms != 0 && out->source->input.announced_bytes > 0) {
+    if (out->no_credit.is_running && out->source->input.announced_bytes > 0) {
         return true;
     }
     return out->state != SHUFFLE_OUT_DONE && out->acked_records < out->routed_records &&

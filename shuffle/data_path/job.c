@@ -400,8 +400,8 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
         return;
     }
     job->ended_count = attach->options.ended;
-    if (sink->mode->is_exactly_once && before.evicted_ms != 0 && job->want == before.want &&
-            st->now_ms < before.evicted_ms + SHUFFLE_REATTACH_MS) {
+    if (sink->mode->is_exactly_once && before.evicted.is_running && job->want == before.want &&
+            st->now_ms < before.evicted.started_ms + SHUFFLE_REATTACH_MS) {
         job->first_epoch = before.first_epoch;
         job->ended_count = MAX(job->ended_count, before.ended_count);
         job->may_lack_sources = job->had_running_source || !has_enough_sources(job) ||
@@ -472,7 +472,7 @@ void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all
 void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     if (sink->stage->job.listed == NULL) {
-        sink->stage->job.evicted_ms = st->now_ms + 1;
+        stopwatch_start(&sink->stage->job.evicted, st->now_ms);
     }
 }
 

@@ -4,6 +4,7 @@
  * An at-most-once sink has no job, but uses the same counts to find the end of its input. */
 #pragma once
 
+#include "base/stopwatch.h"
 #include "shuffle/tables/name_list.h"
 #include "shuffle/wire/job_names.h"
 
@@ -63,8 +64,7 @@ struct shuffle_job {
     /* The sources whose loss a sink of this node has seen, as in shuffle/tables/unfinished.h. */
     struct shuffle_names lost_sources;
 
-    /* When the previous sink was evicted, plus 1. It is 0 once a sink has attached. */
-    uint64_t evicted_ms;
+    struct stopwatch evicted; /* Runs from the eviction of a sink until the next sink attaches. */
     /* NULL, or an array with an entry for each fixed partition. */
     struct shuffle_suspended_run *suspended_runs;
 };

@@ -298,14 +298,14 @@ bool shuffle_outstream_take_back(
 static void end_credit_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     struct shuffle_stage *stage = out->source->stage;
-    uint64_t for_ms = st->now_ms + 1 - out->no_credit_ms;
+    uint64_t for_ms = stopwatch_elapsed_ms(&out->no_credit, st->now_ms);
 
-    if (out->no_credit_ms == 0) {
+    if (!out->no_credit.is_running) {
         return;
     }
     stage->without_credit_ms += for_ms;
     stage->longest_without_credit_ms = MAX(stage->longest_without_credit_ms, for_ms);
-    out->no_credit_ms = 0;
+    out->no_credit.is_running = false;
     if (out->source->is_handle) {
         shuffle_pair_add_wait(
                 shuffle_pairs_touch(&stage->pairs, out->sink.node, st->now_ms), st->now_ms, for_ms);
@@ -554,8 +554,8 @@ bool shuffle_outstream_has_credit(
 /* A handle that has reached its pace waits just as if it lacked credit, and is reported alike. */
 static void note_pace_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
-    if (out->pace_limit != 0 && out->sent_bytes >= out->pace_limit && out->no_credit_ms == 0) {
-        out->no_credit_ms = st->now_ms + 1;
+    if (out->pace_limit != 0 && out->sent_bytes >= out->pace_limit) {
+        stopwatch_start(&out->no_credit, st->now_ms);
     }
 }
 
@@ -605,9 +605,7 @@ static void begin_credit_wait(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
     ask_for_credit(st, out, bytes);
-    if (out->no_credit_ms == 0) {
-        out->no_credit_ms = st->now_ms + 1;
-    }
+    stopwatch_start(&out->no_credit, st->now_ms);
 }
 
 void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out)

@@ -15,6 +15,7 @@
 #pragma once
 
 #include "base/frames/block.h"
+#include "base/stopwatch.h"
 #include "shuffle/wire/wire.h"
 
 struct block_list;
@@ -113,9 +114,7 @@ struct shuffle_outstream {
         struct block *last;
         struct block *merged; /* the block into which later ones are merged next, or NULL */
     } kept;
-    /* The time at which the wait for credit began, plus 1. It is 0 while the stream is not
-     * waiting. */
-    uint64_t no_credit_ms;
+    struct stopwatch no_credit; /* Runs while the stream waits for credit. */
     uint64_t connect_deadline_ms;
     uint64_t retry_ms; /* when OPEN is repeated to a node that lacked memory, or 0 */
     uint64_t records_before_cut; /* the number of records before the running cut */

@@ -15,6 +15,7 @@
  * tests/layers/owners.py enforces that. */
 #pragma once
 
+#include "base/stopwatch.h"
 #include "shuffle/data_path/mode.h"
 #include "shuffle/data_path/outstream.h"
 #include "shuffle/data_path/programs.h"
@@ -74,7 +75,7 @@ struct shuffle_source_opening {
     /* The node of a sink whose job does not list the source's name, or 0. An established source
      * with such a sink is *unlisted* (open_send.h). */
     uint64_t unlisted_at;
-    uint64_t asked_ms; /* when the node was asked for a placement, plus 1; 0 if it was not */
+    struct stopwatch asked; /* Runs while the source waits for its node to choose a placement. */
     uint8_t *hint; /* the memory of `hint_sinks` */
     struct shuffle_wire_sinks hint_sinks; /* the placement that the latest refusal suggested */
     char obstacle[192]; /* why the latest attempt failed; may be empty */
@@ -104,7 +105,7 @@ struct shuffle_source_name {
     struct shuffle_positions positions;
     uint64_t reported_positions; /* how many positions the client has reported in total */
     uint64_t request_ms; /* when the name is requested next */
-    uint64_t waiting_ms; /* when it was first requested, plus 1; 0 before that */
+    struct stopwatch waiting; /* Starts when the name is first requested. */
 };
 
 /* How the sinks learn where the latest cut divides a source's streams. The quiet sources of a stage

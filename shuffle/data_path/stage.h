@@ -6,6 +6,7 @@
  * oldest that has no client. */
 #pragma once
 
+#include "base/stopwatch.h"
 #include "shuffle/data_path/job_state.h"
 #include "shuffle/tables/member_table.h"
 #include "shuffle/tables/pairs.h"
@@ -29,7 +30,7 @@ struct shuffle_stage_demand {
     uint64_t committed_bytes; /* the stage's `bytes_in` at its commit */
     uint64_t committed_ms; /* when that cut was committed */
     uint64_t load_pause_ms; /* the pause that its size has earned */
-    uint64_t pending_ms; /* when uncommitted records were first seen after that commit, plus 1 */
+    struct stopwatch pending; /* Starts at the first uncommitted records after that commit. */
     uint64_t requested_ms; /* when a commit of this stage was last requested */
     uint64_t repeat_ms; /* the delay until that request is repeated; 0 once it has been served */
     uint64_t announce_ms; /* when the leader is next told that records are waiting */

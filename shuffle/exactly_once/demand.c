@@ -308,7 +308,7 @@ static uint64_t stage_due_ms(const struct demand *d)
         return 0;
     }
     if (d->interval_ms > SHUFFLE_DEFAULT_INTERVAL_MS) {
-        return timing->pending_ms - 1 + d->interval_ms;
+        return timing->pending.started_ms + d->interval_ms;
     }
     return MAX(timing->cut_ms + d->interval_ms, timing->committed_ms + pause_ms(d));
 }
@@ -336,9 +336,7 @@ static void request_stage_if_due(struct shuffle_streams *st, const struct demand
     struct shuffle_stage_demand *timing = &d->stage->demand;
     bool is_in_cut = shuffle_cut_is_undecided(cut) && shuffle_cut_includes(cut, d->stage);
 
-    if (timing->pending_ms == 0) {
-        timing->pending_ms = st->now_ms + 1;
-    }
+    stopwatch_start(&timing->pending, st->now_ms);
     if (is_in_cut && shuffle_cut_is_running(cut)) {
         return;
     }

@@ -60,9 +60,7 @@ bool shuffle_named_may_open(struct shuffle_streams *st, struct shuffle_source *s
     if (source->name.text[0] == '\0' || source->name.is_granted) {
         return !is_finishing(source);
     }
-    if (source->name.waiting_ms == 0) {
-        source->name.waiting_ms = st->now_ms + 1;
-    }
+    stopwatch_start(&source->name.waiting, st->now_ms);
     if (st->now_ms >= source->name.request_ms) {
         source->name.request_ms = st->now_ms + REPEAT_MS;
         (void)snprintf(text, sizeof(text), "%s%s", source->stage->name, source->name.text);
@@ -298,7 +296,7 @@ void shuffle_streams_set_name_wait_reason(struct shuffle_streams *st, uint64_t n
             continue;
         }
         s->name.is_standby = is_standby && !s->name.is_granted;
-        if (now_ms >= s->name.waiting_ms + NOTIFY_MS) {
+        if (now_ms >= s->name.waiting.started_ms + NOTIFY_MS) {
             shuffle_open_send_notify(st, s, why);
         }
     }

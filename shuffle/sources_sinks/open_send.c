@@ -520,7 +520,7 @@ void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source
 static void open_first_streams(struct shuffle_streams *st, struct shuffle_source *source,
         const struct shuffle_wire_sinks *sinks)
 {
-    source->opening.asked_ms = 0;
+    source->opening.asked.is_running = false;
     shuffle_open_send_replace(st, source, sinks);
     shuffle_source_enter(source, SHUFFLE_SOURCE_OPENING);
     notify_opening(st, source);
@@ -559,18 +559,18 @@ static void ask_node_to_place(struct shuffle_streams *st, struct shuffle_source 
             .count = source->want};
     struct shuffle_reason why;
 
-    if (source->opening.asked_ms == 0) {
-        source->opening.asked_ms = st->now_ms + 1;
+    if (!source->opening.asked.is_running) {
+        stopwatch_start(&source->opening.asked, st->now_ms);
         shuffle_actions_push(&st->actions, &action, action.stage);
         want_links(st, live);
     }
-    if (st->now_ms >= source->opening.asked_ms + ASK_NOTIFY_MS) {
+    if (st->now_ms >= source->opening.asked.started_ms + ASK_NOTIFY_MS) {
         (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING, 0,
                 "waiting for the other nodes to report their sinks of stage %s",
                 source->stage->name);
         shuffle_open_send_notify(st, source, &why);
     } else {
-        shuffle_streams_arm(st, source->opening.asked_ms + ASK_NOTIFY_MS);
+        shuffle_streams_arm(st, source->opening.asked.started_ms + ASK_NOTIFY_MS);
     }
 }
 
@@ -606,7 +606,7 @@ static void open_partitions(struct shuffle_streams *st, struct shuffle_source *s
         open_first_streams(st, source, placed);
         return;
     }
-    source->opening.asked_ms = 0;
+    source->opening.asked.is_running = false;
     if (!shuffle_stage_why_waiting(st, source->stage, &why)) {
         (void)shuffle_reason_set(&why, SHUFFLE_WAIT_OPENING, 0,
                 "waiting for the cluster to place the partitions of stage %s", source->stage->name);
@@ -647,7 +647,7 @@ static void wait_for_return(struct shuffle_streams *st, struct shuffle_source *s
 {
     struct shuffle_reason why;
 
-    source->opening.asked_ms = 0;
+    source->opening.asked.is_running = false;
     shuffle_streams_emit(
             st, &(struct shuffle_streams_action){.type = SHUFFLE_STREAMS_RETURN_WANTED});
     if (shuffle_stage_why_no_epochs(st, source->stage, &why)) {
@@ -738,11 +738,11 @@ void shuffle_open_send_on_placed(struct shuffle_streams *st, struct shuffle_sour
     const struct shuffle_excluded none = {0};
     struct shuffle_wire_sinks live;
 
-    if (source->state != SHUFFLE_SOURCE_WAITING || source->opening.asked_ms == 0 ||
+    if (source->state != SHUFFLE_SOURCE_WAITING || !source->opening.asked.is_running ||
             shuffle_partitions_of(&st->partitions, bytes_text(source->stage->name)) != NULL) {
         return;
     }
-    source->opening.asked_ms = 0;
+    source->opening.asked.is_running = false;
     if (sinks == NULL) {
         live = shuffle_open_send_list_sinks(st, bytes_text(source->stage->name), &none);
         if (shuffle_wire_sinks_count(&live) >= source->want) {

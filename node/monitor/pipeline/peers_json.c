@@ -38,7 +38,7 @@ static void write_stream(
     const struct shuffle_pair *known =
             shuffle_pairs_find(&out->source->stage->pairs, out->sink.node);
     struct shuffle_pair pair = known == NULL ? (struct shuffle_pair){.node = 0} : *known;
-    uint64_t waiting_ms = out->no_credit_ms == 0 ? 0 : n->now_ms + 1 - out->no_credit_ms;
+    uint64_t waiting_ms = stopwatch_elapsed_ms(&out->no_credit, n->now_ms);
 
     json_add_number(add_receiver(row, out->sink.node), "wait_percent",
             shuffle_pair_wait_percent(pair, n->now_ms, waiting_ms));
