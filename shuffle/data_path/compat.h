@@ -10,7 +10,7 @@
 static inline bool shuffle_compat_lacks_hashes(
         const struct shuffle_streams *st, const struct shuffle_mode *mode, uint64_t node)
 {
-    return mode->old_releases_lack_hashes && shuffle_members_is_old_release(&st->members, node);
+    return !mode->is_exactly_once && shuffle_members_is_old_release(&st->members, node);
 }
 
 /* True if the node understands a MARK that carries a CSV header. Releases 0.1 and 0.2 would mistake
@@ -25,7 +25,7 @@ static inline bool shuffle_compat_accepts_header(const struct shuffle_streams *s
 static inline bool shuffle_compat_can_share(
         const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
 {
-    if (sink->mode->numbers_workers) {
+    if (sink->mode->is_exactly_once) {
         return sink->workers != NULL && shuffle_role_is_worker(attach->role);
     }
     return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;

@@ -43,24 +43,12 @@ struct shuffle_mode {
      * be waiting for the memory that only the cut's outcome can free. */
     bool cut_includes_spill;
 
-    /* A source's client is sent GRANT on attaching even if the sinks accept no large records. */
-    bool always_grants;
-
     /* Workers receive a CSV header only in a HEADER frame, and never as a record. */
     bool sends_header_separately;
-
-    /* Workers attach with a role of their own, and are told their number. */
-    bool numbers_workers;
-
-    /* A worker may still join while the sink's run is ending. */
-    bool admits_late_workers;
 
     /* Keys move between workers only when all delivered records are committed. Otherwise they move
      * as soon as all delivered records are acknowledged. */
     bool moves_keys_between_epochs;
-
-    /* Earlier releases cannot send or receive the hashes of keys in this mode. See compat.h. */
-    bool old_releases_lack_hashes;
 
     /* The code in the FAIL that a sink's node sends to a source that it has given up. */
     enum shuffle_fail_code lost_source_code;

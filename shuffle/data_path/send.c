@@ -126,7 +126,7 @@ static void notify_record_max(struct shuffle_streams *st, const struct shuffle_s
     for (size_t i = 0; i < source->placement.sinks_count; i++) {
         grant.record_max = MIN(grant.record_max, source->streams[i]->record_max);
     }
-    if (grant.record_max > 0 || source->mode->always_grants) {
+    if (grant.record_max > 0 || source->mode->is_exactly_once) {
         shuffle_notify(st, source->program.client, SHUFFLE_TAG_GRANT, &grant);
     }
 }

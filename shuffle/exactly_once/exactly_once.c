@@ -170,10 +170,7 @@ const struct shuffle_mode shuffle_exactly_once = {
         .retains_records = true,
         .is_placed_by_epochs = true,
         .ends_with_commit = true,
-        .always_grants = true,
         .sends_header_separately = true,
-        .numbers_workers = true,
-        .admits_late_workers = true,
         .moves_keys_between_epochs = true,
         /* The sink keeps what is committed, so the source must not send it to another sink. */
         .lost_source_code = SHUFFLE_FAIL_SOURCE_LOST,

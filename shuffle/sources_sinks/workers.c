@@ -118,7 +118,7 @@ bool shuffle_workers_why_refused(const struct shuffle_streams *st, const struct 
         return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "node %llu already has a sink of %s", node, stage);
     }
-    if (!sink->mode->admits_late_workers && shuffle_sink_is_ending(sink)) {
+    if (!sink->mode->is_exactly_once && shuffle_sink_is_ending(sink)) {
         return shuffle_reason_set(why, SHUFFLE_REFUSED_OTHER_SINK, node,
                 "node %llu already has a sink of %s, which is writing its last records", node,
                 stage);
@@ -184,7 +184,7 @@ static void greet(
 {
     uint32_t client = worker->program.client;
 
-    if (sink->mode->numbers_workers) {
+    if (sink->mode->is_exactly_once) {
         shuffle_notify(st, client, SHUFFLE_TAG_WORKER,
                 &(struct shuffle_wire_worker){.number = worker->number});
     }
