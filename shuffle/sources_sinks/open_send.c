@@ -19,6 +19,7 @@
 #include "shuffle/data_path/stage.h"
 #include "shuffle/peers/direct.h"
 #include "shuffle/peers/handle.h"
+#include "shuffle/sources_sinks/latest_placement.h"
 #include "shuffle/sources_sinks/named_source.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/source.h"
@@ -242,76 +243,6 @@ struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_stre
     return (struct shuffle_wire_sinks){.packed = writer_bytes(&w)};
 }
 
-/* Returns the member's published placement of that stage, or NULL. */
-static const struct shuffle_member_placement *placement_of(
-        const struct shuffle_member_entry *entry, struct bytes stage)
-{
-    for (size_t i = 0; i < entry->facts.placements_count; i++) {
-        if (bytes_equal(entry->facts.placements[i].stage, stage)) {
-            return &entry->facts.placements[i];
-        }
-    }
-    return NULL;
-}
-
-/* True if every sink in `sinks` is also in `present`. */
-static bool are_present(
-        const struct shuffle_wire_sinks *sinks, const struct shuffle_wire_sinks *present)
-{
-    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
-        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
-
-        if (!shuffle_wire_has_sink(present, &id)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Replaces `sinks` if all sinks of `found` are present and its epoch is
- * later. */
-static void take_if_newer(const struct shuffle_wire_sinks *present,
-        const struct shuffle_wire_sinks *found, struct shuffle_wire_sinks *sinks)
-{
-    bool is_newer = sinks->packed.size == 0 || found->epoch > sinks->epoch;
-
-    if (is_newer && found->packed.size > 0 && (present == NULL || are_present(found, present))) {
-        *sinks = *found;
-    }
-}
-
-/* Replaces `sinks` with the newest placement of the stage's local at-most-once sources, if that is
- * newer. */
-static void find_own_latest(const struct shuffle_stage *stage,
-        const struct shuffle_wire_sinks *present, struct shuffle_wire_sinks *sinks)
-{
-    for (const struct shuffle_source *s = stage->sources; s != NULL; s = s->next_of_stage) {
-        if (!s->mode->is_placed_by_epochs && shuffle_source_is_established(s) &&
-                !shuffle_source_is_direct(s)) {
-            struct shuffle_wire_sinks own = shuffle_placement_sinks(&s->placement);
-
-            take_if_newer(present, &own, sinks);
-        }
-    }
-}
-
-void shuffle_open_send_find_latest_placement(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, const struct shuffle_wire_sinks *present,
-        struct shuffle_wire_sinks *sinks)
-{
-    struct bytes name = bytes_text(stage->name);
-
-    find_own_latest(stage, present, sinks);
-    for (size_t i = 0; i < st->members.count; i++) {
-        const struct shuffle_member_entry *entry = &st->members.items[i];
-        const struct shuffle_member_placement *place = placement_of(entry, name);
-
-        if (place != NULL && shuffle_members_is_usable(entry)) {
-            take_if_newer(present, &place->sinks, sinks);
-        }
-    }
-}
-
 /* Stores a copy of the placement that a refusal has suggested, for the next attempt. */
 static void keep_hint(struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
 {
@@ -344,7 +275,7 @@ void shuffle_open_send_publish(struct shuffle_streams *st, const struct shuffle_
             .type = SHUFFLE_STREAMS_PUBLISH_PLACEMENT, .stage = bytes_text(stage->name)};
     struct writer w = writer_of(st->scratch, st->scratch_capacity);
 
-    find_own_latest(stage, NULL, &action.sinks);
+    shuffle_latest_placement_find_local(stage, NULL, &action.sinks);
     action.has_placement = action.sinks.packed.size > 0;
     writer_put(&w, action.stage);
     writer_put(&w, action.sinks.packed);
@@ -532,7 +463,7 @@ static void choose_placement(struct shuffle_streams *st, struct shuffle_source *
 {
     struct shuffle_wire_sinks sinks = {0};
 
-    shuffle_open_send_find_latest_placement(st, source->stage, live, &sinks);
+    shuffle_latest_placement_find(st, source->stage, live, &sinks);
     open_first_streams(st, source, sinks.packed.size > 0 ? &sinks : live);
 }
 
@@ -715,8 +646,8 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
                                 "stage's sinks are at-most-once (no --commit-to)"});
         return;
     }
-    take_if_newer(&live, &source->opening.hint_sinks, &sinks);
-    find_own_latest(source->stage, &live, &sinks);
+    shuffle_latest_placement_update(&live, &source->opening.hint_sinks, &sinks);
+    shuffle_latest_placement_find_local(source->stage, &live, &sinks);
     if (sinks.packed.size > 0) {
         open_first_streams(st, source, &sinks);
     } else if (st->options.asks_for_placement) {

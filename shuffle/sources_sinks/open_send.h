@@ -58,13 +58,6 @@ bool shuffle_open_send_why_unlisted(const struct shuffle_streams *st,
 struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_streams *st,
         struct bytes stage, const struct shuffle_excluded *excluded);
 
-/* Replaces `sinks` with the newest placement that an established source of the stage uses, if that
- * is newer. Unless `present` is NULL, placements with a sink that is not in `present` are
- * ignored. */
-void shuffle_open_send_find_latest_placement(const struct shuffle_streams *st,
-        const struct shuffle_stage *stage, const struct shuffle_wire_sinks *present,
-        struct shuffle_wire_sinks *sinks);
-
 /* Gives the source a placement. Streams to sinks that remain continue, streams to sinks that were
  * dropped end with MARK DRAIN, and streams to new sinks are opened. */
 void shuffle_open_send_replace(struct shuffle_streams *st, struct shuffle_source *source,

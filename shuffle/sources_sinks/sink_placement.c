@@ -8,7 +8,7 @@
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
 #include "shuffle/data_path/sink_state.h"
-#include "shuffle/sources_sinks/open_send.h"
+#include "shuffle/sources_sinks/latest_placement.h"
 #include "shuffle/sources_sinks/sink.h"
 #include "shuffle/tables/key_owners.h"
 #include "shuffle/tables/member_table.h"
@@ -150,7 +150,7 @@ bool shuffle_sink_is_late(const struct shuffle_streams *st, struct shuffle_sink 
             sink->placement.is_removed) {
         return false;
     }
-    shuffle_open_send_find_latest_placement(st, sink->stage, NULL, &latest);
+    shuffle_latest_placement_find(st, sink->stage, NULL, &latest);
     if (latest.packed.size == 0) {
         sink->placement.adopted_epoch = 0; /* no source uses that placement any more */
         return false;

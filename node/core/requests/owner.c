@@ -5,6 +5,7 @@
 #include "node/monitor/answers/report_json.h"
 #include "shuffle/data_path/placements.h"
 #include "shuffle/data_path/stage.h"
+#include "shuffle/sources_sinks/latest_placement.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/tables/key_owners.h"
 
@@ -36,8 +37,7 @@ static struct shuffle_wire_sinks at_most_once_sinks(const struct node *n, struct
     struct shuffle_stage unused = {0};
 
     memcpy(unused.name, name.data, name.size);
-    shuffle_open_send_find_latest_placement(
-            &n->streams, stage != NULL ? stage : &unused, &all, &in_use);
+    shuffle_latest_placement_find(&n->streams, stage != NULL ? stage : &unused, &all, &in_use);
     return in_use.packed.size > 0 ? in_use : all;
 }
 
