@@ -5,7 +5,6 @@
 #include "cli/common/show.h"
 
 struct progress;
-struct request;
 
 int cmd_request(const struct cli *cli); /* handles the commands that get a single answer */
 int cmd_members(const struct cli *cli);
@@ -15,12 +14,6 @@ int cmd_kv_set(const struct cli *cli);
 int cmd_kv_watch(const struct cli *cli);
 int cmd_keys_gen(const struct cli *cli);
 int cmd_keys_change(const struct cli *cli); /* add, use, remove, rotate */
-
-/* Sends a request on a new connection, waits for the answer, and checks it with answer_has_field
- * for `field`. On success, returns 0 and the caller closes the client. Otherwise prints a message
- * and returns the exit code. */
-int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
-        uint64_t deadline_ms, struct client *client, struct client_answer *answer);
 
 /* Shows what a command is waiting for, and pauses briefly before the command repeats its
  * request. Returns false once the deadline has passed. */

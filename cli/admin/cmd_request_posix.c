@@ -107,40 +107,6 @@ static void print_json(struct bytes json)
     (void)fputc('\n', stdout);
 }
 
-static int fail_call(const struct cli *cli, int rc, const struct error *err)
-{
-    if (rc == CLIENT_TIMED_OUT) {
-        return cmd_timed_out(cli);
-    }
-    if (cli->verb == CLI_LEAVE) {
-        return cmd_fail(CLI_EXIT_FAILURE, "%s, so it may not have shut down cleanly", err->text);
-    }
-    return cmd_fail(rc == ERR_DENIED ? CLI_EXIT_FAILURE : CLI_EXIT_NO_NODE, "%s", err->text);
-}
-
-int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
-        uint64_t deadline_ms, struct client *client, struct client_answer *answer)
-{
-    struct error err;
-    int code = cmd_connect(cli, deadline_ms, client);
-    int rc;
-
-    if (code != CLI_EXIT_DONE) {
-        return code;
-    }
-    client_call(client, request);
-    rc = cmd_await_answer(cli, client, deadline_ms, answer, &err);
-    if (rc != 0) {
-        code = fail_call(cli, rc, &err);
-    } else if (!answer_has_field(answer->json, field)) {
-        code = cmd_fail_answer(answer);
-    }
-    if (code != CLI_EXIT_DONE) {
-        client_close(client);
-    }
-    return code;
-}
-
 static void warn_of_recovery(const struct client_answer *answer)
 {
     struct json_object *json = json_parse(answer->json);

@@ -13,6 +13,7 @@
 
 struct client;
 struct client_answer;
+struct request;
 
 enum {
     CMD_GRACE_MS = 2000, /* time allowed for a starting node to open its socket */
@@ -62,6 +63,12 @@ int cmd_timed_out(const struct cli *cli);
  * CMD_GRACE_MS. If the node accepts no connection, every command retries until the
  * deadline. */
 int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *client);
+
+/* Sends a request on a new connection, waits for the answer, and checks it with answer_has_field
+ * for `field`. On success, returns 0 and the caller closes the client. Otherwise prints a message
+ * and returns the exit code. */
+int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
+        uint64_t deadline_ms, struct client *client, struct client_answer *answer);
 
 /* Works like client_wait_full_answer, but reports a wait that lasts longer than CMD_REPORT_MS. */
 int cmd_await_answer(const struct cli *cli, struct client *client, uint64_t deadline_ms,

@@ -1,0 +1,198 @@
+/* Connects a command to its node, sends a request and waits for the answer. */
+#include "cli/common/cmd.h"
+
+#include <poll.h>
+
+#include "api/client_posix.h"
+#include "base/deadline.h"
+#include "base/text/format.h"
+#include "base/text/read_json.h"
+#include "cli/common/progress_posix.h"
+#include "cli/common/settings_posix.h"
+#include "cli/common/show.h"
+#include "cli/common/start_hint_posix.h"
+
+/* Describes the event that a command was waiting for, or returns NULL if it only waits for an
+ * answer. */
+static const char *missing_event(const struct cli *cli)
+{
+    switch (cli->verb) {
+    case CLI_LEAVE:
+        return "the node has not shut down yet";
+    case CLI_BARRIER:
+        return "the checkpoint has not finished";
+    case CLI_FORGET_SOURCE:
+        return "the cluster has not committed the removal (see weft info)";
+    case CLI_FORGET_PARTITION:
+    case CLI_FORGET_STAGE:
+        return "the cluster has not committed the change (see weft info)";
+    case CLI_FORGET_NODE:
+        return "the cluster has not confirmed the new voters (see weft info)";
+    case CLI_KV_WATCH:
+        return "stopped watching";
+    case CLI_SEND:
+    case CLI_PIPE:
+        return "the source was not attached";
+    case CLI_RECV:
+        return "the sink was not attached";
+    default:
+        if (cli->flag[CLI_WAIT].given) {
+            return "too few members are live and active";
+        }
+        return cli->flag[CLI_WAIT_VOTERS].given ? "too few voters are present" : NULL;
+    }
+}
+
+int cmd_fail_answer(const struct client_answer *answer)
+{
+    struct json_object *json = json_parse(answer->json);
+    struct bytes error = json_text(json, "error");
+    int exit = answer->exit;
+
+    if (exit == 0 || error.size == 0) {
+        exit = cmd_fail(CLI_EXIT_NO_NODE, "cannot parse the answer: the program at this socket is "
+                                          "not a compatible Weft node");
+    } else {
+        (void)cmd_fail(exit, "%.*s", (int)error.size, (const char *)error.data);
+    }
+    json_close(json);
+    return exit;
+}
+
+int cmd_timed_out(const struct cli *cli)
+{
+    const char *text =
+            cli->flag[CLI_TIMEOUT].given ? cli->flag[CLI_TIMEOUT].text : "the default timeout";
+    const char *event = missing_event(cli);
+
+    if (event == NULL) {
+        return cmd_fail(CLI_EXIT_NO_NODE,
+                "the node did not answer within %s; it may be paused or overloaded", text);
+    }
+    return cmd_fail(CLI_EXIT_TIMED_OUT, "%s (timed out after %s)", event, text);
+}
+
+/* While a socket is being created its permissions may be wrong too, so ERR_DENIED is
+ * retried for CMD_GRACE_MS. */
+static uint64_t retry_until_ms(
+        const struct cli *cli, int rc, uint64_t began_ms, uint64_t deadline_ms)
+{
+    bool has_timeout = cli->flag[CLI_TIMEOUT].given;
+    uint64_t until_ms = began_ms;
+
+    if (rc == CLIENT_BUSY || (has_timeout && rc == ERR_NOT_FOUND)) {
+        return deadline_ms;
+    }
+    if (has_timeout || cli_waits_for_cluster(cli)) {
+        until_ms += CMD_GRACE_MS;
+    }
+    return until_ms < deadline_ms ? until_ms : deadline_ms;
+}
+
+/* Reports, only once, that the command is still waiting for its node. */
+static void report_wait(const struct cli *cli, int rc, const struct error *err, uint64_t waited_ms,
+        bool *is_reported)
+{
+    if (waited_ms >= CMD_REPORT_MS && !*is_reported && !cli->flag[CLI_QUIET].given) {
+        cmd_notice("%s; still trying",
+                rc == CLIENT_BUSY ? "the node is not accepting connections" : err->text);
+        *is_reported = true;
+    }
+}
+
+int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *client)
+{
+    uint64_t began_ms = client_now_ms();
+    char path[CONF_SOCKET_BYTES];
+    char waited[FORMAT_TEXT_BYTES];
+    struct error err;
+    char hint[START_HINT_BYTES] = "";
+    bool is_reported = false;
+    int rc = settings_socket(cli, path);
+
+    if (rc != CLI_EXIT_DONE) {
+        return rc;
+    }
+    while ((rc = client_connect(client, path, &err)) != 0 &&
+            client_remaining_ms(retry_until_ms(cli, rc, began_ms, deadline_ms)) != 0) {
+        report_wait(cli, rc, &err, client_now_ms() - began_ms, &is_reported);
+        (void)poll(NULL, 0, CMD_RETRY_MS);
+    }
+    if (rc == 0) {
+        if (is_reported) {
+            cmd_notice("connected to the node");
+        }
+        return CLI_EXIT_DONE;
+    }
+    if (rc == CLIENT_BUSY) {
+        return cmd_timed_out(cli);
+    }
+    if (rc == ERR_NOT_FOUND) {
+        (void)start_hint(cli, path, hint);
+    }
+    if (!cli->flag[CLI_TIMEOUT].given) {
+        return cmd_fail(CLI_EXIT_NO_NODE, "%s%s", err.text, hint);
+    }
+    return cmd_fail(CLI_EXIT_NO_NODE, "%s%s (waited %s)", err.text, hint,
+            format_ms(client_now_ms() - began_ms, waited));
+}
+
+int cmd_await_answer(const struct cli *cli, struct client *client, uint64_t deadline_ms,
+        struct client_answer *answer, struct error *err)
+{
+    struct progress progress = {.is_wanted = !cli->flag[CLI_QUIET].given};
+    const char *event = missing_event(cli);
+    uint64_t began_ms = client_now_ms();
+    uint64_t report_ms = began_ms + CMD_REPORT_MS;
+    char socket[CONF_SOCKET_BYTES];
+    struct error sentence;
+
+    (void)error_set(
+            &sentence, 0, "still waiting: %s", event != NULL ? event : "no answer has arrived");
+    progress_wait(&progress, began_ms, bytes_text(sentence.text));
+    for (;;) {
+        int rc = client_wait_full_answer(
+                client, deadline_earlier(deadline_ms, report_ms), answer, err);
+
+        if (rc != CLIENT_TIMED_OUT || deadline_ms <= report_ms) {
+            return rc;
+        }
+        progress.socket = settings_peek_socket(cli, socket);
+        progress_tick(&progress, client_now_ms());
+        report_ms = client_now_ms() + PROGRESS_LONG_MS;
+    }
+}
+
+static int fail_call(const struct cli *cli, int rc, const struct error *err)
+{
+    if (rc == CLIENT_TIMED_OUT) {
+        return cmd_timed_out(cli);
+    }
+    if (cli->verb == CLI_LEAVE) {
+        return cmd_fail(CLI_EXIT_FAILURE, "%s, so it may not have shut down cleanly", err->text);
+    }
+    return cmd_fail(rc == ERR_DENIED ? CLI_EXIT_FAILURE : CLI_EXIT_NO_NODE, "%s", err->text);
+}
+
+int cmd_ask(const struct cli *cli, const struct request *request, const char *field,
+        uint64_t deadline_ms, struct client *client, struct client_answer *answer)
+{
+    struct error err;
+    int code = cmd_connect(cli, deadline_ms, client);
+    int rc;
+
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    client_call(client, request);
+    rc = cmd_await_answer(cli, client, deadline_ms, answer, &err);
+    if (rc != 0) {
+        code = fail_call(cli, rc, &err);
+    } else if (!answer_has_field(answer->json, field)) {
+        code = cmd_fail_answer(answer);
+    }
+    if (code != CLI_EXIT_DONE) {
+        client_close(client);
+    }
+    return code;
+}
