@@ -29,9 +29,6 @@ static inline const union MHD_ConnectionInfo *admin_call_info(
     return call->self->mhd.get_connection_info(call->connection, type);
 }
 
-/* Suspends the connection until the node has an answer or an event for it. */
-void admin_call_suspend(struct admin_call *call);
-
 /* The request handler for libmicrohttpd. It is called with the request's headers, with each part
  * of its body, at the end of the request, and when a suspended connection is resumed. */
 enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, const char *path,

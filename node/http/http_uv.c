@@ -26,12 +26,6 @@ static uint64_t now_ms(const struct admin_http *self)
 
 /* --- connections --- */
 
-void admin_call_suspend(struct admin_call *call)
-{
-    call->is_suspended = true;
-    call->self->mhd.suspend_connection(call->connection);
-}
-
 static void on_again(uv_timer_t *timer);
 
 /* Schedules another run of libmicrohttpd. By itself it does not notice that a connection was

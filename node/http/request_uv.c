@@ -16,6 +16,13 @@ static uint64_t now_ms(const struct admin_call *call)
     return uv_now(call->self->loop);
 }
 
+/* Suspends the connection until the node has an answer or an event for it. */
+static void suspend_call(struct admin_call *call)
+{
+    call->is_suspended = true;
+    call->self->mhd.suspend_connection(call->connection);
+}
+
 static const char *header(const struct admin_call *call, const char *name)
 {
     return call->self->mhd.lookup_connection_value(call->connection, MHD_HEADER_KIND, name);
@@ -105,7 +112,7 @@ static ssize_t read_answer(void *owner, uint64_t at, char *out, size_t size)
         return MHD_CONTENT_READER_END_WITH_ERROR;
     }
     call->deadline_ms = now_ms(call) + ADMIN_PING_MS;
-    admin_call_suspend(call);
+    suspend_call(call);
     return 0;
 }
 
@@ -325,7 +332,7 @@ static enum MHD_Result submit(struct admin_call *call, const char *path)
     if (call->answer.is_stream) {
         return respond_answer(call);
     }
-    admin_call_suspend(call);
+    suspend_call(call);
     return MHD_YES;
 }
 
@@ -424,6 +431,6 @@ enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, co
         return respond_error(call, MHD_HTTP_SERVICE_UNAVAILABLE,
                 "the node does not have enough memory for the answer");
     }
-    admin_call_suspend(call);
+    suspend_call(call);
     return MHD_YES;
 }
