@@ -8,7 +8,10 @@
  * - A sentence from such a release arrives without a code, so we must derive the code from its
  *   words. This is the only file that does so. Call it only if the peer has sent no code.
  *
- * The Python client has its own counterpart, _legacy_texts.py. */
+ * The words for a full disk, for the limit of a sink and for other columns are also part of the
+ * current protocol: nodes of every release search for them.
+ *
+ * The Python client has its own counterpart, _protocol/legacy_texts.py. */
 #pragma once
 
 #include "shuffle/wire/reason.h"
@@ -26,7 +29,7 @@
 #define SHUFFLE_LEGACY_NO_SINK "no node has one"
 #define SHUFFLE_LEGACY_CANNOT_STORE "cannot store records"
 
-/* A legacy node reports a full disk if the disk error of a sink contains these words. */
+/* A node reports a full disk if the disk error of a sink contains these words. */
 #define SHUFFLE_LEGACY_DISK_FULL "is full"
 
 /* The status of a sink contains these words while it is detached at the limit of its size. */

@@ -15,6 +15,7 @@
 #include "clients/c/sources_sinks/sink_posix.h"
 #include "clients/c/stream_posix.h"
 #include "clients/c/thread_posix.h"
+#include "shuffle/wire/legacy_texts.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -272,8 +273,8 @@ static void explain_detached(const struct batch_sink *s, struct error *why)
 
     if (s->is_at_limit) {
         (void)error_set(why, 0,
-                "the sink is detached, because its unprocessed batches have reached the limit of "
-                "%s in %.300s",
+                "the sink is detached, because its unprocessed batches " SHUFFLE_LEGACY_AT_LIMIT
+                " %s in %.300s",
                 format_bytes(atomic_load(&s->max_bytes), limit), s->path);
     } else {
         (void)error_set(why, 0, "the sink is detached, because the disk that holds %.300s is full",
