@@ -153,7 +153,6 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.budget = &n->budget;
     streams.seed = n->options.seed + NODE_SEED_OFFSET_STREAMS;
     streams.can_commit = n->options.checkpoint.has_disk;
-    streams.asks_for_placement = true;
     streams.names = &n->commit.decided.named_sources;
     streams.unfinished = &n->commit.decided.unfinished;
     streams.find_job_title = node_find_job_title;

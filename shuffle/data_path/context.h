@@ -38,7 +38,6 @@ struct shuffle_streams_options {
     uint64_t align_timeout_ms; /* how long the marks of an unannounced cut are kept */
     uint32_t streams_max; /* the limit on incoming streams */
     bool can_commit; /* the node takes part in commits */
-    bool asks_for_placement; /* sources ask the node for a placement instead of choosing one */
     bool allows_partial_jobs; /* a job may succeed although one of its sources has not finished */
     bool allows_mixed_jobs; /* A job that lists its sources also accepts other names. */
     /* Returns the title of the job that runs at a stage, or no bytes. The function may be NULL. */

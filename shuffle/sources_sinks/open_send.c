@@ -650,10 +650,8 @@ void shuffle_open_send_try(struct shuffle_streams *st, struct shuffle_source *so
     shuffle_latest_placement_find_local(source->stage, &live, &sinks);
     if (sinks.packed.size > 0) {
         open_first_streams(st, source, &sinks);
-    } else if (st->options.asks_for_placement) {
-        ask_node_to_place(st, source, &live);
     } else {
-        choose_placement(st, source, &live);
+        ask_node_to_place(st, source, &live);
     }
 }
 

@@ -200,7 +200,7 @@ static bool why_sink_waits(
         sink->status.late_ms = 0;
         return false;
     }
-    if (st->options.asks_for_placement && !has_waited_long(st, sink)) {
+    if (!has_waited_long(st, sink)) {
         return false;
     }
     return shuffle_reason_set(why, SHUFFLE_WAIT_EARLIER_SOURCES, 0,

@@ -16,6 +16,7 @@
 #include "shuffle/streams.h"
 #include "shuffle/wire/record.h"
 #include "tests/data_payload.h"
+#include "tests/unit/shuffle/self_placed.h"
 
 enum {
     CLIENT = 1, /* the source's program, or the sink's */
@@ -192,7 +193,7 @@ static void drain(struct node *node)
             act_pool(node, &from_pool);
             is_quiet = false;
         }
-        while (shuffle_streams_next(&node->streams, &from_streams)) {
+        while (self_placed_next(&node->streams, &from_streams)) {
             act_streams(node, &from_streams);
             is_quiet = false;
         }

@@ -19,6 +19,7 @@
 #include "shuffle/streams.h"
 #include "shuffle/wire/record.h"
 #include "tests/data_payload.h"
+#include "tests/unit/shuffle/self_placed.h"
 
 enum {
     SINKS = 3,
@@ -114,7 +115,7 @@ static void drain(struct bench *b, size_t n)
 {
     struct shuffle_streams_action a;
 
-    while (shuffle_streams_next(&b->nodes[n].st, &a)) {
+    while (self_placed_next(&b->nodes[n].st, &a)) {
         switch (a.type) {
         case SHUFFLE_STREAMS_FRAME:
         case SHUFFLE_STREAMS_BLOCK:

@@ -7,6 +7,7 @@
 #include "shuffle/streams.h"
 #include "shuffle/wire/record.h"
 #include "tests/fuzz/fuzz.h"
+#include "tests/unit/shuffle/self_placed.h"
 
 enum {
     SOURCE = 1,
@@ -30,7 +31,7 @@ static void drain(struct fixture *f)
 {
     struct shuffle_streams_action action;
 
-    while (shuffle_streams_next(&f->st, &action)) {
+    while (self_placed_next(&f->st, &action)) {
         block_free(action.block);
         if (action.type == SHUFFLE_STREAMS_LAMINAR) {
             shuffle_streams_on_laminar_sent(&f->st, f->now_ms, action.client, 0, "");

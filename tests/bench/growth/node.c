@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/reader.h"
 #include "bench/bench.h"
@@ -195,6 +194,7 @@ void growth_node_attach_source(
         struct growth_node *n, uint32_t client, const char *stage, uint32_t sinks)
 {
     attach(n, client, SHUFFLE_ROLE_SOURCE, stage, sinks);
+    shuffle_streams_on_placement_chosen(&n->st, 1, bytes_text(stage), NULL);
 }
 
 void growth_node_attach_sink(struct growth_node *n, uint32_t client, const char *stage)

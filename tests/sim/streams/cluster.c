@@ -109,9 +109,6 @@ void cluster_place_locally(void)
 {
     world->was_split = true;
     streams_tap.are_earlier = true;
-    for (uint64_t id = 1; id <= world->options.nodes; id++) {
-        cluster_streams(id)->options.asks_for_placement = false;
-    }
     cluster_update_members();
 }
 

@@ -434,14 +434,14 @@ CLUSTER_TEST(a_sink_outside_the_placement_is_notified_to_wait, 3)
     cluster_run(200);
     cluster_hold_gossip(true); /* node 1 does not know the next sink */
     overlooked = script_sink(3, "words", 1);
-    source = script_source(1, "words", 1, 50);
+    source = script_source(1, "words", 1, 500);
     source->pace = 1;
     cluster_run(100);
     assert_int_equal(overlooked->state, SHUFFLE_STATE_ATTACHED);
     cluster_hold_gossip(false);
-    cluster_run(50);
+    cluster_run(2050); /* A sink is notified after it has been left out for two seconds. */
     assert_int_equal(overlooked->state, SHUFFLE_STATE_WAITING);
-    cluster_run_until_closed(source, 2000);
+    cluster_run_until_closed(source, 20000);
     cluster_run(50);
     assert_int_equal(overlooked->state, SHUFFLE_STATE_ATTACHED);
 }

@@ -7,6 +7,8 @@
 #include "shuffle/wire/record.h"
 #include "tests/unit/shuffle/streams_fixture.h"
 
+#include "tests/unit/shuffle/self_placed.h"
+
 enum {
     US = 9,
     OUR_GENERATION = 900,
@@ -89,7 +91,7 @@ static void turn(struct fixture *f)
     struct shuffle_streams_action a;
 
     shuffle_streams_flush(&f->st, f->now_ms);
-    while (shuffle_streams_next(&f->st, &a)) {
+    while (self_placed_next(&f->st, &a)) {
         switch (a.type) {
         case SHUFFLE_STREAMS_FRAME:
             note_sent(f, &a);

@@ -2,6 +2,8 @@
 #include "shuffle/wire/record.h"
 #include "tests/unit/shuffle/streams_fixture.h"
 
+#include "tests/unit/shuffle/self_placed.h"
+
 enum {
     IDLE = 1000, /* sinks, and as many sources */
     SINK = 2 * IDLE + 1,
@@ -19,7 +21,7 @@ static void turn(struct fixture *f, uint64_t now_ms)
     struct shuffle_streams_action a;
 
     shuffle_streams_flush(&f->st, now_ms);
-    while (shuffle_streams_next(&f->st, &a)) {
+    while (self_placed_next(&f->st, &a)) {
         f->delivered += a.type == SHUFFLE_STREAMS_CLIENT_BLOCK ? 1 : 0;
         block_free(a.block);
     }

@@ -8,6 +8,8 @@
 #include "tests/repeat.h"
 #include "tests/unit/shuffle/streams_fixture.h"
 
+#include "tests/unit/shuffle/self_placed.h"
+
 enum {
     NODE = 1,
     WORKERS = 4, /* clients 1 to 3, and one that joins later */
@@ -133,7 +135,7 @@ static void turn(struct fixture *f)
     struct shuffle_streams_action action;
 
     shuffle_streams_flush(&f->st, ++f->now_ms);
-    while (shuffle_streams_next(&f->st, &action)) {
+    while (self_placed_next(&f->st, &action)) {
         perform(f, &action);
     }
     shuffle_streams_check(&f->st);
