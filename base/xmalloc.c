@@ -3,6 +3,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 void *xmalloc_check(void *memory)
 {
@@ -32,6 +33,11 @@ void *xcalloc(size_t count, size_t size)
 void *xrealloc(void *memory, size_t size)
 {
     return xmalloc_check(realloc(memory, at_least_one(size)));
+}
+
+void *xmemdup(const void *data, size_t size)
+{
+    return memcpy(xmalloc(size), data, size);
 }
 
 void *xreallocarray(void *memory, size_t count, size_t size)

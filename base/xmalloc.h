@@ -13,6 +13,9 @@ void *xmalloc(size_t size);
 void *xcalloc(size_t count, size_t size);
 void *xrealloc(void *memory, size_t size);
 
+/* Returns a copy of `size` bytes. `data` must not be NULL. */
+void *xmemdup(const void *data, size_t size);
+
 /* Like xrealloc for `count` items. A total size that overflows is treated as lack of memory. */
 void *xreallocarray(void *memory, size_t count, size_t size);
 

@@ -360,13 +360,13 @@ void world_write_store(
     if (action->type == NODE_STORE_COMMITS) {
         struct bytes data = action->write.data;
 
-        write.text = memcpy(xmalloc(data.size), data.data, data.size);
+        write.text = xmemdup(data.data, data.size);
         write.commits = action->write;
         write.commits.data = bytes_of(write.text, data.size);
     } else if (action->type == NODE_STORE_VALUES) {
         size_t size = strlen(action->text) + 1;
 
-        write.text = memcpy(xmalloc(size), action->text, size);
+        write.text = xmemdup(action->text, size);
     }
     begin_write(w, n, &write, syncs * n->sync_us);
 }

@@ -125,9 +125,8 @@ char *json_finish(struct json_object *document)
     const char *text = json_object_to_json_string_ext(
             document, JSON_C_TO_STRING_PLAIN | JSON_C_TO_STRING_NOSLASHESCAPE);
     size_t size = strlen(text) + 1;
-    char *copy = xmalloc(size);
+    char *copy = xmemdup(text, size);
 
-    memcpy(copy, text, size);
     (void)json_object_put(document);
     return copy;
 }

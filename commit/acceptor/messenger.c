@@ -29,7 +29,7 @@ void commit_messenger_postpone(
         p->due_ms = now_ms + COMMIT_POSTPONE_MS;
     }
     p->texts = array_grow(p->texts, p->texts_count, sizeof(*p->texts));
-    p->texts[p->texts_count++] = memcpy(xmalloc(size), c->text, size);
+    p->texts[p->texts_count++] = xmemdup(c->text, size);
 }
 
 void commit_messenger_flush(struct commit *c)
@@ -177,7 +177,7 @@ static bool encode_state_with_cache(struct commit *c)
         return false;
     }
     size = strlen(c->text) + 1;
-    cached->text = memcpy(xmalloc(size), c->text, size);
+    cached->text = xmemdup(c->text, size);
     cached->key = key;
     return true;
 }

@@ -84,7 +84,7 @@ void store_writer_queue(struct store_writer *self, const struct node_action *act
     if (action->type == NODE_STORE_COMMITS) {
         struct bytes data = action->write.data;
 
-        job->copy = memcpy(xmalloc(data.size), data.data, data.size);
+        job->copy = xmemdup(data.data, data.size);
         job->action.write.data.data = job->copy;
     } else if (action->type == NODE_STORE_VALUES) {
         job->copy = strcpy(xmalloc(strlen(action->text) + 1), action->text);

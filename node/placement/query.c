@@ -178,8 +178,7 @@ static void note_in_force(struct placement_query *query, const struct shuffle_wi
         }
     }
     if (query->in_force_count < PLACEMENT_IN_FORCE_MAX) {
-        copy = xmalloc(sinks->packed.size);
-        memcpy(copy, sinks->packed.data, sinks->packed.size);
+        copy = xmemdup(sinks->packed.data, sinks->packed.size);
         query->in_force[query->in_force_count++] = (struct placement_in_force){
                 {.epoch = sinks->epoch, .packed = bytes_of(copy, sinks->packed.size)}, 1};
     }
@@ -356,8 +355,7 @@ static void reuse_or_remember(struct placement *p, uint64_t now_ms,
     }
     p->recent = array_grow(p->recent, p->recent_count, sizeof(*p->recent));
     recent = &p->recent[p->recent_count++];
-    copy = xmalloc(sinks->packed.size);
-    memcpy(copy, sinks->packed.data, sinks->packed.size);
+    copy = xmemdup(sinks->packed.data, sinks->packed.size);
     *recent = (struct placement_recent){
             .until_ms = now_ms + PLACEMENT_REUSE_MS, .packed = bytes_of(copy, sinks->packed.size)};
     memcpy(recent->stage, query->stage, sizeof(recent->stage));

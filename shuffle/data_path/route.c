@@ -128,9 +128,8 @@ bool shuffle_route_header(
     if (header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
         return true;
     }
-    source->input.header = xmalloc(header.size);
+    source->input.header = xmemdup(header.data, header.size);
     source->input.header_bytes = header.size;
-    memcpy(source->input.header, header.data, header.size);
     for (size_t i = 0; i < source->streams_count; i++) {
         if (source->streams[i]->state == SHUFFLE_OUT_OPEN) {
             shuffle_outstream_send_header(st, source->streams[i]);

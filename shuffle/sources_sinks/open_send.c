@@ -246,9 +246,8 @@ struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_stre
 /* Stores a copy of the placement that a refusal has suggested, for the next attempt. */
 static void keep_hint(struct shuffle_source *source, const struct shuffle_wire_sinks *sinks)
 {
-    uint8_t *copy = xmalloc(sinks->packed.size);
+    uint8_t *copy = xmemdup(sinks->packed.data, sinks->packed.size);
 
-    memcpy(copy, sinks->packed.data, sinks->packed.size);
     free(source->opening.hint);
     source->opening.hint = copy;
     source->opening.hint_sinks = (struct shuffle_wire_sinks){

@@ -2,7 +2,6 @@
  * placement. The streams of direct sources are an exception, because they have no placement. */
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
@@ -42,9 +41,8 @@ static const struct shuffle_instream *find_live_stream(const struct shuffle_sink
 void shuffle_sink_set_placement(
         struct shuffle_sink *sink, const struct shuffle_wire_sinks *sinks, uint64_t placement_id)
 {
-    uint8_t *packed = xmalloc(sinks->packed.size);
+    uint8_t *packed = xmemdup(sinks->packed.data, sinks->packed.size);
 
-    memcpy(packed, sinks->packed.data, sinks->packed.size);
     free(sink->placement.packed);
     sink->placement.packed = packed;
     sink->placement.packed_bytes = sinks->packed.size;

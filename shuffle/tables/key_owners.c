@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/hash.h"
 #include "base/macros.h"
@@ -160,8 +159,7 @@ void shuffle_placement_init(struct shuffle_placement *p, struct shuffle_owner_ta
             .vnodes = vnodes,
             .has_partitions = sinks->owners.size > 0,
             .sinks_count = count};
-    p->packed = xmalloc(sinks->packed.size);
-    memcpy(p->packed, sinks->packed.data, sinks->packed.size);
+    p->packed = xmemdup(sinks->packed.data, sinks->packed.size);
     p->id = shuffle_placement_id(vnodes, sinks);
     p->vnode_mask = (vnodes & (vnodes - 1)) == 0 ? vnodes - 1 : 0;
     if (!p->has_partitions) {

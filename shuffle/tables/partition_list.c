@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/xmalloc.h"
 
@@ -18,9 +17,8 @@ void shuffle_partitions_copy(struct shuffle_partitions *list, const struct shuff
     assert(list != from);
     shuffle_partitions_clear(list);
     if (from->count > 0) {
-        list->items = xmalloc(from->count * sizeof(*from->items));
+        list->items = xmemdup(from->items, from->count * sizeof(*from->items));
         list->count = from->count;
-        memcpy(list->items, from->items, from->count * sizeof(*from->items));
     }
 }
 

@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/array.h"
 #include "base/text/format.h"
@@ -30,9 +29,8 @@ void stage_reasons_copy(struct stage_reasons *list, const struct stage_reason *i
         reason = shuffle_legacy_wait(text);
     }
     list->items[list->count] = (struct stage_reason){.stage = list->stages.names[list->count],
-            .text = text.size == 0
-                            ? bytes_text("")
-                            : bytes_of(memcpy(xmalloc(text.size), text.data, text.size), text.size),
+            .text = text.size == 0 ? bytes_text("")
+                                   : bytes_of(xmemdup(text.data, text.size), text.size),
             .code = reason.code,
             .node = reason.node};
     list->count++;

@@ -46,7 +46,7 @@ static void add_entry(struct follow_listing *l, const char *name, struct follow_
     const uint64_t identity[] = {hash_xxh3(bytes_text(name)), entry.stat.inode};
     const uint64_t state[] = {identity[0], identity[1], entry.stat.size, entry.stat.modified_ns};
 
-    entry.name = memcpy(xmalloc(strlen(name) + 1), name, strlen(name) + 1);
+    entry.name = xmemdup(name, strlen(name) + 1);
     l->entries = array_grow(l->entries, l->total, sizeof(entry));
     l->entries[l->total++] = entry;
     l->count += entry.kind == FOLLOW_TEMPORARY ? 0 : 1;

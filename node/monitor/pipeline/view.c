@@ -26,10 +26,9 @@ static void copy_texts(const struct row_field *table, void *row)
         if (field->type == ROW_TEXT) {
             struct bytes text = pipeline_cut_text(*row_text(row, field));
 
-            *row_text(row, field) =
-                    text.size == 0
-                            ? bytes_text("")
-                            : bytes_of(memcpy(xmalloc(text.size), text.data, text.size), text.size);
+            *row_text(row, field) = text.size == 0
+                                            ? bytes_text("")
+                                            : bytes_of(xmemdup(text.data, text.size), text.size);
         }
     }
 }

@@ -35,7 +35,7 @@ void timeline_free(struct timeline *t)
 
 static char *copy_cause(const char *text)
 {
-    return text == NULL ? NULL : memcpy(xmalloc(strlen(text) + 1), text, strlen(text) + 1);
+    return text == NULL ? NULL : xmemdup(text, strlen(text) + 1);
 }
 
 static void note_change(struct timeline *t, uint64_t at_ms, const struct sample_stage *stage,
