@@ -204,6 +204,7 @@ HANDLE_TEST(each_thread_that_has_sent_learns_of_a_loss_once)
 {
     attach(0);
     start_stream(2);
+    assert_int_equal(send_within(0, 2, BYTES("leaves a frame open")), WEFT_OK);
     assert_true(peer_handle_append(&h, 2, 2, BYTES("of the second thread")));
     feed(2, fail_frame(0, SHUFFLE_FAIL_NODE_LOST, "gone"));
     assert_int_equal(flush(1), PEER_LOSS);
