@@ -108,7 +108,8 @@ LIBRARIES = {
     r"zstd.*\.h": r"gossip/wire/blocks\.c|cli/formats/decompress\.c|cli/run/cmd_version_uv\.c",
     r"zlib\.h": r"node/http/gzip\.[ch]|cli/formats/decompress\.c|cli/run/cmd_version_uv\.c",
     r"arpa/inet\.h": r"base/addr\.c|.*_(posix|uv)\.c",
-    r"xxhash\.h|xxh3\.h": r"base/hash\.c|clients/c/packer\.c|cli/run/cmd_version_uv\.c",
+    r"xxhash\.h|xxh3\.h":
+        r"base/hash\.c|clients/c/(owner|packer)\.c|cli/run/cmd_version_uv\.c",
 }
 
 # What a core may have of ISO C. Not here: errno, locale, setjmp, signal,
