@@ -160,7 +160,7 @@ static double resent_us(size_t waiting)
 void growth_records(const struct bench_settings *settings)
 {
     growth_print(settings, &(struct growth){"byte of a long record", "in it", "ns CPU",
-                                   {24, 256, 4096, 64 << 10, SHUFFLE_RECORD_MAX}, sent_ns});
+                                   {24, 256, 4096, 64 << 10, SHUFFLE_RECORD_COMMON_MAX}, sent_ns});
     growth_print(settings, &(struct growth){"byte from LaminarDB", "in the record", "ns CPU",
                                    {1 << 10, 16 << 10, 256 << 10, 4 << 20, 16 << 20}, laminar_ns});
     growth_print(settings, &(struct growth){"record behind a backlog", "of others", "us CPU",
