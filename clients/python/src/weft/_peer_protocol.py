@@ -1,6 +1,6 @@
 """The protocol of peers (docs/internals/local.md, "Peers"). This module has no socket or clock.
 
-Its counterparts in C are peer_link.h, peer_sink.h and peer_roster.h. An exception from a signal
+Its counterparts in C are peer_link.h, peer_sink.h and peer_list.h. An exception from a signal
 handler may end any method, so each change is either harmless to repeat, or made in one step (see
 `_atomic`)."""
 
@@ -306,7 +306,7 @@ class PeerCore(Stream):
         self.is_leaving = False
         self._has_all_messages = False  # The peer or its node stops, and all senders have finished.
         self._progress: Optional[bytes] = None  # The latest PROGRESS, once the node has invited it.
-        self._roster: Optional[list[tuple[int, ...]]] = None  # A node of release 0.9 sends none.
+        self._peer_list: Optional[list[tuple[int, ...]]] = None  # Release 0.9 sends no ROSTER.
         self._sender, self._has_envelopes, self._incarnation = 0, False, 0
         self._granted = -1, False  # The records and the flag for leaving in the latest GRANT.
         self._has_forgotten_gap = False
@@ -321,7 +321,7 @@ class PeerCore(Stream):
 
     @property
     def has_credit(self) -> bool:
-        return self._roster is not None
+        return self._peer_list is not None
 
     @property
     def is_node_stopping(self) -> bool:
@@ -333,7 +333,7 @@ class PeerCore(Stream):
 
     @property
     def may_read(self) -> bool:
-        if self._roster is None:
+        if self._peer_list is None:
             return not self.inbox.is_full
         return self.inbox.queued_notices + len(self.inbox.changes) < NOTICES_MAX
 
@@ -543,7 +543,7 @@ class PeerCore(Stream):
             return []
         self.inbox.alerts += 1
         if tag == wire.ROSTER:
-            return self._handle_roster(list(struct.iter_unpack("<QQQ", payload)))
+            return self._handle_peer_list(list(struct.iter_unpack("<QQQ", payload)))
         if tag == wire.FAIL:
             code, text = wire.decode_failure(payload)
             if code == wire.SOURCE_LOST:
@@ -580,18 +580,18 @@ class PeerCore(Stream):
         changes = self.inbox.pushing_data(self._sender, self._has_envelopes, memory, payloads)
         return [*changes, partial(self.output.extend, wire.frame(wire.FREE, offsets))], at
 
-    def _handle_roster(self, roster: list[tuple[int, ...]]) -> Changes:
-        before, changes, departed = set(self._roster or ()), [], dict(self.departed)
+    def _handle_peer_list(self, sinks: list[tuple[int, ...]]) -> Changes:
+        before, changes, departed = set(self._peer_list or ()), [], dict(self.departed)
         if self.inbox.watches:
-            for node, generation, number in sorted(before.difference(roster)):
+            for node, generation, number in sorted(before.difference(sinks)):
                 changes.append(Message("left", node, b""))
                 departed[node] = ((generation << 20) + number) % 2**64  # See peer_frames.h.
-            changes += [Message("joined", sink[0], b"") for sink in roster if sink not in before]
-        for sink in roster:
+            changes += [Message("joined", sink[0], b"") for sink in sinks if sink not in before]
+        for sink in sinks:
             departed.pop(sink[0], None)
         self.departed = dict(list(departed.items())[-DEPARTED_MAX:])
         return [partial(self.inbox.changes.extend, changes),
-                partial(setattr, self, "_roster", roster)]
+                partial(setattr, self, "_peer_list", sinks)]
 
     def _handle_peers(self, payload: bytes, now: float) -> None:
         if self.inbox.has_options and not self.has_credit:

@@ -231,12 +231,12 @@ class PeerSteps:
             self._begin(call)
         waits.note_overlap(call)
         # The sockets are read only if necessary, because a node of release 0.9 knows no credit.
-        if (wait := next(call.waits, None)) and not call.is_parked:
+        if (wait := next(call.waits, None)) and not call.is_queued:
             self._sockets.advance()
             waits.sleeping.add(call)  # The attempt itself may consume an event that concerns it.
             wait = next(call.waits, None)
         now = time.monotonic()
-        if wait and call.kind != "receive" and not call.is_parked:
+        if wait and call.kind != "receive" and not call.is_queued:
             self.core.blocked_call = call.kind
             wait = self._apply_remedies(call, wait, now)
         if wait is None:
@@ -434,7 +434,7 @@ class PeerSteps:
                         self._waits.leave_line(call, node)
                 call.nodes = nodes = list(waits)
                 if nodes:
-                    call.is_parked = all(wait is _IN_LINE for wait in waits.values())
+                    call.is_queued = all(wait is _IN_LINE for wait in waits.values())
                     yield Wait(f"nothing was sent to {_name(nodes)}: {waits[nodes[0]].reason}",
                                min(wait.until for wait in waits.values()))
         except TimeoutError as timeout:

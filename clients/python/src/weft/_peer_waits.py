@@ -43,7 +43,7 @@ class Call:
     wake: Callable[[], None]  # The client sets this before the call begins.
     timeout_error: type[TimeoutError] = TimeoutError
     number = 0
-    is_parked = False  # Each send of this call waits for an earlier call, so it need not poll.
+    is_queued = False  # Each send of this call waits for an earlier call, so it need not poll.
     may_overdraw = False
     earlier_receives = 0
     blocked_at = math.inf  # When it first had to wait.
@@ -61,7 +61,7 @@ class PeerWaits:
         self.core = core
         self.sockets = PeerSockets(path, core, self._on_change)
         self.lines: dict[int, OrderedDict[Call, None]] = {}
-        self.sleeping: set[Call] = set()  # Parked calls are only in their lines.
+        self.sleeping: set[Call] = set()  # Queued calls are only in their lines.
         self.flushing: set[Call] = set()
         self.last_number = 0
         self._receiving: set[Call] = set()

@@ -42,14 +42,14 @@ class _Sleeper(PollWakeup):
 
     def __init__(self, descriptor: int) -> None:
         super().__init__()
-        self._parked_poll = select.poll()
-        self._parked_poll.register(self, select.POLLIN)
+        self._queued_poll = select.poll()
+        self._queued_poll.register(self, select.POLLIN)
         self._poll = select.poll()
         self._poll.register(descriptor, select.POLLIN)
         self._poll.register(self, select.POLLIN)
 
-    def sleep(self, seconds: float, is_parked: bool) -> None:
-        self.wait(self._parked_poll if is_parked else self._poll, min(seconds, Wakeup.SLEEP_MAX_S))
+    def sleep(self, seconds: float, is_queued: bool) -> None:
+        self.wait(self._queued_poll if is_queued else self._poll, min(seconds, Wakeup.SLEEP_MAX_S))
 
 
 class Peers:
@@ -94,7 +94,7 @@ class Peers:
         call.waits, call.wake = waits, sleeper.notify
         try:
             while (seconds := self._steps.step(call)) is not None:
-                sleeper.sleep(seconds, call.is_parked)
+                sleeper.sleep(seconds, call.is_queued)
         except BaseException:
             self._steps.cancel(call)
             raise
