@@ -17,6 +17,7 @@ from typing import Optional
 
 from . import _partition
 from ._files import LATEST, Directory, File, columns_of, head_of, parse
+from ._legacy_texts import AT_LIMIT
 from ._link import left_to_parent
 from ._partition import Partition
 from ._protocol import Mark, Outcome, WeftError
@@ -258,7 +259,7 @@ class DirectoryStorage:
         if self._used + size > self._max_bytes and not self._has_mark:
             self.measure()
             if self._used + size > self._max_bytes and self.had_batches:
-                raise AtLimit(f"its unprocessed batches have reached the limit of "
+                raise AtLimit(f"its unprocessed batches {AT_LIMIT} "
                               f"{self._max_bytes:,} bytes in {self.name}")
         self._used += size
 

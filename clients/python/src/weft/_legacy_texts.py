@@ -11,6 +11,8 @@ PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK, OLDER_NODE = 7, 8, 9, 10
 
 # Nodes report a full disk if the disk error of a sink contains these words.
 DISK_FULL = "is full"
+# Nodes report that a sink is at its size limit if its status contains these words.
+AT_LIMIT = "have reached the limit of"
 
 # The first match applies. The word "partition" alone would also match the name of a stage.
 _REFUSALS = (

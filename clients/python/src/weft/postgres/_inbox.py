@@ -20,6 +20,7 @@ from typing import Any, NamedTuple, Optional, Sequence
 
 from .._committing import HistoryLost
 from .._files import columns_of
+from .._legacy_texts import AT_LIMIT
 from .._protocol import Mark, Outcome, WeftError
 from .._shared import lease_clock
 from .._storage import Ask, AtLimit, Backlog
@@ -352,7 +353,7 @@ class Inbox:
     def write(self, data: bytes) -> None:
         """The limit is ignored while a mark awaits its outcome, which may end a source."""
         if self._size > self._max_bytes and self._marked is None:
-            raise AtLimit(f"the unprocessed batches in {self.name} have reached the limit of "
+            raise AtLimit(f"the unprocessed batches in {self.name} {AT_LIMIT} "
                           f"{self._max_bytes:,} bytes")
         self._frames += data
         if len(self._frames) >= PART_BYTES:
