@@ -15,6 +15,10 @@ Changes = list["partial[Any]"]  # The calls for one step.
 
 _CALL = partial.__call__
 
+# `assigning(target, name, value)` returns the change `partial(setattr, target, name, value)`. A
+# lambda cannot serve as a change, because a handler could interrupt it.
+assigning: Callable[[object, str, object], partial[None]] = partial(partial, setattr)
+
 
 def at_once(*calls: partial[Any]) -> None:
     """Makes all calls as one step. Each must be a `partial` of a built-in function."""

@@ -14,7 +14,7 @@ from functools import partial
 from typing import Iterable, Optional
 
 from . import _protocol as wire
-from ._atomic import Changes
+from ._atomic import Changes, assigning
 from ._buffers import Buffer
 
 SHARED_MIN_BYTES = 8 << 10
@@ -41,7 +41,7 @@ class Area:
         """Asks for an area after the first large frame. The node must not be of release 0.9."""
         if self.is_requested or frame_bytes < SHARED_MIN_BYTES:
             return []
-        return [*self._replying(_WANT), partial(setattr, self, "is_requested", True)]
+        return [*self._replying(_WANT), assigning(self, "is_requested", True)]
 
     def close(self) -> None:
         self.memory = None
@@ -58,13 +58,13 @@ class Area:
             with contextlib.suppress(OSError, ValueError):
                 memory, reply = mmap.mmap(self.descriptors[0], size), _MAPPED
         self.close()
-        return [partial(setattr, self, "memory", memory), *self._freeing(len(self._frames)),
+        return [assigning(self, "memory", memory), *self._freeing(len(self._frames)),
                 *self._replying(reply)]
 
     def _freeing(self, count: int) -> Changes:
         used = sum([size for _, size in self._frames[count:]])
         return [partial(self._frames.__delitem__, slice(count)),
-                partial(setattr, self, "used_bytes", used)]
+                assigning(self, "used_bytes", used)]
 
     def _find_room(self, size: int, capacity: int) -> Optional[int]:
         if not self._frames:
@@ -88,4 +88,4 @@ class Area:
             memory.write(part)
         return [partial(self._output.extend, wire.frame(wire.SHARED, RANGE.pack(offset, size))),
                 partial(self._frames.append, (offset, size)),
-                partial(setattr, self, "used_bytes", self.used_bytes + size)]
+                assigning(self, "used_bytes", self.used_bytes + size)]

@@ -15,7 +15,7 @@ from operator import length_hint
 from typing import Iterator, Optional, Union
 
 from . import _protocol as wire
-from ._atomic import Changes, at_once
+from ._atomic import Changes, assigning, at_once
 from ._peer_messages import Message, decode
 from ._peer_pace import PERIOD_MS, Pace
 
@@ -178,7 +178,7 @@ class Inbox:
         if chunk.events_end and self.aligns:
             self.alerts += 1
         queued = self.queued_bytes + _OBJECT_BYTES + chunk.size
-        return [partial(queue.chunks.append, chunk), partial(setattr, self, "queued_bytes", queued)]
+        return [partial(queue.chunks.append, chunk), assigning(self, "queued_bytes", queued)]
 
     def pushing_data(self, sender: int, has_envelopes: bool, data: Union[bytes, mmap.mmap],
                      payloads: list[tuple[int, int]]) -> Changes:
@@ -199,19 +199,18 @@ class Inbox:
         if is_at_pace or total - min(queue.taken_bytes, queue.credited_bytes) >= WINDOW_BYTES:
             self.alerts += 1
         received = self.received[0] + len(records), self.received[1] + size
-        return [*self._pushing(queue, chunk), partial(setattr, queue, "received_bytes", total),
-                partial(setattr, self, "received", received)]
+        return [*self._pushing(queue, chunk), assigning(queue, "received_bytes", total),
+                assigning(self, "received", received)]
 
     def pushing_notice(self, notice: Message) -> Changes:
         chunk = Chunk(next(self._clock), 0, [notice], 1)
         return [*self._pushing(self._queue_of(notice.sender), chunk),
-                partial(setattr, self, "queued_notices", self.queued_notices + 1)]
+                assigning(self, "queued_notices", self.queued_notices + 1)]
 
     # --- turns ---
 
     def _replacing_rest(self, batch: list[Message]) -> Changes:
-        return [partial(setattr, self, "_batch", batch),
-                partial(setattr, self, "rest", iter(batch))]
+        return [assigning(self, "_batch", batch), assigning(self, "rest", iter(batch))]
 
     def _plan_turn(self, queue: Queue, chunk: Chunk) -> tuple[int, int]:
         """Returns the most messages in the turn, and how much of the chunk is taken after it."""
@@ -237,18 +236,18 @@ class Inbox:
         return end
 
     def _consuming(self, queue: Queue, chunk: Chunk, end: int, taken_bytes: int) -> Changes:
-        changes: Changes = [partial(setattr, chunk, "at", end)]
+        changes: Changes = [assigning(chunk, "at", end)]
         if more := taken_bytes - chunk.taken_bytes:
-            changes += [partial(setattr, chunk, "taken_bytes", taken_bytes),
-                        partial(setattr, queue, "taken_bytes", queue.taken_bytes + more),
-                        partial(setattr, self, "taken_bytes", self.taken_bytes + more)]
+            changes += [assigning(chunk, "taken_bytes", taken_bytes),
+                        assigning(queue, "taken_bytes", queue.taken_bytes + more),
+                        assigning(self, "taken_bytes", self.taken_bytes + more)]
         if chunk.size and (more or self.paces) and queue.is_credit_due(queue.taken_bytes + more):
             self.owes_credit = True
         if end == len(chunk.messages):
             queued = self.queued_bytes - _OBJECT_BYTES - chunk.size
-            changes += partial(queue.chunks.popleft), partial(setattr, self, "queued_bytes", queued)
+            changes += partial(queue.chunks.popleft), assigning(self, "queued_bytes", queued)
         if chunk.size == 0:
-            changes.append(partial(setattr, self, "queued_notices", self.queued_notices - 1))
+            changes.append(assigning(self, "queued_notices", self.queued_notices - 1))
         return changes
 
     def _take_turn(self) -> bool:
@@ -269,7 +268,7 @@ class Inbox:
         messages = chunk.messages[chunk.at:end]
         changes = self._consuming(queue, chunk, end, taken_bytes)
         if self.aligns and messages and messages[-1].kind == "barrier":
-            changes.append(partial(setattr, queue, "is_stopped", True))
+            changes.append(assigning(queue, "is_stopped", True))
             if self._alignment_began_at is None:
                 self._alignment_began_at = time.monotonic()
         if length_hint(self.rest):

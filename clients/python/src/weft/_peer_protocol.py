@@ -16,7 +16,7 @@ from functools import partial
 from typing import Callable, Optional
 
 from . import _protocol as wire
-from ._atomic import Changes, at_once
+from ._atomic import Changes, assigning, at_once
 from ._buffers import Buffer
 from ._peer_area import RANGE, SHARED_QUEUE_BYTES, Area
 from ._peer_inbox import CREDIT_STEP_BYTES, Inbox, Queue
@@ -202,7 +202,7 @@ class PeerStream(SourceStream):
         changes = self.area.sending((head, rest), size)
         if self.may_share:
             changes += self.area.requesting(size)
-        return [*changes, partial(setattr, self, "sent", self.sent + count)]
+        return [*changes, assigning(self, "sent", self.sent + count)]
 
     def flush(self) -> None:
         if self._packed and not self.is_ending:
@@ -406,9 +406,9 @@ class PeerCore(Stream):
         stream.flush()
         stream.output.clear()
         settled_bytes = self._settled_bytes + stream.accepted_bytes
-        at_once(*changes, partial(setattr, stream, "is_settled", True),
-                partial(setattr, stream, "accepted_bytes", 0),
-                partial(setattr, self, "_settled_bytes", settled_bytes))
+        at_once(*changes, assigning(stream, "is_settled", True),
+                assigning(stream, "accepted_bytes", 0),
+                assigning(self, "_settled_bytes", settled_bytes))
 
     def sweep(self, now: float) -> list[PeerStream]:
         """Frees what is left of peers that have gone. Returns the streams that wait in vain."""
@@ -440,8 +440,8 @@ class PeerCore(Stream):
         if limit:
             credit += _pack_length(max(limit - total, 1))
         frame = wire.frame(wire.CREDIT, credit) if self.has_credit else b""
-        at_once(partial(self.output.extend, frame), partial(setattr, queue.pace, "limit", limit),
-                partial(setattr, queue, "credited_bytes", total))
+        at_once(partial(self.output.extend, frame), assigning(queue.pace, "limit", limit),
+                assigning(queue, "credited_bytes", total))
 
     def lend(self, queue: Queue) -> None:
         if queue.received_bytes >= queue.credited_bytes + CREDIT_STEP_BYTES:
@@ -590,8 +590,7 @@ class PeerCore(Stream):
         for sink in sinks:
             departed.pop(sink[0], None)
         self.departed = dict(list(departed.items())[-DEPARTED_MAX:])
-        return [partial(self.inbox.changes.extend, changes),
-                partial(setattr, self, "_peer_list", sinks)]
+        return [partial(self.inbox.changes.extend, changes), assigning(self, "_peer_list", sinks)]
 
     def _handle_peers(self, payload: bytes, now: float) -> None:
         if self.inbox.has_options and not self.has_credit:

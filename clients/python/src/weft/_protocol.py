@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVar, Union
 
 from ._arguments import check_number
-from ._atomic import Transactions, at_once, commit
+from ._atomic import Transactions, assigning, at_once, commit
 from ._legacy_texts import (
     FORMAT,
     OLDER_NODE,
@@ -574,14 +574,14 @@ class SourceStream(Stream):
         parts, first = self._packed[:], self.sent
         sent = first + len(parts) // 2
         changes: list[partial[Any]] = [partial(self._packed.__delitem__, slice(len(parts))),
-                                       partial(setattr, self, "sent", sent)]
+                                       assigning(self, "sent", sent)]
         frames = _data_frames(parts, first, self._packed_bytes) if parts else []
         if position is not None and self.is_attached:
             frames.append(frame(POSITION, _POSITION.pack(position[0]) + position[1]))
-            changes.append(partial(setattr, self, "_unsent_position", None))
+            changes.append(assigning(self, "_unsent_position", None))
         if is_ending:
             frames.append(frame(MARK, _MARK.pack(0, sent, 0, 0, DRAIN)))
-            changes.append(partial(setattr, self, "_has_end_mark", True))
+            changes.append(assigning(self, "_has_end_mark", True))
         for piece in frames:
             changes.append(partial(self.output.extend, piece))
         return commit(ticket, *changes)
@@ -619,9 +619,9 @@ class SourceStream(Stream):
                 and self._refusal_code(payload) == FORMAT)
 
     def _fall_back_to_keyed(self) -> None:
-        at_once(partial(setattr, self, "_hash", None), partial(self.input.clear),
+        at_once(assigning(self, "_hash", None), partial(self.input.clear),
                 partial(self.output.clear), partial(self.output.extend, self._attach_as(KEYED)),
-                partial(setattr, self, "must_reconnect", True))
+                assigning(self, "must_reconnect", True))
 
     def handle_input(self) -> bool:
         """Handles the complete frames in `input`. Returns False if there were none."""
@@ -661,7 +661,7 @@ class SourceStream(Stream):
         records = dict(self._marks).get(checkpoint, 0)
         if code != COMMITTED or records <= self._acknowledged:
             return []
-        return [partial(setattr, self, "_acknowledged", records)]
+        return [assigning(self, "_acknowledged", records)]
 
     def _report_once(self, report: Callable[[bytes], None], payload: bytes,
                      remove: Callable[[], bool]) -> None:
