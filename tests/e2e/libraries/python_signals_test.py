@@ -311,7 +311,7 @@ class InterruptedSource(Sweep):
         self.assertTrue(all(b"%d" % count == position for count, position in seen.positions))
         if isinstance(node, weft.Node):
             self.assertEqual(raised, interruption.has_arrived)
-            self.assertFalse(source._lock.is_owned)
+            self.assertFalse(source._lock.is_owned())
 
     def test_blocking_source_resumes_after_an_exception(self):
         self.sweep(self.raise_and_resume, weft, alarm)

@@ -428,7 +428,7 @@ class Source(_Stream):
         """The number of acknowledged records, which is final once the source has ended. On an
         exactly-once stage, it is the number of this source's records that are committed so far. On
         an at-most-once stage, it is 0 until the end. Reading it never waits."""
-        if self._steps.link is not None and not self._lock.is_owned:
+        if self._steps.link is not None and not self._lock.is_owned():
             self._receive_now()
         return self._stream.acknowledged()
 
@@ -570,7 +570,7 @@ class Source(_Stream):
     def _can_use_reader(self) -> bool:
         """Starts the reading thread if necessary. It cannot help a signal handler or a callback
         whose thread holds the lock."""
-        if self._lock.is_owned:
+        if self._lock.is_owned():
             return False
         if self._first_wait.acquire(blocking=False):
             with contextlib.suppress(RuntimeError):  # Too many threads, or the program is exiting.

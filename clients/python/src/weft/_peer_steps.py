@@ -70,7 +70,7 @@ class PeerSteps:
         if self.is_inherited:
             raise WeftError("this handle belongs to the process that opened it; open it after the "
                             "fork")
-        if self._lock.inner._is_owned():
+        if self._lock.is_owned():
             raise WeftError("a signal handler may call only leave() and close() of a handle that "
                             "it has interrupted")
         try:
@@ -128,7 +128,7 @@ class PeerSteps:
         self.is_closed = True
         self._sibling.remove()
         atexit.unregister(self._finish_at_exit)
-        if not self.is_inherited and not self._lock.is_owned:
+        if not self.is_inherited and not self._lock.is_owned():
             self._lock.call(PeerSteps._disconnect, self)
 
     def _traffic_bytes(self) -> int:
@@ -220,7 +220,7 @@ class PeerSteps:
         return max(min(until, visit_at) - now, 0)
 
     def _visit(self, may_forward: bool) -> None:
-        if not (self.is_closed or self._lock.is_owned):
+        if not (self.is_closed or self._lock.is_owned()):
             self._locked(self._waits.visit, may_forward)
 
     def _step(self, call: Call) -> Optional[float]:
@@ -295,7 +295,7 @@ class PeerSteps:
             return
         self.core.leave()
         self._sockets.wakeup.notify()
-        if not self._lock.is_owned:
+        if not self._lock.is_owned():
             self._locked(PeerSockets.write_all, self._sockets)
 
     # --- sending ---
@@ -310,7 +310,7 @@ class PeerSteps:
             return False
         if stream.accepted_bytes >= stream.pace_limit and not waits.ignores_pace:
             return False
-        if not self._is_own_process[0] or lock._is_owned():
+        if not self._is_own_process[0] or self._lock.is_owned():
             return False
         if caller.known_losses is None:
             caller.known_losses = self._reported_losses

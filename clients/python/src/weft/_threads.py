@@ -15,7 +15,7 @@ import socket
 import threading
 import time
 import weakref
-from typing import Any, Callable, Optional, TypeVar
+from typing import Any, Callable, Optional, TypeVar, cast
 
 _Argument = TypeVar("_Argument")
 _Result = TypeVar("_Result")
@@ -126,19 +126,16 @@ class Lock:
     statement. The thread that holds the lock may enter it again, as a handler or callback does."""
 
     def __init__(self, on_reentry: Callable[[], None] = lambda: None) -> None:
-        self.inner: Any = threading.RLock()
+        self.inner = cast(Any, threading.RLock())
         self._on_reentry = on_reentry
-
-    @property
-    def is_owned(self) -> bool:
-        """True if the calling thread holds the lock."""
-        return bool(self.inner._is_owned())
+        # Returns True if the calling thread holds the lock.
+        self.is_owned: Callable[[], bool] = self.inner._is_owned
 
     def call(self, function: Callable[[_Argument], _Result], argument: _Argument,
              deadline: float = math.inf) -> _Result:
         """Calls the function with the lock held. Raises Locked at the deadline."""
         lock = self.inner
-        if lock._is_owned():
+        if self.is_owned():
             self._on_reentry()
             return function(argument)
         try:
