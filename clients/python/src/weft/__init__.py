@@ -47,14 +47,14 @@ from ._client import Changes, Keys, Node, Sink, Source, connect
 from ._group import Group, GroupError
 from ._partition import partition_of
 from ._peer_messages import (
-    AbsentPeerError,
-    Barrier,
-    EndOfMessagesError,
-    LostMessagesError,
-    Message,
-    NodeStoppingError,
-    PausedSendersError,
-    PeerError,
+           AbsentPeerError,
+           Barrier,
+           EndOfMessagesError,
+           LostMessagesError,
+           Message,
+           NodeStoppingError,
+           PausedSendersError,
+           PeerError,
 )
 from ._peers import Peers
 from ._producer import Producer

@@ -25,3 +25,18 @@ def interval_ms_of(seconds: object) -> int:
         raise ValueError(f"commit_interval is {seconds}, and must be between 0 and "
                          f"{INTERVAL_MAX_S} seconds")
     return max(1, round(seconds * 1000))
+
+
+def check_text(text: str) -> str:
+    """Rejects anything but a str, which JSON would otherwise encode without complaint."""
+    if not isinstance(text, str):
+        raise TypeError(f"expected a str, not {type(text).__name__}")
+    return text
+
+
+def to_bytes(value: object, what: str = "a record") -> bytes:
+    if isinstance(value, str):
+        return value.encode()
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value)
+    raise TypeError(f"{what} must be bytes or str, not {type(value).__name__}")

@@ -23,7 +23,7 @@ from typing import (
 
 from . import _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
-from ._arguments import INTERVAL_S, MAX_BYTES
+from ._arguments import INTERVAL_S, MAX_BYTES, check_text
 from ._batches import Batches, BatchReader
 from ._blocking import deadline_of, run, wait_for_input
 from ._group import Group
@@ -31,16 +31,7 @@ from ._link import socket_path
 from ._peer_messages import NodeId, node_id
 from ._peer_protocol import PeerCore
 from ._peers import Peers
-from ._protocol import (
-    KeyOf,
-    Mark,
-    Outcome,
-    Record,
-    SinkStream,
-    SourceStream,
-    check_text,
-    owner_fields,
-)
+from ._protocol import KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, owner_fields
 from ._steps import Steps
 from ._threads import Lock, Locked, Wakeup
 from ._unfinished import Unfinished

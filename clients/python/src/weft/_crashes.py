@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import atexit
 import os
-import sys
 
 from ._reporter import Reporter, describe
+from ._threads import uncaught_exception
 
 WATCHED_MAX = 256  # Beyond this many directories, the one that was opened first is forgotten.
 
@@ -28,13 +28,6 @@ def forget(directory: str, reporter: Reporter) -> None:
     """Notes that the program is done with the batches, so that a later crash is not theirs."""
     if _watched.get(directory) is reporter:
         _watched.pop(directory, None)
-
-
-def uncaught_exception() -> Exception | None:
-    """Returns the exception that is ending the program, if there is one."""
-    error = getattr(sys, "last_value", None)
-    is_interactive = hasattr(sys, "ps1")  # An interactive interpreter survives its exceptions.
-    return error if isinstance(error, Exception) and not is_interactive else None
 
 
 def _report() -> None:

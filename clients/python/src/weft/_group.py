@@ -39,6 +39,7 @@ from typing import (
 )
 
 from . import _collectives
+from ._arguments import check_text, to_bytes
 from ._blocking import deadline_of, run
 from ._buffers import check_size, view_of
 from ._collectives import BUFFER_BYTES, EMPTY_PIECE, PIECE, PIECE_BYTES, Allreduce, Assembly, Call
@@ -51,18 +52,7 @@ from ._group_arguments import (
     size_from_environment,
 )
 from ._link import left_to_parent
-from ._protocol import (
-    ATTACH,
-    FAIL,
-    REFUSED,
-    STATE,
-    WHOLE,
-    KeyOf,
-    WeftError,
-    check_text,
-    frame,
-    to_bytes,
-)
+from ._protocol import ATTACH, FAIL, REFUSED, STATE, WHOLE, KeyOf, WeftError, frame
 from ._steps import QUEUE_BYTES, Steps, open_link
 from ._xxh3 import fastest_xxh3
 

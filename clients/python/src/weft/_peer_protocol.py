@@ -16,6 +16,7 @@ from functools import partial
 from typing import Callable, Optional
 
 from . import _protocol as wire
+from ._arguments import check_text
 from ._atomic import Changes, assigning, at_once
 from ._buffers import Buffer
 from ._peer_area import RANGE, SHARED_QUEUE_BYTES, Area
@@ -285,7 +286,7 @@ class PeerCore(Stream):
 
     def __init__(self, stage: str, align: bool = False, watch: bool = False,
                  pace: bool = False) -> None:
-        if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", wire.check_text(stage)) or stage == "laminar":
+        if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", check_text(stage)) or stage == "laminar":
             raise ValueError(f"the stage is {stage!r}, but its name must have 1 to 64 characters "
                              "from A-Z a-z 0-9 . _ - and must not be laminar")
         super().__init__(wire.SINK, stage, wire.WHOLE, 0, None, None, "peer")

@@ -20,7 +20,6 @@ import weakref
 from typing import Callable, Optional, SupportsIndex, TypeVar
 
 from ._buffers import Buffer
-from ._crashes import uncaught_exception
 from ._link import fork_flag, left_to_parent
 from ._peer_inbox import INBOX_BYTES
 from ._peer_messages import PREFIX, LostMessagesError, to_u64
@@ -30,7 +29,7 @@ from ._peer_sockets import READS_MAX, SWEEP_S, PeerSockets
 from ._peer_waits import Call, Caller, PeerWaits, Wait, Waits
 from ._protocol import LENGTH_BYTES, WeftError
 from ._steps import LINGER_S, PAUSE_S, QUEUE_BYTES
-from ._threads import Lock
+from ._threads import Lock, uncaught_exception
 
 SERVE_S = 0.004  # How often the sockets are served while the inbox has a backlog.
 

@@ -23,9 +23,10 @@ import weakref
 from collections import OrderedDict, deque
 from typing import Callable, Iterator, Optional
 
+from ._arguments import to_bytes
 from ._blocking import check_can_poll, deadline_of
 from ._link import Link, left_to_parent, socket_path
-from ._protocol import NoNodeError, Record, SourceStream, StreamError, WeftError, to_bytes
+from ._protocol import NoNodeError, Record, SourceStream, StreamError, WeftError
 from ._steps import QUEUE_BYTES, SourceSteps, Steps
 from ._threads import Wakeup
 

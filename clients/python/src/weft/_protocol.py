@@ -12,7 +12,7 @@ from collections import deque
 from functools import partial
 from typing import Any, Callable, Iterable, Iterator, Optional, Sequence, TypeVar, Union
 
-from ._arguments import check_number
+from ._arguments import check_number, check_text, to_bytes
 from ._atomic import Transactions, assigning, at_once, commit
 from ._legacy_texts import (
     FORMAT,
@@ -136,13 +136,6 @@ class Outcome:
 
 def frame(tag: int, payload: bytes) -> bytes:
     return _HEAD.pack(len(payload) + 1, tag) + payload
-
-
-def check_text(text: str) -> str:
-    """Rejects anything but a str, which JSON would otherwise encode without complaint."""
-    if not isinstance(text, str):
-        raise TypeError(f"expected a str, not {type(text).__name__}")
-    return text
 
 
 def hash_key(key: Union[bytes, str]) -> int:
@@ -298,14 +291,6 @@ class Stream:
         state = {1: "committed", 2: "aborted"}.get(code, "unknown")
         self._report(self._on_outcome,
                      Outcome(checkpoint, epoch, state, payload[_OUTCOME.size:].decode()))
-
-
-def to_bytes(value: object, what: str = "a record") -> bytes:
-    if isinstance(value, str):
-        return value.encode()
-    if isinstance(value, (bytes, bytearray, memoryview)):
-        return bytes(value)
-    raise TypeError(f"{what} must be bytes or str, not {type(value).__name__}")
 
 
 def data_head(size: int, first: int) -> bytes:

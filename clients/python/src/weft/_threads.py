@@ -12,6 +12,7 @@ import math
 import queue
 import select
 import socket
+import sys
 import threading
 import time
 import weakref
@@ -158,3 +159,10 @@ class Lock:
 
 class Locked(Exception):
     """Another thread holds the lock."""
+
+
+def uncaught_exception() -> Exception | None:
+    """Returns the exception that is ending the program, if there is one."""
+    error = getattr(sys, "last_value", None)
+    is_interactive = hasattr(sys, "ps1")  # An interactive interpreter survives its exceptions.
+    return error if isinstance(error, Exception) and not is_interactive else None

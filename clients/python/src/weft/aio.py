@@ -59,7 +59,7 @@ from typing import (
 
 from . import _peer_waits, _steps
 from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
-from ._arguments import INTERVAL_S, MAX_BYTES
+from ._arguments import INTERVAL_S, MAX_BYTES, check_text
 from ._batch import Batch
 from ._batches import BatchReader
 from ._blocking import deadline_of
@@ -86,7 +86,6 @@ from ._protocol import (
     SinkStream,
     SourceStream,
     WeftError,
-    check_text,
     owner_fields,
 )
 from ._steps import Steps

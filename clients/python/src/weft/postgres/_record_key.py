@@ -11,7 +11,8 @@ import re
 from codecs import BOM_UTF8
 from typing import Any, Union
 
-from .._protocol import KeyOf, to_bytes
+from .._arguments import to_bytes
+from .._protocol import KeyOf
 from .._rows import find_delimiters
 
 _SEPARATOR = b"\x1f"  # It joins the fields of a composite key.
