@@ -18,7 +18,7 @@ from support.cluster import ClusterTest
 from support.machine import needs
 from support.programs import Shared, Stories, joined
 from support.released import V0_1, V0_2, V0_3, released_weft
-from weft import _xxh3
+from weft._base import xxh3
 
 BYTE_ORDER_MARK = b"\xef\xbb\xbf"
 # Both ends of each length class of XXH3, and of its stripes and blocks.
@@ -94,7 +94,7 @@ class LibraryKeys(Shared):
         keys = {"".join(chance.choices("abcdefghijklmnop", k=size))
                 for size in KEY_SIZES for _ in range(8)}
         lines = [json.dumps({"city": key}).encode() for key in ["", *sorted(keys)]]
-        with mock.patch("weft._protocol.fastest_xxh3", lambda: _xxh3.portable_xxh3):
+        with mock.patch("weft._protocol.fastest_xxh3", lambda: xxh3.portable_xxh3):
             self.check_owners(lines, "--json city", manual_key("--json city"))
 
     def test_key_of_another_type_is_refused_and_nothing_is_sent(self):
@@ -121,17 +121,17 @@ class LibraryKeys(Shared):
 
 class PortableHash(unittest.TestCase):
     def test_equals_a_native_implementation(self):
-        native = _xxh3._from_package() or _xxh3._from_library()
+        native = xxh3._from_package() or xxh3._from_library()
         self.assertIsNotNone(native, "Weft itself cannot be built without libxxhash")
         chance = random.Random(1)
         for size in (*range(330), *range(1000, 1100), *range(2040, 2120)):
             for key in (chance.randbytes(size), b"\xff" * size):
-                self.assertEqual(_xxh3.portable_xxh3(key), native(key), size)
+                self.assertEqual(xxh3.portable_xxh3(key), native(key), size)
 
     def test_is_used_when_other_implementations_are_missing_or_differ(self):
-        with mock.patch.object(_xxh3, "_from_package", lambda: len), \
-                mock.patch.object(_xxh3, "_from_library", lambda: None):
-            self.assertIs(_xxh3.fastest_xxh3.__wrapped__(), _xxh3.portable_xxh3)
+        with mock.patch.object(xxh3, "_from_package", lambda: len), \
+                mock.patch.object(xxh3, "_from_library", lambda: None):
+            self.assertIs(xxh3.fastest_xxh3.__wrapped__(), xxh3.portable_xxh3)
 
 
 class LibraryKeysAtOtherNodes(ClusterTest, Stories):

@@ -7,7 +7,7 @@ import unittest
 from support import PYTHON_LIBRARY
 
 sys.path.insert(0, PYTHON_LIBRARY)
-from weft._threads import OverlapIfSlow
+from weft._base.threads import OverlapIfSlow
 
 
 class Overlap(unittest.TestCase):

@@ -109,7 +109,7 @@ class Limits(Shared, Handles):
         self.assertEqual((list(raised.exception.failed), raised.exception.timed_out), ([3], [2]))
         self.assertEqual(one.recv().barrier.checkpoint, 2)
 
-    @mock.patch("weft._peer_flow.STUCK_S", 0.5)
+    @mock.patch("weft._peers.flow.STUCK_S", 0.5)
     def test_program_that_only_sends_is_told_to_receive(self):
         peers, sent = self.open(self.nodes[0]), 0
         with self.assertRaisesRegex(TimeoutError, "receive them first"):

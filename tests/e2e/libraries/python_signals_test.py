@@ -29,7 +29,7 @@ import weft.aio
 from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, seeded
 from weft import _protocol as wire
-from weft._shared import Shared
+from weft._exactly_once.shared import Shared
 
 WAIT_S = 60
 LARGE = b"L" * 250_000  # A socket accepts only a part of this record at a time.
@@ -354,7 +354,7 @@ class InterruptedSource(Sweep):
         records, interruption.handler = kind(expected), ctrl_c
         await call(source.send, b"first")
         try:
-            with interruption, mock.patch("weft._steps.SLICE_RECORDS", 2):
+            with interruption, mock.patch("weft._streams.steps.SLICE_RECORDS", 2):
                 await call(source.send_many, records)
         except KeyboardInterrupt:
             try:

@@ -110,8 +110,8 @@ class DatabaseSetup(SharedPostgresTest):
     def test_node_that_reports_no_history_is_refused(self):
         """The node's answer is replaced with the answer of release 0.4."""
         self.expect_exit(self.worker("""
-            ask = weft._committing.CommittingSink._ask
-            weft._committing.CommittingSink._ask = lambda *values: {
+            ask = weft._exactly_once.committing.CommittingSink._ask
+            weft._exactly_once.committing.CommittingSink._ask = lambda *values: {
                 key: value for key, value in ask(*values).items() if key != "history"}"""),
             "node 1 does not support PostgreSQL workers; upgrade it")
 

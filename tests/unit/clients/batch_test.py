@@ -17,10 +17,13 @@ from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"))
 
-from weft import Batch, WeftError, _batches, _directory, _files
-from weft._encoded import EncodedSinkStream
+from weft import Batch, WeftError
+from weft._base.threads import Wakeup
+from weft._batches import batches
+from weft._exactly_once import directory as _directory
+from weft._exactly_once import files as _files
+from weft._exactly_once.encoded import EncodedSinkStream
 from weft._protocol import DATA, GRANT, MARK, Frames, frame
-from weft._threads import Wakeup
 
 SEED = int(os.environ.get("WEFT_SEED", "1"))
 
@@ -268,7 +271,7 @@ class Removals(unittest.TestCase):
         directory = tempfile.TemporaryDirectory()
         self.addCleanup(directory.cleanup)
         with mock.patch("threading.Thread"):  # The test takes the place of the sink.
-            self.reader = _batches.BatchReader("node", "s", directory.name, after, 1, 100, None, 1)
+            self.reader = batches.BatchReader("node", "s", directory.name, after, 1, 100, None, 1)
         self.directory = self.reader.shared.directory = _files.Directory(directory.name, "s")
         self.synced = []  # The names in the directory at each sync.
         self.directory.sync = lambda: self.synced.append(sorted(os.listdir(directory.name)))

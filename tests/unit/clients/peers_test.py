@@ -13,7 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/py
 from weft import Barrier, Message
 from weft import _protocol as wire
 from weft._peer_messages import encode_barrier, encode_record, to_u64
-from weft._peer_protocol import PeerCore
+from weft._peers.protocol import PeerCore
 
 PREFIX = bytes.fromhex("ff 57 45 46 54 fe 00")
 STARTED = wire.frame(wire.STATE, b"\0")
@@ -135,7 +135,7 @@ class Streams(CoreTest):
     def test_stream_ends_when_its_node_shuts_down(self):
         self.assertTrue(feed(self.sending(), wire.frame(wire.REASON, b"\3" + bytes(8))).is_ending)
 
-    @mock.patch("weft._peer_protocol.STREAMS_MAX", 1)
+    @mock.patch("weft._peers.protocol.STREAMS_MAX", 1)
     def test_forgotten_peer_still_learns_of_its_gap(self):
         self.core.settle(feed(self.sending(), failure()))
         self.sending(3)

@@ -41,11 +41,13 @@ A signal handler may send records, and may call `close()` on a source, a sink, a
 Closing a source delivers its records as usual, and a `send()` that the handler has interrupted
 either succeeds or raises `WeftError`. Any later use of the closed object raises `WeftError`."""
 
-from ._batch import Batch
+import sys as _sys
+
 from ._batches import Batches
+from ._batches.batch import Batch
 from ._client import Changes, Keys, Node, Sink, Source, connect
+from ._exactly_once.partition import partition_of
 from ._group import Group, GroupError
-from ._partition import partition_of
 from ._peer_messages import (
            AbsentPeerError,
            Barrier,
@@ -57,8 +59,8 @@ from ._peer_messages import (
            PeerError,
 )
 from ._peers import Peers
-from ._producer import Producer
 from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
+from ._streams.producer import Producer
 
 # This is the version of all of Weft: CMake and the wheels read it from here. The name "weft" on
 # PyPI belongs to another project. PyPI rejects local versions such as "+cluster", so a requirement
@@ -70,3 +72,10 @@ __all__ = ["AbsentPeerError", "Barrier", "Batch", "Batches", "Changes", "EndOfMe
            "NoNodeError", "Node", "NodeStoppingError", "Outcome", "PausedSendersError", "PeerError",
            "Peers", "Producer", "Sink", "Source", "StreamError", "WeftError", "connect",
            "partition_of"]
+
+# Pickles from releases up to 0.10 refer to these modules by other names.
+_sys.modules.update({f"{__name__}.{old}": _sys.modules[f"{__name__}.{new}"] for old, new in (
+    ("_batch", "_batches.batch"),
+    ("_committing", "_exactly_once.committing"),
+    ("_partition", "_exactly_once.partition"),
+    ("_producer", "_streams.producer"))})

@@ -21,20 +21,21 @@ from typing import (
     Union,
 )
 
-from . import _steps
-from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
-from ._arguments import INTERVAL_S, MAX_BYTES, check_text
-from ._batches import Batches, BatchReader
-from ._blocking import deadline_of, run, wait_for_input
+from ._base.argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
+from ._base.arguments import INTERVAL_S, MAX_BYTES, check_text
+from ._base.threads import Lock, Locked, Wakeup
+from ._batches import Batches
+from ._batches.batches import BatchReader
 from ._group import Group
-from ._link import socket_path
 from ._peer_messages import NodeId, node_id
-from ._peer_protocol import PeerCore
 from ._peers import Peers
+from ._peers.protocol import PeerCore
 from ._protocol import KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, owner_fields
-from ._steps import Steps
-from ._threads import Lock, Locked, Wakeup
-from ._unfinished import Unfinished
+from ._streams import steps as _steps
+from ._streams.blocking import deadline_of, run, wait_for_input
+from ._streams.link import socket_path
+from ._streams.steps import Steps
+from ._streams.unfinished import Unfinished
 
 _Result = TypeVar("_Result")
 

@@ -57,13 +57,10 @@ from typing import (
     Union,
 )
 
-from . import _peer_waits, _steps
-from ._argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
-from ._arguments import INTERVAL_S, MAX_BYTES, check_text
-from ._batch import Batch
-from ._batches import BatchReader
-from ._blocking import deadline_of
-from ._link import Link, socket_path
+from ._base.argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
+from ._base.arguments import INTERVAL_S, MAX_BYTES, check_text
+from ._batches.batch import Batch
+from ._batches.batches import BatchReader
 from ._peer_messages import (
     EndOfMessagesError,
     Message,
@@ -74,10 +71,10 @@ from ._peer_messages import (
     node_ids,
     owner_of,
 )
-from ._peer_protocol import PeerCore
-from ._peer_siblings import owner_for_task
-from ._peer_steps import PeerSteps
-from ._producer import Call, SenderPerProcess
+from ._peers import waits as _peer_waits
+from ._peers.protocol import PeerCore
+from ._peers.siblings import owner_for_task
+from ._peers.steps import PeerSteps
 from ._protocol import (
     KeyOf,
     Mark,
@@ -88,8 +85,12 @@ from ._protocol import (
     WeftError,
     owner_fields,
 )
-from ._steps import Steps
-from ._unfinished import Unfinished
+from ._streams import steps as _steps
+from ._streams.blocking import deadline_of
+from ._streams.link import Link, socket_path
+from ._streams.producer import Call, SenderPerProcess
+from ._streams.steps import Steps
+from ._streams.unfinished import Unfinished
 
 _Result = TypeVar("_Result")
 

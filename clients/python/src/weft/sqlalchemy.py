@@ -27,7 +27,7 @@ except ImportError as error:
                       "`pip install 'sqlalchemy>=2' 'psycopg[binary]'`") from error
 
 from . import postgres
-from ._batch import Batch
+from ._batches.batch import Batch
 from .postgres._database import DEFAULTS, Connection, fetch, has_state
 from .postgres._orm import Adaptor, check_isolation
 from .postgres._transaction import ENDED, AfterCommit, Function, ListenerError, Misuse

@@ -21,10 +21,10 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "clients/py
 
 import weft
 from weft import _protocol as wire
-from weft._link import Link
-from weft._peer_flow import Facts, make_plan, plan_visit_loan
 from weft._peer_messages import LOST_ENVELOPE, encode_barrier, encode_record
-from weft._peer_protocol import PeerCore
+from weft._peers.flow import Facts, make_plan, plan_visit_loan
+from weft._peers.protocol import PeerCore
+from weft._streams.link import Link
 
 PROGRAM = sys.argv.pop(1)
 SEED, REPEAT = int(os.environ.get("WEFT_SEED", "1")), int(os.environ.get("WEFT_REPEAT", "1"))
@@ -93,9 +93,9 @@ class InPython:
     def __init__(self, stack, options, greeting):
         self.stack, self.greeting, self.now = stack, greeting, 1
         self.ends = collections.defaultdict(list)
-        for name, fake in (("weft._peer_sockets.connect", self.connect),
+        for name, fake in (("weft._peers.sockets.connect", self.connect),
                            ("time.monotonic", lambda: self.now),
-                           ("weft._peers.monotonic", lambda: math.inf),
+                           ("weft._peers.peers.monotonic", lambda: math.inf),
                            ("threading.Thread", mock.Mock())):
             stack.enter_context(mock.patch(name, fake))
         self.core = PeerCore("mesh", bool(options & 1), bool(options & 2), bool(options & 4))

@@ -16,9 +16,9 @@ except ImportError as error:
     raise ImportError("weft.postgres needs psycopg 3; install it with "
                       "`pip install 'psycopg[binary]'`") from error
 
-from .._arguments import INTERVAL_S, MAX_BYTES, check_number, interval_ms_of
+from .._base.arguments import INTERVAL_S, MAX_BYTES, check_number, interval_ms_of
 from .._client import Node, connect
-from .._committing import Options
+from .._exactly_once.committing import Options
 from .._protocol import KeyOf, SinkStream
 from . import _failed, _inspection
 from ._database import Address, Database

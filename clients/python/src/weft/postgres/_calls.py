@@ -14,9 +14,9 @@ import math
 import time
 from typing import Optional
 
-from .._encoded import decode
+from .._exactly_once.encoded import decode
+from .._exactly_once.reporter import Reporter
 from .._protocol import WeftError
-from .._reporter import Reporter
 from . import _deaths, _failed
 from ._claim import LENGTH, Claim, Claims, Found, Place
 from ._database import Session, has_state

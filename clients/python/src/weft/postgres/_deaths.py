@@ -14,7 +14,7 @@ from typing import Iterator
 
 import psycopg
 
-from .._reporter import Reporter
+from .._exactly_once.reporter import Reporter
 from ._claim import Place
 from ._database import Database, Session
 from ._trouble import Fault, Trouble

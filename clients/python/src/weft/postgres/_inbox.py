@@ -18,12 +18,12 @@ import secrets
 import time
 from typing import Any, NamedTuple, Optional, Sequence
 
-from .._committing import HistoryLost
-from .._files import columns_of
-from .._legacy_texts import AT_LIMIT
+from .._exactly_once.committing import HistoryLost
+from .._exactly_once.files import columns_of
+from .._exactly_once.shared import lease_clock
+from .._exactly_once.storage import Ask, AtLimit, Backlog
 from .._protocol import Mark, Outcome, WeftError
-from .._shared import lease_clock
-from .._storage import Ask, AtLimit, Backlog
+from .._protocol.legacy_texts import AT_LIMIT
 from ._database import Connection, Database, Session, fetch
 from ._lock_waits import LockWaits
 from ._progress import SAMPLE, estimate_records
@@ -58,7 +58,7 @@ class Detach(Exception):
 
 class Part(NamedTuple):
     header: bytes
-    records: bytes  # The records are encoded (_encoded.py).
+    records: bytes  # The records are encoded (_exactly_once/encoded.py).
 
 
 class _Marked(NamedTuple):

@@ -11,8 +11,8 @@ from typing import Any, Callable, Iterator, NamedTuple, Optional
 import psycopg
 from psycopg.rows import tuple_row
 
-from .._committing import poll_pause
-from .._encoded import decode
+from .._exactly_once.committing import poll_pause
+from .._exactly_once.encoded import decode
 from .._protocol import WeftError
 from ._database import Address, Database, Session, fetch
 from ._inbox import stopped_error

@@ -23,8 +23,8 @@ import time
 from types import FrameType
 from typing import Any, Iterator, Optional
 
-from .._batch import Batch
-from .._threads import Wakeup
+from .._base.threads import Wakeup
+from .._batches.batch import Batch
 from ._database import Connection
 from ._transaction import Function, overdue
 

@@ -15,7 +15,7 @@ import logging
 import time
 from typing import Callable, Optional, Sequence, Union
 
-from .._encoded import decode
+from .._exactly_once.encoded import decode
 from ._calls import Result
 from ._claim import Claim, Claims, Found
 from ._database import Session, fetch_all, has_temporary_state, involves

@@ -11,7 +11,7 @@ from typing import Callable, Generic, TypeVar
 
 import psycopg
 
-from .._batch import Batch
+from .._batches.batch import Batch
 from ._database import Connection, causes, fetch, has_state
 from ._transaction import ENDED, Function, Misuse
 

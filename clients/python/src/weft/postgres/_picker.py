@@ -13,9 +13,9 @@ from typing import Any, Callable, Optional
 
 import psycopg
 
+from .._base.threads import Wakeup
+from .._exactly_once.reporter import Reporter
 from .._protocol import WeftError
-from .._reporter import Reporter
-from .._threads import Wakeup
 from . import _failed, _transaction
 from ._database import Session, is_temporary
 from ._inbox import Inbox

@@ -10,7 +10,7 @@ import datetime
 import time
 from typing import Callable, Optional, Sequence
 
-from .._encoded import decode
+from .._exactly_once.encoded import decode
 from ._database import Session
 
 SAMPLE_BYTES = 8192

@@ -11,9 +11,9 @@ import re
 from codecs import BOM_UTF8
 from typing import Any, Union
 
-from .._arguments import to_bytes
+from .._base.arguments import to_bytes
+from .._batches.rows import find_delimiters
 from .._protocol import KeyOf
-from .._rows import find_delimiters
 
 _SEPARATOR = b"\x1f"  # It joins the fields of a composite key.
 _decode_json = json.JSONDecoder(parse_int=str, parse_float=str).decode  # Numbers stay as written.

@@ -10,11 +10,18 @@ from typing import Any, Optional
 
 import psycopg
 
-from .._committing import BEGIN_S, CommittingSink, HistoryLost, NotReady, Options, Rejected
-from .._encoded import EncodedSinkStream
+from .._exactly_once.committing import (
+    BEGIN_S,
+    CommittingSink,
+    HistoryLost,
+    NotReady,
+    Options,
+    Rejected,
+)
+from .._exactly_once.encoded import EncodedSinkStream
+from .._exactly_once.reporter import Reporter
+from .._exactly_once.shared import PAUSE_S, Closed, Shared
 from .._protocol import Mark, Outcome, WeftError
-from .._reporter import Reporter
-from .._shared import PAUSE_S, Closed, Shared
 from . import _failed
 from ._database import is_temporary
 from ._inbox import Detach, Inbox

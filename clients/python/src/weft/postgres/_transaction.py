@@ -16,7 +16,7 @@ from typing import Any, Callable, NamedTuple, Optional, Sequence
 import psycopg
 from psycopg import adapt, errors, generators, pq, sql
 
-from .._batch import Batch, MemoryBatch
+from .._batches.batch import Batch, MemoryBatch
 from .._protocol import WeftError
 from ._database import Connection, has_state, has_temporary_state, involves
 from ._inbox import Part

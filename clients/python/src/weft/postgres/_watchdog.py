@@ -10,8 +10,8 @@ import threading
 import time
 from typing import Callable, Optional
 
-from .._reporter import Reporter
-from .._threads import Wakeup
+from .._base.threads import Wakeup
+from .._exactly_once.reporter import Reporter
 from ._inbox import Inbox
 from ._trouble import Fault, Trouble
 

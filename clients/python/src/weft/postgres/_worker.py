@@ -30,12 +30,12 @@ from typing import Any, Iterator, Optional, Union
 
 import psycopg
 
-from .._committing import Options, poll_pause
-from .._link import left_to_parent
+from .._base.threads import Wakeup
+from .._exactly_once.committing import Options, poll_pause
+from .._exactly_once.reporter import Reporter
+from .._exactly_once.shared import Shared
 from .._protocol import WeftError
-from .._reporter import Reporter
-from .._shared import Shared
-from .._threads import Wakeup
+from .._streams.link import left_to_parent
 from . import _failed, _transaction
 from ._calls import Calls, Result
 from ._children import call_in_parent

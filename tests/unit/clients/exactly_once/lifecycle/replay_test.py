@@ -17,7 +17,12 @@ from unittest import mock
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[4] / "clients/python/src"))
 
-from weft import _arguments, _batches, _committing, _directory, _files, _shared, _storage
+from weft._base import arguments
+from weft._batches import batches
+from weft._exactly_once import committing, files
+from weft._exactly_once import directory as _directory
+from weft._exactly_once import shared as _shared
+from weft._exactly_once import storage as _storage
 from weft._protocol import (
     REFUSED,
     STATE,
@@ -111,9 +116,9 @@ def replace_node_and_clock(script, stack):
 
     stack.enter_context(mock.patch("time.monotonic", lambda: script.now_ms / 1000))
     stack.enter_context(mock.patch.object(_shared.Shared, "pause", pause))
-    stack.enter_context(mock.patch.object(_committing, "_Steps"))
+    stack.enter_context(mock.patch.object(committing, "_Steps"))
     stack.enter_context(mock.patch.multiple(
-        _committing.CommittingSink, _ask=ask, _begin_run=begin_run, _receive=receive,
+        committing.CommittingSink, _ask=ask, _begin_run=begin_run, _receive=receive,
         _wait_for_room=lambda sink, seconds, reason: sink._disconnect()))
 
 
@@ -128,8 +133,8 @@ def prepare_directory(script, stack):
         if kind == "partition":
             pathlib.Path(script.directory, ".s.{}-of-{}.partition".format(*numbers)).touch()
             continue
-        name = (_files.File(numbers[0], 1, numbers[1]).name("s") + _files.LATEST
-                if kind == "marker" else _files.File(*numbers).name("s"))
+        name = (files.File(numbers[0], 1, numbers[1]).name("s") + files.LATEST
+                if kind == "marker" else files.File(*numbers).name("s"))
         file = stack.enter_context(open(os.path.join(script.directory, name), "wb"))
         if kind == "busy":
             fcntl.flock(file, fcntl.LOCK_EX)
@@ -145,7 +150,7 @@ def observe_files(script, stack):
         publish(storage, file)
 
     def on_unlink(path, **options):
-        file = _files.parse("s", os.path.basename(path))
+        file = files.parse("s", os.path.basename(path))
         if file is not None:  # Markers are not steps.
             script.expect(f"remove {file.epoch} {file.node}")
         unlink(path, **options)
@@ -161,9 +166,9 @@ class Replay(unittest.TestCase):
             after = prepare_directory(script, stack)
             observe_files(script, stack)
             replace_node_and_clock(script, stack)
-            reader = _batches.BatchReader(
+            reader = batches.BatchReader(
                 "no socket", "s", directory, (lambda: after) if script.partition else after,
-                sources, _arguments.MAX_BYTES, script.partition, _arguments.INTERVAL_S)
+                sources, arguments.MAX_BYTES, script.partition, arguments.INTERVAL_S)
             while reader._thread.is_alive():
                 if reader.pending_after() is not None:
                     reader.resume(after)

@@ -1,0 +1,162 @@
+"""A committed batch, and the ways in which a program reads it."""
+
+from __future__ import annotations
+
+import functools
+import io
+import itertools
+from codecs import BOM_UTF8
+from typing import Iterable, Iterator, Optional, Union
+
+from .._exactly_once.files import columns_of, read_parts, read_records
+from .._protocol import WeftError
+from .rows import Rows, byte_of, without_boms
+
+
+class Batch:
+    """Committed records. `for record in batch` yields each record as bytes, exactly as it was sent.
+    `number` is the epoch of the first record.
+
+    A batch can be read any number of times until the program requests the next batch.
+
+    `csv()` and `lines()` copy the whole batch into memory [for a
+    library](python-patterns.md#reading-a-batch), which is usually much faster than a
+    loop."""
+
+    def __init__(self, number: int, paths: list[str]) -> None:
+        self.number = number
+        self._paths = paths
+
+    @staticmethod
+    def of(records: Iterable[Union[bytes, str]], header: Union[bytes, str] = b"") -> Batch:
+        """Returns a batch for a unit test, which needs no node and has the number 1. Text is
+        encoded as UTF-8. `header` is the CSV header, without a line end."""
+        if isinstance(records, (bytes, str)):
+            raise TypeError("records must be a list of records, and not a single record")
+        return MemoryBatch(1, _bytes_of(header), b"".join(
+            len(record).to_bytes(4, "little") + record for record in map(_bytes_of, records)))
+
+    def __iter__(self) -> Iterator[bytes]:
+        """Yields the records exactly as they were sent."""
+        for records in self._blocks():
+            yield from records
+
+    def lines(self) -> io.BytesIO:
+        """Returns a file in memory that has each record on a line, without the CSV header and
+        without byte-order marks at the start of lines.
+
+        Raises WeftError if a record contains a line feed, because it would be read as two."""
+        return _join(map(self._as_lines, self._blocks()), b"\n")
+
+    def csv(self, header: bool = True, delimiter: Optional[str] = None, *,
+            requote: bool = False, escape: Optional[str] = None) -> io.BytesIO:
+        r"""Returns a CSV file in memory, for polars, pyarrow, pandas or DuckDB. Every row ends like
+        the batch's first line, with LF or CRLF, and loses a leading byte-order mark.
+
+        - `header=False` omits the CSV header. It is required if the sources have sent none.
+        - `requote=True` converts rows that libraries disagree about, such as `5" disk, "a, b"`, to
+          the quoting of RFC 4180: `"5"" disk","a, b"`.
+        - `delimiter` is the character between two fields. By default it is inferred from the
+          batch's first line. If that line is ambiguous, a row may be left unconverted.
+        - `escape` is the character that was passed to `weft send --escape`. It converts the escapes
+          too, and implies `requote`. MySQL's `\N` is left unchanged.
+
+        Raises `WeftError` if the header is wanted but none was sent, if the sources have sent
+        different columns, or if a record is not exactly one row, for example because of an unclosed
+        quote. The number of fields is not checked.
+
+        `polars.read_csv` reads a blank line as a row of nulls, and cannot guess any types if a
+        batch has only blank lines."""
+        format_ = byte_of("delimiter", delimiter), byte_of("escape", escape)
+        files = self._read_files()
+        headers = list(filter(None, map(_read_header, files)))
+        if len(headers) > 1 and len({columns_of(found.decode(errors="surrogateescape"))
+                                     for found in headers}) > 1:
+            raise WeftError(f"batch {self.number} mixes records from sources with different "
+                            "columns; send them to different stages")
+        if header and not headers:
+            raise WeftError(f"batch {self.number} has no CSV header; send one with "
+                            "`weft send --csv --header`, or call csv(header=False)")
+        first, blocks = _find_first_line(headers, itertools.chain(*files))
+        rows = Rows(self.number, first.rstrip(b"\r"), *format_)
+        convert = functools.partial(rows.convert, requote=requote or escape is not None)
+        blocks = itertools.chain([headers[:1]] if header else [], blocks)
+        return _join(map(convert, blocks), b"\r\n" if first.endswith(b"\r") else b"\n")
+
+    def _read_files(self) -> list[Iterator[list[bytes]]]:
+        """Returns the contents of each file, in the form of `read_parts`."""
+        return list(map(read_parts, self._paths))
+
+    def _blocks(self) -> Iterator[list[bytes]]:
+        for parts in self._read_files():
+            next(parts)
+            yield from parts
+
+    def _as_lines(self, records: list[bytes]) -> list[bytes]:
+        data = b"".join(records)
+        if b"\n" in data:
+            record = next(record for record in records if b"\n" in record)
+            raise WeftError(f"a record of batch {self.number} contains a line feed, and would be "
+                            "read as two; iterate over the batch instead (the record begins with "
+                            f"{record[:60]!r})")
+        return without_boms(records, data)
+
+    def text(self, encoding: str = "utf-8") -> Iterator[str]:
+        """Yields the records as text, which suits `csv.reader`."""
+        return (record.decode(encoding) for record in self)
+
+    def table(self, encoding: str = "utf-8") -> Iterator[str]:
+        """Yields the CSV header and then the records as text, which suits `csv.DictReader`."""
+        yield self.header.decode(encoding)
+        yield from self.text(encoding)
+
+    @property
+    def header(self) -> bytes:
+        """The CSV header that `weft send --csv` has sent, or empty bytes if there is none."""
+        return _read_header(self._read_files()[0])
+
+
+class MemoryBatch(Batch):
+    """A batch of encoded records (_exactly_once/encoded.py) that has no file."""
+
+    def __init__(self, number: int, header: bytes, records: bytes) -> None:
+        super().__init__(number, [])
+        self._header = header
+        self._records = records
+
+    def _read_files(self) -> list[Iterator[list[bytes]]]:
+        records = read_records(io.BytesIO(self._records), f"batch {self.number}")
+        return [itertools.chain([[self._header]], records)]
+
+
+def _bytes_of(record: Union[bytes, str]) -> bytes:
+    return record.encode() if isinstance(record, str) else bytes(memoryview(record))
+
+
+def _read_header(parts: Iterator[list[bytes]]) -> bytes:
+    return next(parts)[0].removeprefix(BOM_UTF8)
+
+
+def _find_first_line(headers: list[bytes],
+                     blocks: Iterator[list[bytes]]) -> tuple[bytes, Iterator[list[bytes]]]:
+    """Returns the header, or else the first record that is not blank, and all blocks."""
+    first = _first_filled(headers)
+    searched = []
+    while not first and (records := next(blocks, None)) is not None:
+        first = _first_filled(records)
+        searched.append(records)
+    return first, itertools.chain(searched, blocks)
+
+
+def _first_filled(records: list[bytes]) -> bytes:
+    lines = (record.removeprefix(BOM_UTF8) for record in records)
+    return next((line for line in lines if line.rstrip(b"\r")), b"")
+
+
+def _join(blocks: Iterable[list[bytes]], line_end: bytes) -> io.BytesIO:
+    file = io.BytesIO()
+    for records in blocks:
+        file.write(line_end.join(records))
+        file.write(line_end)
+    file.seek(0)
+    return file

@@ -1,0 +1,1 @@
+"""Committing sinks, which store records until they are committed, and their directories."""

@@ -1,0 +1,91 @@
+"""The shared memory of one connection to the node, by the rules of shuffle/wire/area_frames.h.
+
+A source writes its frames into a ring, which the node frees in order. A sink copies the records out
+of each frame as it arrives, so no object of the program ever points into an area. The methods that
+return changes leave them to the step that consumes their cause (see atomic.py)."""
+
+from __future__ import annotations
+
+import contextlib
+import mmap
+import os
+import struct
+from functools import partial
+from typing import Iterable, Optional
+
+from .. import _protocol as wire
+from .._base.atomic import Changes, assigning
+from .._base.buffers import Buffer
+
+SHARED_MIN_BYTES = 8 << 10
+SHARED_QUEUE_BYTES = 768 << 10  # A send waits while the node has this much left to copy.
+RANGE = struct.Struct("<II")
+
+_WANT, _OFFER, _MAPPED, _DECLINED, _RECALL = range(5)
+_AREA = struct.Struct("<BI")
+
+
+class Area:
+    def __init__(self, output: bytearray) -> None:
+        self.memory: Optional[mmap.mmap] = None
+        self.is_requested = False
+        self.descriptors: list[int] = []  # The link stores here what the node has passed.
+        self.used_bytes = 0
+        self._frames: list[tuple[int, int]] = []  # The offset and size of each frame in the ring.
+        self._output = output
+
+    def _replying(self, code: int) -> Changes:
+        return [partial(self._output.extend, wire.frame(wire.AREA, _AREA.pack(code, 0)))]
+
+    def requesting(self, frame_bytes: int) -> Changes:
+        """Asks for an area after the first large frame. The node must not be of release 0.9."""
+        if self.is_requested or frame_bytes < SHARED_MIN_BYTES:
+            return []
+        return [*self._replying(_WANT), assigning(self, "is_requested", True)]
+
+    def close(self) -> None:
+        self.memory = None
+        while self.descriptors:
+            os.close(self.descriptors.pop())
+
+    def handling(self, tag: int, payload: bytes) -> Changes:
+        """Handles AREA or FREE."""
+        if tag == wire.FREE:
+            return self._freeing(len(payload) // 4)
+        code, size = _AREA.unpack_from(payload)
+        memory, reply = None, _WANT if code == _RECALL else _DECLINED
+        if code == _OFFER and self.descriptors:
+            with contextlib.suppress(OSError, ValueError):
+                memory, reply = mmap.mmap(self.descriptors[0], size), _MAPPED
+        self.close()
+        return [assigning(self, "memory", memory), *self._freeing(len(self._frames)),
+                *self._replying(reply)]
+
+    def _freeing(self, count: int) -> Changes:
+        used = sum([size for _, size in self._frames[count:]])
+        return [partial(self._frames.__delitem__, slice(count)),
+                assigning(self, "used_bytes", used)]
+
+    def _find_room(self, size: int, capacity: int) -> Optional[int]:
+        if not self._frames:
+            return 0 if size <= capacity else None
+        first, end = self._frames[0][0], sum(self._frames[-1])
+        if end <= first:  # The ring has wrapped around.
+            return end if end + size <= first else None
+        if end + size <= capacity:
+            return end
+        return 0 if size <= first else None
+
+    def sending(self, parts: Iterable[Buffer], size: int) -> Changes:
+        """Sends a frame that consists of these parts, through the area if it has room."""
+        memory, offset = self.memory, None
+        if memory is not None and size >= SHARED_MIN_BYTES:
+            offset = self._find_room(size, len(memory))
+        if memory is None or offset is None:
+            return [partial(self._output.extend, part) for part in parts]
+        memory.seek(offset)
+        for part in parts:
+            memory.write(part)
+        return [partial(self._output.extend, wire.frame(wire.SHARED, RANGE.pack(offset, size))),
+                partial(self._frames.append, (offset, size)),
+                assigning(self, "used_bytes", self.used_bytes + size)]

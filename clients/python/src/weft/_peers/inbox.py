@@ -1,0 +1,330 @@
+"""Fair queuing and barrier alignment, by the rules of clients/c/peers/peer_inbox.h.
+
+A whole turn moves to the iterator `rest` at once, from which the program takes messages without a
+lock. An exception from a signal handler may end any method, so each change is either harmless to
+repeat, or made in one step (see atomic.py)."""
+
+from __future__ import annotations
+
+import itertools
+import mmap
+import time
+from collections import deque
+from functools import partial
+from operator import length_hint
+from typing import Iterator, Optional, Union
+
+from .. import _protocol as wire
+from .._base.atomic import Changes, assigning, at_once
+from .._peer_messages import Message, decode
+from .pace import PERIOD_MS, Pace
+
+INBOX_BYTES = 64 << 20
+WINDOW_BYTES = 1 << 20
+CREDIT_STEP_BYTES = WINDOW_BYTES // 4
+TURN_MESSAGES = 32
+
+_OBJECT_BYTES = 128  # The memory that a chunk or a message needs in addition to its content.
+_CHANGES = "joined", "left"
+
+
+class Chunk:
+    """The messages of DATA frames, or one notice, whose `size` is 0."""
+
+    def __init__(self, arrival: int, size: int, messages: list[Message], events_end: int) -> None:
+        self.arrival = arrival
+        self.size = size
+        self.messages = messages
+        self.events_end = events_end
+        self.at = 0  # The index of the next message.
+        self.records = 0  # The number of records in the frames, including envelopes.
+        self.taken_bytes = 0
+        # The payload and its `has_envelopes`, if the messages have been dropped to save memory.
+        self.encoded: Optional[tuple[bytes, bool]] = None
+
+
+class Queue:
+    def __init__(self, node: int, window_bytes: int) -> None:
+        self.node = node
+        self.chunks: deque[Chunk] = deque()
+        self.received_bytes = self.taken_bytes = self.credited_bytes = 0
+        self.turn = 0
+        self.receive = 0  # The number of the call in which its latest turn began.
+        self.pace = Pace(window_bytes)
+        self.is_stopped = False  # Its barrier is in `rest`, or has been returned.
+        self.was_resumed = False  # The sender has taken part in an earlier alignment.
+
+    @property
+    def is_full(self) -> bool:
+        return self.received_bytes - min(self.taken_bytes, self.credited_bytes) >= WINDOW_BYTES
+
+    @property
+    def holds_sender(self) -> bool:
+        return self.is_full or (self.pace.window_bytes > 0
+                                and self.received_bytes >= max(self.pace.limit, 1))
+
+    def is_credit_due(self, taken: int) -> bool:
+        return (taken >= self.credited_bytes + CREDIT_STEP_BYTES
+                or (self.received_bytes > 0 and self.pace.is_outdated(taken)))
+
+    def waiting_since(self) -> int:
+        return max(self.chunks[0].arrival, self.turn)
+
+
+class Inbox:
+    def __init__(self, align: bool, watch: bool, pace: bool) -> None:
+        self.aligns, self.watches, self.paces = align, watch, pace
+        self.has_options = align or watch or pace
+        self.first_window_bytes = 0  # The pace of a new sender.
+        self.receives = 0  # Counts the calls that receive, unless they only take from `rest`.
+        self._is_idle = True  # The latest such call has found no message.
+        self._work_began_at: Optional[float] = None
+        self._worked_s = 0.0
+        self.queues: dict[int, Queue] = {}
+        self.changes: list[Message] = []
+        self.rest: Iterator[Message] = iter(())
+        self.received = 0, 0  # The numbers of records and of bytes.
+        self.taken_bytes = 0
+        self.queued_bytes = 0
+        self.queued_notices = 0
+        self.owes_credit = False  # A queue may have earned credit.
+        self.alerts = 0  # Counts the arrivals that can matter to a call that does not receive.
+        self.was_starved = False  # A receive has found no message since the latest periodic report.
+        self.alignments = 0, 0.0  # The number of completed alignments, and their total seconds.
+        self._alignment_began_at: Optional[float] = None
+        self._batch: list[Message] = []  # The list that `rest` iterates over.
+        self._clock = itertools.count(1)
+
+    @property
+    def is_full(self) -> bool:
+        return self.queued_bytes >= INBOX_BYTES
+
+    def _unreturned(self) -> list[Message]:
+        return self._batch[len(self._batch) - length_hint(self.rest):]
+
+    def has_unread_data(self) -> bool:
+        return (any(chunk.size for queue in self.queues.values() for chunk in queue.chunks)
+                or any(message.kind in ("record", "barrier") for message in self._unreturned()))
+
+    @property
+    def is_in_turn(self) -> bool:
+        return length_hint(self.rest) > 0
+
+    def taken_records(self) -> int:
+        """Returns how many of the received records the program has read."""
+        unread = sum(message.kind in ("record", "barrier") for message in self._unreturned())
+        for queue in self.queues.values():
+            unread += sum(chunk.records - chunk.at for chunk in queue.chunks)
+        return self.received[0] - unread
+
+    def has_event(self) -> bool:
+        """True if the program can receive a message that is not a record."""
+        return bool(self.changes) or self._has_unreturned_event() or any(
+            chunk.at < chunk.events_end
+            for queue in self.queues.values() if not queue.is_stopped for chunk in queue.chunks)
+
+    def _has_unreturned_event(self) -> bool:
+        """With alignment, only the first and the last messages of `rest` can be events."""
+        left = length_hint(self.rest)
+        return left > 0 and not self._batch[-left].kind == self._batch[-1].kind == "record"
+
+    # --- the program's work, which sets the pace ---
+
+    @property
+    def is_working(self) -> bool:
+        """True if the latest receive has returned a record."""
+        returned = len(self._batch) - length_hint(self.rest)
+        return not self._is_idle and returned > 0 and self._batch[returned - 1].kind == "record"
+
+    def note_result(self, count: int, now: float) -> None:
+        """Notes that a receive is about to return this many messages of `rest`."""
+        self._is_idle = not count
+        self.was_starved |= not count
+        if self.paces:
+            is_record = count and self._batch[-length_hint(self.rest)].kind == "record"
+            self._work_began_at = now if is_record else None
+
+    def count_work(self, now: float) -> None:
+        """Begins a receive, which may complete a period of the pace."""
+        self.receives += 1
+        began_at, self._work_began_at = self._work_began_at, None
+        if began_at is not None:
+            self._worked_s += now - began_at
+            if (worked_ms := round(1000 * self._worked_s)) >= PERIOD_MS:
+                self._worked_s = 0
+                self._end_period(worked_ms)
+
+    def _end_period(self, worked_ms: int) -> None:
+        """See peer_inbox_end_period in peer_inbox.c."""
+        self.owes_credit, queues = True, self.queues.values()
+        total = sum(queue.taken_bytes - queue.pace.period_start for queue in queues)
+        renews_paused = any(queue.received_bytes - queue.taken_bytes > 2 * queue.pace.window_bytes
+                            for queue in queues if not self.is_paused(queue))
+        for queue in queues:
+            if self.is_paused(queue):
+                queue.pace.period_start = queue.taken_bytes
+            else:
+                queue.pace.resize(queue.taken_bytes, worked_ms, total // len(queues))
+            if queue.holds_sender and (renews_paused or not self.is_paused(queue)):
+                queue.pace.limit = 0
+
+    # --- arrivals, which return the changes for the step that consumes their cause ---
+
+    def _queue_of(self, node: int) -> Queue:
+        return self.queues.get(node) or self.queues.setdefault(
+            node, Queue(node, self.first_window_bytes))
+
+    def _pushing(self, queue: Queue, chunk: Chunk) -> Changes:
+        if chunk.events_end and self.aligns:
+            self.alerts += 1
+        queued = self.queued_bytes + _OBJECT_BYTES + chunk.size
+        return [partial(queue.chunks.append, chunk), assigning(self, "queued_bytes", queued)]
+
+    def pushing_data(self, sender: int, has_envelopes: bool, data: Union[bytes, mmap.mmap],
+                     payloads: list[tuple[int, int]]) -> Changes:
+        """`payloads` has the start and the end of one or more DATA frames, which become a chunk."""
+        queue, records, size = self._queue_of(sender), [], 0
+        for start, end in payloads:
+            records += wire.split_data(data, start, end)
+            size += end - start - wire.DATA_HEAD_BYTES
+        chunk = Chunk(next(self._clock), size, *decode(records, sender, has_envelopes))
+        chunk.records = len(records)
+        # Small records need many times their size once they are decoded.
+        if self.queued_bytes > WINDOW_BYTES and len(records) * _OBJECT_BYTES > size:
+            parts = [data[start + wire.DATA_HEAD_BYTES:end] for start, end in payloads]
+            chunk.encoded = b"".join([bytes(wire.DATA_HEAD_BYTES), *parts]), has_envelopes
+            chunk.messages = []
+        total = queue.received_bytes + size
+        is_at_pace = self.paces and total >= queue.pace.limit
+        if is_at_pace or total - min(queue.taken_bytes, queue.credited_bytes) >= WINDOW_BYTES:
+            self.alerts += 1
+        received = self.received[0] + len(records), self.received[1] + size
+        return [*self._pushing(queue, chunk), assigning(queue, "received_bytes", total),
+                assigning(self, "received", received)]
+
+    def pushing_notice(self, notice: Message) -> Changes:
+        chunk = Chunk(next(self._clock), 0, [notice], 1)
+        return [*self._pushing(self._queue_of(notice.sender), chunk),
+                assigning(self, "queued_notices", self.queued_notices + 1)]
+
+    # --- turns ---
+
+    def _replacing_rest(self, batch: list[Message]) -> Changes:
+        return [assigning(self, "_batch", batch), assigning(self, "rest", iter(batch))]
+
+    def _plan_turn(self, queue: Queue, chunk: Chunk) -> tuple[int, int]:
+        """Returns the most messages in the turn, and how much of the chunk is taken after it."""
+        if not self.has_options:
+            return len(chunk.messages), chunk.size
+        if not (self.paces and chunk.size):
+            return TURN_MESSAGES, chunk.size
+        if queue.receive != self.receives:
+            queue.receive = self.receives
+            queue.pace.grow(queue.taken_bytes)
+        fitting = queue.pace.window_bytes // 4 * chunk.records // chunk.size
+        count = min(fitting + 1, max(fitting // 64, TURN_MESSAGES))
+        if chunk.at + count >= len(chunk.messages):
+            return count, chunk.size
+        return count, max(chunk.size * (chunk.at + count) // chunk.records, chunk.taken_bytes)
+
+    def _end_of_turn(self, chunk: Chunk, count: int) -> int:
+        end = min(chunk.at + count, len(chunk.messages))
+        if self.aligns and chunk.at < chunk.events_end:
+            for at in range(chunk.at, end):
+                if chunk.messages[at].kind != "record":
+                    return at + 1
+        return end
+
+    def _consuming(self, queue: Queue, chunk: Chunk, end: int, taken_bytes: int) -> Changes:
+        changes: Changes = [assigning(chunk, "at", end)]
+        if more := taken_bytes - chunk.taken_bytes:
+            changes += [assigning(chunk, "taken_bytes", taken_bytes),
+                        assigning(queue, "taken_bytes", queue.taken_bytes + more),
+                        assigning(self, "taken_bytes", self.taken_bytes + more)]
+        if chunk.size and (more or self.paces) and queue.is_credit_due(queue.taken_bytes + more):
+            self.owes_credit = True
+        if end == len(chunk.messages):
+            queued = self.queued_bytes - _OBJECT_BYTES - chunk.size
+            changes += partial(queue.chunks.popleft), assigning(self, "queued_bytes", queued)
+        if chunk.size == 0:
+            changes.append(assigning(self, "queued_notices", self.queued_notices - 1))
+        return changes
+
+    def _take_turn(self) -> bool:
+        """Appends the messages of the next turn to `rest`. Returns False if no queue is ready."""
+        ready = [queue for queue in self.queues.values() if queue.chunks and not queue.is_stopped]
+        if not ready:
+            return False
+        queue = ready[0] if len(ready) == 1 else min(ready, key=Queue.waiting_since)
+        chunk = queue.chunks[0]
+        if chunk.encoded is not None:
+            payload, has_envelopes = chunk.encoded
+            chunk.messages = decode(wire.split_data(payload), queue.node, has_envelopes)[0]
+            chunk.encoded = None
+        if self.has_options:
+            queue.turn = next(self._clock)
+        count, taken_bytes = self._plan_turn(queue, chunk)
+        end = self._end_of_turn(chunk, count)
+        messages = chunk.messages[chunk.at:end]
+        changes = self._consuming(queue, chunk, end, taken_bytes)
+        if self.aligns and messages and messages[-1].kind == "barrier":
+            changes.append(assigning(queue, "is_stopped", True))
+            if self._alignment_began_at is None:
+                self._alignment_began_at = time.monotonic()
+        if length_hint(self.rest):
+            at_once(*changes, partial(self._batch.extend, messages))
+        else:
+            at_once(*changes, *self._replacing_rest(messages))
+        return True
+
+    def fill(self) -> bool:
+        """Makes `rest` begin with the next message. Returns False if there is none."""
+        if self.changes:
+            batch = sorted(self._unreturned() + self.changes, key=lambda m: m.kind not in _CHANGES)
+            at_once(partial(self.changes.clear), *self._replacing_rest(batch))
+        while not length_hint(self.rest):
+            if not (self.queued_bytes and self._take_turn()):
+                return False
+        return True
+
+    def fill_for_drain(self) -> int:
+        """Returns how many messages of `rest` the drain takes."""
+        if not self.fill():
+            return 0
+        while not (self.aligns and self._has_unreturned_event()) and self._take_turn():
+            pass
+        left = length_hint(self.rest)
+        return 1 if self.aligns and self._batch[-left].kind != "record" else left
+
+    def is_paused(self, queue: Queue) -> bool:
+        """A pause begins only when the program has the barrier."""
+        return queue.is_stopped and not (length_hint(self.rest) > 0
+                                         and self._batch[-1][:2] == ("barrier", queue.node))
+
+    def resume(self, queue: Queue) -> bool:
+        """Ends the queue's pause. Returns False if it had none."""
+        if not self.is_paused(queue):
+            return False
+        queue.was_resumed, queue.is_stopped = True, False
+        return True
+
+    def count_alignment(self) -> None:
+        """Completes the current alignment, unless a sender is still paused."""
+        began_at, (count, seconds) = self._alignment_began_at, self.alignments
+        if began_at is not None and not any(queue.is_stopped for queue in self.queues.values()):
+            self._alignment_began_at = None
+            self.alignments = count + 1, seconds + time.monotonic() - began_at
+
+    def awaits_alignment(self) -> bool:
+        """True if a sender is paused, and the program keeps up with the others."""
+        queues = self.queues.values()
+        is_ready = self.is_in_turn or any(queue.chunks and not queue.is_stopped for queue in queues)
+        return any(map(self.is_paused, queues)) and (self.was_starved or not is_ready)
+
+    def find_missing_barrier(self, peers: list[int]) -> int:
+        """See find_missing_barrier in peer_sink.c."""
+        for node in peers:
+            queue = self.queues.get(node)
+            if queue and not queue.is_stopped and (queue.was_resumed or not self.alignments[0]):
+                return node
+        return 0

@@ -1,0 +1,235 @@
+"""The blocking handle of a peer."""
+
+from __future__ import annotations
+
+import builtins
+import itertools
+import select
+import threading
+from time import monotonic
+from typing import Iterable, Optional, SupportsIndex, Union
+
+from .._base.threads import PollWakeup, Wakeup
+from .._peer_messages import (
+    EndOfMessagesError,
+    Message,
+    NodeId,
+    encode_barrier,
+    node_id,
+    node_ids,
+    owner_of,
+    view_record,
+)
+from .._protocol import FRAME_BYTES, WeftError
+from .._streams.blocking import deadline_of
+from .protocol import PeerCore
+from .siblings import owner_for_thread
+from .steps import PeerSteps
+from .waits import Call, Caller, Kind, Waits
+
+# A receive takes the shortcut for this long. A second thread may be noticed this late.
+BRIEF_S = 0.05
+
+
+class _Thread(threading.local):
+    def __init__(self, threads: set[int]) -> None:
+        self.caller = Caller(owner_for_thread())
+        threads.add(threading.get_ident())
+
+
+class _Sleeper(PollWakeup):
+    """Lets one call sleep until a descriptor is readable, or until another thread wakes it."""
+
+    def __init__(self, descriptor: int) -> None:
+        super().__init__()
+        self._queued_poll = select.poll()
+        self._queued_poll.register(self, select.POLLIN)
+        self._poll = select.poll()
+        self._poll.register(descriptor, select.POLLIN)
+        self._poll.register(self, select.POLLIN)
+
+    def sleep(self, seconds: float, is_queued: bool) -> None:
+        self.wait(self._queued_poll if is_queued else self._poll, min(seconds, Wakeup.SLEEP_MAX_S))
+
+
+class Peers:
+    """The handle of a [peer](peers.md). `node.peers()` returns it. Iterating over it yields each
+    [`Message`](#weftmessage) until the handle has left or is closed. The end of a `with` block
+    calls `flush()` unless the block has raised an exception, and then closes the handle. A program
+    that ends with unflushed messages, without `close()` or through `sys.exit(0)`, gets a warning.
+
+    The attribute `timeout` limits each call that has no timeout of its own. Even without one, a
+    send or flush raises `TimeoutError` if the inbox is full and nothing has moved for a long time,
+    and in the other cases in which [it might wait forever](peers.md#sending-before-receiving).
+
+    The handle remains usable after a [`PeerError`](#weftpeererror), a `TimeoutError` or a
+    `KeyboardInterrupt`. Any other `WeftError` means that the handle has left or is closed, or that
+    its own node has stopped. The id of a node is an integer, or a string of digits.
+
+    Any threads may send while one receives. A signal handler may call only `leave()` and `close()`.
+    A send that a signal has interrupted has either sent its whole record or nothing. A forked child
+    cannot use its parent's handle, and does not disturb it."""
+
+    def __init__(self, path: str, core: PeerCore, timeout: Optional[float],
+                 open_timeout: float) -> None:
+        self.timeout = timeout
+        self._steps = PeerSteps(self, path, core)
+        self._threads: set[int] = set()  # The threads that have used the handle.
+        self._thread = _Thread(self._threads)
+        self._sleepers: builtins.list[_Sleeper] = []  # No call is using these.
+        try:
+            self._run(self._call("list", open_timeout), self._steps.open())
+        except BaseException:
+            self.close()
+            raise
+
+    def _call(self, kind: Kind, timeout: Optional[float]) -> Call:
+        return Call(kind, self._thread.caller, self.timeout if timeout is None else timeout)
+
+    def _run(self, call: Call, waits: Waits) -> None:
+        try:
+            sleeper = self._sleepers.pop()
+        except IndexError:
+            sleeper = _Sleeper(self._steps.descriptor)
+        call.waits, call.wake = waits, sleeper.notify
+        try:
+            while (seconds := self._steps.step(call)) is not None:
+                sleeper.sleep(seconds, call.is_queued)
+        except BaseException:
+            self._steps.cancel(call)
+            raise
+        finally:
+            self._sleepers.append(sleeper)
+
+    @property
+    def id(self) -> int:
+        """The id of the local node."""
+        return self._steps.core.id
+
+    def list(self, wait: SupportsIndex = 0, timeout: Optional[float] = None) -> builtins.list[int]:
+        """Returns the ids of the live nodes that read the stage, including the local node, in
+        ascending order. Waits until there are at least `wait` of them."""
+        found: builtins.list[int] = []
+        self._run(self._call("list", timeout), self._steps.await_peers(wait, found))
+        return found
+
+    @staticmethod
+    def owner(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
+        """Returns the one of `nodes` that [owns the key](peers.md#owners-of-keys)."""
+        return owner_of(nodes, key)
+
+    def send_to(self, node: NodeId, record: object, timeout: Optional[float] = None) -> None:
+        """Queues a copy of the record for the peer on that node. The record is a str, which is
+        encoded as UTF-8, or any buffer of up to 16 MiB, such as bytes or a NumPy array. Masked
+        arrays and arrays of objects are refused.
+
+        Raises `AbsentPeerError` if the peer [is absent](peers.md#when-a-call-waits). A call that
+        fails or times out has sent nothing."""
+        steps, caller = self._steps, self._thread.caller
+        if steps.append(caller, node, record):
+            return
+        to, body = node_id(node), view_record(record)
+        try:
+            if to is not node or body is not record:
+                if len(body) < FRAME_BYTES // 2 and steps.append(caller, to, bytes(body)):
+                    return
+            if not steps.send_at_once(caller, to, body):
+                call = self._call("send", timeout)
+                self._run(call, steps.send(call, [to], body))
+        finally:
+            if isinstance(body, memoryview):
+                body.release()  # A traceback must not keep the program from resizing its buffer.
+
+    def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,
+                        epoch: SupportsIndex = 0, flags: SupportsIndex = 0,
+                        timeout: Optional[float] = None) -> None:
+        """Sends a barrier with these three numbers to each node, after its earlier records.
+
+        The call tries every node. It then raises `PeerError` if any has failed, or else
+        `TimeoutError` if any has timed out. Both errors have the attributes `failed` and
+        `timed_out`. Repeat the call only for those nodes, or the others get the barrier twice."""
+        call, body = self._call("send", timeout), encode_barrier(checkpoint, epoch, flags)
+        self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))
+
+    def _fill(self, timeout: Optional[float]) -> None:
+        caller = self._thread.caller
+        if self._steps.fill(caller):
+            return
+        deadline = deadline_of(self.timeout if timeout is None else timeout)
+        until = min(deadline, monotonic() + BRIEF_S)
+        if len(self._threads) > 1 or not self._steps.await_briefly(caller, until):
+            call = self._call("receive", timeout)
+            call.deadline = deadline
+            self._run(call, self._steps.receive())
+
+    def recv(self, timeout: Optional[float] = None) -> Message:
+        """Waits for the next [`Message`](#weftmessage)."""
+        if monotonic() >= self._steps.fresh_until:
+            self._fill(timeout)
+        while True:
+            for message in self._steps.inbox.rest:
+                return message
+            self._fill(timeout)
+
+    def drain(self) -> builtins.list[Message]:
+        """Returns the messages that have arrived, without waiting. With `align`, the list ends
+        after the first message that is not a record."""
+        count = self._steps.drain(self._thread.caller)
+        return [*itertools.islice(self._steps.inbox.rest, count)]
+
+    def resume(self, node: Optional[NodeId] = None) -> None:
+        """Ends the [pause](peers.md#aligning-barriers) of one sender, or by default of all."""
+        self._threads.add(threading.get_ident())
+        self._steps.resume(0 if node is None else node_id(node, 0))
+
+    def leave(self) -> None:
+        """Begins a [planned stop](peers.md#leaving), and does not wait for it. Keep receiving until
+        the iteration ends, or until `recv()` or `drain()` raises `EndOfMessagesError`. The call
+        does nothing if the handle is closed or has failed, so a signal may arrive at any time.
+
+            with node.peers("mesh") as peers:
+                signal.signal(signal.SIGTERM, lambda *_: peers.leave())
+                for message in peers:
+                    print(message)"""
+        self._steps.leave()
+
+    def flush(self, timeout: Optional[float] = None) -> None:
+        """Waits until everything that was sent has reached the receivers' handles. Raises
+        `LostMessagesError` if a stream has broken with unacknowledged messages since the last
+        flush. Each thread or task that has sent is told of that loss."""
+        call = self._call("flush", timeout)
+        self._run(call, self._steps.flush(call))
+
+    def close(self) -> None:
+        """Closes the handle without waiting. Call `flush()` first, or the receivers get "lost"."""
+        self._steps.close()
+
+    def __iter__(self) -> Peers:
+        return self
+
+    def __next__(self) -> Message:
+        is_fresh = monotonic() < self._steps.fresh_until
+        while True:
+            if is_fresh:
+                for message in self._steps.inbox.rest:
+                    return message
+            try:
+                self._fill(None)
+            except WeftError as error:
+                if self._steps.is_closed or isinstance(error, EndOfMessagesError):
+                    raise StopIteration from None
+                raise
+            is_fresh = True
+
+    def __enter__(self) -> Peers:
+        return self
+
+    def __exit__(self, kind: object, error: Optional[BaseException], trace: object) -> None:
+        try:
+            if error is not None:
+                self._steps.abort(error)
+            elif not (self._steps.is_closed or self._steps.is_inherited):
+                self._thread.caller.known_losses = None  # Any thread may have handled a loss.
+                self.flush()
+        finally:
+            self.close()

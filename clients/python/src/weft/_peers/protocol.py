@@ -1,0 +1,616 @@
+"""The protocol of peers (docs/internals/local.md, "Peers"). This module has no socket or clock.
+
+Its counterparts in C are peer_link.h, peer_sink.h and peer_list.h. An exception from a signal
+handler may end any method, so each change is either harmless to repeat, or made in one step (see
+atomic.py)."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import operator
+import re
+import struct
+from collections import deque
+from functools import partial
+from typing import Callable, Optional
+
+from .. import _protocol as wire
+from .._base.arguments import check_text
+from .._base.atomic import Changes, assigning, at_once
+from .._base.buffers import Buffer
+from .._peer_messages import (
+    LOST_ENVELOPE,
+    AbsentPeerError,
+    EndOfMessagesError,
+    Message,
+    NodeStoppingError,
+    PausedSendersError,
+    PeerError,
+)
+from .._protocol import SourceStream, Stream, StreamError, WeftError
+from .._streams.steps import QUEUE_BYTES
+from .area import RANGE, SHARED_QUEUE_BYTES, Area
+from .inbox import CREDIT_STEP_BYTES, Inbox, Queue
+from .pace import START_BYTES
+
+ABSENT_S = 3  # How long sends wait for an absent peer in each outage.
+CONNECT_S = 30  # How long sends wait for a live peer that does not answer.
+PACE_S = 2  # How long sends wait for a pace that is not renewed.
+LAPSE_EXTRA_BYTES = 512 << 10  # The buffer of a stream grows by this much when its pace lapses.
+UNUSED_S = 5  # A stream stops waiting for its peer when no send has tried for this long.
+OUTAGE_MEMORY_S = 600  # Its outage is forgotten after this time.
+STREAMS_MAX = 4096  # A handle that knows this many peers forgets one whose stream has ended.
+DEPARTED_MAX = 256  # The number of departures that are remembered.
+NOTICES_MAX = 1 << 17  # Notices need no credit, so reading stops when this many are queued.
+
+# These are reason codes, and flags of GRANT.
+_INVALID, _SHUTTING_DOWN, _NO_SUCH_NODE, _PEER_CLOSED, _NO_SINK, _TARGET_NODE = 1, 3, 11, 13, 34, 47
+_LIMIT, _PEER_LEAVING = 4, 14
+_PER_SENDER, _LEAVING, _REPORTS, _PACED, _EXITING = 32, 64, 256, 1024, 2048
+_WAIT_OTHER_HANDLE, _WAIT_PEERS, _WAIT_RECEIVER, _WAIT_BARRIER, _WAIT_RESUME = 1, 2, 3, 4, 5
+_REFUSALS: dict[Optional[int], type[PeerError]] = {_SHUTTING_DOWN: NodeStoppingError,
+                                                   _LIMIT: PeerError}
+_OLDER_NODE = "runs a release before 0.9, which does not support peers; upgrade it"
+_WITHOUT_OPTIONS = ("the local node runs release 0.9, whose peers cannot align, watch, pace or "
+                    "leave; upgrade it")
+_ONLY_PAUSED = "only paused senders have messages left, so resume them"
+_GAP = LOST_ENVELOPE + b"an earlier stream from that node has broken"
+_pack_length = struct.Struct("<I").pack
+_RUN_BYTES = 200 << 10
+_NO_LIMIT = 1 << 64
+_ACCEPTED_BYTES = operator.attrgetter("accepted_bytes")
+_FRAME_HEAD = struct.Struct(">IB")
+_SENDER = struct.Struct("<Q?Q")
+
+
+class PeerStream(SourceStream):
+    """A stream to one peer. It inherits an unreported gap and an outage from its predecessor.
+
+    An outage begins when the node reports that the peer is absent, and ends when a stream starts.
+    The source stays attached while sends keep trying, so it starts as soon as the peer appears."""
+
+    default_waits_for = "its program has not received the earlier messages yet"
+    may_read = True
+
+    def __init__(self, stage: str, node: int, now: float, previous: Optional[PeerStream]) -> None:
+        super().__init__(stage, None, 1, None, None, f"\0{node}:peer")
+        self.node = node
+        self.area = Area(self.output)
+        self.may_share = False  # The node knows shared memory.
+        self.unwritten_bytes = 0  # The size of the frames that were closed since the latest write.
+        # See struct peer_link_pace in peer_link.h.
+        self.accepted_bytes, self.pace_limit, self.lapse_at = 0, _NO_LIMIT, math.inf
+        self.read_at = -math.inf
+        self.waits_for = "the connection has not been made yet"
+        self.record_bytes = wire.SAFE_RECORD_BYTES - wire.LENGTH_BYTES
+        self.follows_gap: bool = previous is not None and previous.leaves_gap
+        self.is_settled = False  # The handle has dealt with the end of this stream.
+        self.is_delivered = False  # See PEER_LINK_DELIVERED in peer_link.h.
+        self.refusal = ""  # Why the stream could not start, until a send has reported that.
+        # The barriers that were sent to the peer, less the times that the program has resumed it.
+        self.open_barriers: int = 0 if previous is None else previous.open_barriers
+        self.used_at = now  # When a send last took the slow path.
+        self.written_at = -math.inf  # When records were last written.
+        # Records that must follow the waiting calls up to a number, with that number.
+        self._deferred: deque[tuple[int, bytes]] = deque()
+        self._deferred_bytes = 0
+        self._now = now
+        self._connect_until = now + CONNECT_S
+        self._absent_until: float = math.inf
+        self._is_renewed: bool = False
+        if previous is not None and not previous.has_receiver:
+            self._absent_until, self._is_renewed = previous._absent_until, previous._is_renewed
+
+    @property
+    def has_receiver(self) -> bool:
+        """False while the peer is awaited, and once a peer that stops has the whole stream."""
+        return self.is_attached and not self.is_delivered
+
+    @property
+    def is_in_flight(self) -> bool:
+        return not (self.is_settled or self.is_delivered)
+
+    @property
+    def leaves_gap(self) -> bool:
+        """Even acknowledged messages are lost if their receiver exits without reading its inbox."""
+        if self.count == 0:
+            return self.follows_gap
+        is_clean = self._reason_code == _PEER_CLOSED and self.acknowledged() == self.count
+        return bool(self.reason) and not is_clean
+
+    @property
+    def has_open_frame(self) -> bool:
+        return bool(self._packed) or self.is_collecting or self.is_ending
+
+    @property
+    def is_full(self) -> bool:
+        extra = 0 if self.lapse_at == math.inf else LAPSE_EXTRA_BYTES
+        return (len(self.output) >= QUEUE_BYTES + extra
+                or self.area.used_bytes >= SHARED_QUEUE_BYTES + extra)
+
+    def awaits_pace(self, now: float) -> bool:
+        """True if a record should wait for the receiver's pace, at most until `lapse_at`."""
+        if self.accepted_bytes < self.pace_limit:
+            return False
+        self.lapse_at = min(self.lapse_at, now + PACE_S)
+        if now < self.lapse_at:
+            return True
+        self.pace_limit = _NO_LIMIT
+        return False
+
+    @property
+    def has_deferred(self) -> bool:
+        return bool(self._deferred)
+
+    @property
+    def has_outage(self) -> bool:
+        return not self.has_receiver and self._absent_until != math.inf
+
+    @property
+    def deadline(self) -> float:
+        """The time from which sends fail instead of waiting."""
+        if self.is_attached:
+            return self._absent_until
+        return self._absent_until if self._is_absent() else self._connect_until
+
+    def _is_absent(self) -> bool:
+        return self._reason_code in (_NO_SUCH_NODE, _NO_SINK, _TARGET_NODE)
+
+    def note_send(self, now: float) -> None:
+        self.used_at = now
+        if self.is_delivered:
+            self._absent_until = min(self._absent_until, now + ABSENT_S)
+
+    def note_sign_of_life(self, now: float) -> None:
+        """The first request of a restarted peer can overtake the gossip about its sink. Sends
+        therefore wait once more, so that the reply does not fail."""
+        if self.is_over and not self.refusal:  # No source is attached whose start ends the outage.
+            self._absent_until, self._is_renewed = math.inf, False
+        if now >= self._absent_until and not self._is_renewed:
+            self._absent_until, self._is_renewed = now + ABSENT_S, True
+
+    def add_message(self, body: Buffer, is_last: bool = False) -> None:
+        """Copies the message. `is_last` says that no other will join its frame."""
+        if len(body) > self.record_bytes:
+            raise ValueError(f"the record has {len(body):,} bytes, but shuffle.max_frame and "
+                             f"shuffle.memory_budget of the nodes allow only {self.record_bytes:,}")
+        if self.follows_gap and self.count == 0:
+            self.add(_GAP)
+            self.accepted_bytes += wire.LENGTH_BYTES + len(_GAP)
+        if len(body) < wire.FRAME_BYTES // 2 and (self._packed or not is_last):
+            self.add(bytes(body))
+            return
+        if self._packed:
+            self.flush()
+        at_once(*self._sending(_pack_length(len(body)), body, 1))
+
+    def append(self, body: Buffer) -> bool:
+        """Adds a copy of the record to the open frame. Returns False if it does not fit."""
+        length = len(body)
+        size = self._packed_bytes + wire.LENGTH_BYTES + length
+        if size > wire.FRAME_BYTES:
+            return False
+        self._packed_bytes = size
+        self._packed += _pack_length(length), b"" + body  # This is the fastest way to get bytes.
+        return True
+
+    def _sending(self, start: bytes, rest: Buffer, count: int) -> Changes:
+        """Returns the changes that send a frame of `count` records, given in two parts."""
+        head = wire.data_head(len(start) + len(rest), self.sent) + start
+        size = len(head) + len(rest)
+        self.unwritten_bytes += size
+        changes = self.area.sending((head, rest), size)
+        if self.may_share:
+            changes += self.area.requesting(size)
+        return [*changes, assigning(self, "sent", self.sent + count)]
+
+    def flush(self) -> None:
+        if self._packed and not self.is_ending:
+            data = b"".join(self._packed)
+            if len(data) <= wire.FRAME_BYTES:  # Deferred records may need a second frame.
+                changes = self._sending(b"", data, len(self._packed) // 2)
+                at_once(*changes, partial(self._packed.clear))
+        if self._packed or self.is_ending:
+            super().flush()
+        self._packed_bytes, self.is_collecting = 0, False
+
+    def defer(self, call_number: int, body: Buffer) -> bool:
+        """Accepts a record that must follow the waiting calls. If its caller had to wait too, busy
+        callers would take turns after every record. Returns False if the record does not fit."""
+        size = (self._deferred_bytes if self._deferred else 0) + wire.LENGTH_BYTES + len(body)
+        if size > wire.FRAME_BYTES:
+            return False
+        self._deferred_bytes = size
+        self._deferred.append((call_number, bytes(body)))
+        return True
+
+    def release(self, call_number: float = math.inf) -> None:
+        """Adds the deferred records that precede that call to the open frame."""
+        if not self._deferred:
+            return
+        bodies = [body for number, body in self._deferred if number < call_number]
+        parts = [part for body in bodies for part in (self._head(body), body)]
+        size = sum(map(len, parts))
+        self._packed_bytes += size
+        self._deferred_bytes -= size
+        removals = [partial(self._deferred.popleft)] * len(bodies)
+        at_once(partial(self._packed.extend, parts), *removals)
+
+    def end(self) -> None:
+        self.release()
+        super().end()
+
+    def receive(self, now: float, is_open: bool) -> None:
+        self._now = now
+        with contextlib.suppress(StreamError):
+            self.handle_input()
+        if not is_open and not self.is_over:
+            self.fail("the local node closed the connection")
+        # An id that has stayed unknown is only an outage, because that member may still join.
+        if not self.is_attached and self._reason_code != _NO_SUCH_NODE:
+            self.refusal = self.reason
+
+    def _handle(self, tag: int, payload: bytes, remove: Callable[..., bool]) -> None:
+        if tag in (wire.AREA, wire.FREE):
+            remove(*self.area.handling(tag, payload))
+        else:
+            super()._handle(tag, payload, remove)
+
+    def _set_state(self, tag: int, payload: bytes) -> None:
+        if tag == wire.CREDIT:
+            self.pace_limit, self.lapse_at = struct.unpack_from("<QQ", payload)[1], math.inf
+            return
+        if tag == wire.GRANT:
+            self.record_bytes = wire.granted_record_bytes(payload) - wire.LENGTH_BYTES
+            return
+        if tag == wire.REASON and self._is_absent():
+            self._connect_until = self._now + CONNECT_S
+        super()._set_state(tag, payload)
+        if self.has_receiver:
+            self._absent_until, self._is_renewed = math.inf, False
+        if tag == wire.REASON and self._reason_code == _PEER_LEAVING and self.is_ending:
+            self._acknowledged, self.is_delivered = self.count, True
+        if self.is_delivered:
+            self.waits_for = "that peer is leaving"
+        elif self._is_absent() and not self.is_attached:
+            self._absent_until = min(self._absent_until, self._now + ABSENT_S)
+        if self.is_attached and self.is_node_stopping:
+            self.end()
+
+
+class PeerCore(Stream):
+    """A handle's sink, its inbox, its list of peers, and the latest stream to each peer."""
+
+    default_waits_for = "no message has arrived yet"
+
+    def __init__(self, stage: str, align: bool = False, watch: bool = False,
+                 pace: bool = False) -> None:
+        if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", check_text(stage)) or stage == "laminar":
+            raise ValueError(f"the stage is {stage!r}, but its name must have 1 to 64 characters "
+                             "from A-Z a-z 0-9 . _ - and must not be laminar")
+        super().__init__(wire.SINK, stage, wire.WHOLE, 0, None, None, "peer")
+        self.input = bytearray()
+        self.inbox = Inbox(align, watch, pace)
+        self.is_neglected = False  # The inbox is full, and its thread sleeps in another handle.
+        self.blocked_call = ""  # The kind of the latest call that waits and does not receive.
+        self.wanted_peers = 0
+        self.area = Area(self.output)
+        self.id = 0
+        self.peers: list[int] = []
+        # The incarnation of each peer that was reported as "left", until a successor is known.
+        self.departed: dict[int, int] = {}
+        self.streams: dict[int, PeerStream] = {}
+        self._settled_bytes = 0  # The size of the streams that have ended.
+        self.loss_count = 0
+        self.losses: dict[int, tuple[int, str]] = {}  # The number and reason of a peer's last loss.
+        self.is_leaving = False
+        self._has_all_messages = False  # The peer or its node stops, and all senders have finished.
+        self._progress: Optional[bytes] = None  # The latest PROGRESS, once the node has invited it.
+        self._peer_list: Optional[list[tuple[int, ...]]] = None  # Release 0.9 sends no ROSTER.
+        self._sender, self._has_envelopes, self._incarnation = 0, False, 0
+        self._granted = -1, False  # The records and the flag for leaving in the latest GRANT.
+        self._has_forgotten_gap = False
+
+    def acknowledged(self) -> int:
+        return self.inbox.received[0]
+
+    @property
+    def accepted_bytes(self) -> int:
+        """The total size of the messages whose sends have succeeded."""
+        return sum(map(_ACCEPTED_BYTES, self.streams.values()), self._settled_bytes)
+
+    @property
+    def has_credit(self) -> bool:
+        return self._peer_list is not None
+
+    @property
+    def is_node_stopping(self) -> bool:
+        return self._reason_code == _SHUTTING_DOWN
+
+    @property
+    def is_stopping(self) -> bool:
+        return self.is_leaving or self._reason_code == _SHUTTING_DOWN
+
+    @property
+    def may_read(self) -> bool:
+        if self._peer_list is None:
+            return not self.inbox.is_full
+        return self.inbox.queued_notices + len(self.inbox.changes) < NOTICES_MAX
+
+    def leave(self) -> None:
+        if not self.has_credit:
+            raise WeftError(_WITHOUT_OPTIONS)
+        self.is_leaving = True
+
+    def check_empty_inbox(self) -> None:
+        """Raises an error if no further message can be received."""
+        has_paused = self.inbox.queued_bytes > 0
+        if self.is_leaving and (self._has_all_messages or self.inbox.is_full):
+            if has_paused:
+                raise PausedSendersError(_ONLY_PAUSED, {})
+            raise EndOfMessagesError("this peer has left")
+        if has_paused and (self.reason or self._has_all_messages):
+            reason = self.reason or "the local node is shutting down"
+            raise StreamError(f"{_ONLY_PAUSED}; {reason}", self.acknowledged())
+        self.check()
+
+    def resume(self, node: int) -> None:
+        for queue in self.inbox.queues.values():
+            if node in (0, queue.node) and self.inbox.resume(queue):
+                if stream := self.streams.get(queue.node):
+                    stream.open_barriers = max(stream.open_barriers - 1, 0)
+        self.inbox.count_alignment()
+
+    # --- streams to peers ---
+
+    def open_stream(self, node: int, now: float) -> PeerStream:
+        previous = self.streams.get(node)
+        stream = PeerStream(self.stage, node, now, previous)
+        stream.may_share = self.has_credit
+        if previous is None:
+            stream.follows_gap = self._has_forgotten_gap
+            if len(self.streams) >= STREAMS_MAX:
+                self._forget_one()
+        self.streams[node] = stream
+        return stream
+
+    def error_class(self, node: int) -> type[PeerError]:
+        """Returns the kind of error for a send to that node which has failed."""
+        stream = self.streams.get(node)
+        if self.is_node_stopping:
+            return NodeStoppingError
+        if stream is not None and stream.is_refused:
+            return _REFUSALS.get(stream._reason_code, AbsentPeerError)
+        return AbsentPeerError
+
+    def _forget_one(self) -> None:
+        for node, stream in self.streams.items():
+            if stream.is_settled:
+                self._has_forgotten_gap |= stream.leaves_gap
+                del self.streams[node]
+                return
+
+    def settle(self, stream: PeerStream) -> None:
+        """Reports the end of a stream if it has broken, and frees its buffers."""
+        changes = []
+        stream.release()
+        if stream.reason and stream.count > 0 and not stream.is_settled:
+            if stream.leaves_gap or not self.inbox.has_options:
+                notice = Message("reset", stream.node, stream.reason.encode())
+                changes = self.inbox.pushing_notice(notice)
+            if stream.acknowledged() < stream.count:
+                if len(self.losses) >= STREAMS_MAX:
+                    del self.losses[min(self.losses, key=self.losses.__getitem__)]
+                self.loss_count += 1
+                self.losses[stream.node] = self.loss_count, stream.reason
+        stream.flush()
+        stream.output.clear()
+        settled_bytes = self._settled_bytes + stream.accepted_bytes
+        at_once(*changes, assigning(stream, "is_settled", True),
+                assigning(stream, "accepted_bytes", 0),
+                assigning(self, "_settled_bytes", settled_bytes))
+
+    def sweep(self, now: float) -> list[PeerStream]:
+        """Frees what is left of peers that have gone. Returns the streams that wait in vain."""
+        for node in sorted(self.inbox.queues.keys() - self.peers):
+            queue = self.inbox.queues[node]
+            if not (queue.chunks or queue.is_stopped):
+                if queue.received_bytes:
+                    self._send_credit(queue, queue.received_bytes)  # This closes its account.
+                del self.inbox.queues[node]
+        unused = [self.streams[node] for node in self.streams.keys() - self.peers
+                  if now >= self.streams[node].used_at + UNUSED_S]
+        for stream in unused:
+            is_remembered = stream.has_outage and now < stream.used_at + OUTAGE_MEMORY_S
+            if stream.is_settled and not (stream.leaves_gap or is_remembered):
+                del self.streams[stream.node]
+        return [stream for stream in unused if not (stream.is_settled or stream.is_attached)]
+
+    # --- to the node ---
+
+    def _send_grant(self, flags: int) -> None:
+        granted = self.inbox.received[0], self.is_leaving
+        flags |= _PER_SENDER | _REPORTS | _LEAVING * granted[1] | _PACED * self.inbox.paces
+        self.output += wire.sink_grant(*self.inbox.received, flags=flags)
+        self._granted = granted
+
+    def _send_credit(self, queue: Queue, total: int, limit: int = 0) -> None:
+        """Raises the sender's credit to `total`, and renews its pace unless `limit` is 0."""
+        credit = struct.pack("<QQ", queue.node, total - queue.credited_bytes)
+        if limit:
+            credit += _pack_length(max(limit - total, 1))
+        frame = wire.frame(wire.CREDIT, credit) if self.has_credit else b""
+        at_once(partial(self.output.extend, frame), assigning(queue.pace, "limit", limit),
+                assigning(queue, "credited_bytes", total))
+
+    def lend(self, queue: Queue) -> None:
+        if queue.received_bytes >= queue.credited_bytes + CREDIT_STEP_BYTES:
+            self._send_credit(queue, queue.received_bytes)
+
+    def _send_due_credit(self) -> None:
+        for queue in self.inbox.queues.values():
+            if queue.is_credit_due(taken := queue.taken_bytes):
+                limit = taken + queue.pace.window_bytes if self.inbox.paces else 0
+                self._send_credit(queue, max(taken, queue.credited_bytes), limit)
+        self.inbox.owes_credit = False
+
+    @property
+    def must_flush(self) -> bool:
+        return (bool(self.output or self.inbox.owes_credit)
+                or self._granted != (self.inbox.received[0], self.is_leaving))
+
+    def flush(self) -> None:
+        """Moves the acknowledgement and the credit that are due to `output`."""
+        inbox = self.inbox
+        if self._granted != (inbox.received[0], self.is_leaving):
+            self._send_grant(0)
+        # A peer that stops lends to everyone, so that its senders can finish without waiting.
+        if self.is_stopping and not inbox.is_full:
+            for queue in inbox.queues.values():
+                self.lend(queue)
+        if inbox.owes_credit:
+            self._send_due_credit()
+        if self.is_stopping and not inbox.has_unread_data():
+            self.report_progress()  # The senders are waiting for their receipts.
+
+    def _find_wait(self) -> tuple[int, int]:
+        """Returns the fields `wait` and `awaited` of PROGRESS."""
+        if self.is_neglected:
+            return _WAIT_OTHER_HANDLE, 0
+        if self.blocked_call == "list":
+            return _WAIT_PEERS, self.wanted_peers
+        is_aligning = self.inbox.awaits_alignment()
+        if is_aligning and (node := self.inbox.find_missing_barrier(self.peers)):
+            return _WAIT_BARRIER, node
+        if self.blocked_call:
+            return _WAIT_RECEIVER, 0
+        if is_aligning and self.inbox.has_unread_data():
+            return _WAIT_RESUME, 0
+        return 0, 0
+
+    def report_progress(self, repeats_wait: bool = False) -> bool:
+        """Queues PROGRESS if something has changed. Returns whether the program is waiting."""
+        (wait, awaited), (alignments, seconds) = self._find_wait(), self.inbox.alignments
+        progress = struct.pack("<QBQQQ", self.inbox.taken_records(), wait, awaited, alignments,
+                               round(1000 * seconds))
+        if self._progress is not None and (progress != self._progress or (wait and repeats_wait)):
+            self.output += wire.frame(wire.PROGRESS, progress)
+            self._progress = progress
+        return wait != 0
+
+    def report_exit(self) -> None:
+        """Tells the node that the end of the connection will not be a crash."""
+        self._send_grant(_EXITING)
+
+    def report_done(self) -> None:
+        """Tells the node that the program has read everything, and is about to close normally."""
+        if self.has_credit:
+            self.output += wire.sink_done(self.acknowledged())
+
+    # --- from the node ---
+
+    def receive(self, now: float, is_open: bool) -> None:
+        """Handles the complete frames in `input`."""
+        data = self.input
+        while len(data) >= _FRAME_HEAD.size and not self.reason:
+            length, tag = _FRAME_HEAD.unpack_from(data)
+            end = 4 + length
+            if len(data) < end:
+                break
+            if tag == wire.SHARED:
+                self._note_sign_of_life(self._sender, now, self._incarnation)
+                changes, end = self._handle_shared(end)
+            else:
+                changes = self._handle(tag, bytes(data[_FRAME_HEAD.size:end]), now)
+            at_once(*changes, partial(data.__delitem__, slice(end)))
+        if not is_open and self.id == 0:
+            self.fail(f"the local node closed the connection: it has stopped, or {_OLDER_NODE}")
+        elif not is_open:
+            self.fail("the local node has stopped; open a new handle when it is back")
+
+    def _handle(self, tag: int, payload: bytes, now: float) -> Changes:
+        """Returns the changes that must be made in the step that removes the frame."""
+        if tag == wire.DATA:
+            self._note_sign_of_life(self._sender, now, self._incarnation)
+            changes = self.area.requesting(len(payload)) if self.has_credit else []
+            return changes + self.inbox.pushing_data(self._sender, self._has_envelopes, payload,
+                                                     [(0, len(payload))])
+        if tag == wire.AREA:
+            return self.area.handling(tag, payload)
+        if tag == wire.SENDER:
+            self._sender, self._has_envelopes, self._incarnation = _SENDER.unpack_from(
+                payload.ljust(_SENDER.size, b"\0"))
+            return []
+        self.inbox.alerts += 1
+        if tag == wire.ROSTER:
+            return self._handle_peer_list(list(struct.iter_unpack("<QQQ", payload)))
+        if tag == wire.FAIL:
+            code, text = wire.decode_failure(payload)
+            if code == wire.SOURCE_LOST:
+                return self.inbox.pushing_notice(Message("lost", self._sender, text.encode()))
+            self.fail(text)
+        elif tag == wire.PEERS:
+            self._handle_peers(payload, now)
+        elif tag == wire.MARK:
+            self._has_all_messages = True
+        elif tag == wire.PROGRESS:
+            self._progress = payload
+        elif tag == wire.REASON:
+            self._reason_code = payload[0]
+        elif tag == wire.STATE and self._is_older_node(payload[0]):
+            self.fail(f"the local node {_OLDER_NODE}")
+        elif tag == wire.STATE:
+            with contextlib.suppress(StreamError):
+                self._handle_state(payload)
+        return []
+
+    def _handle_shared(self, frame_bytes: int) -> tuple[Changes, int]:
+        """Handles a run of SHARED frames as one, which saves most of the work for each. Returns the
+        changes, and the size of the run in `input`."""
+        data, memory, head = self.input, self.area.memory, self.input[:_FRAME_HEAD.size]
+        if memory is None:
+            self.fail("the node sent a record outside the shared memory")
+            return [], 0
+        payloads, offsets, at, total = [], b"", 0, 0
+        while total < _RUN_BYTES and at + frame_bytes <= len(data) and data.startswith(head, at):
+            offset, size = RANGE.unpack_from(data, at + len(head))
+            payloads.append((offset + len(head), offset + size))
+            offsets += _pack_length(offset)
+            at, total = at + frame_bytes, total + size
+        changes = self.inbox.pushing_data(self._sender, self._has_envelopes, memory, payloads)
+        return [*changes, partial(self.output.extend, wire.frame(wire.FREE, offsets))], at
+
+    def _handle_peer_list(self, sinks: list[tuple[int, ...]]) -> Changes:
+        before, changes, departed = set(self._peer_list or ()), [], dict(self.departed)
+        if self.inbox.watches:
+            for node, generation, number in sorted(before.difference(sinks)):
+                changes.append(Message("left", node, b""))
+                departed[node] = ((generation << 20) + number) % 2**64  # See peer_frames.h.
+            changes += [Message("joined", sink[0], b"") for sink in sinks if sink not in before]
+        for sink in sinks:
+            departed.pop(sink[0], None)
+        self.departed = dict(list(departed.items())[-DEPARTED_MAX:])
+        return [partial(self.inbox.changes.extend, changes), assigning(self, "_peer_list", sinks)]
+
+    def _handle_peers(self, payload: bytes, now: float) -> None:
+        if self.inbox.has_options and not self.has_credit:
+            self.fail(_WITHOUT_OPTIONS)
+            return
+        self.id, *self.peers = struct.unpack_from(f"<{len(payload) // 8}Q", payload)
+        if self.inbox.paces:
+            self.inbox.first_window_bytes = START_BYTES // max(len(self.peers), 1)
+        for node in self.peers:
+            self._note_sign_of_life(node, now)
+
+    def _is_older_node(self, state: int) -> bool:
+        """The handle's ATTACH is valid, so a node that calls it invalid does not know peers."""
+        if state == wire.REFUSED:
+            return self._reason_code in (None, _INVALID)
+        return state == wire.ATTACHED and self.id == 0
+
+    def _note_sign_of_life(self, node: int, now: float, incarnation: int = 0) -> None:
+        if self.departed.get(node, incarnation) != incarnation:
+            del self.departed[node]  # The message is from a successor.
+        if (stream := self.streams.get(node)) and not stream.has_receiver:
+            stream.note_sign_of_life(now)

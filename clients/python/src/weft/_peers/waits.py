@@ -1,0 +1,243 @@
+"""The calls of a peer that are in progress: their order, who is woken, and the remedies for a wait.
+
+Sends to one peer stand in a line, in the order of their calls. Each call performs its own send,
+because a task that is cancelled must have sent nothing. The caller holds the handle's lock."""
+
+from __future__ import annotations
+
+import math
+from collections import OrderedDict
+from typing import Callable, Generator, Literal, NamedTuple, Optional
+
+from .._streams.blocking import deadline_of
+from .flow import Facts, Plan, make_plan, plan_visit_loan
+from .inbox import INBOX_BYTES
+from .protocol import PeerCore, PeerStream
+from .siblings import Owner
+from .sockets import READS_MAX, AnyStream, PeerSockets
+
+Kind = Literal["list", "send", "flush", "receive"]
+
+
+class Wait(NamedTuple):
+    reason: str
+    until: float = math.inf  # The call must be resumed at this time even without an event.
+
+
+Waits = Generator[Wait, None, None]
+
+
+class Caller:
+    """What a handle knows about one thread or task. See struct peer_thread in peer_handle.h."""
+
+    known_losses: Optional[int] = None
+    has_receiver = False
+    call: Optional[Call] = None  # Its send or flush that has not been ended.
+
+    def __init__(self, owner: Owner) -> None:
+        self.owner = owner
+
+
+class Call:
+    waits: Waits
+    wake: Callable[[], None]  # The client sets this before the call begins.
+    timeout_error: type[TimeoutError] = TimeoutError
+    number = 0
+    is_queued = False  # Each send of this call waits for an earlier call, so it need not poll.
+    may_overdraw = False
+    earlier_receives = 0
+    blocked_at = math.inf  # When it first had to wait.
+
+    def __init__(self, kind: Kind, caller: Caller, timeout: Optional[float]) -> None:
+        self.kind = kind
+        self.caller = caller
+        self.may_sleep = timeout is None or timeout > 0
+        self.deadline = deadline_of(timeout)
+        self.nodes: list[int] = []  # The peers for which it waits.
+
+
+class PeerWaits:
+    def __init__(self, path: str, core: PeerCore) -> None:
+        self.core = core
+        self.sockets = PeerSockets(path, core, self._on_change)
+        self.lines: dict[int, OrderedDict[Call, None]] = {}
+        self.sleeping: set[Call] = set()  # Queued calls are only in their lines.
+        self.flushing: set[Call] = set()
+        self.last_number = 0
+        self._receiving: set[Call] = set()
+        self._receiver: Optional[Caller] = None
+        self.ignores_pace = False  # This lasts until the program next receives.
+        self._moved = 0, 0.0  # The bytes that were written and taken, and when that last changed.
+        self._visited_bytes = 0  # The part of the inbox that `visit` has let in.
+        self._alerts = 0
+        self._ignored_bytes = self._earlier_surplus = 0
+        self._blocked_at: Optional[float] = None
+        self._lent_at = 0.0
+
+    # --- order ---
+
+    def add(self, call: Call) -> None:
+        self.last_number = call.number = self.last_number + 1
+        call.earlier_receives = self.core.inbox.receives
+        if call.kind == "receive":
+            self._receiving.add(call)
+        elif call.kind != "list":
+            # A second signal may have prevented the removal of the previous call.
+            if call.caller.call is not None:
+                self.remove(call.caller.call)
+            call.caller.call = call
+        if call.kind == "flush":
+            self.flushing.add(call)
+            call.nodes = list(self.lines)
+        for node in call.nodes:
+            self.is_first(call, node)
+
+    def is_first(self, call: Call, node: int) -> bool:
+        """Puts the call into the line unless it is there, and returns whether it may proceed."""
+        line = self.lines.setdefault(node, OrderedDict())
+        line[call] = None
+        return next(iter(line)) is call
+
+    def leave_line(self, call: Call, node: int) -> None:
+        line = self.lines.get(node)
+        if line is None:
+            return
+        line.pop(call, None)
+        first = next(iter(line), None)
+        if (stream := self.core.streams.get(node)) and stream.has_deferred:
+            self.sockets.write_soon(stream)
+            stream.release(math.inf if first is None else first.number)
+        if first is None:
+            del self.lines[node]
+        else:
+            first.wake()
+
+    def remove(self, call: Call) -> None:
+        for node in call.nodes:
+            self.leave_line(call, node)
+        for calls in self.sleeping, self.flushing, self._receiving:
+            calls.discard(call)
+        if call.caller.call is call:
+            call.caller.call = None
+
+    # --- waking ---
+
+    def wake_all(self) -> None:
+        for call in self.sleeping:
+            call.wake()
+
+    def _on_change(self, stream: AnyStream) -> None:
+        if not self.sleeping:
+            self._alerts = self.core.inbox.alerts
+            return
+        if self._alerts != self.core.inbox.alerts or self.core.is_over:
+            self.wake_all()
+            self._alerts = self.core.inbox.alerts
+            return
+        if stream is self.core or stream.is_over:
+            for call in self._receiving & self.sleeping:
+                call.wake()
+        if isinstance(stream, PeerStream):
+            for call in self.sleeping:
+                if stream.node in call.nodes:
+                    call.wake()
+
+    # --- the remedies of flow.py ---
+
+    def _surplus_bytes(self) -> int:
+        return self.core.accepted_bytes - self.core.inbox.taken_bytes - self._ignored_bytes
+
+    def note_receive(self, caller: Caller, now: float) -> None:
+        self._earlier_surplus = surplus = self._surplus_bytes()
+        if not 0 <= surplus <= INBOX_BYTES:
+            self._earlier_surplus = min(max(surplus, 0), INBOX_BYTES)
+            self._ignored_bytes += surplus - self._earlier_surplus
+        self._receiver, self._blocked_at = caller, None
+        self.ignores_pace = self.core.is_neglected = False
+        if self._visited_bytes:
+            self._visited_bytes = min(self._visited_bytes, self.core.inbox.queued_bytes)
+        self.core.inbox.count_work(now)
+
+    def note_overlap(self, call: Call) -> None:
+        """Callers that merely take turns with the handle do not receive for each other."""
+        if self._receiver is call.caller:
+            call.caller.has_receiver = False
+        elif self._receiving or self.core.inbox.receives != call.earlier_receives:
+            call.caller.has_receiver = True
+
+    def _add_alignment(self, awaited: list[int], facts: Facts) -> Facts:
+        core, inbox = self.core, self.core.inbox
+        paused = {node for node, queue in inbox.queues.items() if inbox.is_paused(queue)}
+        full = {node for node, queue in inbox.queues.items() if queue.is_full}
+        return facts._replace(
+            unsent_bytes=sum(len(stream.output) for stream in core.streams.values()),
+            has_open_barrier=any(core.streams[node].open_barriers for node in awaited),
+            has_event=inbox.has_event(), has_full_queue=bool(full - paused),
+            holds_paused=bool(full & paused), are_all_paused={*core.peers} <= {core.id, *paused})
+
+    def _note_blocked(self, now: float) -> float:
+        """Returns when a call first had to wait since the program last received."""
+        if self._moved[0] != (moved := self.sockets.written_bytes + self.core.inbox.taken_bytes):
+            self._moved = moved, now
+        if self._blocked_at is None:
+            self._lent_at = self._blocked_at = now
+        return self._blocked_at
+
+    def _holds_sender(self, caller: Caller) -> bool:
+        inbox = self.core.inbox
+        return self._receiver in (None, caller) and any(
+            queue.holds_sender and not inbox.is_paused(queue) for queue in inbox.queues.values())
+
+    def plan(self, call: Call, now: float) -> Plan:
+        inbox, surplus, blocked_at = self.core.inbox, self._surplus_bytes(), self._note_blocked(now)
+        call.blocked_at = min(call.blocked_at, now)
+        awaited = [node for node in call.nodes if call.kind == "send" and node in self.core.streams
+                   and node in inbox.queues and inbox.queues[node].received_bytes]
+        facts = Facts(
+            is_send=call.kind == "send", is_flush=call.kind == "flush", may_sleep=call.may_sleep,
+            has_receiver=call.caller.has_receiver, has_options=inbox.has_options,
+            is_working=inbox.is_working, holds_sender=self._holds_sender(call.caller),
+            awaits_sender=bool(awaited),
+            is_mutual=any(inbox.queues[node].is_full for node in awaited),
+            blocked_at=blocked_at, lent_at=self._lent_at,
+            moved_at=max(self._moved[1], call.blocked_at),
+            stalled_at=max(self._moved[1], blocked_at),
+            surplus_bytes=surplus, burst_bytes=surplus - self._earlier_surplus,
+            backlog_bytes=inbox.received[1] - inbox.taken_bytes,
+            queued_bytes=max(inbox.queued_bytes - self._visited_bytes, 0))
+        return make_plan(self._add_alignment(awaited, facts) if inbox.aligns else facts)
+
+    def visit(self, may_forward: bool) -> None:
+        """See peer_calls_visit in peer_calls.h."""
+        if not self.core.has_credit:
+            return
+        inbox, queued_bytes = self.core.inbox, self.core.inbox.queued_bytes
+        self.sockets.advance(READS_MAX)
+        self._visited_bytes += inbox.queued_bytes - queued_bytes
+        self.core.is_neglected = inbox.is_full
+        if not inbox.is_full:
+            now = self.sockets.served_at
+            blocked_at = self._note_blocked(now)
+            loan_at = plan_visit_loan(blocked_at, self._lent_at, may_forward and inbox.is_working)
+            self.lend(loan_at, loan_at, now)
+
+    def _is_backed_up(self, node: int) -> bool:
+        stream = self.core.streams.get(node)
+        return stream is not None and stream.is_in_flight and (stream.is_ending or stream.is_full)
+
+    def lend(self, loan_at: float, mutual_loan_at: float, now: float) -> float:
+        """Makes the loans that are due, and returns the time of the next one."""
+        next_at = math.inf
+        for node, queue in self.core.inbox.queues.items():
+            if not queue.is_full or self.core.inbox.is_paused(queue):
+                continue
+            due_at = mutual_loan_at if self._is_backed_up(node) else loan_at
+            if now >= due_at:
+                self.core.lend(queue)
+            else:
+                next_at = min(next_at, due_at)
+        if now >= loan_at:
+            self._lent_at = now
+        if self.core.output:
+            self.sockets.write(self.core)
+        return next_at

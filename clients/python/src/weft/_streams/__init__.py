@@ -1,0 +1,1 @@
+"""Connections to the node, and the requests, sources and sinks that run on them."""
