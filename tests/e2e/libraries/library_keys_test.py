@@ -94,7 +94,7 @@ class LibraryKeys(Shared):
         keys = {"".join(chance.choices("abcdefghijklmnop", k=size))
                 for size in KEY_SIZES for _ in range(8)}
         lines = [json.dumps({"city": key}).encode() for key in ["", *sorted(keys)]]
-        with mock.patch("weft._protocol.fastest_xxh3", lambda: xxh3.portable_xxh3):
+        with mock.patch("weft._protocol.streams.fastest_xxh3", lambda: xxh3.portable_xxh3):
             self.check_owners(lines, "--json city", manual_key("--json city"))
 
     def test_key_of_another_type_is_refused_and_nothing_is_sent(self):

@@ -28,8 +28,8 @@ import weft
 import weft.aio
 from support import PYTHON_LIBRARY
 from support.cluster import ClusterTest, seeded
-from weft import _protocol as wire
 from weft._exactly_once.shared import Shared
+from weft._protocol import wire
 
 WAIT_S = 60
 LARGE = b"L" * 250_000  # A socket accepts only a part of this record at a time.

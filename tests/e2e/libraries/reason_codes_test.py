@@ -11,7 +11,7 @@ from support.cluster import WEFT, wait_until
 from support.machine import needs
 from support.partitions import PartitionTest
 from support.released import LATEST, OLDER, V0_1, V0_4, released_python, released_weft
-from weft._protocol import SinkStream
+from weft._protocol.streams import SinkStream
 
 # Waits for a sink, and then sends one record.
 PYTHON_SOURCE = """

@@ -23,7 +23,7 @@ from weft._batches import batches
 from weft._exactly_once import directory as _directory
 from weft._exactly_once import files as _files
 from weft._exactly_once.encoded import EncodedSinkStream
-from weft._protocol import DATA, GRANT, MARK, Frames, frame
+from weft._protocol.wire import DATA, GRANT, MARK, Frames, frame
 
 SEED = int(os.environ.get("WEFT_SEED", "1"))
 

@@ -11,9 +11,9 @@ from unittest import mock
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients/python/src"))
 
 from weft import Barrier, Message
-from weft import _protocol as wire
 from weft._peer_messages import encode_barrier, encode_record, to_u64
 from weft._peers.protocol import PeerCore
+from weft._protocol import wire
 
 PREFIX = bytes.fromhex("ff 57 45 46 54 fe 00")
 STARTED = wire.frame(wire.STATE, b"\0")

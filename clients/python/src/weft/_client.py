@@ -30,7 +30,9 @@ from ._group import Group
 from ._peer_messages import NodeId, node_id
 from ._peers import Peers
 from ._peers.protocol import PeerCore
-from ._protocol import KeyOf, Mark, Outcome, Record, SinkStream, SourceStream, owner_fields
+from ._protocol import KeyOf, Mark, Outcome, Record
+from ._protocol.streams import SinkStream, SourceStream
+from ._protocol.wire import owner_fields
 from ._streams import steps as _steps
 from ._streams.blocking import deadline_of, run, wait_for_input
 from ._streams.link import socket_path

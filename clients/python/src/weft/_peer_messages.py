@@ -7,10 +7,9 @@ import struct
 from itertools import repeat
 from typing import Any, Iterable, Literal, NamedTuple, Optional, SupportsIndex, Union
 
-from . import _protocol as wire
 from ._base.buffers import Buffer, check_size, view_of
 from ._base.xxh3 import fastest_xxh3
-from ._protocol import WeftError
+from ._protocol import WeftError, wire
 
 NodeId = Union[SupportsIndex, str]  # Requests such as members() return ids as decimal strings.
 

@@ -75,16 +75,9 @@ from ._peers import waits as _peer_waits
 from ._peers.protocol import PeerCore
 from ._peers.siblings import owner_for_task
 from ._peers.steps import PeerSteps
-from ._protocol import (
-    KeyOf,
-    Mark,
-    Outcome,
-    Record,
-    SinkStream,
-    SourceStream,
-    WeftError,
-    owner_fields,
-)
+from ._protocol import KeyOf, Mark, Outcome, Record, WeftError
+from ._protocol.streams import SinkStream, SourceStream
+from ._protocol.wire import owner_fields
 from ._streams import steps as _steps
 from ._streams.blocking import deadline_of
 from ._streams.link import Link, socket_path

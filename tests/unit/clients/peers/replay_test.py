@@ -20,10 +20,10 @@ from unittest import mock
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "clients/python/src"))
 
 import weft
-from weft import _protocol as wire
 from weft._peer_messages import LOST_ENVELOPE, encode_barrier, encode_record
 from weft._peers.flow import Facts, make_plan, plan_visit_loan
 from weft._peers.protocol import PeerCore
+from weft._protocol import wire
 from weft._streams.link import Link
 
 PROGRAM = sys.argv.pop(1)

@@ -31,7 +31,8 @@ from .._exactly_once.partition_sink import PartitionSink
 from .._exactly_once.reporter import Reporter, describe, directory_subject
 from .._exactly_once.shared import Result, Shared
 from .._exactly_once.source_list import check_names
-from .._protocol import SinkStream, StreamError, WeftError
+from .._protocol import StreamError, WeftError
+from .._protocol.streams import SinkStream
 from .._streams.blocking import deadline_of
 from .._streams.link import left_to_parent
 from .._streams.steps import summarize_losses

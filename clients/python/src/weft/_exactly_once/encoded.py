@@ -10,7 +10,8 @@ import itertools
 import struct
 from typing import Any, Callable, Optional
 
-from .._protocol import MARK, WINDOW_BYTES, SinkStream
+from .._protocol.streams import SinkStream
+from .._protocol.wire import MARK, WINDOW_BYTES
 
 _LENGTH = struct.Struct("<I")
 _PLACE = struct.Struct("<IQ")  # DATA and MARK begin with a stream and a count of earlier records.

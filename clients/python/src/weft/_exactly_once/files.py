@@ -28,7 +28,8 @@ import secrets
 import struct
 from typing import BinaryIO, Iterator, NamedTuple, Optional
 
-from .._protocol import RECORD_BYTES, WeftError
+from .._protocol import WeftError
+from .._protocol.wire import RECORD_BYTES
 from .encoded import decode
 from .storage import Run
 

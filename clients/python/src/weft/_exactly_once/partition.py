@@ -12,7 +12,8 @@ import os
 import re
 from typing import NamedTuple, Optional, Union
 
-from .._protocol import WeftError, hash_key
+from .._protocol import WeftError
+from .._protocol.wire import hash_key
 from .files import LATEST, REMOVED, Directory
 
 PARTITIONS_MAX = 256

@@ -41,7 +41,8 @@ from typing import (
 from .._base.arguments import check_text, to_bytes
 from .._base.buffers import check_size, view_of
 from .._base.xxh3 import fastest_xxh3
-from .._protocol import ATTACH, FAIL, REFUSED, STATE, WHOLE, KeyOf, WeftError, frame
+from .._protocol import KeyOf, WeftError
+from .._protocol.wire import ATTACH, FAIL, REFUSED, STATE, WHOLE, frame
 from .._streams.blocking import deadline_of, run
 from .._streams.link import left_to_parent
 from .._streams.steps import QUEUE_BYTES, Steps, open_link

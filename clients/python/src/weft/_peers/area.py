@@ -13,9 +13,9 @@ import struct
 from functools import partial
 from typing import Iterable, Optional
 
-from .. import _protocol as wire
 from .._base.atomic import Changes, assigning
 from .._base.buffers import Buffer
+from .._protocol import wire
 
 SHARED_MIN_BYTES = 8 << 10
 SHARED_QUEUE_BYTES = 768 << 10  # A send waits while the node has this much left to copy.

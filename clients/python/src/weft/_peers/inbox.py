@@ -14,9 +14,9 @@ from functools import partial
 from operator import length_hint
 from typing import Iterator, Optional, Union
 
-from .. import _protocol as wire
 from .._base.atomic import Changes, assigning, at_once
 from .._peer_messages import Message, decode
+from .._protocol import wire
 from .pace import PERIOD_MS, Pace
 
 INBOX_BYTES = 64 << 20

@@ -20,7 +20,8 @@ from .._peer_messages import (
     owner_of,
     view_record,
 )
-from .._protocol import FRAME_BYTES, WeftError
+from .._protocol import WeftError
+from .._protocol.wire import FRAME_BYTES
 from .._streams.blocking import deadline_of
 from .protocol import PeerCore
 from .siblings import owner_for_thread

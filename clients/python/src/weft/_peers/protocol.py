@@ -15,7 +15,6 @@ from collections import deque
 from functools import partial
 from typing import Callable, Optional
 
-from .. import _protocol as wire
 from .._base.arguments import check_text
 from .._base.atomic import Changes, assigning, at_once
 from .._base.buffers import Buffer
@@ -28,7 +27,8 @@ from .._peer_messages import (
     PausedSendersError,
     PeerError,
 )
-from .._protocol import SourceStream, Stream, StreamError, WeftError
+from .._protocol import StreamError, WeftError, wire
+from .._protocol.streams import SourceStream, Stream
 from .._streams.steps import QUEUE_BYTES
 from .area import RANGE, SHARED_QUEUE_BYTES, Area
 from .inbox import CREDIT_STEP_BYTES, Inbox, Queue

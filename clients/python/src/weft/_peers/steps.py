@@ -22,7 +22,8 @@ from typing import Callable, Optional, SupportsIndex, TypeVar
 from .._base.buffers import Buffer
 from .._base.threads import Lock, uncaught_exception
 from .._peer_messages import PREFIX, LostMessagesError, to_u64
-from .._protocol import LENGTH_BYTES, WeftError
+from .._protocol import WeftError
+from .._protocol.wire import LENGTH_BYTES
 from .._streams.link import fork_flag, left_to_parent
 from .._streams.steps import LINGER_S, PAUSE_S, QUEUE_BYTES
 from .inbox import INBOX_BYTES

@@ -25,7 +25,8 @@ from typing import Callable, Iterator, Optional
 
 from .._base.arguments import to_bytes
 from .._base.threads import Wakeup
-from .._protocol import NoNodeError, Record, SourceStream, StreamError, WeftError
+from .._protocol import NoNodeError, Record, StreamError, WeftError
+from .._protocol.streams import SourceStream
 from .blocking import check_can_poll, deadline_of
 from .link import Link, left_to_parent, socket_path
 from .steps import QUEUE_BYTES, SourceSteps, Steps

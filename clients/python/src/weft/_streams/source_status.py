@@ -8,7 +8,8 @@ import contextlib
 import time
 from typing import Optional
 
-from .._protocol import WeftError, request
+from .._protocol import WeftError
+from .._protocol.wire import request
 from .link import connect
 
 _ERROR_CHARACTERS = 256  # The node keeps no more than this.

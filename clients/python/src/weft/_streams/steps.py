@@ -17,16 +17,9 @@ import warnings
 import weakref
 from typing import Any, Callable, Generator, Iterator, Optional, Sequence, TypeVar, Union
 
-from .._protocol import (
-    Answers,
-    NoNodeError,
-    Record,
-    SinkStream,
-    SourceStream,
-    StreamError,
-    WeftError,
-    request,
-)
+from .._protocol import NoNodeError, Record, StreamError, WeftError
+from .._protocol.streams import SinkStream, SourceStream
+from .._protocol.wire import Answers, request
 from .link import Link, connect, left_to_parent
 from .source_status import SourceStatus
 

@@ -19,7 +19,8 @@ except ImportError as error:
 from .._base.arguments import INTERVAL_S, MAX_BYTES, check_number, interval_ms_of
 from .._client import Node, connect
 from .._exactly_once.committing import Options
-from .._protocol import KeyOf, SinkStream
+from .._protocol import KeyOf
+from .._protocol.streams import SinkStream
 from . import _failed, _inspection
 from ._database import Address, Database
 from ._pace import RECORDS_MAX

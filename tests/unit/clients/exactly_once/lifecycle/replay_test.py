@@ -23,16 +23,8 @@ from weft._exactly_once import committing, files
 from weft._exactly_once import directory as _directory
 from weft._exactly_once import shared as _shared
 from weft._exactly_once import storage as _storage
-from weft._protocol import (
-    REFUSED,
-    STATE,
-    WORKER,
-    LeftOutError,
-    NoNodeError,
-    StreamError,
-    WeftError,
-    frame,
-)
+from weft._protocol import LeftOutError, NoNodeError, StreamError, WeftError
+from weft._protocol.wire import REFUSED, STATE, WORKER, frame
 
 SOURCES = {"batches": 1, "endless": 0, "partition": 0}  # by driver
 
