@@ -7,17 +7,12 @@ from __future__ import annotations
 
 import io
 import itertools
-import struct
 from typing import Any, Callable, Optional
 
+from .._protocol import wire
 from .._protocol.streams import SinkStream
-from .._protocol.wire import MARK, WINDOW_BYTES
+from .._protocol.wire import LENGTH
 
-_LENGTH = struct.Struct("<I")
-_PLACE = struct.Struct("<IQ")  # DATA and MARK begin with a stream and a count of earlier records.
-_PARTITION_HELD = 39  # The reason code of a sink whose partition another worker holds.
-_OTHER_DESTINATION = 42  # The reason code of a sink whose stage has another destination.
-_JOB_WAITS = (43, 44)  # The reason codes of a sink whose job lacks a source.
 _COUNTED_BYTES = 2048  # The records of a frame of up to this size are counted at once.
 
 
@@ -27,7 +22,7 @@ class _Lengths(dict[bytes, int]):
     left_over = 0  # The size of the incomplete length at the end of the data.
 
     def __missing__(self, head: bytes) -> int:
-        if len(head) < _LENGTH.size:
+        if len(head) < LENGTH.size:
             self.left_over = len(head)
             raise StopIteration  # The data has ended, which ends the iterators in `decode`.
         length = self[head] = int.from_bytes(head, "little")
@@ -39,13 +34,13 @@ def decode(data: bytes) -> tuple[list[bytes], int]:
     # These iterators take turns at reading a length and a record, without running any bytecode.
     read = io.BytesIO(data).read
     lengths = _Lengths()
-    records = list(map(read, map(lengths.__getitem__, map(read, itertools.repeat(_LENGTH.size)))))
+    records = list(map(read, map(lengths.__getitem__, map(read, itertools.repeat(LENGTH.size)))))
     if not records:
         return records, 0
     # Only the last record can be incomplete, and only if no bytes follow it.
     size = len(data) - lengths.left_over
-    start = size - len(records[-1]) - _LENGTH.size
-    if _LENGTH.unpack_from(data, start)[0] != len(records[-1]):
+    start = size - len(records[-1]) - LENGTH.size
+    if LENGTH.unpack_from(data, start)[0] != len(records[-1]):
         return records[:-1], start
     return records, size
 
@@ -70,18 +65,18 @@ class EncodedSinkStream(SinkStream):
     @property
     def is_standby(self) -> bool:
         """True while the sink is waiting for a partition that another worker holds."""
-        return not self.is_attached and self._reason_code == _PARTITION_HELD
+        return not self.is_attached and self._reason_code == wire.PARTITION_HELD
 
     @property
     def lacks_source(self) -> bool:
         """True while the sink's job is waiting for a source that is not running."""
-        return self._reason_code in _JOB_WAITS and self.waits_for != self.default_waits_for
+        return self._reason_code in wire.JOB_WAITS and self.waits_for != self.default_waits_for
 
     @property
     def needs_operator(self) -> bool:
         """True while the sink is waiting because the stage has another destination, or because
         its job lacks a source."""
-        has_other_destination = not self.is_attached and self._reason_code == _OTHER_DESTINATION
+        has_other_destination = not self.is_attached and self._reason_code == wire.OTHER_DESTINATION
         return has_other_destination or self.lacks_source
 
     def _handle_state(self, payload: bytes) -> None:
@@ -103,9 +98,9 @@ class EncodedSinkStream(SinkStream):
         for data in records:
             self.uncounted = data
             self._bytes += len(data)
-            if len(data) <= _COUNTED_BYTES or _LENGTH.unpack_from(data)[0] > _COUNTED_BYTES:
+            if len(data) <= _COUNTED_BYTES or LENGTH.unpack_from(data)[0] > _COUNTED_BYTES:
                 self._count()  # The frame probably has few records.
-        if self._bytes - self._granted_bytes > WINDOW_BYTES // 4:
+        if self._bytes - self._granted_bytes > wire.WINDOW_BYTES // 4:
             self._grant()
 
     def _count(self) -> None:
@@ -113,14 +108,14 @@ class EncodedSinkStream(SinkStream):
         self.uncounted = None
 
     def _take_count_from(self, payload: bytes) -> None:
-        self._records = _PLACE.unpack_from(payload)[1]
+        self._records = wire.DATA_FIELDS.unpack_from(payload)[1]
         self.uncounted = None
 
     def _split(self, payload: bytes) -> list[bytes]:
         self._take_count_from(payload)
-        return [payload[_PLACE.size:]]
+        return [payload[wire.DATA_FIELDS.size:]]
 
     def _handle(self, tag: int, payload: bytes) -> None:
-        if tag == MARK:
+        if tag == wire.MARK:
             self._take_count_from(payload)
         super()._handle(tag, payload)

@@ -25,11 +25,10 @@ import fcntl
 import os
 import re
 import secrets
-import struct
 from typing import BinaryIO, Iterator, NamedTuple, Optional
 
 from .._protocol import WeftError
-from .._protocol.wire import RECORD_BYTES
+from .._protocol.wire import LENGTH, RECORD_BYTES
 from .encoded import decode
 from .storage import Run
 
@@ -38,7 +37,6 @@ LOCK = ".lock"
 SINCE = ".since"  # The suffix of a run marker.
 LATEST, REMOVED = ".latest", ".removed"  # The suffixes of the markers that record an epoch.
 ENDED, ENDED_WITH_LOSS = 1, 2  # The size of a run marker once the sources have ended.
-_LENGTH = struct.Struct("<I")
 _NUMBERS = re.compile(r"-(\d+)-(\d+)(?:\.(\d+))?\Z", re.ASCII)  # The end of a file's name.
 _BLOCK_BYTES = 128 * 1024  # Records are decoded in blocks that fit into the processor's cache.
 
@@ -331,7 +329,7 @@ def _sync_directory(path: str) -> None:
 
 def head_of(header: bytes) -> bytes:
     """Returns the bytes that precede the records in a file with this CSV header."""
-    return MAGIC + _LENGTH.pack(len(header)) + header
+    return MAGIC + LENGTH.pack(len(header)) + header
 
 
 def _open(path: str) -> BinaryIO:
@@ -360,10 +358,10 @@ def read_records(file: BinaryIO, path: str) -> Iterator[list[bytes]]:
 
 
 def _read_record(file: BinaryIO, path: str) -> bytes:
-    head = file.read(_LENGTH.size)
+    head = file.read(LENGTH.size)
     size = int.from_bytes(head, "little")
     record = file.read(size) if size <= RECORD_BYTES else b""
-    if len(head) != _LENGTH.size or len(record) != size:
+    if len(head) != LENGTH.size or len(record) != size:
         raise _damaged(path)
     return record
 

@@ -41,8 +41,15 @@ from typing import (
 from .._base.arguments import check_text, to_bytes
 from .._base.buffers import check_size, view_of
 from .._base.xxh3 import fastest_xxh3
-from .._protocol import KeyOf, WeftError
-from .._protocol.wire import ATTACH, FAIL, REFUSED, STATE, WHOLE, frame
+from .._protocol import KeyOf, WeftError, wire
+from .._protocol.wire import (
+    BARRIER,
+    FINAL,
+    FINISH,
+    LENGTH,
+    frame,
+    pack_u32,
+)
 from .._streams.blocking import deadline_of, run
 from .._streams.link import left_to_parent
 from .._streams.steps import QUEUE_BYTES, Steps, open_link
@@ -51,22 +58,12 @@ from .abort import send_abort
 from .arguments import SIZE_MAX, check_callback, check_range, refuse_deferred, size_from_environment
 from .collectives import BUFFER_BYTES, EMPTY_PIECE, PIECE, PIECE_BYTES, Allreduce, Assembly, Call
 
-MEMBERS, RECORDS, MEET = 0x4A, 0x4B, 0x4C
-MEMBER = 6  # The role in ATTACH.
-BARRIER, FINISH, FINAL = 0, 1, 2  # The kinds of MEET.
-
 RECORD_BYTES = 64 * 1024  # The size of the longest record.
 FILLED_BYTES = 63 * 1024  # A buffer exceeds this size only if it holds a single record.
 INPUT_BYTES = 512 * 1024  # The most that one read returns. Every frame is much shorter.
 WRITE_PIECES = 8  # A collective call collects this many pieces for one write.
 
 _Result = TypeVar("_Result")
-_HEAD = struct.Struct(">IB")
-_ATTACH = struct.Struct("<BBIB")
-_FAIL = struct.Struct("<IQB")
-_MEET = struct.Struct("<QB")
-_U32 = struct.Struct("<I")
-_pack_u32 = _U32.pack
 _DEFERRED_TYPES = {CoroutineType, GeneratorType, AsyncGeneratorType}
 _WAITS_FOR = "waiting for the other members of group {}"
 
@@ -110,8 +107,8 @@ def _encode(records: list[bytes]) -> list[bytes]:
     longest = max(map(len, records), default=0)
     check_size(longest, "a record", RECORD_BYTES)
     parts = records * 2
-    parts[::2], parts[1::2] = map(_pack_u32, map(len, records)), records
-    step = 2 * max(1, FILLED_BYTES // (_U32.size + longest))
+    parts[::2], parts[1::2] = map(pack_u32, map(len, records)), records
+    step = 2 * max(1, FILLED_BYTES // (LENGTH.size + longest))
     return [b"".join(parts[at:at + step]) for at in range(0, len(parts), step)]
 
 
@@ -175,7 +172,7 @@ class Group:
         self._input = memoryview(bytearray(INPUT_BYTES))
         self._unhandled: deque[tuple[int, memoryview]] = deque()  # The complete frames in `_input`.
         self._partial = self._input[:0]  # The incomplete frame that follows them.
-        attach = frame(ATTACH, _ATTACH.pack(MEMBER, WHOLE, size, len(name)) + name.encode())
+        attach = wire.attach(wire.MEMBER, wire.WHOLE, size, name.encode())
         self._link = run(open_link(path, bytearray(attach)), deadline_of(timeout),
                          lambda: f"the node at {path} is not responding")
         self._link.enlarge_send_buffer()
@@ -228,7 +225,7 @@ class Group:
         if type(rank) is not int:
             rank = check_range("rank", rank, 0, self.ALL)
         if self._may_append and not self._link.is_closed:
-            piece = _pack_u32(len(data)) + data
+            piece = pack_u32(len(data)) + data
             if 0 <= rank < self.size and len(self._buffers[rank]) + len(piece) <= FILLED_BYTES:
                 self._buffers[rank] += piece
                 return
@@ -298,7 +295,7 @@ class Group:
     def _flush(self, ranks: Iterable[int]) -> None:
         for rank in ranks:
             if buffer := self._buffers[rank]:
-                self._link.output.extend(frame(RECORDS, _pack_u32(rank) + buffer))
+                self._link.output.extend(frame(wire.RECORDS, pack_u32(rank) + buffer))
                 buffer.clear()
 
     # --- barriers ---
@@ -365,7 +362,7 @@ class Group:
         self._meet, self._phase = meet, _Phase.MEETING
         for rank in self._incoming:  # Pieces may have arrived before this member made its call.
             self._compare_call(rank)
-        return frame(MEET, _MEET.pack(*meet))
+        return frame(wire.MEET, wire.MEET_FIELDS.pack(*meet))
 
     def _pass(self) -> Steps[None]:
         yield from self._until(lambda: self._phase is _Phase.PASSING)
@@ -454,8 +451,8 @@ class Group:
             for rank in self._others:
                 body = views[rank][start:start + PIECE_BYTES]
                 if body or start == 0:
-                    head = _HEAD.pack(1 + _U32.size + PIECE.size + len(body), RECORDS)
-                    head += _pack_u32(rank)
+                    length = 1 + LENGTH.size + PIECE.size + len(body)
+                    head = wire.FRAME_HEAD.pack(length, wire.RECORDS) + pack_u32(rank)
                     head += PIECE.pack(EMPTY_PIECE + len(body), *call, len(views[rank]))
                     parts += head, body
         parts.append(self._arrive((self._collective_number, BARRIER)))
@@ -566,33 +563,33 @@ class Group:
 
     def _split_frames(self, data: memoryview) -> None:
         """Finds the frames without copying them."""
-        while len(data) >= _HEAD.size:
-            length, tag = _HEAD.unpack_from(data)
-            end = _U32.size + length
+        while len(data) >= wire.FRAME_HEAD.size:
+            length, tag = wire.FRAME_HEAD.unpack_from(data)
+            end = LENGTH.size + length
             if end > len(data):
                 break
-            self._unhandled.append((tag, data[_HEAD.size:end]))
+            self._unhandled.append((tag, data[wire.FRAME_HEAD.size:end]))
             data = data[end:]
         self._partial = data
 
     def _handle(self, tag: int, payload: memoryview) -> None:
-        if tag == RECORDS:
+        if tag == wire.RECORDS:
             self._deliver(payload)
-        elif tag == MEET:
+        elif tag == wire.MEET:
             self._phase = _Phase.PASSING
-        elif tag == MEMBERS:
+        elif tag == wire.MEMBERS:
             self._rank, *self._nodes = struct.unpack(f"<I{self.size}Q", payload)
             self._others = [(self._rank + i) % self.size for i in range(1, self.size)]
             self._phase = _Phase.PASSING
-        elif tag == FAIL:
-            text = str(payload[_FAIL.size:], errors="replace")
+        elif tag == wire.FAIL:
+            text = str(payload[wire.FAIL_FIELDS.size:], errors="replace")
             if self._collective is not None:  # The node knows such a call only as a barrier.
                 text = (f"{self._collective.call} failed at barrier {self._collective_number}: "
                         f"{text}")
             self._fail(text)
-        elif tag == STATE and payload[0] == REFUSED:
+        elif tag == wire.STATE and payload[0] == wire.REFUSED:
             self._fail(str(payload[1:], "utf-8"))
-        elif tag == STATE:
+        elif tag == wire.STATE:
             text = str(payload[1:], "utf-8")
             self._waits_for = text or _WAITS_FOR.format(self._name)
             if self._on_wait is not None:
@@ -600,9 +597,9 @@ class Group:
 
     def _deliver(self, payload: memoryview) -> None:
         """The node joins frames, so records and pieces can share one."""
-        sender, rest = _U32.unpack_from(payload)[0], payload[_U32.size:]
+        sender, rest = LENGTH.unpack_from(payload)[0], payload[LENGTH.size:]
         while rest:
-            if _U32.unpack_from(rest)[0] >= EMPTY_PIECE:
+            if LENGTH.unpack_from(rest)[0] >= EMPTY_PIECE:
                 size = self._store_piece(sender, rest)
             else:
                 size = self._deliver_records(sender, rest.tobytes())
@@ -612,7 +609,7 @@ class Group:
 
     def _deliver_records(self, sender: int, data: bytes) -> int:
         """Delivers the complete records at the start of the data, and returns their size."""
-        on_record, unpack = self._on_record, _U32.unpack_from
+        on_record, unpack = self._on_record, LENGTH.unpack_from
         at, end = 0, len(data)
         while at < end:
             start = at + 4

@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import mmap
 import os
-import struct
 from functools import partial
 from typing import Iterable, Optional
 
@@ -19,10 +18,6 @@ from .._protocol import wire
 
 SHARED_MIN_BYTES = 8 << 10
 SHARED_QUEUE_BYTES = 768 << 10  # A send waits while the node has this much left to copy.
-RANGE = struct.Struct("<II")
-
-_WANT, _OFFER, _MAPPED, _DECLINED, _RECALL = range(5)
-_AREA = struct.Struct("<BI")
 
 
 class Area:
@@ -35,13 +30,13 @@ class Area:
         self._output = output
 
     def _replying(self, code: int) -> Changes:
-        return [partial(self._output.extend, wire.frame(wire.AREA, _AREA.pack(code, 0)))]
+        return [partial(self._output.extend, wire.frame(wire.AREA, wire.AREA_FIELDS.pack(code, 0)))]
 
     def requesting(self, frame_bytes: int) -> Changes:
         """Asks for an area after the first large frame. The node must not be of release 0.9."""
         if self.is_requested or frame_bytes < SHARED_MIN_BYTES:
             return []
-        return [*self._replying(_WANT), assigning(self, "is_requested", True)]
+        return [*self._replying(wire.WANT), assigning(self, "is_requested", True)]
 
     def close(self) -> None:
         self.memory = None
@@ -52,11 +47,11 @@ class Area:
         """Handles AREA or FREE."""
         if tag == wire.FREE:
             return self._freeing(len(payload) // 4)
-        code, size = _AREA.unpack_from(payload)
-        memory, reply = None, _WANT if code == _RECALL else _DECLINED
-        if code == _OFFER and self.descriptors:
+        code, size = wire.AREA_FIELDS.unpack_from(payload)
+        memory, reply = None, wire.WANT if code == wire.RECALL else wire.DECLINED
+        if code == wire.OFFER and self.descriptors:
             with contextlib.suppress(OSError, ValueError):
-                memory, reply = mmap.mmap(self.descriptors[0], size), _MAPPED
+                memory, reply = mmap.mmap(self.descriptors[0], size), wire.MAPPED
         self.close()
         return [assigning(self, "memory", memory), *self._freeing(len(self._frames)),
                 *self._replying(reply)]
@@ -86,6 +81,7 @@ class Area:
         memory.seek(offset)
         for part in parts:
             memory.write(part)
-        return [partial(self._output.extend, wire.frame(wire.SHARED, RANGE.pack(offset, size))),
+        frame = wire.frame(wire.SHARED, wire.SHARED_FIELDS.pack(offset, size))
+        return [partial(self._output.extend, frame),
                 partial(self._frames.append, (offset, size)),
                 assigning(self, "used_bytes", self.used_bytes + size)]

@@ -29,8 +29,9 @@ from .._peer_messages import (
 )
 from .._protocol import StreamError, WeftError, wire
 from .._protocol.streams import SourceStream, Stream
+from .._protocol.wire import pack_u32
 from .._streams.steps import QUEUE_BYTES
-from .area import RANGE, SHARED_QUEUE_BYTES, Area
+from .area import SHARED_QUEUE_BYTES, Area
 from .inbox import CREDIT_STEP_BYTES, Inbox, Queue
 from .pace import START_BYTES
 
@@ -44,24 +45,16 @@ STREAMS_MAX = 4096  # A handle that knows this many peers forgets one whose stre
 DEPARTED_MAX = 256  # The number of departures that are remembered.
 NOTICES_MAX = 1 << 17  # Notices need no credit, so reading stops when this many are queued.
 
-# These are reason codes, and flags of GRANT.
-_INVALID, _SHUTTING_DOWN, _NO_SUCH_NODE, _PEER_CLOSED, _NO_SINK, _TARGET_NODE = 1, 3, 11, 13, 34, 47
-_LIMIT, _PEER_LEAVING = 4, 14
-_PER_SENDER, _LEAVING, _REPORTS, _PACED, _EXITING = 32, 64, 256, 1024, 2048
-_WAIT_OTHER_HANDLE, _WAIT_PEERS, _WAIT_RECEIVER, _WAIT_BARRIER, _WAIT_RESUME = 1, 2, 3, 4, 5
-_REFUSALS: dict[Optional[int], type[PeerError]] = {_SHUTTING_DOWN: NodeStoppingError,
-                                                   _LIMIT: PeerError}
+_REFUSALS: dict[Optional[int], type[PeerError]] = {wire.SHUTTING_DOWN: NodeStoppingError,
+                                                   wire.LIMIT: PeerError}
 _OLDER_NODE = "runs a release before 0.9, which does not support peers; upgrade it"
 _WITHOUT_OPTIONS = ("the local node runs release 0.9, whose peers cannot align, watch, pace or "
                     "leave; upgrade it")
 _ONLY_PAUSED = "only paused senders have messages left, so resume them"
 _GAP = LOST_ENVELOPE + b"an earlier stream from that node has broken"
-_pack_length = struct.Struct("<I").pack
 _RUN_BYTES = 200 << 10
 _NO_LIMIT = 1 << 64
 _ACCEPTED_BYTES = operator.attrgetter("accepted_bytes")
-_FRAME_HEAD = struct.Struct(">IB")
-_SENDER = struct.Struct("<Q?Q")
 
 
 class PeerStream(SourceStream):
@@ -116,7 +109,7 @@ class PeerStream(SourceStream):
         """Even acknowledged messages are lost if their receiver exits without reading its inbox."""
         if self.count == 0:
             return self.follows_gap
-        is_clean = self._reason_code == _PEER_CLOSED and self.acknowledged() == self.count
+        is_clean = self._reason_code == wire.PEER_CLOSED and self.acknowledged() == self.count
         return bool(self.reason) and not is_clean
 
     @property
@@ -155,7 +148,7 @@ class PeerStream(SourceStream):
         return self._absent_until if self._is_absent() else self._connect_until
 
     def _is_absent(self) -> bool:
-        return self._reason_code in (_NO_SUCH_NODE, _NO_SINK, _TARGET_NODE)
+        return self._reason_code in (wire.NO_SUCH_NODE, wire.NO_SINK, wire.TARGET_NODE)
 
     def note_send(self, now: float) -> None:
         self.used_at = now
@@ -183,7 +176,7 @@ class PeerStream(SourceStream):
             return
         if self._packed:
             self.flush()
-        at_once(*self._sending(_pack_length(len(body)), body, 1))
+        at_once(*self._sending(pack_u32(len(body)), body, 1))
 
     def append(self, body: Buffer) -> bool:
         """Adds a copy of the record to the open frame. Returns False if it does not fit."""
@@ -192,7 +185,7 @@ class PeerStream(SourceStream):
         if size > wire.FRAME_BYTES:
             return False
         self._packed_bytes = size
-        self._packed += _pack_length(length), b"" + body  # This is the fastest way to get bytes.
+        self._packed += pack_u32(length), b"" + body  # This is the fastest way to get bytes.
         return True
 
     def _sending(self, start: bytes, rest: Buffer, count: int) -> Changes:
@@ -248,7 +241,7 @@ class PeerStream(SourceStream):
         if not is_open and not self.is_over:
             self.fail("the local node closed the connection")
         # An id that has stayed unknown is only an outage, because that member may still join.
-        if not self.is_attached and self._reason_code != _NO_SUCH_NODE:
+        if not self.is_attached and self._reason_code != wire.NO_SUCH_NODE:
             self.refusal = self.reason
 
     def _handle(self, tag: int, payload: bytes, remove: Callable[..., bool]) -> None:
@@ -259,7 +252,7 @@ class PeerStream(SourceStream):
 
     def _set_state(self, tag: int, payload: bytes) -> None:
         if tag == wire.CREDIT:
-            self.pace_limit, self.lapse_at = struct.unpack_from("<QQ", payload)[1], math.inf
+            self.pace_limit, self.lapse_at = wire.CREDIT_FIELDS.unpack_from(payload)[1], math.inf
             return
         if tag == wire.GRANT:
             self.record_bytes = wire.granted_record_bytes(payload) - wire.LENGTH_BYTES
@@ -269,7 +262,7 @@ class PeerStream(SourceStream):
         super()._set_state(tag, payload)
         if self.has_receiver:
             self._absent_until, self._is_renewed = math.inf, False
-        if tag == wire.REASON and self._reason_code == _PEER_LEAVING and self.is_ending:
+        if tag == wire.REASON and self._reason_code == wire.PEER_LEAVING and self.is_ending:
             self._acknowledged, self.is_delivered = self.count, True
         if self.is_delivered:
             self.waits_for = "that peer is leaving"
@@ -326,11 +319,11 @@ class PeerCore(Stream):
 
     @property
     def is_node_stopping(self) -> bool:
-        return self._reason_code == _SHUTTING_DOWN
+        return self._reason_code == wire.SHUTTING_DOWN
 
     @property
     def is_stopping(self) -> bool:
-        return self.is_leaving or self._reason_code == _SHUTTING_DOWN
+        return self.is_leaving or self._reason_code == wire.SHUTTING_DOWN
 
     @property
     def may_read(self) -> bool:
@@ -431,15 +424,16 @@ class PeerCore(Stream):
 
     def _send_grant(self, flags: int) -> None:
         granted = self.inbox.received[0], self.is_leaving
-        flags |= _PER_SENDER | _REPORTS | _LEAVING * granted[1] | _PACED * self.inbox.paces
+        flags |= wire.PER_SENDER | wire.REPORTS
+        flags |= wire.LEAVING * granted[1] | wire.PACED * self.inbox.paces
         self.output += wire.sink_grant(*self.inbox.received, flags=flags)
         self._granted = granted
 
     def _send_credit(self, queue: Queue, total: int, limit: int = 0) -> None:
         """Raises the sender's credit to `total`, and renews its pace unless `limit` is 0."""
-        credit = struct.pack("<QQ", queue.node, total - queue.credited_bytes)
+        credit = wire.CREDIT_FIELDS.pack(queue.node, total - queue.credited_bytes)
         if limit:
-            credit += _pack_length(max(limit - total, 1))
+            credit += pack_u32(max(limit - total, 1))
         frame = wire.frame(wire.CREDIT, credit) if self.has_credit else b""
         at_once(partial(self.output.extend, frame), assigning(queue.pace, "limit", limit),
                 assigning(queue, "credited_bytes", total))
@@ -477,23 +471,23 @@ class PeerCore(Stream):
     def _find_wait(self) -> tuple[int, int]:
         """Returns the fields `wait` and `awaited` of PROGRESS."""
         if self.is_neglected:
-            return _WAIT_OTHER_HANDLE, 0
+            return wire.WAIT_OTHER_HANDLE, 0
         if self.blocked_call == "list":
-            return _WAIT_PEERS, self.wanted_peers
+            return wire.WAIT_PEERS, self.wanted_peers
         is_aligning = self.inbox.awaits_alignment()
         if is_aligning and (node := self.inbox.find_missing_barrier(self.peers)):
-            return _WAIT_BARRIER, node
+            return wire.WAIT_BARRIER, node
         if self.blocked_call:
-            return _WAIT_RECEIVER, 0
+            return wire.WAIT_RECEIVER, 0
         if is_aligning and self.inbox.has_unread_data():
-            return _WAIT_RESUME, 0
+            return wire.WAIT_RESUME, 0
         return 0, 0
 
     def report_progress(self, repeats_wait: bool = False) -> bool:
         """Queues PROGRESS if something has changed. Returns whether the program is waiting."""
         (wait, awaited), (alignments, seconds) = self._find_wait(), self.inbox.alignments
-        progress = struct.pack("<QBQQQ", self.inbox.taken_records(), wait, awaited, alignments,
-                               round(1000 * seconds))
+        progress = wire.PROGRESS_FIELDS.pack(self.inbox.taken_records(), wait, awaited, alignments,
+                                             round(1000 * seconds))
         if self._progress is not None and (progress != self._progress or (wait and repeats_wait)):
             self.output += wire.frame(wire.PROGRESS, progress)
             self._progress = progress
@@ -501,7 +495,7 @@ class PeerCore(Stream):
 
     def report_exit(self) -> None:
         """Tells the node that the end of the connection will not be a crash."""
-        self._send_grant(_EXITING)
+        self._send_grant(wire.EXITING)
 
     def report_done(self) -> None:
         """Tells the node that the program has read everything, and is about to close normally."""
@@ -513,8 +507,8 @@ class PeerCore(Stream):
     def receive(self, now: float, is_open: bool) -> None:
         """Handles the complete frames in `input`."""
         data = self.input
-        while len(data) >= _FRAME_HEAD.size and not self.reason:
-            length, tag = _FRAME_HEAD.unpack_from(data)
+        while len(data) >= wire.FRAME_HEAD.size and not self.reason:
+            length, tag = wire.FRAME_HEAD.unpack_from(data)
             end = 4 + length
             if len(data) < end:
                 break
@@ -522,7 +516,7 @@ class PeerCore(Stream):
                 self._note_sign_of_life(self._sender, now, self._incarnation)
                 changes, end = self._handle_shared(end)
             else:
-                changes = self._handle(tag, bytes(data[_FRAME_HEAD.size:end]), now)
+                changes = self._handle(tag, bytes(data[wire.FRAME_HEAD.size:end]), now)
             at_once(*changes, partial(data.__delitem__, slice(end)))
         if not is_open and self.id == 0:
             self.fail(f"the local node closed the connection: it has stopped, or {_OLDER_NODE}")
@@ -539,12 +533,12 @@ class PeerCore(Stream):
         if tag == wire.AREA:
             return self.area.handling(tag, payload)
         if tag == wire.SENDER:
-            self._sender, self._has_envelopes, self._incarnation = _SENDER.unpack_from(
-                payload.ljust(_SENDER.size, b"\0"))
+            self._sender, self._has_envelopes, self._incarnation = wire.SENDER_FIELDS.unpack_from(
+                payload.ljust(wire.SENDER_FIELDS.size, b"\0"))
             return []
         self.inbox.alerts += 1
         if tag == wire.ROSTER:
-            return self._handle_peer_list(list(struct.iter_unpack("<QQQ", payload)))
+            return self._handle_peer_list(list(wire.ROSTER_FIELDS.iter_unpack(payload)))
         if tag == wire.FAIL:
             code, text = wire.decode_failure(payload)
             if code == wire.SOURCE_LOST:
@@ -568,15 +562,15 @@ class PeerCore(Stream):
     def _handle_shared(self, frame_bytes: int) -> tuple[Changes, int]:
         """Handles a run of SHARED frames as one, which saves most of the work for each. Returns the
         changes, and the size of the run in `input`."""
-        data, memory, head = self.input, self.area.memory, self.input[:_FRAME_HEAD.size]
+        data, memory, head = self.input, self.area.memory, self.input[:wire.FRAME_HEAD.size]
         if memory is None:
             self.fail("the node sent a record outside the shared memory")
             return [], 0
         payloads, offsets, at, total = [], b"", 0, 0
         while total < _RUN_BYTES and at + frame_bytes <= len(data) and data.startswith(head, at):
-            offset, size = RANGE.unpack_from(data, at + len(head))
+            offset, size = wire.SHARED_FIELDS.unpack_from(data, at + len(head))
             payloads.append((offset + len(head), offset + size))
-            offsets += _pack_length(offset)
+            offsets += pack_u32(offset)
             at, total = at + frame_bytes, total + size
         changes = self.inbox.pushing_data(self._sender, self._has_envelopes, memory, payloads)
         return [*changes, partial(self.output.extend, wire.frame(wire.FREE, offsets))], at
@@ -606,7 +600,7 @@ class PeerCore(Stream):
     def _is_older_node(self, state: int) -> bool:
         """The handle's ATTACH is valid, so a node that calls it invalid does not know peers."""
         if state == wire.REFUSED:
-            return self._reason_code in (None, _INVALID)
+            return self._reason_code in (None, wire.INVALID)
         return state == wire.ATTACHED and self.id == 0
 
     def _note_sign_of_life(self, node: int, now: float, incarnation: int = 0) -> None:

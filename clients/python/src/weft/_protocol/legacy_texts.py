@@ -5,9 +5,7 @@ examines the words of such a sentence. Its counterpart in C is shuffle/wire/lega
 
 from __future__ import annotations
 
-# The reason codes by which this library decides (docs/internals/local.md, "Reason codes").
-UNKNOWN, FORMAT, SHUTTING_DOWN = 0, 2, 3
-PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK, OLDER_NODE = 7, 8, 9, 10
+from .wire import FORMAT, PARTITION_COUNT, PARTITIONS_FULL, UNKNOWN, UNPARTITIONED_SINK
 
 # Nodes report a full disk if the disk error of a sink contains these words.
 DISK_FULL = "is full"

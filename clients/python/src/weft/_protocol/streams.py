@@ -10,20 +10,12 @@ from .._base.arguments import check_number, check_text, to_bytes
 from .._base.atomic import Transactions, assigning, at_once, commit
 from .._base.xxh3 import fastest_xxh3
 from . import KeyOf, LeftOutError, Mark, Outcome, Record, StreamError, WeftError, wire
-from .legacy_texts import (
-    FORMAT,
-    OLDER_NODE,
-    PARTITION_COUNT,
-    PARTITIONS_FULL,
-    SHUTTING_DOWN,
-    UNPARTITIONED_SINK,
-    is_invalid_name,
-    refusal_code,
-)
-from .wire import FRAME_BYTES, frame
+from .legacy_texts import is_invalid_name, refusal_code
+from .wire import FRAME_BYTES, frame, pack_hashed_head, pack_u32
 
 _Event = TypeVar("_Event")
-_PERMANENT_REFUSALS = (PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK, OLDER_NODE)
+_PERMANENT_REFUSALS = (wire.PARTITION_COUNT, wire.PARTITIONS_FULL, wire.UNPARTITIONED_SINK,
+                       wire.OLDER_NODE)
 _AFTER_END = "a record cannot be sent after the end of the input"
 
 
@@ -40,9 +32,8 @@ class Stream:
         stage_name = check_text(stage).encode()
         if not 0 < len(stage_name) < 256 or want < 0:
             raise ValueError("invalid stage name, or invalid number of sources or sinks")
-        self._attach_as: Callable[[int], bytes] = lambda chosen: frame(
-            wire.ATTACH, wire.ATTACH_FIELDS.pack(role, chosen, want, len(stage_name))
-            + stage_name + name.encode())
+        self._attach_as: Callable[[int], bytes] = lambda chosen: wire.attach(
+            role, chosen, want, stage_name, name)
         self.output = bytearray(self._attach_as(record_format))
         self.stage = stage
         self.is_attached = False
@@ -180,7 +171,7 @@ class SourceStream(Stream):
     @property
     def is_node_stopping(self) -> bool:
         """True if the node has announced its shutdown, or has refused the source because of it."""
-        return self._reason_code == SHUTTING_DOWN
+        return self._reason_code == wire.SHUTTING_DOWN
 
     def check_exactly_once(self) -> None:
         """Raises an error, without failing the source, if it cannot learn of commits."""
@@ -241,11 +232,11 @@ class SourceStream(Stream):
     def _heads(self, bodies: list[bytes]) -> list[bytes]:
         """Does not check sizes, because `add_many` does so for all records at once."""
         if self._key is None:
-            return list(map(wire.LENGTH.pack, map(len, bodies)))
+            return list(map(pack_u32, map(len, bodies)))
         if self._hash is None:
             return list(map(self._head, bodies))
         keys = [k if type(k) is bytes else to_bytes(k, "a key") for k in map(self._key, bodies)]
-        return list(map(wire.HASHED_HEAD.pack, map(self._hash, keys), map(len, bodies)))
+        return list(map(pack_hashed_head, map(self._hash, keys), map(len, bodies)))
 
     def _check_length(self, body: bytes) -> None:
         if len(body) > self.record_bytes:
@@ -256,12 +247,12 @@ class SourceStream(Stream):
         if len(body) > self.record_bytes:
             self._check_length(body)
         if self._key is None:
-            return wire.LENGTH.pack(len(body))
+            return pack_u32(len(body))
         key = self._key(body)
         if type(key) is not bytes:
             key = to_bytes(key, "a key")
         if self._hash is not None:
-            return wire.HASHED_HEAD.pack(self._hash(key), len(body))
+            return pack_hashed_head(self._hash(key), len(body))
         at = body.find(key)
         if at < 0:
             raise ValueError(
@@ -366,7 +357,7 @@ class SourceStream(Stream):
         which it may only while its program cannot have seen `committed`."""
         return (self._hash is not None and not self.is_attached and not self.has_ended
                 and tag == wire.STATE and payload[0] == wire.REFUSED
-                and self._refusal_code(payload) == FORMAT)
+                and self._refusal_code(payload) == wire.FORMAT)
 
     def _fall_back_to_keyed(self) -> None:
         attach = self._attach_as(wire.KEYED)

@@ -13,14 +13,16 @@ from .._base.arguments import check_text, to_bytes
 from .._base.xxh3 import fastest_xxh3
 from . import WeftError
 
+# The tags of frames.
 DATA, GRANT, MARK, DONE, FAIL = 0x32, 0x33, 0x34, 0x35, 0x36
 CALL, RESULT, ATTACH, STATE, OUTCOME, HEADER = 0x40, 0x41, 0x42, 0x43, 0x44, 0x45
-WORKER, POSITION, REASON, SOURCES, SENDER, PEERS = 0x46, 0x47, 0x48, 0x49, 0x4D, 0x4E
+WORKER, POSITION, REASON, SOURCES = 0x46, 0x47, 0x48, 0x49
+MEMBERS, RECORDS, MEET, SENDER, PEERS = 0x4A, 0x4B, 0x4C, 0x4D, 0x4E
 ROSTER, CREDIT, AREA, SHARED, FREE, PROGRESS = 0x4F, 0x50, 0x51, 0x52, 0x53, 0x54
-ATTACHED, WAITING, REFUSED = 0, 1, 2
-SOURCE, SINK, COMMITTING_SINK, SHARED_SINK, PARTITION_SINK = 1, 2, 3, 4, 5
-FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
-WHOLE, KEYED, HASHED = 1, 2, 4
+
+ATTACHED, WAITING, REFUSED = 0, 1, 2  # The codes of a STATE frame.
+SOURCE, SINK, COMMITTING_SINK, SHARED_SINK, PARTITION_SINK, MEMBER = 1, 2, 3, 4, 5, 6  # The roles.
+WHOLE, KEYED, HASHED = 1, 2, 4  # The formats of records.
 AT_MOST_ONCE, EXACTLY_ONCE = 1, 2  # The delivery modes in a source's GRANT.
 INVALID_REQUEST = 2  # The exit code in a RESULT frame.
 COMMITTED = 1  # The code of an OUTCOME frame.
@@ -28,7 +30,25 @@ MARKS_MAX = 16  # A source remembers this many marks.
 DRAIN = 2  # The flag of the MARK frame that ends the input.
 # The codes of a FAIL frame. For a committing sink, NODE_LOST means that it was left out.
 NODE_LOST, SOURCE_LOST = 3, 5
+BARRIER, FINISH, FINAL = 0, 1, 2  # The kinds of MEET.
+WANT, OFFER, MAPPED, DECLINED, RECALL = range(5)  # The codes of an AREA frame.
+# What a peer is waiting for, in a PROGRESS frame.
+WAIT_OTHER_HANDLE, WAIT_PEERS, WAIT_RECEIVER, WAIT_BARRIER, WAIT_RESUME = 1, 2, 3, 4, 5
 
+# The flags of a GRANT frame.
+OWN_MARKS = 2  # With this flag, a source hears only of the epochs that commit something of it.
+REPORTS_END = 8  # With this flag, the rerun of a finished name promises to report its end.
+PER_SENDER, LEAVING, REPORTS, PACED, EXITING = 32, 64, 256, 1024, 2048
+
+# The reason codes by which this library decides (docs/internals/local.md, "Reason codes").
+UNKNOWN, INVALID, FORMAT, SHUTTING_DOWN, LIMIT = 0, 1, 2, 3, 4
+PARTITION_COUNT, PARTITIONS_FULL, UNPARTITIONED_SINK, OLDER_NODE = 7, 8, 9, 10
+NO_SUCH_NODE, PEER_CLOSED, PEER_LEAVING, NO_SINK, TARGET_NODE = 11, 13, 14, 34, 47
+PARTITION_HELD = 39  # Another worker holds the sink's partition.
+OTHER_DESTINATION = 42  # The sink's stage has another destination.
+JOB_WAITS = (43, 44)  # The sink's job lacks a source.
+
+FRAME_BYTES_MAX = 1 << 20  # The size limit of a request, including its tag.
 FRAME_BYTES = 60 * 1024  # The size limit of a DATA frame that holds several records.
 RECORD_BYTES = 16 * 1024 * 1024  # The size of the longest record, without its head.
 SAFE_RECORD_BYTES = 256 * 1024  # Every sink accepts a record of this size, including its head.
@@ -38,25 +58,36 @@ POSITION_BYTES = 64  # The size of the longest position of a named source.
 WINDOW_BYTES = 4 * 1024 * 1024  # How many unacknowledged bytes the node may send to a sink.
 
 FRAME_HEAD = struct.Struct(">IB")
-DATA_FIELDS = struct.Struct("<IQ")
+DATA_FIELDS = struct.Struct("<IQ")  # A stream and a count of earlier records, as in MARK and DONE.
 GRANT_FIELDS = struct.Struct("<IQQBI")
 SOURCE_GRANT_FIELDS = struct.Struct("<IQQBIII")
-OWN_MARKS = 2  # With this flag, a source hears only of the epochs that commit something of it.
-REPORTS_END = 8  # With this flag, the rerun of a finished name promises to report its end.
 MARK_FIELDS = struct.Struct("<IQQQQ")
 FAIL_FIELDS = struct.Struct("<IQB")
 RESULT_FIELDS = struct.Struct("<IBB")
 OUTCOME_FIELDS = struct.Struct("<QQB")
 POSITION_FIELDS = struct.Struct("<Q")
 WORKER_FIELDS = struct.Struct("<IQ")
+ATTACH_FIELDS = struct.Struct("<BBIB")
+MEET_FIELDS = struct.Struct("<QB")
+SENDER_FIELDS = struct.Struct("<Q?Q")
+ROSTER_FIELDS = struct.Struct("<QQQ")
+CREDIT_FIELDS = struct.Struct("<QQ")
+AREA_FIELDS = struct.Struct("<BI")
+SHARED_FIELDS = struct.Struct("<II")
+PROGRESS_FIELDS = struct.Struct("<QBQQQ")
 LENGTH = struct.Struct("<I")
 KEYED_HEAD = struct.Struct("<III")
 HASHED_HEAD = struct.Struct("<QI")
-ATTACH_FIELDS = struct.Struct("<BBIB")
+pack_u32, pack_hashed_head = LENGTH.pack, HASHED_HEAD.pack  # These are called for every record.
 
 
 def frame(tag: int, payload: bytes) -> bytes:
     return FRAME_HEAD.pack(len(payload) + 1, tag) + payload
+
+
+def attach(role: int, record_format: int, want: int, stage: bytes, name: str = "") -> bytes:
+    fields = ATTACH_FIELDS.pack(role, record_format, want, len(stage))
+    return frame(ATTACH, fields + stage + name.encode())
 
 
 def hash_key(key: Union[bytes, str]) -> int:

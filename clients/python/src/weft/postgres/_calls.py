@@ -17,8 +17,9 @@ from typing import Optional
 from .._exactly_once.encoded import decode
 from .._exactly_once.reporter import Reporter
 from .._protocol import WeftError
+from .._protocol.wire import LENGTH
 from . import _deaths, _failed
-from ._claim import LENGTH, Claim, Claims, Found, Place
+from ._claim import Claim, Claims, Found, Place
 from ._database import Session, has_state
 from ._inbox import Inbox, Part
 from ._pace import SLACK, Pace, Success

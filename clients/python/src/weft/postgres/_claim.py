@@ -8,13 +8,11 @@ from __future__ import annotations
 import enum
 import math
 import secrets
-import struct
 from typing import NamedTuple, Optional
 
+from .._protocol.wire import LENGTH
 from ._database import Session, fetch_all
 from ._transaction import begin, literals
-
-LENGTH = struct.Struct("<I")
 
 
 class Found(enum.Enum):

@@ -16,9 +16,9 @@ from typing import Any, Callable, Optional
 import psycopg
 
 from .._protocol import WeftError
+from .._protocol.wire import LENGTH
 from . import _calls, _failed, _moves, _transaction
 from ._children import call_in_parent
-from ._claim import LENGTH
 from ._database import Database, Session, is_temporary
 from ._inbox import Part
 from ._lock_waits import LockWaits
