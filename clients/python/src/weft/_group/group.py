@@ -563,11 +563,8 @@ class Group:
 
     def _split_frames(self, data: memoryview) -> None:
         """Finds the frames without copying them."""
-        while len(data) >= wire.FRAME_HEAD.size:
-            length, tag = wire.FRAME_HEAD.unpack_from(data)
-            end = LENGTH.size + length
-            if end > len(data):
-                break
+        while data and (found := wire.frame_at(data, 0)):
+            tag, end = found
             self._unhandled.append((tag, data[wire.FRAME_HEAD.size:end]))
             data = data[end:]
         self._partial = data

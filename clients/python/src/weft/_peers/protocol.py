@@ -507,11 +507,8 @@ class PeerCore(Stream):
     def receive(self, now: float, is_open: bool) -> None:
         """Handles the complete frames in `input`."""
         data = self.input
-        while len(data) >= wire.FRAME_HEAD.size and not self.reason:
-            length, tag = wire.FRAME_HEAD.unpack_from(data)
-            end = 4 + length
-            if len(data) < end:
-                break
+        while data and not self.reason and (found := wire.frame_at(data, 0)):
+            tag, end = found
             if tag == wire.SHARED:
                 self._note_sign_of_life(self._sender, now, self._incarnation)
                 changes, end = self._handle_shared(end)

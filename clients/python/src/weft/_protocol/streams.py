@@ -370,13 +370,14 @@ class SourceStream(Stream):
         has_handled = False
         while self.input:
             ticket = self._receiving.begin()
-            end = 4 + int.from_bytes(self.input[:4], "big")
-            data = bytes(self.input[:end])
-            if ticket and len(data) < end:
-                break
-            if ticket:
+            if found := wire.frame_at(self.input, 0):
+                tag, end = found
+                payload = bytes(self.input[wire.FRAME_HEAD.size:end])
                 remove = partial(commit, ticket, partial(self.input.__delitem__, slice(end)))
-                self._handle(data[wire.FRAME_HEAD.size - 1], data[wire.FRAME_HEAD.size:], remove)
+                if ticket:
+                    self._handle(tag, payload, remove)
+            elif ticket:
+                break
             has_handled = True
         return has_handled
 

@@ -7,7 +7,7 @@ import itertools
 import json
 import mmap
 import struct
-from typing import Any, Iterator, Union
+from typing import Any, Iterator, Optional, Union
 
 from .._base.arguments import check_text, to_bytes
 from .._base.xxh3 import fastest_xxh3
@@ -85,6 +85,16 @@ def frame(tag: int, payload: bytes) -> bytes:
     return FRAME_HEAD.pack(len(payload) + 1, tag) + payload
 
 
+def frame_at(data: Union[bytearray, memoryview], offset: int) -> Optional[tuple[int, int]]:
+    """Returns the tag and the end of the frame at the offset, or None if it is incomplete."""
+    try:
+        length, tag = FRAME_HEAD.unpack_from(data, offset)
+    except struct.error:  # A signal handler could shorten the data after a check of its size.
+        return None
+    end = offset + 4 + length
+    return (tag, end) if end <= len(data) else None
+
+
 def attach(role: int, record_format: int, want: int, stage: bytes, name: str = "") -> bytes:
     fields = ATTACH_FIELDS.pack(role, record_format, want, len(stage))
     return frame(ATTACH, fields + stage + name.encode())
@@ -117,11 +127,8 @@ class Frames:
         """Adds received bytes, and yields the tag and payload of each complete frame."""
         self._data += data
         held, at = self._data, 0
-        while len(held) - at >= FRAME_HEAD.size:
-            length, tag = FRAME_HEAD.unpack_from(held, at)
-            end = at + 4 + length
-            if len(held) < end:
-                break
+        while at < len(held) and (found := frame_at(held, at)):
+            tag, end = found
             yield tag, bytes(held[at + FRAME_HEAD.size:end])
             at = end
         del held[:at]
