@@ -110,6 +110,9 @@ script_test(bench_verdicts bench/run_test.py)
 script_test(layers layers/layers.py ${PROJECT_SOURCE_DIR})
 script_test(layers_test layers/layers_test.py)
 
+# Each package of the Python library may import only the packages below it.
+script_test(clients_packages_python unit/clients/packages_test.py)
+
 # Each field of a source or sink has one writer, and the test of that can fail.
 script_test(owners layers/owners.py ${PROJECT_SOURCE_DIR})
 script_test(owners_test layers/owners_test.py)
