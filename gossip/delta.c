@@ -97,9 +97,9 @@ static bool may_hold_deleted(const struct gossip_digest_entry *entry, const stru
     return entry->last_gc > state->last_gc_version && entry->last_gc > state->max_version;
 }
 
-/* Returns the last_gc_version to state in the delta. A peer that is catching up after a reset gets
- * its own value back. That is valid for this node's copy too, because the copy is complete up to
- * that version. */
+/* Returns the last_gc_version to state in the delta. If the peer is catching up after a reset and
+ * has a higher last_gc_version, the peer's value is used. That value is valid for this node's copy
+ * too, because the copy is complete up to that version. */
 static uint64_t last_gc_for(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
     bool is_catching_up = entry->max_version < entry->last_gc;

@@ -53,7 +53,9 @@ struct gossip_candidate {
 enum gossip_reader {
     GOSSIP_READER_WEFT,
     GOSSIP_READER_CHITCHAT,
-    GOSSIP_READER_UNKNOWN, /* Receives each member's entries only up to the first non-ASCII key. */
+    /* The implementation is unknown, so each member's entries are sent only as far as the first
+     * non-ASCII key, which is withheld. */
+    GOSSIP_READER_UNKNOWN,
 };
 
 /* The candidates for one reply, in order of priority. */
@@ -64,7 +66,7 @@ struct gossip_ranking {
     size_t count;
     size_t capacity;
     enum gossip_reader reader; /* The caller sets this before writing the delta. */
-    bool keeps_unsent; /* Keep the candidates that do not fit for the next datagram. */
+    bool keeps_unsent; /* If set, candidates that do not fit are saved for the next datagram. */
     size_t first; /* The index of the first member that was compared. */
     size_t end; /* The index after the last member that was compared. */
     /* Rank the members with the fewest new entries first, as an Ack does. */

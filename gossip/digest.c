@@ -34,9 +34,10 @@ static size_t next_listed(const struct gossip_members *t, size_t index)
     return index;
 }
 
-/* Moves the cursor to the member that has this index or is preceded by this many listed members,
- * whichever comes first. Counting from the start for each span would take quadratic time. If the
- * table changes unnoticed within a millisecond, the hash of the span reveals a mismatch. */
+/* Moves the cursor to table position `index`, or to the position after the first `listed` members
+ * that appear in digests, whichever comes first. The cursor is cached, because counting from the
+ * start for each span would take quadratic time. It can be stale if the table changes within one
+ * millisecond but keeps its size, in which case the span's hash fails to match. */
 static struct gossip_cursor seek(struct gossip_members *t, size_t index, size_t listed)
 {
     struct gossip_cursor c = t->cursor;
@@ -95,7 +96,8 @@ void gossip_digest_expand(struct gossip_members *t, const struct gossip_compact 
     if (c->count == 0 || hash != c->hash) {
         return;
     }
-    /* The hash cannot show that this node lists further members after the sender's last. */
+    /* If the span ends the sender's list but this node lists more members after it, the lists
+     * differ. The hash covers only the span, so it cannot detect this. */
     if (m->type == GOSSIP_SYN && m->trailer.reaches_end && index < t->count) {
         return;
     }

@@ -10,9 +10,10 @@
  *                              <---    compact SynAck, with an empty span if the hash differs
  *     full Syn, in that case   --->
  *
- * The position of a span counts only the members that digests list, because nodes remove the other
- * members at different times. Dead members that are still listed are part of the hash. If they were
- * left out, the receiver would take them for unknown and send their entries again. */
+ * A span's starting position is counted only among the members that appear in digests, because each
+ * node removes the unlisted members from its table at a different time. Dead members that are still
+ * listed are part of the hash. If they were left out, the receiver would take them for unknown and
+ * send their entries again. */
 #pragma once
 
 #include "gossip/members/members.h"
@@ -30,9 +31,9 @@ struct gossip_digest_entry gossip_digest_entry_of(const struct gossip_member *m)
 size_t gossip_digest_compact(struct gossip_members *t, enum gossip_type type, size_t first,
         size_t end, size_t room_bytes, struct gossip_compact *c);
 
-/* Expands `c` into the digest of `m`, and sets its `digest_form`. The digest stays empty if this
- * node lists other members than the sender. It is stored in `entries`, and borrows the names of the
- * members. */
+/* Expands `c` into the digest of `m`, and sets `m->digest_form`. The digest is left empty if this
+ * node and the sender disagree about which members are in the span. The expanded entries are stored
+ * in `entries`, and their names point into the member table. */
 void gossip_digest_expand(struct gossip_members *t, const struct gossip_compact *c,
         struct gossip_digest_entry entries[static GOSSIP_COMPACT_MEMBERS_MAX],
         struct gossip_message *m);

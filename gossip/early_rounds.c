@@ -60,7 +60,8 @@ static bool is_joining(const struct gossip_early *e)
     return e->audience == GOSSIP_AUDIENCE_ALL;
 }
 
-/* A joining node also asks the members that have its own name, to find out whether they run. */
+/* Returns true if early Syns should be sent to this member. A joining node includes the members
+ * that share its name, to find out whether they are still running. */
 static bool is_in_audience(const struct gossip *g, const struct gossip_member *m)
 {
     bool has_own_name = bytes_equal(m->id.node_id, g->self->id.node_id);
@@ -142,7 +143,8 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
     if (g->options.is_plain) {
         return;
     }
-    /* The peers of a running series may still be waiting for its change. */
+    /* Do not narrow the audience while a series is in progress, because some of its peers may not
+     * have received the previous change yet. */
     if (audience == GOSSIP_AUDIENCE_FEW && e->audience != audience &&
             e->next_round_ms != DEADLINE_NEVER) {
         audience = GOSSIP_AUDIENCE_LIVE;
@@ -157,7 +159,8 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
     }
 }
 
-/* A passive node keeps asking everyone, because any peer may know of a node with the same name. */
+/* Returns true if the peer needs another early Syn. A passive node keeps contacting every peer,
+ * because any of them may know of another node with this node's name. */
 static bool is_pending(const struct gossip *g, const struct gossip_early_peer *peer)
 {
     const struct gossip_member *m = gossip_versions_member(&g->versions, &peer->addr);
@@ -295,7 +298,8 @@ void gossip_early_reply_received(
     }
 }
 
-/* Returns the digest entry of the Syn's sender, which is the newest at its address, or NULL. */
+/* Returns the sender's own entry in the digest of a Syn, or NULL. If several entries have the
+ * sender's address, the one with the highest generation is chosen. */
 static const struct gossip_digest_entry *find_sender(
         const struct gossip_message *m, const struct addr *from)
 {

@@ -28,9 +28,11 @@
  * peer that is asked at the same time sends the same missing entries, so a joining node asks only
  * GOSSIP_EARLY_FEW peers in a round that follows the discovery of a member.
  *
- * Bounds. Peers do not pass changes on early, and a series has at most GOSSIP_EARLY_PEERS_MAX peers.
- * A joining node needs all members, so it runs no early rounds in a larger cluster. One series has
- * at most GOSSIP_EARLY_ROUNDS rounds, and a token bucket limits the Syns of all series together. */
+ * Bounds. Peers relay the changes only in regular rounds. A *series*, which is the sequence of
+ * rounds begun by one call of gossip_early_start, contacts at most GOSSIP_EARLY_PEERS_MAX peers. A
+ * joining node has to contact every member, so it runs no early rounds if the cluster is larger
+ * than that. One series has at most GOSSIP_EARLY_ROUNDS rounds, and a token bucket limits the Syns
+ * of all series together. */
 #pragma once
 
 #include "gossip/members/members.h"
@@ -41,8 +43,8 @@ enum {
     GOSSIP_EARLY_FEW = 4,
     GOSSIP_EARLY_ROUNDS = 17,
     GOSSIP_EARLY_TRIES = 5,
-    /* The time between two rounds of a series doubles from the first fraction of the interval to
-     * the second. */
+    /* The delay between early rounds starts at the gossip interval divided by FIRST_STEPS, and
+     * doubles after each round until it reaches the interval divided by LAST_STEPS. */
     GOSSIP_EARLY_FIRST_STEPS = 128,
     GOSSIP_EARLY_LAST_STEPS = 16,
     /* The size of the token bucket, and the tokens that each regular round adds. */
@@ -57,8 +59,8 @@ enum gossip_audience {
     GOSSIP_AUDIENCE_FEW,
     /* All live members, or only a few if there are more than GOSSIP_EARLY_PEERS_MAX. */
     GOSSIP_AUDIENCE_LIVE,
-    /* The seeds, and all members of which more than the identity is known. This is meant for a node
-     * that is joining, and so cannot tell yet which members are live. */
+    /* The seeds, and every member that has KV entries or whose heartbeat has risen. This is meant
+     * for a node that is joining, and so cannot tell yet which members are live. */
     GOSSIP_AUDIENCE_ALL,
 };
 
@@ -67,8 +69,8 @@ struct gossip_early_peer {
     struct addr addr;
     bool has_answered;
     bool is_awaited; /* No answer has arrived since the latest early Syn. */
-    bool is_behind; /* An answer to that Syn has shown that the peer lacks urgent entries. */
-    unsigned answers; /* The number of rounds of the current series that it has answered. */
+    bool is_behind; /* A reply to the latest early Syn showed that the peer lacks urgent entries. */
+    unsigned answers; /* How many rounds of the current series the peer has answered. */
     uint64_t asked_version; /* This node's max_version when it last sent an early Syn there. */
     uint64_t confirmed_version; /* The `asked_version` at the latest confirmation, or 0. */
     uint64_t heartbeats; /* The sum of the heartbeats of the members at this address. */
@@ -84,7 +86,7 @@ struct gossip_early {
     uint64_t urgent_version; /* The version of this node's state that peers have to confirm. */
     unsigned round; /* The number of rounds that the current series has run. */
     uint64_t last_round_ms;
-    uint64_t pause_ms; /* The time that the schedule has put after the latest round. */
+    uint64_t pause_ms; /* The scheduled delay between the latest round and the next. */
     uint64_t next_round_ms; /* DEADLINE_NEVER if no series is running. */
     bool has_answer; /* Some peer has answered since the latest early round. */
     size_t tokens;
@@ -94,9 +96,9 @@ struct gossip;
 
 void gossip_early_init(struct gossip_early *e);
 
-/* Starts a series, which replaces a running one. Its first round is due at once, unless an early
- * round has just run. `leader` is the member that needs the change most, or NULL. Has no effect with
- * the option `is_plain`. */
+/* Starts a series of early rounds, replacing any series in progress. The first round is due at
+ * once, unless an early round has just run. `leader` is the member that needs the change most, or
+ * NULL. Has no effect with the option `is_plain`. */
 void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience,
         const struct gossip_member *leader);
 
@@ -106,7 +108,7 @@ void gossip_early_tick(struct gossip *g);
 /* Refills the token bucket. Call this once per regular round. */
 void gossip_early_refill(struct gossip_early *e);
 
-/* Forgets all answers, which were given to this node's previous identity. */
+/* Forgets all replies received so far. Call this when this node's identity changes. */
 void gossip_early_forget_peers(struct gossip_early *e);
 
 /* Records a SynAck. */
@@ -125,6 +127,6 @@ bool gossip_early_has_answered(const struct gossip *g, const struct addr *addr);
 bool gossip_early_has_confirmed(const struct gossip *g, const struct addr *addr);
 
 /* Returns for how long early rounds have probed this address without learning of a new heartbeat of
- * any member there. Only the time between two rounds in which another peer answered is counted, so
- * a pause of this node or a failure of its network is not mistaken for silence. */
+ * any member there. The time from one round to the next is counted only if some peer replied during
+ * it, so a pause of this node or a failure of its network is not mistaken for silence. */
 uint64_t gossip_early_silence_ms(const struct gossip *g, const struct addr *addr);

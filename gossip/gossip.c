@@ -123,8 +123,9 @@ uint64_t gossip_deadline_ms(const struct gossip *g)
     return deadline_earlier(due_ms, g->suspects.next_step_ms);
 }
 
-/* As other nodes see it, this node fell silent at its last round, one interval before the round
- * that was late, and stays silent until its next heartbeat has reached them. */
+/* Reports the pause only if other nodes may have declared this node dead. The silence that they
+ * observe is longer than the pause: it begins one interval before the delayed round was due, and
+ * lasts until this node's next heartbeat has reached them. */
 void gossip_paused(struct gossip *g, uint64_t pause_ms)
 {
     const struct gossip_phi_options *phi = &g->options.phi;

@@ -71,7 +71,8 @@
  * - `remote_max_bytes` limits the names and entries of all other members. If a delta would exceed
  *   it, the entries that fit are applied, and the rejection of the rest is counted.
  *
- * A node's former runs make room for its present run under these limits (gossip/room.h).
+ * When `members_max` or `remote_max_bytes` is reached, old generations of restarted nodes are
+ * evicted to make room for current ones (gossip/room.h).
  *
  * In addition, each member takes about 4.5 KiB, mostly for its heartbeat intervals, and each
  * address takes 0.2 KiB. The decoder reserves 11 MiB but touches little of it. Handling a datagram
@@ -129,13 +130,14 @@ struct gossip_options {
     uint64_t dead_grace_ms;
     /* How long a tombstone is kept before it is garbage-collected. */
     uint64_t tombstone_grace_ms;
-    /* A call this many intervals late indicates a pause. 0 disables the detection. */
+    /* This node assumes that it was paused if it misses a deadline by more than this many
+     * intervals. 0 disables the detection. */
     uint64_t late_intervals;
     size_t members_max; /* The maximum number of members, excluding this node. */
     size_t value_max_bytes; /* The largest value that this node may write. At most 65,000. */
     size_t node_state_max_bytes;
     size_t remote_max_bytes;
-    /* For this long after its start, the node confirms no early Syn (gossip/early_rounds.h). */
+    /* For this long after startup, replies never set `is_in_sync` (gossip/early_rounds.h). */
     uint64_t confirm_after_ms;
     bool is_passive; /* Start in passive mode, which lasts until gossip_announce. */
     /* Behave like chitchat: send no trailers or spans, run no early rounds, declare members live
@@ -180,7 +182,8 @@ struct gossip {
 
     uint64_t started_ms; /* When this node started to use its current identity. */
     uint64_t next_round_ms;
-    /* When the regular round is due that gossip_announce has put an extra round before. */
+    /* The time at which regular rounds resume after the extra round that gossip_announce
+     * inserts. */
     uint64_t resumed_round_ms;
     uint64_t next_removed_addr_ms;
     uint64_t next_collection_ms;
@@ -223,9 +226,9 @@ bool gossip_next(struct gossip *g, struct gossip_action *action);
  * member's process runs. */
 void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_id *id);
 
-/* Ends passive mode, and makes an extra round due immediately. The regular rounds keep their times.
- * Nodes that join together announce themselves at the same moment, and if their rounds stayed in
- * step, a write could travel only one hop in each interval. */
+/* Ends passive mode, and schedules an extra round immediately. The schedule of the regular rounds
+ * is left unchanged, because nodes that join together announce themselves at the same moment. If
+ * that synchronized their rounds, a write could travel only one hop per interval. */
 void gossip_announce(struct gossip *g, uint64_t now_ms);
 
 /* Changes this node's generation or address, keeps its KV entries, and makes a round due

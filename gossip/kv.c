@@ -54,8 +54,8 @@ static int finish_write(struct gossip *g, int code, struct error *err)
     return 0;
 }
 
-/* Adds to a refusal that tombstones are its cause, if the entry would fit without them.
- * `free_bytes` is the room that was left for the entry. */
+/* If a rejected entry would have fit without the tombstones, replaces the error message with one
+ * that says so. `free_bytes` is the space that was available for the entry. */
 static void blame_tombstones(const struct gossip *g, struct bytes key, struct bytes value,
         size_t free_bytes, struct error *err)
 {

@@ -75,7 +75,8 @@ static bool has_successor(const struct gossip *g, const struct gossip_message *m
            (index < g->members.count && gossip_id_precedes(id, &g->members.list[index]->id));
 }
 
-/* Adds a member, if necessary in place of its former run. Returns NULL if there is no room. */
+/* Adds a member, evicting an older generation of the same node if necessary. Returns NULL if there
+ * is no room. */
 static struct gossip_member *place_member(
         struct gossip *g, const struct gossip_message *message, size_t i)
 {
@@ -115,7 +116,8 @@ static struct gossip_member *add_member(
         return NULL;
     }
     m->was_declared_dead = removed != NULL;
-    /* The removal of a former run may have reused the slot of `removed`. */
+    /* Look the entry up again. If place_member evicted an older generation, it may have overwritten
+     * the slot that `removed` points to. */
     gossip_removed_drop(&g->removed, gossip_removed_find(&g->removed, &entry->id));
     if (addr_is_target(&m->id.addr)) {
         gossip_versions_member_added(&g->versions, m);
@@ -140,7 +142,8 @@ static void apply_heartbeat(struct gossip *g, struct gossip_member *m, uint64_t 
     m->heartbeat = heartbeat;
 }
 
-/* A member whose own message completes the evidence that it is alive need not wait for a round. */
+/* If the message came from `m` itself and `m` is not marked live, checks whether it is alive now
+ * instead of waiting for the next round. */
 static void check_sender(struct gossip *g, struct gossip_member *m, const struct addr *from)
 {
     if (!m->is_live && !g->options.is_plain && addr_equal(&m->id.addr, from)) {
@@ -162,7 +165,8 @@ static void apply_digest(struct gossip *g, const struct gossip_message *m, const
         }
         if (member == NULL) {
             member = add_member(g, m, i);
-            /* The removal of a former run moves the later members down by one. */
+            /* Step back, because add_member may have evicted an older generation, which shifts the
+             * following members down by one. */
             index -= index > 0 ? 1 : 0;
             if (member != NULL) {
                 note_progress(g, from);
@@ -185,8 +189,8 @@ static void reset_copy(struct gossip_member *member, uint64_t last_gc)
     member->heartbeat = 0;
 }
 
-/* Reports the entries that a reset has dropped and that are still absent. The caller waits until
- * the copy has caught up, or has run out of memory and so cannot catch up. */
+/* Reports the entries that a reset has dropped and that are still absent. Called once the copy has
+ * caught up, or when it cannot catch up because memory has run out. */
 static void end_reset(struct gossip *g, struct gossip_member *member)
 {
     kv_state_end_reset(&member->state);
@@ -261,8 +265,9 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
     }
 }
 
-/* Requests the rest of a reply that was incomplete, if this part made progress. The Syn has the
- * same form as before, because a full span covers fewer members than a compact span. */
+/* Requests the rest of an incomplete reply, provided that the part received so far added a member
+ * or an entry. The new Syn is compact if the original one was, because a span with a full digest
+ * would cover fewer members. */
 static void request_rest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     if (m->has_trailer && m->trailer.has_more && addr_equal(from, &g->receiving.progress_from)) {
@@ -315,8 +320,8 @@ static bool is_for_this_node(
     return gossip_digest_find(m, &g->self->id) != NULL || gossip_versions_has(&g->versions, from);
 }
 
-/* Repeats a compact exchange with full digests at once, so that a mismatch costs no round. Several
- * spans may report a mismatch, but the exchange is repeated only once. */
+/* Repeats a compact exchange with full digests at once, so that a mismatch does not delay it until
+ * the next round. Several spans may report a mismatch, but the exchange is repeated only once. */
 static void repeat_in_full(struct gossip *g, const struct addr *peer)
 {
     uint64_t until_ms = g->members.now_ms + GOSSIP_MISMATCH_INTERVALS * g->options.interval_ms;

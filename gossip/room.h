@@ -1,8 +1,9 @@
 /* Eviction of members, and the limits that cause it.
  *
  * A dead member is removed after `dead_grace_ms`. Until then, each restart of a node leaves a
- * *former run* in the table: a silent generation of a node that has a higher one. Former runs must
- * not keep present runs out, so they give way when `members_max` or `remote_max_bytes` is reached:
+ * *former run* in the table: an old generation of the node that no longer sends heartbeats. Former
+ * runs must not prevent current generations from being added, so they are evicted when
+ * `members_max` or `remote_max_bytes` is reached:
  *
  * - The next round removes all former runs.
  * - A new generation that does not fit replaces a silent, lower generation of its node. Under
@@ -39,13 +40,16 @@ void gossip_room_note_full(struct gossip *g, enum gossip_limit limit);
 /* True if the limit has recently caused a refusal. */
 bool gossip_room_is_full(const struct gossip *g, enum gossip_limit limit);
 
-/* True if former runs have to give way. */
+/* True if `members_max` or `remote_max_bytes` was reached recently, so that old generations of
+ * restarted nodes must be evicted. */
 bool gossip_room_is_short(const struct gossip *g);
 
-/* Removes the generation just below `id`, which did not fit, if that generation is silent. Returns
- * false if there is none. No reply may be pending. */
+/* Makes room for the new member `id` by removing the previous generation of the same node, provided
+ * that it has stopped sending heartbeats. Returns false if there is no such generation. Must not be
+ * called while a reply is pending. */
 bool gossip_room_replace(struct gossip *g, const struct gossip_id *id);
 
-/* Removes the members whose grace period has ended, and former runs if room is short. If the table
- * is full, also removes dead members whose heartbeat has never risen. No reply may be pending. */
+/* Removes the members whose grace period has ended, and old generations of restarted nodes if
+ * gossip_room_is_short is true. If the table is full, also removes dead members whose heartbeat has
+ * never risen. Must not be called while a reply is pending. */
 void gossip_room_evict(struct gossip *g);

@@ -129,8 +129,8 @@ static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope 
     return true;
 }
 
-/* Returns false if the same token was learned less than a second ago. In the table of receivers,
- * `seen` holds the time at which it was learned. */
+/* Stores the token of the peer at `from`. Returns false if the same token was first stored less
+ * than a second ago. The `receivers` table keeps that timestamp in the `seen` field. */
 static bool learn_token(
         struct gossip_sealing *s, uint64_t now_ms, const struct addr *from, uint64_t token)
 {
@@ -239,9 +239,10 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
         s->drops[why]++;
         return opened;
     }
-    /* Each rejected span of an exchange gets a token reply, but one repetition covers them all.
-     * Later replies count again, because they are the only way in which a peer can start an
-     * exchange while this node lacks its primary key. */
+    /* The peer sends a token reply for every span that it rejects, but the exchange needs to be
+     * repeated only once, so duplicates are ignored for a second. After that, a token reply
+     * triggers an exchange again, because a peer whose primary key this node lacks has no other way
+     * to start one. */
     opened.must_repeat =
             learn_token(s, now_ms, from, envelope.from_token) && envelope.message.size == 0;
     opened.message = envelope.message;

@@ -84,8 +84,8 @@ struct gossip_opened {
     uint64_t key_id;
     /* Why the datagram was dropped, or GOSSIP_ENVELOPE_OPENED if it was not. */
     enum gossip_envelope_drop why;
-    /* The peer rejected this node's last message because of its token. Sending again will
-     * succeed. */
+    /* The peer rejected this node's last message because it did not carry the peer's current token.
+     * That token is now known, so the caller should send the message again. */
     bool must_repeat;
 };
 

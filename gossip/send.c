@@ -10,7 +10,7 @@
 enum {
     WANTED_MAX = 8, /* How many generations of a requested name a reply lists. */
     LARGE_BYTES = 1400, /* IP may fragment a datagram that is larger than this. */
-    /* The most that a V1 message needs without digest entries, a delta and the cluster's name. */
+    /* The maximum size of a V1 message whose digest, delta and cluster name are all empty. */
     EMPTY_MESSAGE_BYTES = GOSSIP_HEADER_BYTES + 1 + 2 + GOSSIP_TRAILER_MAX_BYTES,
 };
 
@@ -578,7 +578,8 @@ static struct bytes open_exchange(struct gossip *g, struct gossip_pending_syn *s
     enum gossip_version version = choose_version(g, syn);
 
     if (is_regular(syn)) {
-        /* A passive node asks for members that it does not know, which needs their identities. */
+        /* A passive node cannot use compact digests. It asks about members that it does not know
+         * yet, so the reply must include their identities. */
         bool is_wanted = syn->is_compact && form == GOSSIP_FORM_SPANS && version == GOSSIP_V1 &&
                          !g->self->is_hidden;
 

@@ -30,7 +30,7 @@
 enum {
     /* The limit on one reply. A socket's receive buffer holds several bursts. */
     GOSSIP_BURST_BYTES = 32 * 1024,
-    GOSSIP_EXCHANGE_BYTES = 64 * 1024, /* The limit on the Syns of one exchange. */
+    GOSSIP_EXCHANGE_BYTES = 64 * 1024, /* The maximum total size of the Syns in one exchange. */
     GOSSIP_PENDING_MAX = 64, /* The limit on exchanges that are waiting to send a Syn. */
 };
 
@@ -54,8 +54,8 @@ struct gossip_pending_syn {
     size_t remaining_bytes;
 };
 
-/* A reply that is being written. The candidates of its delta are in
- * `g->ranking`. */
+/* A reply that is being written. `g->ranking` lists the members whose entries remain to be sent in
+ * its delta. */
 struct gossip_reply {
     /* The reply has a datagram left to send. */
     bool is_due;

@@ -76,7 +76,7 @@ static bool is_witness(
            !addr_equal(&m->id.addr, &suspect->member->id.addr) && find_suspect(g, m) == NULL;
 }
 
-/* Asks a few members about the suspect, chosen at random by reservoir sampling. */
+/* Chooses a few members at random by reservoir sampling, and asks them about the suspect. */
 static void ask_witnesses(struct gossip *g, const struct gossip_suspect *suspect)
 {
     const struct gossip_member *picked[GOSSIP_SUSPECT_WITNESSES];

@@ -44,8 +44,8 @@ enum {
     GOSSIP_SUSPECT_STEPS = 5, /* The number of probe steps per gossip interval. */
     /* The shortest step, which leaves time for replies when the interval is short. */
     GOSSIP_SUSPECT_STEP_MIN_MS = 50,
-    /* After this many silent steps, a suspect without a current refusal is reported as
-     * GOSSIP_SUSPECTED. */
+    /* A suspect is reported as GOSSIP_SUSPECTED after this many steps without a new heartbeat,
+     * unless it has already refused a connection since its latest heartbeat. */
     GOSSIP_SUSPECT_ASK_STEPS = 2,
     GOSSIP_SUSPECT_STEPS_MAX = 40,
     GOSSIP_SUSPECT_WITNESSES = 2, /* How many other members are asked in each step. */

@@ -27,10 +27,11 @@
  * member that runs there has published the entry weft:gossip. A Weft node writes that entry first,
  * so a member that has other entries but not this one does not support them.
  *
- * Compact digests (gossip/digest.h). A member reads them if its weft:gossip has the value
- * GOSSIP_COMPACT_LEVEL, so the ability ends with its generation. It gets full digests whenever
- * another program may have taken its address: if it is not live, has a successor, or has not
- * answered the previous Syn. After a mismatch, all members get full digests for a few rounds.
+ * Compact digests (gossip/digest.h). A member supports them if its weft:gossip entry has the value
+ * GOSSIP_COMPACT_LEVEL. That entry says nothing about later generations, so full digests are sent
+ * whenever another program may have taken over the address: when the member is not live, has a
+ * newer generation, or has not answered the previous Syn. After a mismatch, all members get full
+ * digests for a few rounds.
  *
  * The records are indexed by address, because a datagram identifies its sender in no other way.
  * There is one record for each seed and for each address of a known member. Any other address gets
@@ -48,7 +49,8 @@
 #define GOSSIP_COMPACT_LEVEL "2"
 
 enum {
-    GOSSIP_MISMATCH_INTERVALS = 4, /* For how long full digests are sent after a mismatch. */
+    /* The number of gossip intervals for which full digests are sent after a mismatch. */
+    GOSSIP_MISMATCH_INTERVALS = 4,
     GOSSIP_MISSES_MAX = 3, /* Consecutive unanswered V1 Syns that trigger the fallback. */
     GOSSIP_FALLBACK_MS = 10 * 60 * 1000, /* How long the fallback to V0 lasts. */
 };
@@ -85,7 +87,8 @@ struct gossip_version_record {
     uint64_t fallback_until_ms;
     uint64_t reported_until_ms; /* Until this time, another fallback is not reported. */
     enum gossip_form form; /* The form of the latest message from this address. */
-    bool was_compact; /* The latest regular exchange was compact, and has had no mismatch. */
+    /* The latest regular exchange used compact digests, and the peer reported no mismatch. */
+    bool was_compact;
     unsigned large_misses; /* The number of large Syns sent since the last SynAck arrived. */
     struct gossip_version_record *next_free;
 };
@@ -154,7 +157,8 @@ bool gossip_versions_choose_compact(struct gossip_versions *v, const struct goss
 /* True if the latest regular exchange with this address was compact, and has had no mismatch. */
 bool gossip_versions_was_compact(const struct gossip_versions *v, const struct addr *to);
 
-/* Records a mismatch in such an exchange, and suspends all compact Syns until `until_ms`. */
+/* Records that a compact digest exchanged with `from` could not be expanded, and disables compact
+ * Syns to all peers until `until_ms`. */
 void gossip_versions_mismatch(
         struct gossip_versions *v, const struct addr *from, uint64_t until_ms);
 

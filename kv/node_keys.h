@@ -14,13 +14,14 @@
 #define NODE_ANNOUNCEMENT_KEY "control:barrier"
 #define NODE_ACK_KEY "control:barrier-ack"
 
-/* What a node can do, and how it belongs to the cluster. */
-#define NODE_GOSSIP_KEY "weft:gossip" /* The node reads spans in gossip. */
+/* The node's capabilities and cluster membership. */
+/* The node supports gossip messages that are divided into spans (gossip/send.h). */
+#define NODE_GOSSIP_KEY "weft:gossip"
 #define NODE_PROTOCOL_KEY "weft:protocol" /* The node speaks Weft's own frames. */
 #define NODE_LEVEL_KEY "weft:level" /* Its protocol level, in decimal. */
 #define NODE_ZONE_KEY "weft:zone" /* The value of node.zone, unless that is empty. */
-#define NODE_SESSION_KEY "weft:session" /* The generation with which its session began. */
-#define NODE_PORT_KEY "weft:port" /* Its shuffle port stays open until it exits. */
+#define NODE_SESSION_KEY "weft:session" /* The node's generation at the start of its session. */
+#define NODE_PORT_KEY "weft:port" /* The node keeps its shuffle port open until it exits. */
 #define NODE_CLUSTER_KEYS_KEY "weft:keys"
 #define NODE_KEYS_OBSTACLE_KEY "weft:keys-obstacle"
 #define NODE_FORGET_MEMBER_PREFIX "weft:forget:"
@@ -30,11 +31,15 @@
 #define NODE_PLACE_PREFIX "weft:place:"
 #define NODE_PLACING_KEY "weft:placing" /* The node takes part in placing at-most-once stages. */
 #define NODE_EPOCH_FLOOR_KEY "weft:epoch"
-#define NODE_COMMITS_KEY "weft:commits" /* It takes part in commits, with these sinks. */
-#define NODE_PARTITIONED_KEY "weft:partitioned" /* It claims partitions of these stages. */
-#define NODE_EPOCHS_KEY "weft:epochs" /* What it knows about the epochs. */
-#define NODE_JOB_PREFIX "weft:job:" /* It has the sink of a job that lists its sources. */
-#define NODE_GROUP_PREFIX "weft:group:" /* A member waits for this group. */
+/* The node takes part in commits. The value lists its participating sinks. */
+#define NODE_COMMITS_KEY "weft:commits"
+/* The stages in which the node claims partitions. */
+#define NODE_PARTITIONED_KEY "weft:partitioned"
+#define NODE_EPOCHS_KEY "weft:epochs" /* The node's view of the epochs. */
+/* The node runs the sink of a job that has an explicit list of sources. */
+#define NODE_JOB_PREFIX "weft:job:"
+/* A group member on this node is waiting for the named group. */
+#define NODE_GROUP_PREFIX "weft:group:"
 
 /* The destinations of stages (node/admission/destination_entries.h). */
 #define NODE_CLAIM_PREFIX "weft:tables:"
@@ -42,8 +47,10 @@
 #define NODE_NEEDS_PREFIX "weft:needs:"
 #define NODE_LOCATION_PREFIX "weft:location:"
 #define NODE_CONTESTED_PREFIX "weft:contested:"
-#define NODE_NEEDS_KEY "weft:needs" /* The node gossips claims. */
-#define NODE_DESTINATIONS_KEY "weft:destinations" /* Release 0.6 restores destinations from it. */
+/* The node publishes its claims on destinations through gossip. */
+#define NODE_NEEDS_KEY "weft:needs"
+/* The entry from which nodes of release 0.6 restore the destinations of stages. */
+#define NODE_DESTINATIONS_KEY "weft:destinations"
 
 /* Monitoring. */
 #define NODE_BACKLOG_KEY "load:backlog"

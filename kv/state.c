@@ -214,8 +214,9 @@ static void destroy(struct kv_state *s, struct kv_entry *entry)
 
 /* --- dropped entries --------------------------------------------------- */
 
-/* Takes over an entry that is in neither treap any more. If its removal is news to the readers,
- * the entry is kept without its value, and otherwise it is freed. */
+/* Disposes of an entry that has been removed from both treaps. If `is_news` is set, readers have
+ * yet to be told of the removal, so the entry is kept in `dropped` without its value. Otherwise it
+ * is freed. */
 static void drop(struct kv_state *s, struct kv_entry *entry, bool is_news)
 {
     struct kv_entry *shrunk;

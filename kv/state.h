@@ -15,8 +15,8 @@
  *
  * The owner changes its state with kv_state_set and kv_state_delete. A copy is changed with
  * kv_state_reset, kv_state_receive and kv_state_raise_max_version, as kv_state_decide directs. Both
- * call kv_state_collect. Keys and values are copied into the state. A returned entry is valid until
- * the state changes.
+ * the owner's state and the copies are garbage-collected with kv_state_collect. Keys and values are
+ * copied into the state. A returned entry is valid until the state changes.
  *
  * Garbage collection and resets *drop* entries without a tombstone. The state keeps the key of a
  * dropped entry until kv_state_next_dropped has reported it, or until the key is stored again.
@@ -140,7 +140,8 @@ size_t kv_state_count_newer(const struct kv_state *s, uint64_t floor);
 const struct kv_entry *kv_state_next_change(struct kv_state *s);
 
 /* Returns the next dropped entry that has not been reported yet, as a tombstone, or NULL. While the
- * copy catches up after a reset, this returns NULL, because most entries will come back. */
+ * copy catches up after a reset, this returns NULL, because most of the dropped entries will be
+ * received again. */
 const struct kv_entry *kv_state_next_dropped(struct kv_state *s);
 
 /* Iterates over the dropped entries that have not been reported yet, also during a reset. Pass NULL
@@ -176,7 +177,8 @@ enum kv_decision kv_state_decide(const struct kv_state *s, const struct kv_delta
 /* Drops all entries, sets max_version to 0, and adopts the given last_gc_version. */
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version);
 
-/* Lets kv_state_next_dropped report the entries that have not come back since a reset. */
+/* Marks the end of catching up after a reset. kv_state_next_dropped then reports the entries that
+ * the reset dropped and that have not been received again. */
 void kv_state_end_reset(struct kv_state *s);
 
 /* Stores one entry of a delta. `known` is the copy's max_version before the delta was applied. The

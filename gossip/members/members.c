@@ -11,7 +11,9 @@
 #include "base/sort.h"
 
 enum {
-    UNSEEN_INTERVALS = 3, /* In multiples of `max_interval_ms`. */
+    /* How long a dead member that was never seen alive is still advertised, in multiples of
+     * `max_interval_ms`. */
+    UNSEEN_INTERVALS = 3,
     PREFETCH_AHEAD = 4, /* How many members ahead to prefetch. */
 };
 
@@ -27,9 +29,10 @@ bool gossip_member_is_scheduled_for_removal(
     return m->is_dead && t->now_ms - m->dead_since_ms > t->dead_grace_ms / 2;
 }
 
-/* True for a member that this node has never seen alive, and that has been dead for a while. Its
- * death is dated from the first digest that listed it. If it were advertised for the usual time,
- * every node that joins would restart that time, and the member would never disappear. */
+/* True for a member that this node has never seen alive, and that has been dead for a while. Each
+ * node considers such a member dead from the time it first sees the member in a digest. If the
+ * member were advertised for the usual period, every joining node would start that period anew, and
+ * the member would never be forgotten. */
 static bool is_unseen_and_dead(const struct gossip_members *t, const struct gossip_member *m)
 {
     return m->is_dead && !m->was_declared_dead &&

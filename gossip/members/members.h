@@ -46,7 +46,8 @@ enum gossip_event {
     /* `entry` of `member` is gone without a tombstone: it has expired in this copy, or has not come
      * back after a reset. */
     GOSSIP_KEY_DROPPED,
-    GOSSIP_IDENTITY_CLONED, /* A peer knows versions of this node's state that it never wrote. */
+    /* A peer has reported a version or heartbeat for this node that this node never produced. */
+    GOSSIP_IDENTITY_CLONED,
     /* Other nodes are asking about `member`, and it does not reply. The caller should try to
      * connect to it, and call gossip_port_closed if the connection is refused. */
     GOSSIP_SUSPECTED,
@@ -54,8 +55,9 @@ enum gossip_event {
 
     GOSSIP_PAUSED, /* This node, which is `member`, was paused for `pause_ms`. */
     GOSSIP_SEND, /* Send `datagram` to the address `to`. */
-    /* `to` does not reply to V1, so it gets V0 for GOSSIP_FALLBACK_MS. Reported once in that time.
-     * In this event and the next two, `member` is this node. */
+    /* The peer at `to` does not reply to V1, so V0 is used for the next GOSSIP_FALLBACK_MS. The
+     * event is reported at most once in that period. In this event and the next two, `member` is
+     * this node. */
     GOSSIP_UNANSWERED,
     GOSSIP_FOREIGN, /* The seed `to` belongs to another cluster. */
     GOSSIP_TOO_LARGE, /* `to` is live, but does not reply to large datagrams. */
@@ -70,7 +72,8 @@ struct gossip_action {
     struct addr to;
     struct bytes datagram;
     const struct gossip_member *member;
-    /* For GOSSIP_KEY, where it may be a tombstone, and GOSSIP_KEY_DROPPED, where it always is. */
+    /* The affected entry. It may be a tombstone for GOSSIP_KEY, and is always a tombstone for
+     * GOSSIP_KEY_DROPPED. */
     const struct kv_entry *entry;
     uint64_t pause_ms;
 };
@@ -185,8 +188,8 @@ size_t gossip_members_index_after(const struct gossip_members *t, const struct g
 /* Returns the generation that represents the node with this name, or NULL if the name is unknown.
  * That is the newest generation that is beating; a high generation number alone proves nothing,
  * because any datagram can claim one. If none is beating, it is the newest confirmed generation.
- * Generations scheduled for removal rank below other confirmed ones, because their clock may have
- * been ahead.
+ * Generations scheduled for removal rank below other confirmed ones, because their higher
+ * generation number may come from a clock that was set too far ahead.
  *
  * The latest result is cached until gossip_members_clear_cache. */
 const struct gossip_member *gossip_members_newest(

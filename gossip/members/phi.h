@@ -45,7 +45,8 @@ void gossip_phi_heartbeat(struct gossip_phi *phi, uint64_t now_ms);
  * revive it. The time of the last heartbeat is kept. */
 void gossip_phi_clear_intervals(struct gossip_phi *phi);
 
-/* Subtracts a period in which this node could not receive from the member's silence. */
+/* Reduces the time since the member's last heartbeat by `pause_ms`, a period in which this node was
+ * unable to receive anything. */
 void gossip_phi_discount_pause(struct gossip_phi *phi, uint64_t pause_ms, uint64_t now_ms);
 
 /* True if at least one interval is known, so that phi can be computed. */

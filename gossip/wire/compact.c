@@ -6,7 +6,7 @@
 #include "base/hash.h"
 
 enum {
-    /* The most that precedes the bitmap: the header, the hash, `first` and `size`. */
+    /* The maximum size of the fields before the bitmap: header, hash, `first` and `size`. */
     SPAN_MAX_BYTES = GOSSIP_HEADER_BYTES + 8 + 10 + 2,
 };
 

@@ -2,11 +2,12 @@
  *
  *   [53 b0 01 05][hash u64][first varint][size varint][bitmap][counters][message]
  *
- * `size` is twice the number of members in the span, plus one if a bitmap says which of them have
- * an entry. Without a bitmap, all of them have one. An entry consists of the heartbeat, last_gc,
- * and max_version minus last_gc. Each is written as a zigzag varint of its difference from the same
- * field of the previous entry, modulo 2^64, so no value is ever truncated. The message is an
- * ordinary Syn or SynAck with an empty digest.
+ * `size` is the number of members in the span shifted left by one bit. Its low bit is set if a
+ * bitmap follows that shows which members have an entry. Without a bitmap, every member has an
+ * entry. An entry consists of the heartbeat, last_gc, and max_version minus last_gc. Each is
+ * written as a zigzag varint of its difference from the same field of the previous entry, modulo
+ * 2^64, so no value is ever truncated. The message is an ordinary Syn or SynAck with an empty
+ * digest.
  *
  * This file knows nothing about the member table; gossip/digest.h supplies the identities. See
  * docs/internals/wire.md, "Gossip: compact digests". Nothing is allocated. */
@@ -23,7 +24,9 @@ enum {
 struct gossip_compact {
     uint64_t hash; /* The hash of the identities of all members of the span. */
     uint64_t first; /* The number of members that a complete digest would list before the span. */
-    size_t count; /* The number of members in the span. An empty span reports a mismatch. */
+    /* The number of members in the span. A reply with a count of 0 means that the digest of the
+     * request did not match the responder's member table. */
+    size_t count;
     bool has_bitmap; /* The bitmap is transmitted, because some member has no entry. */
     uint8_t bitmap[GOSSIP_COMPACT_MEMBERS_MAX / 8];
     uint8_t counters[GOSSIP_SMALL_BYTES];
@@ -31,7 +34,8 @@ struct gossip_compact {
     struct gossip_digest_entry previous; /* The entry that was added last. */
 };
 
-/* Extends the hash of a span, which starts at 0, by the next identity. */
+/* Mixes the next identity into the running hash of a span. Pass 0 as `hash` for the first
+ * identity. */
 uint64_t gossip_compact_hash(uint64_t hash, const struct gossip_id *id);
 
 /* Adds a member to the span, and its counters too if `has_entry` is set. Returns false and changes

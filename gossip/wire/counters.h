@@ -46,7 +46,8 @@ enum gossip_refusal {
     GOSSIP_REFUSED_REMOTE_FULL, /* The rest of a node delta did not fit into `remote_max_bytes`. */
     GOSSIP_REFUSED_ABOUT_SELF, /* A node delta concerned this node's own state. */
     GOSSIP_REFUSED_GHOST, /* A digest listed a removed member without a newer heartbeat. */
-    GOSSIP_REFUSED_UNSENT, /* The caller did not fetch a reply or a Syn in time. */
+    /* A reply was discarded before the caller fetched it, or the queue of Syns was full. */
+    GOSSIP_REFUSED_UNSENT,
     GOSSIP_REFUSED_COUNT, /* The number of reasons. */
 };
 

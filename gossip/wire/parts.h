@@ -17,8 +17,8 @@
 #include "gossip/wire/message.h"
 
 enum {
-    /* Encryption (gossip/wire/envelope.h) raises this to at most 1,200 bytes, which every path that
-     * carries IPv6 can deliver without fragmentation. */
+    /* The maximum size of a small datagram before encryption (gossip/wire/envelope.h). Once
+     * encrypted it is at most 1,200 bytes, which any IPv6 path can carry without fragmentation. */
     GOSSIP_SMALL_BYTES = 1200 - 80,
     GOSSIP_PART_HEADER_BYTES = GOSSIP_HEADER_BYTES + 8 + 1 + 1,
     GOSSIP_PART_BYTES = GOSSIP_SMALL_BYTES - GOSSIP_PART_HEADER_BYTES,

@@ -44,8 +44,8 @@ static inline bool shuffle_compat_lacks_handles(const struct shuffle_member *nod
     return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_9;
 }
 
-/* True if the node is known to ignore that a peer is leaving, so that its handle would keep
- * sending. */
+/* True if the node is known to run release 0.9. Such a node does not tell its handles that a
+ * receiver is leaving, so they would keep sending to it. */
 static inline bool shuffle_compat_ignores_leaving(const struct shuffle_streams *st, uint64_t node)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, node);
@@ -53,8 +53,8 @@ static inline bool shuffle_compat_ignores_leaving(const struct shuffle_streams *
     return entry != NULL && entry->is_member && entry->facts.level == SHUFFLE_LEVEL_0_9;
 }
 
-/* True if the node is known to send NEED for a stream that begins with less than the first window.
- * Releases up to 0.10 would wait for credit without asking. */
+/* True if the node is known to send NEED for a stream that begins with a window smaller than
+ * SHUFFLE_FIRST_WINDOW_BYTES. Releases up to 0.10 would wait for credit without asking. */
 static inline bool shuffle_compat_accepts_quiet_start(
         const struct shuffle_streams *st, uint64_t node)
 {

@@ -17,7 +17,7 @@
 
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
-    SHUFFLE_QUIET_WINDOW_BYTES = 8 << 10, /* the window that a quiet stream keeps */
+    SHUFFLE_QUIET_WINDOW_BYTES = 8 << 10, /* The window of a stream with little or no traffic. */
     SHUFFLE_WINDOW_RECORDS = 3, /* A window between fast peers holds this many large records. */
     SHUFFLE_WINDOW_PERIOD_MS = 1000, /* the period over which the use of a window is measured */
     SHUFFLE_DRAIN_MS = 6000, /* the time from SIGTERM until the remaining clients are failed */
@@ -40,7 +40,8 @@ struct shuffle_streams_options {
     bool can_commit; /* the node takes part in commits */
     bool allows_partial_jobs; /* a job may succeed although one of its sources has not finished */
     bool allows_mixed_jobs; /* A job that lists its sources also accepts other names. */
-    /* Returns the title of the job that runs at a stage, or no bytes. The function may be NULL. */
+    /* Returns the title of the job that runs at a stage, or an empty string if there is none. This
+     * callback may be NULL. */
     struct bytes (*find_job_title)(const void *owner, const char *stage);
     /* Returns true if the client has left earlier frames unread. The function may be NULL. */
     bool (*has_backlog)(const void *owner, uint32_t client);
@@ -87,7 +88,9 @@ struct shuffle_streams {
     bool must_recheck; /* the next turn must check all sources and sinks against the members */
     bool is_unsettled; /* another turn must run before the node waits for input */
     bool is_fenced; /* sinks are sent nothing, because this node may have been declared dead */
-    bool is_aside; /* cuts omit this idle node, so its sources open no exactly-once stream */
+    /* This node is idle and has been left out of cuts, so its sources must not open exactly-once
+     * streams. */
+    bool is_aside;
     bool has_slow_disk; /* set by the node while the writes of its own state are slow */
 
     /* Stages and their clients. */
@@ -130,9 +133,11 @@ struct shuffle_streams {
     struct block_pool unrouted;
     struct budget unrouted_budget;
     /* Reserves for when the shared budget is exhausted. See window.h. */
-    struct budget commit_budget; /* for the first windows of urgent streams */
+    /* Provides initial windows that the shared budget has no room for. */
+    struct budget commit_budget;
     struct budget record_budget; /* for a few large records */
-    struct budget minimum_budget; /* for quiet windows, and for one frame of each sink */
+    /* Provides minimum-size windows, and one frame at a time for each sink. */
+    struct budget minimum_budget;
     uint64_t last_need_ticket;
     uint32_t record_max; /* the largest record that local sinks accept, including its header */
     size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
@@ -172,8 +177,8 @@ void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms);
 /* Returns the time that a stream is allowed for replacing its connection. */
 uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st);
 
-/* True if the node is dead and has been silent for that time. If the time is still running,
- * requests a tick at its end. */
+/* True if the node is dead and has been silent for shuffle_streams_reconnect_ms(). If it is dead
+ * but that timeout has not expired yet, schedules a tick for when it does. */
 bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
 
 /* Tells the node that a stream has started or stopped using the link. Link 0 and the pseudo-links

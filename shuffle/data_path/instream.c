@@ -245,7 +245,8 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
     shuffle_instream_report(st, in, in->link);
 }
 
-/* A stream that cannot be delivered must not take the memory that other streams may need. */
+/* Tries to grant the credit requested by NEED. A stream whose records cannot be delivered yet is
+ * skipped, so that it does not tie up memory that other streams need. */
 static void extend_window(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (in->needed_limit != 0 && in->predecessors == 0 && !in->is_held) {
@@ -312,9 +313,9 @@ static bool may_delay_grant(const struct shuffle_instream *in)
            in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
 }
 
-/* Returns the earliest time for a GRANT that is due. As with TCP's delayed ACK, requests and
- * replies do not each cost a second packet. This applies only if no cut can be waiting for the
- * GRANT, and if it would add little credit. DONE and FAIL always carry the current count. */
+/* Returns the earliest time for a GRANT that is due. The GRANT is delayed, like a TCP ACK, so that
+ * each request or reply does not cost an extra packet. It is delayed only if no cut can be waiting
+ * for it and it would add little credit. DONE and FAIL always carry the current count. */
 static uint64_t earliest_grant_ms(const struct shuffle_instream *in)
 {
     uint64_t limit = in->acked_bytes + in->window_bytes;

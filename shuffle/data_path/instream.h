@@ -24,9 +24,11 @@ enum shuffle_instream_state {
     SHUFFLE_IN_FAILED, /* FAIL was sent, and only the result is remembered */
 };
 
-/* The pace that a handle has set for the stream's sender (shuffle/peers/credit.h). */
+/* The advisory send limit that the receiving handle has set for this stream. See
+ * shuffle/peers/credit.h. */
 struct shuffle_instream_pace {
-    uint64_t charged_bytes; /* What this stream has added to the sender's account. */
+    /* The total bytes of this stream that were charged to the sender's account. */
+    uint64_t charged_bytes;
     uint64_t limit;
     uint32_t serial;
 };
@@ -84,7 +86,9 @@ struct shuffle_instream {
          * it is the epoch that was next when the stream was opened. */
         uint64_t first_epoch;
         bool is_source_absent; /* The sink was evicted because the source's node was absent. */
-        bool is_end_marked; /* it was drained when the sink was sent the node's own mark */
+        /* The stream was already drained when this node sent the sink a mark of its own
+     * (own_mark.c). */
+        bool is_end_marked;
         bool is_published; /* the client has published the stream's last records */
     } exactly_once;
 
@@ -92,14 +96,17 @@ struct shuffle_instream {
     uint64_t acked_records; /* records that the local sink has acknowledged */
     uint64_t acked_bytes; /* counts only fully acknowledged deliveries */
     uint64_t credit_limit; /* how many bytes the source may send in total */
-    uint64_t returned_bytes; /* credit that the source has returned, and `credit_limit` omits */
+    /* The total credit that the source has returned. It has already been subtracted from
+     * `credit_limit`. */
+    uint64_t returned_bytes;
     uint64_t granted_ms; /* when GRANT last acknowledged records */
     size_t window_bytes;
-    /* What a peer's program has acknowledged in the current and the previous short interval. */
+    /* The number of the current sampling interval, and the bytes acknowledged in that interval and
+     * in the previous one. */
     uint64_t recent_interval;
     uint64_t recent_bytes[2];
     size_t large_record_bytes; /* The size of the latest large record from a peer. */
-    uint64_t period_ms; /* when the use of the window was last measured from zero */
+    uint64_t period_ms; /* When the current period for measuring window usage began. */
     uint64_t period_bytes; /* the bytes that were acknowledged since then */
     struct budget *budget; /* backs the window: the shared budget or a reserve */
     size_t reserved_bytes; /* taken from `budget` */
@@ -163,7 +170,8 @@ void shuffle_instream_block(
 bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_need *need);
 
-/* Stores the CSV header of the stream's records, unless it has one or the header is too long. */
+/* Stores the stream's CSV header. Does nothing if a header is already stored, or if the new one is
+ * empty or too long. */
 void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header);
 
 /* Notes that the stream ends after `records` records. */

@@ -26,7 +26,8 @@ static bool tracks_sources(const struct shuffle_streams *st, const struct shuffl
            !st->options.allows_partial_jobs;
 }
 
-/* A client that does not state when its job began has a job from its first placement on. */
+/* True if `stage` is the sink's stage and `epoch` falls within its job. If the client did not say
+ * when the job began, it is taken to begin with the sink's first placement. */
 static bool is_in_job(const struct shuffle_sink *sink, struct bytes stage, uint64_t epoch)
 {
     const struct shuffle_job *job = &sink->stage->job;
@@ -68,7 +69,8 @@ static struct shuffle_job_name *find_listed(
     return at < listed->count ? &listed->items[at] : NULL;
 }
 
-/* A sink that is ending keeps the states that have ended its job, because they decide its result. */
+/* Updates the state of a listed source from its table entry. The states are frozen once the sink is
+ * ending, because they determine the result of the job. */
 static void update_listed(struct shuffle_stage *stage, const struct shuffle_name *entry)
 {
     struct shuffle_job_name *item = find_listed(stage, entry);
@@ -86,8 +88,9 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
     }
 }
 
-/* The table may be outdated until the sink has its keys, and must not replace what the sink remembers
- * before then. */
+/* Refreshes the states of the listed sources from the table of names. The table may be stale until
+ * the sink has been assigned its keys, so until then the states that the sink remembers are
+ * kept. */
 static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
     for (size_t i = 0; !stage->job.may_lack_sources && i < st->options.names->count; i++) {
@@ -200,7 +203,8 @@ void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink
     }
 }
 
-/* Sets the fields by which a new sink's job competes with other lists. */
+/* Sets the fields that identify a new sink's job when it competes for the stage with jobs that list
+ * other sources. */
 static void identify_listed(const struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_job *before)
 {
@@ -262,8 +266,9 @@ static void wake(struct shuffle_streams *st, struct shuffle_sink *sink)
     st->is_unsettled = true;
 }
 
-/* True for a source of the sink's earlier run that has not outlasted its first commit in this run. If
- * a source's program exits while the sink is away, its node still delivers its last records. */
+/* True if the source began during an earlier run of the sink and has been part of at most one
+ * commit in this run. This happens when a source's program exits while the sink is detached,
+ * because its node still delivers the remaining records later. */
 static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_instream *in,
         const struct shuffle_name *note)
 {
@@ -295,7 +300,8 @@ void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle
     }
 }
 
-/* Reads the table of names. The count of a counted job never falls, although a name may begin again. */
+/* Updates the job from the table of names. The number of ended names is never lowered here, even if
+ * a source that had ended is run again. */
 static void read_names(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     struct shuffle_job *job = &sink->stage->job;
@@ -647,8 +653,8 @@ enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *s
     return SHUFFLE_JOB_NO_OBSTACLE;
 }
 
-/* The decision is made now, because the streams to a retired sink end although their sources
- * continue. */
+/* Whether the job is unfinished must be decided now. Once the sink has retired, its streams end
+ * even though their sources are still running. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     bool must_finish = tracks_sources(st, sink) || sink->stage->job.listed != NULL;
@@ -708,7 +714,8 @@ static bool is_sending(const struct shuffle_sink *sink, const struct shuffle_nam
     return false;
 }
 
-/* Sources that have not begun are no reason to wait while another listed source is sending. */
+/* Explains which listed sources the job is waiting for. Sources that have not started are not
+ * reported while another listed source is sending. */
 static bool explain_missing_names(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         struct shuffle_reason *why)
 {

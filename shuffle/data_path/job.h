@@ -1,12 +1,13 @@
-/* Termination detection for jobs. A job is the run of an exactly-once sink that ends. The sink either
- * lists the names of its sources, or states only their number.
+/* Termination detection for jobs. A job is a run of an exactly-once sink whose input is finite. The
+ * sink either lists the names of its sources, or states only their number.
  *
  * A listed job ends when the decided table of names shows that every listed source has ended. That
- * table outlasts any sink or node, and is current once an epoch has given the sink its keys. A name
- * that was evicted keeps its last state, which a sink also brings along when it attaches. A name
- * that was forgotten has a tombstone (shuffle/tables/unfinished.h), and has not ended.
- * The sink refuses the names that it does not list. It accepts unnamed sources and generated names,
- * which have no effect on its end, and resend their uncommitted records to the next sink.
+ * table outlasts any sink or node, and is current once an epoch has given the sink its keys. If a
+ * name is evicted from the table, the job remembers its last state. A sink also reports the states
+ * that it remembers when it attaches. A name that was forgotten has a tombstone
+ * (shuffle/tables/unfinished.h), and has not ended. The sink refuses the names that it does not
+ * list. It accepts unnamed sources and generated names, which have no effect on its end, and resend
+ * their uncommitted records to the next sink.
  *
  * A counted job ends when enough sources have ended, and succeeds only if every source that began in
  * it has finished. A source has begun
@@ -48,7 +49,8 @@ enum shuffle_job_obstacle {
 
 /* --- the decision --- */
 
-/* Both the end of the input and the explanation of a wait follow from this result. */
+/* Returns what, if anything, keeps the sink's input from ending. The result is used both to decide
+ * when to end the input and to tell the client why it is waiting. */
 enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *sink);
 
 /* True if the sink will receive no more records. */
@@ -97,7 +99,8 @@ bool shuffle_job_seems_finished(const struct shuffle_streams *st, struct bytes s
 /* True if the stage has a listed job on this node that needs the stage for itself. */
 bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Lets the job of a sink that is being evicted keep its turn while its programs attach again. */
+/* Keeps the stage reserved for the job of a sink that is being evicted, so that no other job takes
+ * it while the sink's programs reattach. */
 void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* --- events of the sink --- */
@@ -108,7 +111,7 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
         const struct shuffle_wire_attach *attach);
 
 /* Counts the named sources that have ended after the epoch, even those that had no stream to this
- * sink. The earliest epoch of all calls applies. */
+ * sink. If this is called more than once, the earliest epoch is used. */
 void shuffle_job_count_names_since(
         const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t epoch);
 
@@ -132,8 +135,9 @@ void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *si
 void shuffle_job_on_commit(
         const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes);
 
-/* Notes that the sink needs no such commit, because no source can be running without it, or because
- * it lists its sources and has been given its keys. */
+/* Lets the sink end without the commit described at shuffle_job_on_commit(). This is safe if no
+ * source can be running that the sink does not know about, or if the sink lists its sources and has
+ * been assigned its keys. */
 void shuffle_job_confirm(struct shuffle_sink *sink);
 
 /* Notes that the sink's programs, or only some of them, have been told of a lost source. */
@@ -153,8 +157,9 @@ void shuffle_job_close(struct shuffle_job *job);
 void shuffle_job_suspend_run(const struct shuffle_streams *st, struct shuffle_job *job,
         uint32_t index, uint32_t partitions, uint64_t ended);
 
-/* Returns how many sources have ended for a worker that has reported `ended`, and raises the job's
- * count to that number. */
+/* Resumes the run of a partition's worker, which reports that `ended` sources have ended. Returns
+ * that count or the one saved for a matching suspended run, whichever is larger, and raises the
+ * job's count to at least that value. */
 uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_t partitions,
         uint64_t attached_ms, uint64_t ended);
 
@@ -165,7 +170,8 @@ void shuffle_job_on_source_finished(const struct shuffle_instream *in);
 /* Call this before the stream changes its state. */
 void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
 
-/* Adds the notes about the sink's sources to the names of a cut. */
+/* Adds an entry to `list` for each of the sink's sources whose start or end this cut must record in
+ * the table of unfinished sources. */
 void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         uint64_t cut_id, struct shuffle_names *list);
 

@@ -35,7 +35,8 @@ struct shuffle_job {
     uint64_t list_hash;
     char title[SHUFFLE_JOB_TITLE_BYTES]; /* The first listed names, for messages about the job. */
     bool seemed_finished; /* The result of shuffle_job_seems_finished when the sink attached. */
-    uint64_t turn_until_ms; /* The job of an evicted sink keeps its turn until this time. */
+    /* After an eviction, the stage stays reserved for this job until this time. */
+    uint64_t turn_until_ms;
 
     /* The sources that have finished or failed, except those in `named_count`. */
     uint64_t ended_count;

@@ -39,8 +39,8 @@ struct shuffle_mode {
      * Otherwise it ends with MARK DRAIN on each stream. */
     bool ends_with_commit;
 
-    /* Records in a source's spill are before a cut. Otherwise they are after it, because they may
-     * be waiting for the memory that only the cut's outcome can free. */
+    /* If true, a cut includes the records in a source's spill. If false, it excludes them, because
+     * they may be waiting for memory that is not freed until the cut is decided. */
     bool cut_includes_spill;
 
     /* Workers receive a CSV header only in a HEADER frame, and never as a record. */
@@ -55,7 +55,7 @@ struct shuffle_mode {
 
     /* --- the cut --- */
 
-    /* Returns the node's cut through the stages of this mode. */
+    /* Returns this node's state of the cut for the stages that use this mode. */
     const struct shuffle_cut *(*cut)(const struct shuffle_streams *st);
 
     /* True if the running cut marks streams to that node. */
@@ -132,7 +132,8 @@ struct shuffle_mode {
     /* The stream's source is lost. Called before the stream's state changes. */
     void (*source_lost)(struct shuffle_streams *st, struct shuffle_instream *in);
 
-    /* True if a lost stream may end, because no outcome can change what the sink keeps of it. */
+    /* True if a lost stream may be ended, because no undecided cut can still change which of its
+     * records the sink keeps. */
     bool (*is_loss_settled)(const struct shuffle_instream *in);
 
     /* A worker has exited. Returns false if the sink cannot continue without it. */

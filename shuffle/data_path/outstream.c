@@ -357,7 +357,8 @@ static void send_open(struct shuffle_streams *st, struct shuffle_outstream *out)
             .sinks = shuffle_placement_sinks(&source->placement),
     };
 
-    /* An uncut stream has no epoch, and uses that field to say that it resumes. */
+    /* A stream that checkpoints ignore does not need the epoch field, so a value of 1 there means
+     * that the stream is being resumed. */
     if (shuffle_source_is_uncut(source) && out->was_open) {
         open.sinks.epoch = 1;
     }
@@ -464,8 +465,8 @@ size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shu
 }
 
 /* True if the stage may keep another block. Records before a mark and records of lost sinks are
- * always sent, because the outcome that frees memory depends on them. So is a record in the
- * credited block, for which other sources may be waiting. */
+ * always sent, because the outcome that frees memory depends on them. A record in the block from
+ * the `credited` pool is always sent too, because other sources may be waiting for that block. */
 static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_stage *stage = out->source->stage;
@@ -481,7 +482,7 @@ static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outs
 
 /* True if the credit covers `bytes` more. The data in flight is also limited to two windows: a
  * correct node grants one window beyond what it has acknowledged, and `known_bytes` lags by less
- * than another. */
+ * than one more window. */
 static bool has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
 {
@@ -509,7 +510,8 @@ static void send_need(struct shuffle_streams *st, struct shuffle_outstream *out,
             &(struct shuffle_wire_need){out->number, limit, out->returned_bytes});
 }
 
-/* The stream keeps four times its use, which is the size to which its window would grow. */
+/* The stream retains credit for four times the bytes that it has sent since the previous call,
+ * because its window would grow back to that size at the current rate. */
 void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     uint64_t kept = MAX(4 * (out->sent_bytes - out->period_bytes), SHUFFLE_QUIET_WINDOW_BYTES);
@@ -526,8 +528,9 @@ void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_
     }
 }
 
-/* Sends NEED if the window may be too small for `bytes`, because they are a large record or because
- * the stream has had a quiet window. */
+/* Sends NEED if the credit does not cover `bytes` and the window may be too small ever to cover
+ * them. That is possible for a large record, and for a stream that has returned credit or was
+ * opened with the minimum window. */
 static void ask_for_credit(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
     uint64_t limit = out->sent_bytes + bytes;
@@ -551,7 +554,8 @@ bool shuffle_outstream_has_credit(
     return has_credit(st, out, out->full != NULL ? out->full->size : filling_bytes(out));
 }
 
-/* A handle that has reached its pace waits just as if it lacked credit, and is reported alike. */
+/* A handle stops sending when it reaches its pacing limit. The statistics count that time as a wait
+ * for credit. */
 static void note_pace_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->pace_limit != 0 && out->sent_bytes >= out->pace_limit) {
@@ -674,8 +678,8 @@ bool shuffle_outstream_make_room(
         (void)shuffle_outstream_finish_filling(st, out);
     }
     out->filling.block = new_block(st, out->source, capacity);
-    /* A single block would carry only one record at a time if the records alternate between
-     * sinks, so an idle stream may always have a block of the smallest size. */
+    /* An idle stream may always allocate a block of the smallest size. If the source had only one
+     * block and its records alternated between sinks, each frame would carry a single record. */
     if (out->filling.block == NULL && out->full == NULL && out->kept.first == NULL &&
             bytes <= BLOCK_CLASS_MIN_BYTES) {
         capacity = BLOCK_CLASS_MIN_BYTES;
@@ -736,10 +740,10 @@ static void flush(struct shuffle_streams *st, struct shuffle_outstream *out)
 
 /* Returns how long a partly filled block may wait for more records.
  *
- * If the sink wants frequent commits, the next cut sends the block soon, and its program could not
- * read the records any earlier. Sending them together with the mark saves several wake-ups for each
- * record. With many sinks, each receives only a few KiB in a turn, and full frames save a copy and
- * most of the per-frame work at both ends. */
+ * If the sink wants frequent commits, the next cut sends the block soon, and the sink's program
+ * could not read the records any earlier. Sending them together with the mark saves several
+ * wake-ups for each record. With many sinks, each receives only a few KiB in a turn, and full
+ * frames save a copy and most of the per-frame work at both ends. */
 static uint64_t filling_limit_ms(const struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;

@@ -25,7 +25,8 @@ enum {
      * KiB. */
     SHUFFLE_PACK_BYTES = SHUFFLE_DATA_FRAME_MAX - SHUFFLE_DATA_HEAD_BYTES - 5,
     SHUFFLE_FILLING_MS = 4,
-    /* How long records may wait for the mark of a cut, if their sink has a shorter interval. */
+    /* How long records may be held back in order to be sent with the next cut's MARK. This applies
+     * only if the sink's commit interval is shorter than this. */
     SHUFFLE_AWAIT_CUT_MS = 20,
 };
 
@@ -86,11 +87,14 @@ struct shuffle_outstream {
     uint64_t credit_limit; /* the limit for `sent_bytes` */
     uint64_t pace_limit; /* The value of `sent_bytes` at which a paced handle waits, or 0. */
     uint32_t pace_serial;
-    uint64_t returned_bytes; /* the credit that was returned, and that `credit_limit` omits */
+    /* The total credit returned to the sink's node. It has already been subtracted from
+     * `credit_limit`. */
+    uint64_t returned_bytes;
     uint64_t period_bytes; /* `sent_bytes` when the use of the credit was last reviewed */
     uint64_t opened_ms;
     bool may_return_credit;
-    bool has_begun_quiet; /* The stream was opened with less than the first window. */
+    /* The stream opened with a window smaller than SHUFFLE_FIRST_WINDOW_BYTES. */
+    bool has_begun_quiet;
     uint64_t needed_limit; /* requested by the latest NEED on the present link */
     uint32_t record_max; /* the largest record that the sink accepts; 0 if no large ones */
 
@@ -186,7 +190,8 @@ void shuffle_outstream_received(
 /* Raises the credit to the `limit` of a GRANT or OPENED. */
 void shuffle_outstream_add_credit(struct shuffle_outstream *out, uint64_t limit);
 
-/* Returns most of the credit if little of it was used since the previous call. */
+/* Gives unused credit back to the sink's node if the stream has sent little since the previous
+ * call. */
 void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the full block if there is credit for it. However much credit the sink's node grants, at
@@ -223,11 +228,11 @@ void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream
 size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
 /* True if the credit covers the next block. If that block stays unsent, it is waiting for more
- * records, or for its stage to keep less memory. */
+ * records, or for its stage to free some of the blocks that are kept for resending. */
 bool shuffle_outstream_has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out);
 
-/* If the GRANT renews the receiver's pace, passes that on to the sending handle. */
+/* If the GRANT carries a new pacing limit, forwards that limit to the sending handle. */
 void shuffle_outstream_renew_pace(struct shuffle_streams *st, struct shuffle_outstream *out,
         const struct shuffle_wire_grant *grant);
 

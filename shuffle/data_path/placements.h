@@ -26,6 +26,6 @@ bool shuffle_placements_has_sink(
  * returns NULL, and the stage may be used with at-most-once sinks.
  *
  * A stage with fixed partitions is different: its placement is in force only while each partition
- * is held by the sink that the placement sends it to. */
+ * is still held by its assigned sink. */
 const struct shuffle_wire_sinks *shuffle_placements_in_force(
         const struct shuffle_streams *st, struct bytes stage);

@@ -253,8 +253,8 @@ static bool can_route(const struct shuffle_source *source)
 }
 
 /* Backpressure: the client's socket is read only while more input is expected, that input could be
- * routed, and no full frame is waiting for credit or memory. The rerun of a finished name is also read
- * before it has sinks, because it may end without them. */
+ * routed, and no full frame is waiting for credit or memory. A source that reruns a finished name
+ * is also read before it has any sinks, because it may end without sending a record. */
 static void update_reading(struct shuffle_streams *st, struct shuffle_source *source)
 {
     bool expects_input =
@@ -512,8 +512,9 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source, str
     return true;
 }
 
-/* A peer's frame has one receiver, so its block is sent as it is. Returns false if the records have
- * to be copied, or to wait. */
+/* Forwards the block of a handle's frame without copying it, which is possible because all its
+ * records go to one receiver. Returns false if the records must be copied or cannot be routed
+ * yet. */
 static bool forward_block(struct shuffle_streams *st, struct shuffle_source *source,
         struct bytes bytes, struct block *block)
 {

@@ -50,8 +50,8 @@ void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client, uint64_t a
 void shuffle_notify_records(struct shuffle_streams *st, uint32_t client, uint64_t first,
         struct block *block, const struct shuffle_wire_sender *sender);
 
-/* Sets `latest`, which is the sender that a client knows, to the sender of the stream. Returns it
- * if the client must be told, and otherwise NULL. */
+/* `latest` is the sender most recently announced to the client. If the stream's sender differs and
+ * must be announced, updates `latest` and returns it. Otherwise returns NULL. */
 const struct shuffle_wire_sender *shuffle_sender_update(
         struct shuffle_wire_sender *latest, const struct shuffle_instream *in);
 

@@ -49,7 +49,7 @@ struct shuffle_sink_status {
     bool is_waiting; /* the latest STATE frame gave a reason for waiting */
     bool had_source; /* the arrival of the first source has been reported */
     uint64_t next_ms; /* when the reason for waiting is repeated */
-    uint64_t late_ms; /* since when it has had a reason for waiting that may pass, or 0 */
+    uint64_t late_ms; /* When the sink began to wait for a reason that may be temporary, or 0. */
 };
 
 /* The placement that the sink's streams must use. */
@@ -115,8 +115,10 @@ struct shuffle_sink_progress {
     uint64_t reported_ms;
     uint64_t wait_began_ms;
     uint64_t taken_ms; /* When a report last showed that the program had read something. */
-    uint64_t taken_per_minute; /* The rate at that time. */
-    uint64_t responsive_ms; /* When the program last read, or had a reason not to. */
+    uint64_t taken_per_minute; /* The program's reading rate as of `taken_ms`. */
+    /* When the program last read a message, had none to read, or was blocked in a call of the
+     * handle. */
+    uint64_t responsive_ms;
     uint64_t alignment_ms; /* The mean duration of the latest alignments. */
 };
 
@@ -189,7 +191,9 @@ struct shuffle_sink {
     struct shuffle_sink_pace pace;
 
     /* Written by own_mark.c. */
-    uint64_t own_mark; /* the number of the node's own mark that awaits its echo, or 0 */
+    /* The number of a mark that this node generated itself and that the client has not echoed yet,
+     * or 0. */
+    uint64_t own_mark;
 
     /* Written by sink_streams.c. */
     struct shuffle_instream *streams;

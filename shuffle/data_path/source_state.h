@@ -85,7 +85,8 @@ struct shuffle_source_opening {
     uint64_t next_status_ms; /* when the client is sent that reason again */
 };
 
-/* Whether the program that runs a finished name again reports its end (named_source.h). */
+/* Whether a program that reuses the name of a finished source reports the end of its new run
+ * (named_source.h). */
 enum shuffle_rerun {
     SHUFFLE_RERUN_NONE,
     SHUFFLE_RERUN_OFFERED,
@@ -112,7 +113,8 @@ struct shuffle_source_name {
  * share one mark for each sink, so that they add no frames to a commit. */
 enum shuffle_source_marks {
     SHUFFLE_MARKS_OWN,
-    SHUFFLE_MARKS_SHARED, /* The source is quiet, and its marks stand for all such sources. */
+    /* The source is quiet, and sends marks on behalf of all quiet sources of its stage. */
+    SHUFFLE_MARKS_SHARED,
     SHUFFLE_MARKS_OMITTED,
 };
 
@@ -127,7 +129,8 @@ struct shuffle_source_cut {
     enum shuffle_source_marks marks;
     uint64_t placement_epoch; /* the placement under which the source last sent marks */
     uint64_t checksum; /* what those marks add to the checksum of an epoch */
-    bool wants_own_marks; /* the client has no use for a cut without changes */
+    /* The client wants a MARK only for cuts that include changes of its own. */
+    bool wants_own_marks;
     bool is_hurried; /* the client cannot continue until its changes are committed */
     bool is_unread; /* the client has left earlier frames unread */
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
@@ -145,7 +148,8 @@ struct shuffle_source_stall {
     bool is_reported; /* the client has been told */
 };
 
-/* A peer that stops confirms with a *receipt* that its program has read the whole stream. */
+/* A *receipt* is the confirmation, from a peer that is stopping, that its program has read the
+ * whole stream. */
 enum shuffle_receipt {
     SHUFFLE_RECEIPT_NONE,
     SHUFFLE_RECEIPT_WANTED,
@@ -209,8 +213,8 @@ struct shuffle_source {
     struct shuffle_source_cut cut;
 
     /* Written by coverage.c. */
-    /* The undecided checkpoints that lack a sink with records of this source, and the node of the
-     * sink that the latest of them lacks. */
+    /* The undecided checkpoints that omit a sink to which this source has sent records.
+     * `missing_node` is the node of the sink omitted by the latest such checkpoint. */
     struct shuffle_pending_outcomes uncovered_by;
     uint64_t missing_node;
 
@@ -253,7 +257,7 @@ static inline bool shuffle_source_is_uncut(const struct shuffle_source *source)
     return source->is_handle || (source->streams_count > 0 && source->streams[0]->is_to_handle);
 }
 
-/* Returns what the messages for the source's program call a receiver of its records. */
+/* Returns the word for the source's receiver in diagnostics: "peer" or "sink". */
 static inline const char *shuffle_source_receiver_noun(const struct shuffle_source *source)
 {
     return source->is_handle ? "peer" : "sink";

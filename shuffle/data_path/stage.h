@@ -29,7 +29,8 @@ struct shuffle_stage_demand {
     uint64_t cut_ms; /* when the stage's latest committed cut began */
     uint64_t committed_bytes; /* the stage's `bytes_in` at its commit */
     uint64_t committed_ms; /* when that cut was committed */
-    uint64_t load_pause_ms; /* the pause that its size has earned */
+    /* The delay before the next commit, based on the size of the latest one. */
+    uint64_t load_pause_ms;
     struct stopwatch pending; /* Starts at the first uncommitted records after that commit. */
     uint64_t requested_ms; /* when a commit of this stage was last requested */
     uint64_t repeat_ms; /* the delay until that request is repeated; 0 once it has been served */
@@ -65,8 +66,8 @@ struct shuffle_stage {
     struct shuffle_stage_demand demand;
     uint64_t shared_cut_id; /* the latest cut in which the quiet sources have shared their marks */
     uint64_t source_failed_ms; /* when a local source last failed */
-    /* The number of marks for which the local sink and its predecessors have been slow since one
-     * of them was last fast. Written by pace.c. */
+    /* The number of marks that the local sink, or an earlier sink of this stage, has handled slowly
+     * since the last one that was handled quickly. Written by pace.c. */
     uint64_t slow_marks;
     struct shuffle_job job;
     struct shuffle_pairs pairs;
@@ -97,7 +98,8 @@ bool shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
 bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct shuffle_stage *stage,
         struct shuffle_reason *why);
 
-/* Returns the error of a disk or database in which a sink of the stage cannot store, or NULL. */
+/* Returns the disk or database error that keeps a sink of the stage from storing its records, or
+ * NULL. */
 const struct stage_reason *shuffle_stage_storage_fault(
         const struct shuffle_streams *st, const struct shuffle_stage *stage);
 

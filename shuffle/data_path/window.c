@@ -105,7 +105,9 @@ uint32_t shuffle_window_record_max(
 }
 
 /* True if the stream occupies the reserve, and will release it without waiting for another stream
- * or a cut. A held stream delivers what has arrived, but gets no more credit for a grown frame. */
+ * or a cut. A held stream still delivers a frame that has arrived. But if the frame outgrew its
+ * credit before it was sent, the stream gets no more credit while it is held, and so cannot release
+ * the reserve. */
 static bool is_using(const struct shuffle_instream *in, const struct budget *reserve)
 {
     if (in->extra_bytes == 0 || in->extra_budget != reserve) {
@@ -117,8 +119,9 @@ static bool is_using(const struct shuffle_instream *in, const struct budget *res
     return in->link != 0 && in->predecessors == 0 && in->delivered_records < in->park_at;
 }
 
-/* Returns the reserve that may back the credit that the stream needs. Returns NULL if the sink
- * could not receive the frame now, because that frame would then occupy the reserve. */
+/* Returns the reserve from which to take the memory for the requested credit. Returns NULL if the
+ * frame could not be delivered to the sink now, because it would tie up the reserve while it
+ * waited. */
 static struct budget *reserve_for(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     if (in->link == 0 || in->is_held || in->predecessors > 0 ||
@@ -179,8 +182,8 @@ void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *
         in->need_ticket = 0;
         return;
     }
-    /* The previous frame must be acknowledged first. If none has arrived, then the frame that was
-     * granted has grown in the meantime. */
+    /* The previous frame must be acknowledged first. If nothing is unacknowledged, the source is
+     * asking again for the same frame, which has grown since its credit was granted. */
     if (in->extra_bytes > 0 && in->acked_bytes < in->received_bytes) {
         return;
     }
@@ -245,7 +248,8 @@ static size_t update_limit(
         in->recent_bytes[0] = 0;
         in->recent_interval = interval;
     }
-    /* One record alone says nothing about the receiver's speed, so it counts only afterwards. */
+    /* Compute the limit before adding `bytes`, because a single acknowledged record says nothing
+     * about the receiver's speed. */
     stretched = MIN(SHUFFLE_WINDOW_RECORDS * in->large_record_bytes,
             in->recent_bytes[0] + in->recent_bytes[1]);
     in->recent_bytes[0] += bytes;
@@ -415,8 +419,9 @@ static size_t largest_record(const struct shuffle_streams *st, const struct shuf
     return large == 0 ? SHUFFLE_RECORD_COMMON_MAX : large;
 }
 
-/* Takes over the block of a frame. Returns false if its records have to be copied. A block of a
- * reserve must return to its pool, and a sparse one would exceed the window's reservation. */
+/* Takes over the block of a frame. Returns false if its records have to be copied. That is the case
+ * if the block came from a reserve pool, which needs it back, or if it is less than half full and
+ * so would use more memory than the window has reserved. */
 static bool adopt(struct shuffle_streams *st, struct shuffle_instream *in, struct bytes records,
         struct block *block, struct shuffle_window_intake *intake)
 {

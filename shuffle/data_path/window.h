@@ -8,7 +8,8 @@
  *
  * A window grows only while at least half of it is used in a second. A source that uses much less
  * returns its credit, and the window shrinks. When that source lacks credit for a frame, it sends
- * NEED, and gets the first window again.
+ * NEED, and the window returns to its initial size, SHUFFLE_FIRST_WINDOW_BYTES (the "first
+ * window").
  *
  * A frame may exceed the window. Its source requests the missing credit with NEED, and the memory
  * is returned when the sink has acknowledged the frame.
@@ -16,8 +17,9 @@
  * Rule: a stream whose sink is reading never waits for the memory of other streams, because those
  * may be waiting for its barrier or its mark. If the budget is exhausted:
  *
- *  - A new stream begins with the window of a quiet one.
- *  - A stream that sends NEED gets the first window, until such windows add up to a second budget.
+ *  - A new stream begins with the minimum window, SHUFFLE_QUIET_WINDOW_BYTES.
+ *  - A stream that sends NEED gets the first window, as long as a second budget, `commit_budget`,
+ *    has room for it.
  *  - Beyond that, each sink receives one frame and one large record at a time. The large records
  *    of all sinks share a reserve for a few records of the largest size.
  *
@@ -25,8 +27,8 @@
  * budget if its sink is exactly-once, belongs to a peer, or has no other stream.
  *
  * Between peers, a window may grow to three large records, so that several travel in each round
- * trip. It does so only as far as the receiver has acknowledged in the last 50 ms, because a
- * larger window would delay the barriers to a slow program.
+ * trip. This extra growth is limited to the bytes that the receiver has acknowledged in the last 50
+ * ms, because a larger window would delay barriers on their way to a slow program.
  *
  * A frame that has a block of its own stays there. Other records are copied once, many at a time,
  * from the buffer that they were read into. For a sink of format 1 the copy drops the keys, unless
@@ -50,7 +52,8 @@ void shuffle_window_unreserve(struct shuffle_streams *st, struct budget *budget,
 bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_sink *sink, uint64_t node);
 
-/* Enlarges a smaller window to the first window. Returns false if there is no room. */
+/* Grows a small window to SHUFFLE_FIRST_WINDOW_BYTES. Returns false if there is no memory for
+ * that. */
 bool shuffle_window_restore(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Releases the reserved memory, and frees the waiting records. */

@@ -11,7 +11,7 @@
 static void store_failure(struct shuffle_remote *peer, const char *format, ...)
         __attribute__((format(printf, 2, 3)));
 
-/* Stores why an attempt has failed before it could try an address. */
+/* Records the error message for a connection attempt that failed before any address was tried. */
 static void store_failure(struct shuffle_remote *peer, const char *format, ...)
 {
     va_list args;
@@ -321,7 +321,8 @@ static void end_failed_round(struct shuffle_pool *pool, struct shuffle_remote *p
     shuffle_remote_set_state(peer, next);
 }
 
-/* A stream waits only for a limited time, so the back-off is short while its peer is wanted. */
+/* Returns the maximum back-off while a link to the peer is needed. It is kept short, because
+ * streams wait for a connection only for a limited time. */
 static uint64_t wanted_backoff_max_ms(const struct shuffle_pool *pool)
 {
     return MAX(pool->options.reconnect_min_ms, SHUFFLE_RECONNECT_MS);
@@ -390,7 +391,8 @@ static void lost_while_connecting(
     }
     if (ending->reason == SHUFFLE_CLOSE_GENERATION && peer->is_registered &&
             !peer->registered_failed) {
-        /* The right node has answered there, but gossip has not reported its restart yet. */
+        /* The expected node answered at the registered address, but it has restarted and gossip has
+         * not reported the new generation yet. */
         attempt_failed(pool, peer, ERR_IO);
     } else if (shuffle_close_reason_advice(ending->reason) == SHUFFLE_ADVICE_STOP) {
         end_failed_round(pool, peer, ERR_INVALID, SHUFFLE_REMOTE_STOPPED);

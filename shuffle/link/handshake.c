@@ -353,10 +353,10 @@ static int check_identity(const struct shuffle_wire_greet *ours,
 }
 
 /* Checks a peer's greeting against `ours`, the greeting that this node sends to the peer.
- * `ours->peer_id` is the expected node: the id from Hello on an accepted connection, or the
- * wanted peer on an outgoing one. The peer's generation may be newer than expected, but not
- * older. Returns SHUFFLE_CLOSE_NONE if the peer is compatible. Otherwise the message in `err`
- * begins with the reason's word. */
+ * `ours->peer_id` is the expected node: the id from Hello on an accepted connection, or the wanted
+ * peer on an outgoing one. The peer's generation may be newer than expected, but not older. Returns
+ * SHUFFLE_CLOSE_NONE if the peer is compatible. Otherwise the message in `err` begins with the
+ * keyword of the close reason. */
 static enum shuffle_close_reason check_compatible(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {

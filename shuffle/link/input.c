@@ -23,7 +23,8 @@ enum phase {
     PHASE_SECOND = 1 << 1,
     PHASE_FROM_LAMINAR = 1 << 2, /* accepted, from a LaminarDB peer */
     PHASE_FROM_WEFT = 1 << 3, /* accepted, from a Weft peer */
-    PHASE_HELD = 1 << 4, /* accepted, greeted, waits for WELCOME */
+    /* An accepted link that has received GREET, but has not sent WELCOME yet. */
+    PHASE_HELD = 1 << 4,
     /* An outgoing link to a LaminarDB peer, which never answers. */
     PHASE_TO_LAMINAR = 1 << 5,
     PHASE_WELCOME = 1 << 6, /* outgoing, waits for WELCOME */
@@ -32,7 +33,7 @@ enum phase {
     PHASES_OF_DATA = PHASE_SECOND | PHASE_FROM_LAMINAR | PHASE_FROM_WEFT,
     PHASES_OF_CLOSE =
             PHASES_OF_DATA | PHASE_HELD | PHASE_TO_LAMINAR | PHASE_WELCOME | PHASE_TO_WEFT,
-    /* LaminarDB has one limit for all frames. */
+    /* In these phases the peer may be LaminarDB, which has one size limit for all frame types. */
     PHASES_OF_LONG_FRAMES = PHASE_FIRST | PHASE_SECOND | PHASE_FROM_LAMINAR | PHASE_TO_LAMINAR,
 };
 
@@ -128,13 +129,14 @@ static void handle_pong(
     (void)frame;
     link->ping_ms = 0;
     if (shuffle_link_has_output(link)) {
-        link->progress_ms = pool->now_ms; /* The kernel is still sending from its full buffer. */
+        /* The output is not stalled: the kernel is still draining a full socket buffer. */
+        link->progress_ms = pool->now_ms;
     }
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
 }
 
 /* On a slow link, earlier data can delay a PING for longer than `peer_timeout`. The accepting node
- * therefore sends PONG unasked while the pieces of a frame keep arriving. */
+ * therefore sends unsolicited PONGs while parts of an incomplete frame keep arriving. */
 static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (link->outgoing || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
@@ -291,8 +293,9 @@ static void start_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
     shuffle_link_update_reading(pool, link);
 }
 
-/* Frames of Weft peers, except VnodeData, never wait: their memory is part of the
- * stream's credit, and control frames must not be delayed. */
+/* Returns true if the frame must not wait for memory. This applies to every frame from a Weft peer
+ * except VnodeData: memory for stream data was reserved when the credit was granted, and control
+ * frames must not be delayed. */
 static bool never_waits(const struct shuffle_link *link, uint8_t tag)
 {
     return link->dialect == SHUFFLE_WEFT_DIALECT && tag != SHUFFLE_TAG_VNODE_DATA;
@@ -531,8 +534,9 @@ void shuffle_pool_unsent(
     }
 }
 
-/* A member has announced through gossip the key that we use, so if it closes the connection
- * during the handshake, it is stopping. Only a peer known by its address alone may lack the key. */
+/* Returns true if the peer may have closed the connection because it lacks our cluster key. That is
+ * possible only for a peer known by its address alone. A member has announced through gossip that
+ * it has the key, so a close during the handshake means that it is shutting down. */
 static bool may_lack_key(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     const struct shuffle_remote *peer = shuffle_link_peer(pool, link);

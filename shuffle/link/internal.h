@@ -13,8 +13,8 @@ enum {
     SHUFFLE_RECONNECT_MS = 1000, /* The interval between attempts to reach a peer that is needed. */
     SHUFFLE_PING_AFTER_MS = 2000, /* idle time before a keepalive PING */
     SHUFFLE_CONFIRM_MS = 1000, /* The interval between PONGs while a frame is incomplete. */
-    /* An incomplete frame must make progress in each period of this length: at
-     * least 16 KiB, and at least a 64th of a longer frame. */
+    /* In each period of this length, an incomplete frame must grow by at least 16 KiB or 1/64 of
+     * its full size, whichever is larger. */
     SHUFFLE_UNFINISHED_MAX_MS = 10000,
     SHUFFLE_UNFINISHED_MIN_BYTES = 16 * 1024,
     SHUFFLE_UNFINISHED_TURNS = 64,
@@ -117,7 +117,8 @@ void shuffle_link_end(
 void shuffle_link_close(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 
-/* Closes the link after a protocol error. `text` begins with the reason's word. */
+/* Closes the link after a protocol error. `text` begins with the keyword of a close reason, such as
+ * "protocol". */
 void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, const char *text);
 
@@ -169,10 +170,11 @@ bool shuffle_input_retry(struct shuffle_pool *pool);
 
 /* --- shuffle/link/timeouts.c --- */
 
-/* Checks all deadlines of the link, which may end it. */
+/* Checks all of the link's deadlines. The link may be closed and freed as a result. */
 void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Frees the scout, and ends the link that it was opened for if an outage is over. */
+/* Frees a scout connection (see timeouts.c). If the scout shows that an outage is over, also closes
+ * the silent link that it was testing, so that the link can be replaced. */
 void shuffle_link_end_scout(
         struct shuffle_pool *pool, struct shuffle_link *scout, bool is_connected);
 
@@ -210,5 +212,5 @@ void shuffle_connect_drop_pending(
 /* Frees a peer that is neither a member, nor registered, nor connected. */
 void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_remote *peer);
 
-/* Checks the peer's deadline, which may free it. */
+/* Checks the peer's deadline. The peer may be freed as a result. */
 void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *peer);

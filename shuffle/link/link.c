@@ -49,8 +49,8 @@ static uint32_t free_slot(const struct shuffle_pool *pool)
     return slot;
 }
 
-/* Link numbers are never 0, and stay below the two numbers just under INT32_MAX with which the
- * streams address the node itself. */
+/* Returns a new link number for the slot. It is never 0, and is always below INT32_MAX - 1, because
+ * that value and INT32_MAX are reserved for streams from this node to itself. */
 static uint32_t next_number(struct shuffle_pool *pool, uint32_t slot)
 {
     pool->serials[slot] = (uint16_t)(pool->serials[slot] % (INT16_MAX - 1) + 1);
@@ -212,7 +212,8 @@ static bool may_write(const struct shuffle_link *link)
     return link->outgoing && link->state == SHUFFLE_LINK_UP;
 }
 
-/* Writes the text of the Close frame, which begins with the reason's stable word. */
+/* Formats the text of a Close frame. The text begins with the keyword that identifies the close
+ * reason, such as "busy". */
 static void close_text(const struct shuffle_ending *ending, char *text, size_t text_size)
 {
     if (shuffle_close_reason_parse(bytes_text(ending->text)) == ending->reason) {
@@ -267,7 +268,8 @@ void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link 
         return;
     }
     link->is_read_stopped = is_read_stopped;
-    if (!is_read_stopped) { /* Restart the timeouts, because this node caused the silence. */
+    /* Restart the timeouts, since the link was silent only because we stopped reading. */
+    if (!is_read_stopped) {
         link->received_ms = pool->now_ms;
         link->sample.frames_in = UINT64_MAX;
         shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_UNFINISHED_MAX_MS);

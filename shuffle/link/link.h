@@ -68,7 +68,8 @@ struct shuffle_link {
     struct shuffle_secure *secure; /* NULL if the link is not encrypted */
     struct shuffle_sent sent; /* used only on outgoing links to LaminarDB peers */
 
-    bool has_vnode_data; /* has carried VnodeData, which may have to wait for its sink */
+    /* The link has received VnodeData, so reading may be paused until the sink catches up. */
+    bool has_vnode_data;
     uint32_t streams_open;
     uint64_t deadline_ms; /* when the current state times out, or DEADLINE_NEVER */
     uint64_t received_ms; /* when the latest byte was received */

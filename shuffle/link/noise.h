@@ -14,9 +14,10 @@
  * Each direction has its own cipher, which changes its key (REKEY in the specification) after
  * SHUFFLE_NOISE_REKEY_MESSAGES messages, or at most 4 GiB.
  *
- * After the handshake, a direction can switch to AEGIS-128L, which is no part of Noise. Its key
- * then becomes a chain key. At the switch and at each change of the key, crypto_kdf derives the
- * next chain key and the cipher's key from it. The nonce keeps counting.
+ * After the handshake, each direction can switch to AEGIS-128L, which is not part of Noise. The
+ * Noise key of that direction then serves as a chain key. At the switch and at every rekey,
+ * crypto_kdf derives the next chain key and the AEGIS key from the current chain key. The nonce is
+ * not reset.
  *
  * Secrets of the handshake are wiped by `split`. */
 #pragma once
@@ -78,7 +79,8 @@ static inline size_t shuffle_noise_tag_bytes(const struct shuffle_noise_cipher *
     return c->is_aegis ? SHUFFLE_AEGIS_TAG_BYTES : SHUFFLE_NOISE_TAG_BYTES;
 }
 
-/* Writes `plain` and its tag to `message`. They must not overlap. */
+/* Encrypts `plain` into `message` and appends the authentication tag. The two buffers must not
+ * overlap. */
 void shuffle_noise_encrypt(struct shuffle_noise_cipher *c, struct bytes plain, uint8_t *message);
 
 /* Verifies and decrypts the message into `plain`. Returns false if it is forged, damaged or out of

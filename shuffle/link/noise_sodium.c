@@ -68,8 +68,10 @@ static void change_aegis_key(struct shuffle_noise_cipher *c)
     sodium_memzero(next, sizeof(next));
 }
 
-/* When gcc builds libsodium 1.0.19 to 1.0.21 for arm64, AES-GCM is left out, but AEGIS uses the AES
- * instructions. On 32-bit and big-endian ARM, libsodium detects them without using them. */
+/* Returns true if libsodium uses the arm64 AES instructions. Testing for AES-GCM is not enough: gcc
+ * builds of libsodium 1.0.19 to 1.0.21 omit it on arm64, although their AEGIS does use the
+ * instructions. 32-bit and big-endian ARM are excluded, because there libsodium detects the
+ * instructions but does not use them. */
 static bool has_arm64_aes(void)
 {
 #if defined(__LP64__) && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
@@ -211,7 +213,7 @@ void shuffle_noise_begin(struct shuffle_noise *n, const uint8_t psk[static SHUFF
     memcpy(n->ephemeral, ephemeral, sizeof(n->ephemeral));
     n->is_second = false;
     mix_hash(n, prologue);
-    mix_psk(n, psk); /* the first token of the first message */
+    mix_psk(n, psk); /* In the NNpsk0 pattern, the first message begins with "psk". */
 }
 
 static void mix_public(struct shuffle_noise *n, const uint8_t *key)

@@ -11,7 +11,8 @@
 #include "shuffle/link/internal.h"
 
 enum {
-    KEPT_BYTES = 1024 * 1024, /* free blocks that each reserved pool caches */
+    /* How many bytes of free blocks each reserved block pool may cache. */
+    KEPT_BYTES = 1024 * 1024,
 };
 
 /* --- init and close --- */

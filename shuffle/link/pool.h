@@ -29,9 +29,9 @@
  * `receive` and `drain_available` of LaminarDB 0.21. Unlike that implementation, this pool forgets
  * stale addresses, has deadlines, and does not stop sending barriers at the first failure.
  *
- * The pool is a core: it takes calls, returns actions and makes no system calls. The bytes
- * passed to `shuffle_pool_received` are borrowed until `shuffle_pool_next` returns false. Until
- * then, only functions that queue frames may be called.
+ * The pool is a state machine that makes no system calls. It returns actions for the caller to
+ * perform. The bytes passed to `shuffle_pool_received` are borrowed until `shuffle_pool_next`
+ * returns false. Until then, only functions that queue frames may be called.
  *
  * The queue for each peer is bounded by `queue_max_bytes`. Blocks, long frames and copies are
  * allocated from `blocks`, whose budget is shared. The pool reserves `reserve_bytes` of that
@@ -57,7 +57,8 @@ enum {
 
 struct shuffle_pool_options {
     uint64_t id; /* this node's id, which is not 0 */
-    uint64_t generation; /* may increase; established links keep the old value */
+    /* This node's generation. If it is raised, established links keep the old value. */
+    uint64_t generation;
     const char *cluster; /* outlives the pool */
     uint32_t vnodes;
     size_t max_frame_bytes; /* the largest payload, in and out */
@@ -75,8 +76,9 @@ struct shuffle_pool_options {
     uint64_t reconnect_min_ms;
     uint64_t reconnect_max_ms;
     struct block_pool *blocks; /* outlives the pool */
-    /* Memory that was reserved along with the credit of senders. Incomplete frames use it when
-     * their own reserve is exhausted. May be NULL. It must outlive the links. */
+    /* Memory set aside to back the flow-control credit granted to senders. Incomplete frames are
+     * allocated from it when their own reserve is exhausted. May be NULL. It must outlive the
+     * links. */
     struct block_pool *granted;
     /* The cluster keys, which must outlive the pool. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
@@ -134,7 +136,8 @@ struct shuffle_pool_action {
     bool is_first_contact; /* the peer is new, or was last reached at another address */
     bool is_registered; /* `address` was registered, and not read from shuffle:addr */
     bool is_port_closed; /* the peer's host refused the connection */
-    bool was_just_reachable; /* This is the first failure since a connection to the peer. */
+    /* This is the first failure since the last successful connection to the peer. */
+    bool was_just_reachable;
     bool has_tried_address; /* `text` has the form "node 2 at ADDRESS: …" */
     enum shuffle_dialect dialect;
     enum shuffle_close_reason reason;
@@ -143,8 +146,8 @@ struct shuffle_pool_action {
     int code;
     uint64_t key; /* the fingerprint of the key that was used, or 0 */
     uint64_t cut_id;
-    uint64_t unsent_frames; /* DOWN: at least this many were not sent */
-    /* DOWN: at most this many did not arrive; UINT64_MAX = unknown. */
+    uint64_t unsent_frames; /* For DOWN, a lower bound on the number of frames not sent. */
+    /* For DOWN, an upper bound on the number of frames lost, or UINT64_MAX if unknown. */
     uint64_t unacked_frames;
     struct addr address;
     const char *text;
@@ -160,10 +163,11 @@ void shuffle_pool_close(struct shuffle_pool *pool);
 
 /* --- facts about peers, from gossip and from settings --- */
 
-/* Reports a member's current facts. Call it after each change and after RESOLVE. An invalid
- * address, or this node's own address, is treated as no address. A new generation or address ends a
- * back-off, and allows a peer that rejected us to be tried again. Facts about this node itself are
- * ignored. Returns ERR_FULL if there would be more than `peers_max` peers. */
+/* Tells the pool a member's current generation, dialect, address and key. Call it after each change
+ * and after RESOLVE. An invalid address, or this node's own address, is treated as no address. A
+ * new generation or address ends a back-off, and allows a peer that rejected us to be tried again.
+ * Facts about this node itself are ignored. Returns ERR_FULL if there would be more than
+ * `peers_max` peers. */
 int shuffle_pool_peer(
         struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_remote_facts *facts);
 
@@ -241,12 +245,12 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t pe
 /* True if the link's traffic is encrypted. */
 bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t link);
 
-/* Pauses or resumes reading one link. After a pause, data of at most one read still
- * follows. */
+/* Pauses or resumes reading from one link. Frames from the most recent read may still be delivered
+ * after the link is paused. */
 void shuffle_pool_pause(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, bool held);
 
-/* Pauses or resumes reading all LaminarDB peers. After a pause, data of at most one
- * read still follows. */
+/* Pauses or resumes reading from all LaminarDB peers. Frames from the most recent read may still be
+ * delivered after the links are paused. */
 void shuffle_pool_pause_laminar(struct shuffle_pool *pool, uint64_t now_ms, bool paused);
 
 /* Takes ownership of the block that holds the whole frame of the latest FRAME or LAMINAR action.
@@ -284,8 +288,9 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms);
 int shuffle_pool_accepted(
         struct shuffle_pool *pool, uint64_t now_ms, const struct addr *from, uint32_t *link);
 
-/* Reports how many times in a row the kernel has retransmitted on the link without an answer. Call
- * it for the link `scouted` of a CONNECT action, right before shuffle_pool_connected. */
+/* Reports how many times in a row the kernel has retransmitted on the link without an answer. When
+ * a scout connects, call this just before shuffle_pool_connected, passing the link named in the
+ * `scouted` field of the CONNECT action. */
 void shuffle_pool_retransmitted(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint32_t count);
 
@@ -341,7 +346,8 @@ struct shuffle_pool {
     struct block_pool control; /* for frames to send */
     struct budget pieces_reserve;
     struct block_pool pieces; /* for incomplete frames */
-    uint8_t *decrypted; /* SHUFFLE_SECURE_BUFFER_BYTES, or NULL */
+    /* The shared plaintext buffer of SHUFFLE_SECURE_BUFFER_BYTES, or NULL until it is needed. */
+    uint8_t *decrypted;
     bool has_secret; /* `decrypted` is to be wiped */
     struct prng prng;
     /* This node's own address, which the owner sets. The pool never connects to it. */

@@ -63,7 +63,7 @@ struct shuffle_remote {
     uint32_t link; /* the outgoing link; valid in CONNECTING and LINKED */
     struct addr tried; /* the address of the latest attempt */
     struct addr reached; /* the address of the latest successful attempt */
-    struct addr failed; /* the address that made RESOLVE necessary */
+    struct addr failed; /* The last address that failed in this round of attempts. */
     bool registered_failed; /* the registered address has failed in this round of attempts */
     bool is_port_closed; /* the system at `tried` has refused the connection */
     uint64_t up_ms; /* when the remote entered LINKED */
@@ -80,8 +80,8 @@ struct shuffle_remote {
     size_t barriers_count;
     uint32_t accepted_count; /* links that the remote has opened */
     char why[128]; /* why the latest attempt failed */
-    /* If that attempt tried an address, the offset in `why` of the message with which its link
-     * ended, and the reason. Otherwise 0 and SHUFFLE_CLOSE_NONE. */
+    /* Why the link of the failed attempt was closed: the offset of the close message within `why`,
+     * and the close reason. These are 0 and SHUFFLE_CLOSE_NONE if no address was tried. */
     size_t close_message_at;
     enum shuffle_close_reason close_reason;
 

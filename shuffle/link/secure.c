@@ -357,7 +357,8 @@ static void put_message(struct shuffle_secure *s, struct block *b, struct bytes 
     shuffle_noise_encrypt(&s->out, plain, w.data + w.size);
 }
 
-/* Writes the empty messages that are due, at the start of a block. */
+/* Writes any pending cipher negotiation messages at the start of an output block: first the offer
+ * of AEGIS, then the switch to it once both nodes have offered it. */
 static void negotiate(struct shuffle_secure *s, struct block *b)
 {
     if (!s->has_sent_offer && s->permits_aegis && shuffle_noise_has_aegis()) {

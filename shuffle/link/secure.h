@@ -10,10 +10,10 @@
  * once. Preamble and cluster name are the prologue of the Noise handshake (shuffle/link/noise.h). A
  * message is preceded by its length, u16 BE.
  *
- * Empty transport messages negotiate the cipher, and earlier releases ignore them. A node's first
- * one offers AEGIS. Once both nodes have offered it, each sends a second one, after which its
- * messages use AEGIS. They are authenticated and numbered like all messages, so nobody can remove
- * an offer.
+ * The cipher is negotiated with empty transport messages, which earlier releases ignore. The first
+ * empty message that a node sends is an offer to use AEGIS. Once both nodes have made the offer,
+ * each sends a second empty message and encrypts everything after it with AEGIS. Empty messages are
+ * authenticated and numbered like all messages, so nobody can remove an offer.
  *
  * Message boundaries are independent of frame boundaries. A message encrypts up to
  * SHUFFLE_SECURE_PLAIN_BYTES directly from the blocks of the outbox. Received messages are
@@ -35,7 +35,7 @@ enum {
                                  SHUFFLE_NOISE_HANDSHAKE_BYTES,
     SHUFFLE_SECURE_PLAIN_BYTES = 32 * 1024, /* the most plaintext in one message */
     SHUFFLE_SECURE_OUTPUT_BYTES = 256 * 1024, /* the most output encrypted at a time */
-    SHUFFLE_SECURE_INPUT_BYTES = 256 * 1024, /* the most received at a time */
+    SHUFFLE_SECURE_INPUT_BYTES = 256 * 1024, /* The maximum input accepted in one call. */
     /* Room for the plaintext of one input, plus a message left incomplete by the previous input. */
     SHUFFLE_SECURE_BUFFER_BYTES = SHUFFLE_SECURE_INPUT_BYTES + SHUFFLE_NOISE_MESSAGE_BYTES,
 };
@@ -58,14 +58,14 @@ struct shuffle_secure {
     bool has_sent_offer;
     bool has_received_offer;
     enum shuffle_drop drop;
-    struct shuffle_noise noise; /* during the handshake */
+    struct shuffle_noise noise; /* Used only during the handshake. */
     struct shuffle_noise_cipher in;
     struct shuffle_noise_cipher out;
     /* Collects the peer's handshake message until it is complete. */
     uint8_t greeting[SHUFFLE_SECURE_FIRST_BYTES];
     size_t greeting_bytes;
     struct bytes rest; /* received, and not decrypted yet */
-    struct block *partial; /* an incomplete message with its length */
+    struct block *partial; /* A partly received message, including its length prefix. */
     struct block *unsent_ciphertext; /* encrypted, and not sent yet */
 };
 
@@ -87,8 +87,8 @@ void shuffle_secure_close(struct shuffle_secure *s);
  * `shuffle_secure_next` returns SHUFFLE_SECURE_MORE. */
 void shuffle_secure_receive(struct shuffle_secure *s, struct bytes bytes);
 
-/* Processes the next part of the input. The inbox must be empty. It borrows `buffer`, whose size
- * is SHUFFLE_SECURE_BUFFER_BYTES. */
+/* Processes the next part of the input. The inbox must be empty. Messages may be decrypted into
+ * `buffer`, so the inbox borrows that buffer, whose size is SHUFFLE_SECURE_BUFFER_BYTES. */
 enum shuffle_secure_status shuffle_secure_next(
         struct shuffle_secure *s, struct inbox *in, uint8_t *buffer, struct block_pool *blocks);
 

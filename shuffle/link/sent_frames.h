@@ -27,7 +27,7 @@ struct shuffle_sent {
     struct shuffle_sent_mark marks[SHUFFLE_SENT_MARKS]; /* a ring */
     size_t first;
     size_t count;
-    uint64_t unsent_bytes; /* as reported by the system at the end */
+    uint64_t unsent_bytes; /* As reported by the kernel when the connection ended. */
     uint64_t unacked_bytes;
     bool has_kernel_counts; /* `unsent_bytes` and `unacked_bytes` are set */
 };

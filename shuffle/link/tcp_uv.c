@@ -22,7 +22,8 @@ enum {
     HELD_MAX_BYTES = 512 << 10,
     /* The limit on held-back output over all connections, chosen to fit in the CPU cache. */
     HELD_ALL_BYTES = 1536 << 10,
-    HEAD_START_MS = 250, /* How long an attempt from the listening address runs alone. */
+    /* How long the attempt bound to the listening address may take before a second one starts. */
+    HEAD_START_MS = 250,
 };
 
 /* One connection. It outlives its link until the close callback. */
@@ -34,9 +35,10 @@ struct shuffle_tcp_conn {
     struct addr to;
     uint32_t scouted; /* The silent link that this connection tests, or 0. */
     int connect_error; /* The libuv error with which connecting has failed, or 0. */
-    bool is_bound; /* The connection leaves from the listening address. */
+    bool is_bound; /* The socket is bound to the listening address. */
     struct shuffle_tcp_conn *rival; /* The other attempt to connect the same link, or NULL. */
-    uv_timer_t race; /* Starts the rival, or ends the wait for it. */
+    /* Fires when it is time to start the second connection attempt, or to stop waiting for it. */
+    uv_timer_t race;
     uv_write_t writing;
     uv_shutdown_t finishing;
     size_t writing_bytes; /* the size of the write that is waiting for room, or 0 */
@@ -47,7 +49,7 @@ struct shuffle_tcp_conn {
     uint64_t held_ms; /* when holding back began */
     uint32_t held_turn; /* the latest turn in which the held-back output grew */
     bool is_throttled; /* has used up its share of this turn, and is not read until the next */
-    uint32_t turn; /* the loop turn of `turn_bytes` */
+    uint32_t turn; /* The loop iteration in which `turn_bytes` was counted. */
     size_t turn_bytes;
     bool is_pending; /* the connection is in the adaptor's `pending` list */
     struct shuffle_tcp_conn *next_pending;
@@ -171,7 +173,8 @@ static void ask_for_more(struct shuffle_tcp *self)
 
 /* --- the end of a connection --- */
 
-/* Subtracts the bytes of a write that was not reported to the pool yet. */
+/* Adjusts a byte count from the kernel to exclude the bytes that have been written to the socket
+ * but not yet reported to the pool. */
 static uint64_t subtract_unreported(int bytes, size_t unreported_bytes)
 {
     size_t all = bytes < 0 ? 0 : (size_t)bytes;
@@ -338,8 +341,9 @@ static void on_room(uv_write_t *request, int status)
     self->on_turn(self->owner);
 }
 
-/* The socket buffer is full. A small write completes when there is room again; it
- * is small so that progress is seen early and urgent frames wait little. */
+/* Called when the socket buffer is full. Queues a write whose completion signals that there is room
+ * again. The write is kept small so that progress is noticed early and urgent frames are not
+ * delayed behind it for long. */
 static void wait_for_room(struct shuffle_tcp_conn *conn)
 {
     uv_buf_t buffer;
@@ -581,9 +585,11 @@ static void on_race_timer(uv_timer_t *timer)
     conn->self->on_turn(conn->self->owner);
 }
 
-/* Reports a failure once both attempts have failed. A refusal of the bound attempt waits only briefly
- * for the other one, because it is the earliest sign that the peer's process has died. A refusal of the
- * other one may come from a firewall that admits only the bound address. */
+/* Handles a failed connection attempt. The pool is normally told only after both attempts have
+ * failed. However, if the attempt bound to the listening address is refused, we wait only briefly
+ * for the unbound one, because a refusal is the earliest sign that the peer's process has died. A
+ * refusal of the unbound attempt does not shorten the wait, since it may come from a firewall that
+ * admits only the listening address. */
 static void connect_failed(struct shuffle_tcp_conn *conn, int why)
 {
     conn->connect_error = why;
@@ -598,8 +604,9 @@ static void connect_failed(struct shuffle_tcp_conn *conn, int why)
     }
 }
 
-/* The kernel counts probes instead of retransmissions if the window is closed, or if a firewall on
- * this machine drops the packets. */
+/* Reports the link's unanswered retransmissions to the pool. Window probes count too, because the
+ * kernel sends those instead when the peer's receive window is zero or a local firewall drops the
+ * packets. */
 static void report_retransmissions(const struct shuffle_tcp *self, uint32_t link)
 {
     const struct shuffle_tcp_conn *conn = self->conns[shuffle_link_slot(link)];
@@ -639,8 +646,9 @@ static void on_connected(uv_connect_t *request, int status)
     self->on_turn(self->owner);
 }
 
-/* Makes a connection leave from the listening address, which is the address that firewalls know. If
- * that address cannot reach the peer, or the machine has lost it, the system selects another. */
+/* Binds the socket to the listening address, which is the source address that firewalls expect. If
+ * that address cannot reach the peer, or is no longer assigned to this host, the kernel is left to
+ * choose the source address. */
 static void bind_source(struct shuffle_tcp_conn *conn, const struct addr *to)
 {
     const struct addr *from = &conn->self->source;

@@ -14,9 +14,9 @@
  * A connection is not read again until the next turn once it has delivered 1 MiB, or once all
  * connections together have delivered 8 MiB. This keeps timers and gossip from starving.
  *
- * A connection leaves from the listening address. If that attempt fails or is slow, a second one
- * leaves from the address that the system selects, and the first to succeed is used, as in Happy
- * Eyeballs (RFC 8305). The pool sees only one attempt.
+ * An outgoing connection uses the listening address as its source address. If that attempt fails or
+ * is slow, a second attempt lets the kernel choose the source address. The first to succeed is
+ * used, as in Happy Eyeballs (RFC 8305). The pool sees only one attempt.
  *
  * The owner arms the timer for the pool's deadlines. Both ends set TCP_NODELAY. The
  * process must ignore SIGPIPE. */
@@ -31,7 +31,8 @@
 enum {
     SHUFFLE_TCP_READ_BYTES = 256 * 1024,
     SHUFFLE_TCP_WRITE_BYTES = 1024 * 1024,
-    SHUFFLE_TCP_WAIT_BYTES = 16 * 1024, /* size of the write that waits for room */
+    /* The maximum size of the write that is queued when the socket buffer is full. */
+    SHUFFLE_TCP_WAIT_BYTES = 16 * 1024,
     SHUFFLE_TCP_TURN_LINK_BYTES = 1024 * 1024,
     SHUFFLE_TCP_TURN_BYTES = 8 * 1024 * 1024,
 };
@@ -49,7 +50,8 @@ struct shuffle_tcp {
     struct shuffle_pool *pool;
     struct shuffle_accept accept;
     bool is_listening;
-    struct addr source; /* The listening address with port 0, from which connections leave. */
+    /* The source address for outgoing connections: the listening address with port 0. */
+    struct addr source;
     uv_prepare_t before_poll;
     uv_check_t after_poll;
     uv_idle_t more; /* active while there is work for another turn */
@@ -71,7 +73,7 @@ void shuffle_tcp_init(struct shuffle_tcp *self, uv_loop_t *loop, struct shuffle_
 int shuffle_tcp_listen(
         struct shuffle_tcp *self, const struct addr *at, struct addr *bound, struct error *err);
 
-/* Performs an action of the pool that is for the adaptor. */
+/* Performs a CONNECT, CLOSE, FINISH, WRITE or READ action requested by the pool. */
 void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_action *action);
 
 /* Closes all handles. May be called twice. Nothing is reported to the pool. The memory

@@ -12,10 +12,10 @@
 
 /* Scouts detect the end of a network outage.
  *
- * TCP doubles its pause after each lost retransmission, so a connection can stay silent for as long
- * again as the outage has lasted. While an outgoing link is silent, the pool therefore opens a
- * *scout* every second: a connection to the same address, which is closed as soon as it is
- * established. If one scout gets no answer and a later one does, the link is replaced.
+ * TCP doubles its retransmission timeout after each loss, so once an outage ends, a connection can
+ * remain silent for as long as the outage itself lasted. While an outgoing link is silent, the pool
+ * therefore opens a *scout* every second: a connection to the same address, which is closed as soon
+ * as it is established. If one scout gets no answer and a later one does, the link is replaced.
  *
  * The link is also replaced if a scout gets an answer while the link's own retransmissions get
  * none. That happens when a firewall or NAT has forgotten the connection.
@@ -29,7 +29,8 @@ enum {
     OUTAGE_RETRANSMISSIONS = 3, /* Fewer unanswered retransmissions count as ordinary loss. */
 };
 
-/* Each direction recovers by itself, so only a PONG shows that the link has survived an outage. */
+/* Returns true if an outage was detected after the outstanding PING was sent. The two directions of
+ * a connection recover independently, so only a PONG proves that both work again. */
 static bool has_outage(const struct shuffle_link *link)
 {
     return link->ping_ms != 0 && link->outage_ms > link->ping_ms;
@@ -195,8 +196,8 @@ static bool tick_stalled(struct shuffle_pool *pool, struct shuffle_link *link)
     return false;
 }
 
-/* Returns true if an incomplete frame arrives too slowly. This matters because it already
- * occupies the memory of the whole frame. */
+/* Returns true if an incomplete frame arrives too slowly. Memory for the whole frame has already
+ * been allocated, so a slow sender would keep that memory tied up. */
 static bool grows_too_slowly(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
     size_t held = shuffle_input_held_bytes(link);
@@ -268,10 +269,10 @@ static uint64_t silent_since_ms(const struct shuffle_link *link)
                    : link->received_ms;
 }
 
-/* Keepalive while a connection is in use. The connecting node sends PING after a silence
- * in either direction, since a source that has sent everything may wait for a slow
- * sink. The accepting node only checks that data arrives, unless it has paused
- * reading itself. Returns true if the link was ended. */
+/* Runs the keepalive check on a connection that is in use. The connecting node sends PING when
+ * either direction has been idle, because a source that has sent all its data may still be waiting
+ * for a slow sink. The accepting node only checks that data keeps arriving, and skips the check
+ * while it has paused reading. Returns true if the link was closed. */
 static bool tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;

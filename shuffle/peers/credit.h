@@ -6,8 +6,8 @@
  * in the node, whose own windows then stop the sender. The handle can therefore always read its
  * socket, and no sender's backlog delays another sender or the list of peers.
  *
- * A window may be exceeded by one frame, or by a large record that already has its memory and by
- * the records before it.
+ * A window may be exceeded by one frame, or by a large record for which memory is already reserved,
+ * together with the records that precede it.
  *
  * A handle may also *pace* its senders with much smaller windows (clients/c/peers/peer_pace.h). The
  * nodes do not enforce those. They only translate each one into a position in the sender's stream,
@@ -21,12 +21,14 @@ void shuffle_credit_enable(struct shuffle_sink *sink, bool is_paced);
 
 void shuffle_credit_close(struct shuffle_sink *sink);
 
-/* Holds a new stream if its sender has used up its window, and sets its first pace. */
+/* Sets the initial pacing limit of a new stream, and suspends delivery from it if its sender has
+ * used up its window. */
 void shuffle_credit_on_stream_added(struct shuffle_instream *in);
 
 /* Counts delivered bytes against their sender's window. */
 void shuffle_credit_charge(struct shuffle_instream *in, size_t bytes);
 
-/* Handles CREDIT. Returns false if it is malformed, or returns more than was delivered. */
+/* Handles CREDIT. Returns false if the frame is malformed or credits more bytes than are
+ * outstanding. */
 bool shuffle_credit_receive(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload);

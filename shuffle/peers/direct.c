@@ -45,7 +45,8 @@ static bool is_unknown(const struct shuffle_streams *st, uint64_t id)
     return id != st->options.id && find_member(st, id) == NULL;
 }
 
-/* True if the source's node has an exactly-once sink of the stage, which may not be placed yet. */
+/* True if the destination node has an exactly-once sink for the stage, even one that is not in a
+ * placement yet. */
 static bool has_exactly_once_sink(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {

@@ -4,7 +4,8 @@
  * Such a source has one stream, which is outside the stage's placement. Its OPEN lists only that
  * sink, under the id SHUFFLE_PLACEMENT_DIRECT, and the sink accepts it beside any placement. The
  * source publishes no placement, and a checkpoint that moves the stage neither holds nor moves it.
- * Checkpoints mark its stream unless either end is a handle (handle.h). It fails with its sink.
+ * Checkpoints mark its stream unless either end is a handle (handle.h). The source fails if its
+ * sink is lost.
  *
  * This file decides whether a waiting direct source can start. open_send.h opens its stream. */
 #pragma once
@@ -19,7 +20,7 @@ bool shuffle_direct_why_invalid(
 bool shuffle_direct_why_refused(const struct shuffle_streams *st,
         const struct shuffle_source *source, struct shuffle_reason *why);
 
-/* Explains why the source waits while its node has no usable sink. If no member has that id,
- * requests a tick for the time at which the source is refused. */
+/* Explains why the source is waiting when the destination node has no usable sink. Also schedules a
+ * tick for the deadline at which the source is refused if that node is still unknown. */
 void shuffle_direct_describe_wait(struct shuffle_streams *st, const struct shuffle_source *source,
         struct shuffle_reason *why);

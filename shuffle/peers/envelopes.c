@@ -25,7 +25,8 @@ uint32_t shuffle_envelopes_count_to_gap(const struct block *block)
     return count;
 }
 
-/* Appends a record whose body lies further back in the same block, or is already in its place. */
+/* Appends a record while the block is compacted in place. `body` points into the same block, at or
+ * after the position to which it is moved. */
 static void keep_record(struct block *block, struct bytes body)
 {
     struct writer head = writer_of(block_end(block), SHUFFLE_WHOLE_HEAD_BYTES);

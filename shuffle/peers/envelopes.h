@@ -18,6 +18,6 @@ struct shuffle_gap {
 /* Counts the block's records up to and including the first report of a gap. */
 uint32_t shuffle_envelopes_count_to_gap(const struct block *block);
 
-/* Removes the escapes from the block's records, and drops all other envelopes, which may leave the
- * block empty. Fills in `gap` if one of them reports a gap. */
+/* Replaces each RECORD envelope in the block with the record that it contains, and drops all other
+ * envelopes, which may leave the block empty. Fills in `gap` if there is a LOST envelope. */
 void shuffle_envelopes_unwrap(struct block *block, struct shuffle_gap *gap);

@@ -30,7 +30,7 @@ uint64_t shuffle_handle_find_node(
  * is sent only the latest list, once it reads again. */
 void shuffle_handle_update_peers(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Gives up the earlier streams that `in` waits for in vain. Call it when its first records
- * arrive. */
+/* Aborts the earlier streams that block `in` but can never finish, because their sources are gone.
+ * Call this when the first records of `in` arrive. */
 void shuffle_handle_drop_predecessors(
         struct shuffle_streams *st, const struct shuffle_instream *in);

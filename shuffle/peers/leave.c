@@ -89,7 +89,7 @@ bool shuffle_leave_has_all_messages(const struct shuffle_sink *sink)
 
 /* --- at the node of a sender --- */
 
-/* Each further call gives a handle more time. */
+/* The request is sent to a handle only once. Later calls just extend its deadline. */
 void shuffle_leave_ask_to_finish(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (source->leave.answer_by_ms == 0) {
@@ -114,7 +114,8 @@ void shuffle_leave_on_grant(
             (source->state != SHUFFLE_SOURCE_RUNNING && leave->receipt == SHUFFLE_RECEIPT_NONE)) {
         return;
     }
-    /* A node that only remembers the stream no longer reports how its peer has stopped. */
+    /* Once the stream has ended at the receiver's node, its GRANTs no longer say how the peer
+     * stopped. Keep the earlier value in that case. */
     if ((flags & SHUFFLE_DEPARTURE_NODE_STOP) != 0) {
         leave->departure = (enum shuffle_departure)(flags & SHUFFLE_DEPARTURE_NODE_STOP);
     }

@@ -12,14 +12,15 @@
  * sent as soon as the peer's handle has the messages.
  *
  * A node that shuts down asks the senders in the same way, and so ends as soon as nothing is in
- * flight. A peer that closes with nothing unread asks nobody, and only reports that fact. In both
- * cases the sender gets REASON 13 and FAIL instead of DONE, because programs of release 0.9 expect
- * RESET. That reason tells newer libraries that the stream has no gap.
+ * flight. A peer that closes with no unread messages does not ask its senders to finish, and only
+ * reports that it has read everything. In both cases the sender gets REASON 13 and FAIL instead of
+ * DONE, because programs of release 0.9 expect RESET. REASON 13 tells newer libraries that the
+ * stream has no gap.
  *
  * The sender's handle answers REASON 3 from its own thread if necessary. If it stays silent for ten
  * seconds, its stream breaks. An older handle reads REASON only inside a call, so its node ends a
- * stream that is idle for one second. If a record crosses that end, the older handle sees from the
- * final count that the record was lost. */
+ * stream that is idle for one second. If the handle sends a record just as the node ends the
+ * stream, the older handle sees from the final count that the record was lost. */
 #pragma once
 
 #include "shuffle/data_path/context.h"

@@ -35,7 +35,9 @@ static void note_reading(
     if (frame->wait == SHUFFLE_PEER_WAIT_NONE) {
         return;
     }
-    /* A call that waits still fills the inbox, so a wait excuses only acknowledged messages. */
+    /* A blocked call still reads messages into the inbox and acknowledges them. A waiting program
+     * therefore counts as responsive only as long as its handle keeps acknowledging what is
+     * delivered. */
     if (sink->output.acked_records == sink->output.delivered_records) {
         p->responsive_ms = now_ms;
     } else {

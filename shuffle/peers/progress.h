@@ -2,8 +2,9 @@
  *
  * A handle acknowledges records when they enter its inbox, so only its PROGRESS frames show how far
  * the program has read. It sends one at most once a second and only after a change, except that a
- * peer which stops reports an empty inbox at once. A wait is reported again every second, because a
- * program that freezes during a wait could not withdraw it. */
+ * peer which stops reports an empty inbox at once. A handle that is waiting repeats its report
+ * every second, and the node lets old reports expire. Otherwise a program that froze during a wait
+ * would appear to be waiting forever. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
@@ -24,7 +25,7 @@ void shuffle_progress_on_disconnect(const struct shuffle_sink *sink);
 /* Notes whether the program has unread messages. Call it at least once a second. */
 void shuffle_progress_update(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Returns for how long the program has neglected messages that it could read. */
+/* Returns how long the program has gone without reading while messages were available. */
 uint64_t shuffle_progress_silent_ms(const struct shuffle_sink *sink, uint64_t now_ms);
 
 /* Returns the enum shuffle_peer_wait of the latest report, unless that report has expired. */

@@ -59,7 +59,8 @@ void peer_area_on_frame(struct peer_area *a, const struct frame *frame)
     if (frame->tag == SHUFFLE_TAG_AREA && shuffle_wire_decode(frame->tag, frame->payload, &area)) {
         on_area(a, &area);
     } else if (frame->tag == SHUFFLE_TAG_FREE) {
-        /* The offsets are unknown if the area has been returned in the meantime. */
+        /* Ignore unknown offsets. They occur if the area was given back to the node before this
+         * FREE arrived. */
         while (offsets.rest.size >= sizeof(uint32_t)) {
             (void)extents_remove(&a->sent, reader_u32le(&offsets));
         }

@@ -31,7 +31,8 @@ void peer_area_request(struct peer_area *a, size_t frame_bytes);
 /* Handles AREA and FREE, and ignores other frames. A source must have no open frame. */
 void peer_area_on_frame(struct peer_area *a, const struct frame *frame);
 
-/* These work like the socket's functions for one DATA frame, but use the area if it has room. */
+/* Like peer_socket_reserve() and peer_socket_commit(), but these build the DATA frame in shared
+ * memory if there is room. */
 uint8_t *peer_area_reserve(struct peer_area *a, size_t size);
 void peer_area_commit(struct peer_area *a, size_t size);
 

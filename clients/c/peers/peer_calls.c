@@ -86,8 +86,9 @@ static int try_sends(struct peer_handle *h, struct peer_call *call, bool may_ove
     return rc;
 }
 
-/* The sources report their own fate, so a flush can succeed while the node is shutting down. A
- * handle that has never had a source has only its own state to report. */
+/* The result of a flush depends only on how the sources end, so it can succeed while the node is
+ * shutting down. If the handle has never opened a source, the handle's own status is checked
+ * instead. */
 static int try_flush(struct peer_handle *h, const struct peer_call *call, struct error *err)
 {
     int rc = peer_sources_finish(&h->sources, call->last_number, err);
@@ -164,7 +165,8 @@ static void describe_sends(
     }
 }
 
-/* Threads that merely take turns with the handle do not count as receiving for each other. */
+/* Records and returns whether another thread receives concurrently with this thread's calls. A
+ * thread that receives only between those calls does not count. */
 static bool note_receiver(struct peer_handle *h, const struct peer_call *call)
 {
     bool has_overlapped =
@@ -294,7 +296,8 @@ static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_
     return PEER_CALL_SLEEPS;
 }
 
-/* The handle's own calls disregard what arrives here, so that no visit makes them give up. */
+/* The bytes read here are added to `visited_bytes`. The handle's own calls do not count them
+ * against the inbox limit, so a visit cannot cause such a call to give up. */
 void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
 {
     const struct peer_inbox *in = &h->sink.inbox;
@@ -302,7 +305,8 @@ void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
     size_t queued_bytes = in->queued_bytes;
     struct peer_plan plan;
 
-    /* Without credit, reading would fill the inbox at once. */
+    /* A node of release 0.9 has no per-sender flow control, so reading would fill the inbox at
+     * once. */
     if (h->sink.state != PEER_SINK_ATTACHING && !peer_sink_has_credit(&h->sink)) {
         return;
     }
@@ -349,7 +353,8 @@ static int end_call(struct peer_handle *h, struct peer_call *call, int rc)
         h->waiting_receives--;
     } else {
         h->other_calls--;
-        /* A call that has timed out is usually repeated, so its wait lasts until a report. */
+        /* A call that times out is usually retried, so keep its wait status until the next progress
+         * report. */
         if (rc != WEFT_AGAIN) {
             peer_handle_end_wait(h);
         }

@@ -49,7 +49,8 @@ struct peer_call {
 int peer_calls_begin(struct peer_handle *h, struct peer_call *call);
 int peer_calls_resume(struct peer_handle *h, struct peer_call *call);
 
-/* Serves a handle whose thread sleeps in `call` on another handle, and lends by time alone. Without
- * this, two peers could each wait in the stage that the other does not read. The owner calls it
- * every PEER_VISIT_MS. The messages that the program holds stay valid. */
+/* Serves the sockets of `h` while its thread is blocked in `call` on another handle, and lends
+ * credit to its senders on a timer (peer_flow.h). Without this, two peers could deadlock, each
+ * blocked on a stage that the other is not reading. Call this every PEER_VISIT_MS. The messages
+ * that the program holds stay valid. */
 void peer_calls_visit(struct peer_handle *h, const struct peer_call *call);

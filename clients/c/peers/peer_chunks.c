@@ -63,7 +63,7 @@ void peer_chunks_retire(struct peer_chunks *pool, struct peer_chunk *chunk)
     pool->retired = chunk;
 }
 
-/* The oldest spares make room for the chunk. */
+/* Caches the chunk for reuse, and frees the oldest cached chunks as needed to make room. */
 static void keep_spare(struct peer_chunks *pool, struct peer_chunk *chunk)
 {
     struct peer_chunk **slot;

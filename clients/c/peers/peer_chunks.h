@@ -13,7 +13,8 @@ enum {
 
 struct peer_chunk {
     struct peer_chunk *next;
-    /* WEFT_MESSAGE_RECORD if `data` is the payload of a DATA frame. Otherwise it is a reason. */
+    /* WEFT_MESSAGE_RECORD if `data` is the payload of a DATA frame. For any other kind, `data` is
+     * the text of the notice. */
     enum weft_message_kind kind;
     struct shuffle_wire_sender sender;
     uint64_t arrival; /* When the chunk was queued, by the inbox's logical clock. */
@@ -24,7 +25,9 @@ struct peer_chunk {
     size_t read_records;
     size_t taken_bytes; /* The part of the records that counts as taken (peer_inbox.h). */
     uint8_t *data;
-    struct peer_area *area; /* The shared memory that contains `data`. If NULL, `data` follows. */
+    /* The shared memory that contains `data`, or NULL if the data is stored right after this
+     * struct. */
+    struct peer_area *area;
 };
 
 /* Initialize this with zeros. */

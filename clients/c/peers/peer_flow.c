@@ -10,8 +10,10 @@ enum {
     RELAY_STUCK_MS = 75000,
 };
 
-/* A relay that is in the middle of its input keeps the pace, and so passes it on. That is not
- * possible in a cycle, where at least one member has added as much as now waits for it. */
+/* True if a blocked send should ignore its pacing limit. A relay (a program that forwards what it
+ * receives) obeys the limit while it is processing input, which slows its own senders in turn. In a
+ * cycle that would deadlock. But at least one member of a cycle has a surplus as large as its
+ * backlog, and that member ignores the limit. */
 static bool must_ignore_pace(const struct peer_wait *w)
 {
     if (!w->is_send || !w->may_sleep || !w->holds_sender) {
@@ -20,8 +22,9 @@ static bool must_ignore_pace(const struct peer_wait *w)
     return !w->is_working || w->awaits_sender || w->surplus_bytes >= (int64_t)w->backlog_bytes;
 }
 
-/* A relay without options fills its inbox as soon as its receiver stalls. It must not give up
- * sooner than a relay that takes more than a minute to fill its inbox. */
+/* Returns how long a call with a full inbox waits without progress before it gives up. A relay
+ * opened without options fills its inbox as soon as its receiver stalls, whereas other relays take
+ * over a minute. It gets a longer timeout so that it does not give up sooner than they do. */
 static uint64_t patience_ms(const struct peer_wait *w)
 {
     bool only_forwards = w->is_send && !w->is_mutual &&
@@ -38,26 +41,31 @@ static void plan_loans(const struct peer_wait *w, struct peer_plan *plan)
     if (w->has_receiver) {
         start_ms += LONG_MS;
     }
-    /* Whatever the pattern of the programs is, this loan ends their deadlock eventually. */
+    /* As a fallback, lend once every LONG_MS. This eventually breaks a deadlock, in whatever order
+     * the programs send and receive. */
     plan->loan_ms = w->lent_ms + LONG_MS;
-    /* A relay sends only what it has taken, and so passes the back-pressure on. */
+    /* Lend early if the program has sent a large burst, or is blocked in a call other than a send.
+     * A relay sends only as much as it receives, so it does not lend early, and back-pressure
+     * reaches its senders. */
     if (w->burst_bytes >= SHUFFLE_SENDER_WINDOW_BYTES || (w->may_sleep && !w->is_send)) {
         plan->loan_ms = MIN(plan->loan_ms, start_ms + SHORT_MS);
     }
-    /* The messages in a cycle were put there by its members, so they fit if each member queues as
-     * much as it has added. */
+    /* Every message in a cycle was produced by one of its members. There is therefore room for all
+     * of them if each member accepts as many bytes as its own surplus. */
     if (w->may_sleep && w->surplus_bytes > (int64_t)w->queued_bytes) {
         plan->loan_ms = MIN(plan->loan_ms, start_ms);
     }
-    /* Programs of release 0.9 have no options, and may rely on the inboxes of their relays. */
+    /* Programs written for release 0.9 set no options, and may depend on a blocked relay buffering
+     * messages until its inbox is full. */
     if (!w->has_options) {
         plan->loan_ms = MIN(plan->loan_ms, w->stalled_ms + LONG_MS);
     }
     plan->mutual_loan_ms = MIN(plan->loan_ms, start_ms + SHORT_MS);
 }
 
-/* Without an open barrier, the receiver is probably just slow. Busy peers would then fill each
- * other's queues, and overdraw without end. */
+/* Returns when a send may exceed its buffer limit. It may do so at once only if a barrier to the
+ * receiver is outstanding. Otherwise the receiver is probably just slow, and busy peers that fill
+ * each other's queues would grow their buffers indefinitely. */
 static uint64_t overdraft_ms(const struct peer_wait *w)
 {
     if (!w->may_sleep || !w->awaits_sender) {
@@ -69,7 +77,9 @@ static uint64_t overdraft_ms(const struct peer_wait *w)
     return w->has_event ? w->moved_ms + LONG_MS : UINT64_MAX;
 }
 
-/* A send may wait for a barrier of any peer that is not paused, or for another thread's resume. */
+/* True if the call may never finish unless the program resumes a paused sender. A send is not
+ * considered stuck while an unpaused peer could still send a barrier, or another thread could
+ * resume the senders. */
 static bool may_be_paused_forever(const struct peer_wait *w)
 {
     return w->holds_paused &&
@@ -103,7 +113,8 @@ struct peer_plan peer_flow_plan(const struct peer_wait *wait)
     return plan;
 }
 
-/* A send that forwards the handle's records is usually under ordinary back-pressure. */
+/* If the blocked send is forwarding records from this handle, it is probably under ordinary
+ * back-pressure, so the first loan is delayed. */
 uint64_t peer_flow_visit_loan_ms(uint64_t blocked_ms, uint64_t lent_ms, bool is_forwarding)
 {
     if (is_forwarding) {

@@ -57,7 +57,9 @@ static uint64_t traffic_bytes(const struct peer_handle *h)
     return h->sources.accepted_bytes + h->sink.inbox.received_bytes;
 }
 
-/* Only a close directly after a flush is clean, because programs detect an abort by its gap. */
+/* A close is reported as clean only if nothing was sent or received since the last successful
+ * flush. Any other close must look like a broken stream, because that is how other programs detect
+ * an abort. */
 void peer_handle_prepare_close(struct peer_handle *h)
 {
     peer_sources_prepare_close(&h->sources);
@@ -236,8 +238,9 @@ int64_t peer_handle_surplus_bytes(const struct peer_handle *h)
     return (int64_t)(h->sources.accepted_bytes - h->sink.inbox.taken_bytes) - h->ignored_bytes;
 }
 
-/* The sockets are served during a backlog too, so that other senders and the notices do not wait
- * for it. Without credit, that would only fill the inbox. */
+/* Serves the sockets periodically even while the inbox has a backlog, so that notices and other
+ * senders' messages are not stuck behind it. This is skipped if the node has no per-sender flow
+ * control, because it would only fill the inbox. */
 static void serve_during_backlog(struct peer_handle *h)
 {
     if (++h->quick_receives > CLOCK_STRIDE && h->quick_receives % CLOCK_STRIDE != 0) {

@@ -1,5 +1,5 @@
-/* The handle of a peer as a core: its sink and sources, and the calls that never wait.
- * peer_calls.h has the calls that may wait. The owner provides the lock.
+/* The platform-independent part of a peer's handle: its sink and sources, and the calls that never
+ * wait. peer_calls.h has the calls that may wait. The owner provides the lock.
  *
  * A `thread` is any number except 0 that identifies the calling thread. */
 #pragma once
@@ -14,8 +14,8 @@ enum {
 /* What the handle knows about a thread that sends or flushes. */
 struct peer_thread {
     uintptr_t id;
-    /* The losses that had been reported at the thread's first send since its previous flush. Any
-     * later loss fails its next flush. UINT64_MAX if there has been no such send. */
+    /* The value of `reported_losses` when this thread first sent after its previous flush, or
+     * UINT64_MAX if it has not sent since. Any loss beyond this count makes its next flush fail. */
     uint64_t known_losses;
     bool has_receiver; /* Another thread has received during a call of this thread. */
 };
@@ -29,8 +29,10 @@ struct peer_handle {
 
     uintptr_t receiver; /* The thread that has received last. */
     bool is_working; /* The latest call that receives has returned a record (peer_pace.h). */
-    uint64_t work_began_ms; /* 0 while the clock of a paced handle's work is stopped. */
-    uint64_t worked_ms; /* The earlier work in the current period. */
+    /* When the current stretch of work began, or 0 if the program is not working or pacing is
+     * off. */
+    uint64_t work_began_ms;
+    uint64_t worked_ms; /* The time worked in this pacing period before `work_began_ms`. */
     /* Counts the receiving calls since the sockets were last served for a backlog. */
     unsigned quick_receives;
     size_t waiting_receives;
@@ -38,38 +40,40 @@ struct peer_handle {
     uint64_t alignment_began_ms;
     bool has_reported_end;
 
-    /* See struct peer_wait. The surplus is the number of accepted bytes, minus the taken bytes and
-     * this field. */
+    /* An offset that clamps the surplus (struct peer_wait) at the start of each receive. The
+     * surplus is `sources.accepted_bytes - sink.inbox.taken_bytes - ignored_bytes`. */
     int64_t ignored_bytes;
     int64_t earlier_surplus_bytes;
     uint64_t blocked_ms; /* 0 if no call has waited since the program last received. */
     uint64_t lent_ms;
     uint64_t moved_bytes; /* The bytes that were written and taken when a call last looked. */
     uint64_t moved_ms; /* When that number last changed. */
-    uint64_t visited_bytes; /* The part of the inbox that peer_calls_visit has let in. */
+    uint64_t visited_bytes; /* The bytes in the inbox that were read by peer_calls_visit(). */
 
     uint64_t reported_losses;
     /* The bytes that had been accepted and received when the latest flush succeeded with nothing
      * unread. Otherwise UINT64_MAX. */
     uint64_t flushed_bytes;
-    uintptr_t latest_sender; /* This thread's entry needs no update for another send. */
+    /* The thread that sent last. Its next send can skip updating `threads`. */
+    uintptr_t latest_sender;
     size_t threads_added;
     struct peer_sources sources;
     struct peer_thread threads[PEER_THREADS_MAX];
 };
 
-/* Prepares a handle whose memory is zeroed. It has failed if an argument is invalid, and otherwise
- * peer_sink_open attaches it. */
+/* Initializes a zeroed handle. If an argument is invalid, the handle is marked as failed.
+ * Otherwise, call peer_sink_open() to attach it. */
 void peer_handle_init(
         struct peer_handle *h, const struct peer_io *io, const char *stage, unsigned options);
 
 /* Writes the handle's last frames. A forked child must not call this. */
 void peer_handle_prepare_close(struct peer_handle *h);
 
-/* Writes the last report of a process that exits with the handle open, which stays usable. */
+/* Sends a final report when the process exits without closing the handle. The handle remains
+ * usable. */
 void peer_handle_prepare_exit(struct peer_handle *h);
 
-/* Stops reporting the wait of a call, unless such a call is still running. */
+/* Clears the wait status for PROGRESS, unless a list, send or flush call is still running. */
 void peer_handle_end_wait(struct peer_handle *h);
 
 /* Frees the handle, and sends nothing. */
@@ -91,7 +95,7 @@ void peer_handle_catch_up(struct peer_handle *h);
 
 /* Does the work of the handle's own thread: writes the buffers, answers the node on the sources'
  * connections, and reports progress. It receives no messages. Returns when it must run again, or
- * UINT64_MAX if only after the next call or an event of a source. */
+ * UINT64_MAX if it has nothing to do until the next call or the next event on a source's socket. */
 uint64_t peer_handle_tend(struct peer_handle *h);
 
 /* Returns WEFT_OK once the handle is attached, WEFT_AGAIN before that, or its failure. */

@@ -205,7 +205,7 @@ struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct 
     return credit;
 }
 
-/* A loan does not renew the pace, which would stop the sender again. */
+/* A loan carries no new pacing limit, because that limit would block the sender again. */
 struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q)
 {
     struct shuffle_wire_credit credit = {.node = q->node};
@@ -231,9 +231,10 @@ static bool is_catching_up(const struct peer_inbox *in)
     return false;
 }
 
-/* The pace of a waiting sender is renewed, so that it does not lapse. A paused sender may have to
- * continue before the missing barrier can be sent, so its pace is renewed only while a backlog
- * explains the delay. Without that, each slow alignment would fill the buffers for the next one. */
+/* The pacing limit of a blocked sender is sent again, so that it does not expire. A paused sender's
+ * limit is normally left to expire, because the missing barrier may depend on that sender making
+ * progress. It is renewed only while the program is working through a backlog, since otherwise each
+ * slow alignment would let the buffers fill up and slow down the next one. */
 void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms)
 {
     bool renews_paused = is_catching_up(in);
@@ -246,7 +247,7 @@ void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms)
         struct peer_queue *q = in->queues[i];
 
         if (q->is_paused) {
-            q->pace.period_start = q->taken_bytes; /* It keeps its window for the next round. */
+            q->pace.period_start = q->taken_bytes; /* A paused sender's window is left unchanged. */
         } else {
             peer_pace_resize(
                     &q->pace, q->taken_bytes, (struct peer_period){worked_ms, bytes / in->count});
@@ -289,15 +290,16 @@ bool peer_inbox_is_ready(const struct peer_inbox *in)
            (in->queued_bytes > 0 && find_next(in) != NULL);
 }
 
-/* Sizes the turn of a paced sender, and returns how much of the chunk is taken after it. The
- * records are assumed to have equal sizes. */
+/* Sets the number of messages in a paced sender's turn, and returns how many bytes of the chunk
+ * will have been consumed when the turn ends. The records are assumed to have equal sizes. */
 static size_t plan_paced_turn(struct peer_inbox *in, struct peer_queue *q, uint64_t chunk_bytes)
 {
     const struct peer_chunk *chunk = q->first;
     uint64_t fitting;
     uint64_t end;
 
-    /* What an earlier turn of the same drain has taken says nothing about the program's speed. */
+    /* Grow the window at most once per call. The program has not yet processed the messages taken
+     * earlier in the same drain, so they say nothing about its speed. */
     if (q->receive != in->receives) {
         q->receive = in->receives;
         peer_pace_grow(&q->pace, q->taken_bytes);
@@ -367,7 +369,8 @@ static void retire_first(struct peer_inbox *in, struct peer_queue *q)
     end_turn(in, q);
 }
 
-/* Returns the chunk's reason or its next record, whose length peer_inbox_push_data has checked. */
+/* Returns the text of a notice, or the next record of a DATA chunk. peer_inbox_push_data() has
+ * already validated the record lengths. */
 static struct bytes read_body(struct peer_chunk *chunk)
 {
     size_t size = chunk->size;

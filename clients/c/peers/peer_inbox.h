@@ -44,7 +44,8 @@ struct peer_queue {
 /* Initialize this with zeros, except for the options. */
 struct peer_inbox {
     unsigned options;
-    size_t first_window_bytes; /* The pace of a new sender, or 0 without WEFT_PEERS_PACE. */
+    /* The initial pacing window of a sender, or 0 without WEFT_PEERS_PACE. */
+    size_t first_window_bytes;
     struct peer_queue **queues; /* They are sorted by node. */
     size_t count;
     struct peer_queue changes; /* JOINED and LEFT. */
@@ -89,10 +90,12 @@ bool peer_inbox_is_ready(const struct peer_inbox *in);
 /* Ends the queue's pause. Returns false if it had none. */
 bool peer_inbox_resume(struct peer_queue *q);
 
-/* Adjusts the senders' pace after this much work. */
+/* Resizes the senders' pacing windows after a period in which the program worked for
+ * `worked_ms`. */
 void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms);
 
-/* Returns the CREDIT that the caller must send for the queue, unless both its amounts are 0. */
+/* Returns the CREDIT that is due for the queue. The caller must send it unless `bytes` and `window`
+ * are both 0. */
 struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q);
 
 /* Returns a *loan*, which is credit for messages that the program has not taken. */

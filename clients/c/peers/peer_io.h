@@ -1,9 +1,10 @@
 /* The system interface of a peer's handle, and the kinds of its failures.
  *
- * Everything in this folder except the adaptors is a core. A handle has many connections, and
- * most of its decisions depend on what a read or write has just achieved. The cores therefore call
- * this table instead of returning actions. peer_epoll_posix.c implements it with sockets, and the
- * simulator with its own buffers and clock. No function of the table waits. */
+ * Apart from the *_posix.c adaptors, the modules in this folder are *cores*, which do no I/O
+ * themselves. A handle has many connections, and most of its decisions depend on what a read or
+ * write has just achieved. The cores therefore call this table instead of returning actions.
+ * peer_epoll_posix.c implements it with sockets, and the simulator with its own buffers and clock.
+ * No function of the table waits. */
 #pragma once
 
 #include "base/bytes.h"
@@ -28,7 +29,9 @@ enum peer_io_event {
 struct peer_connection {
     int fd; /* -1 while there is no connection. */
     uint64_t key; /* The id of the receiving peer, or 0 for the handle's sink. */
-    int area_fd; /* The descriptor that the node has passed, or -1. Only the table uses it. */
+    /* The shared memory descriptor received from the node, or -1. Only the functions of struct
+     * peer_io use it. */
+    int area_fd;
 };
 
 struct peer_io {

@@ -111,7 +111,7 @@ static void end_outage(struct peer_link *link)
 void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms)
 {
     if (link->state == PEER_LINK_CLOSED) {
-        end_outage(link); /* No source is attached whose start could end it. */
+        end_outage(link); /* No stream is being opened, so nothing else would end the outage. */
     }
     if (link->absent_until_ms != 0 && now_ms >= link->absent_until_ms && !link->is_renewed) {
         link->absent_until_ms = now_ms + PEER_LINK_ABSENT_MS;
@@ -129,8 +129,8 @@ static enum peer_link_event on_failure(
 {
     set_reason(link, reason);
     if (link->state == PEER_LINK_ATTACHING) {
-        /* The outage decides about an unknown id, because that member may have joined by the time
-         * of the next send. */
+        /* Treat an unknown node id as an outage rather than a refusal, because the node may have
+         * joined by the time of the next send. */
         bool is_unknown = link->reason_code == SHUFFLE_REFUSED_NO_SUCH_NODE;
 
         link->state = is_unknown ? PEER_LINK_CLOSED : PEER_LINK_REFUSED;

@@ -19,7 +19,8 @@
 enum {
     PEER_LINK_ABSENT_MS = 3000,
     PEER_LINK_CONNECT_MS = 30000, /* How long sends wait for a live peer that does not answer. */
-    PEER_LINK_PACE_MS = 2000, /* How long sends wait for a pace that is not renewed. */
+    /* How long sends wait at a pacing limit before it expires, unless the receiver renews it. */
+    PEER_LINK_PACE_MS = 2000,
 };
 
 enum peer_link_state {
@@ -49,7 +50,9 @@ struct peer_link {
     uint64_t connect_until_ms;
     uint64_t absent_until_ms; /* 0 unless there is an outage. */
     struct peer_link_pace pace;
-    bool is_renewed; /* A sign of life has renewed the wait in this outage. */
+    /* `absent_until_ms` was already extended once in this outage, because the peer was seen to be
+     * alive. */
+    bool is_renewed;
     bool owes_lost; /* A stream has broken, so the next one must begin with LOST. */
 };
 
@@ -70,7 +73,7 @@ enum peer_link_event {
     PEER_LINK_BROKE_WITH_LOSS, /* Report RESET, and fail the next flush. */
 };
 
-/* Decides about a send. `reason` explains a wait or a failure. */
+/* Decides whether a send can proceed. If it must wait or fail, `link->reason` says why. */
 enum peer_link_verdict peer_link_decide(struct peer_link *link, uint64_t now_ms);
 
 /* Returns the time at which a send that must wait fails, or UINT64_MAX. */
@@ -99,7 +102,7 @@ enum peer_link_event peer_link_on_frame(
 enum peer_link_event peer_link_on_disconnect(
         struct peer_link *link, const char *reason, uint64_t sent);
 
-/* Handles a message from the peer, or a list that contains it. The first request of a restarted
- * peer can overtake the gossip about its sink, so sends wait once more, and the reply does not
- * fail. */
+/* Called when a message arrives from the peer, or the peer appears in PEERS. A restarted peer's
+ * first request can arrive before gossip has announced its sink. Sends are therefore given one more
+ * waiting period, so that the reply does not fail. */
 void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms);

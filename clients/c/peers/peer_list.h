@@ -28,8 +28,9 @@ void peer_list_close(struct peer_list *list);
 bool peer_list_set_sinks(struct peer_list *list, struct peer_inbox *in, struct bytes sinks);
 bool peer_list_set_nodes(struct peer_list *list, const struct shuffle_wire_peers *peers);
 
-/* Handles the arrival of messages. The first messages of a successor may precede its JOINED, and
- * then permit sends to its node again. The last messages of the departed handle do not. */
+/* Called when messages arrive. A message from a new handle on a departed peer's node allows sends
+ * to that node again, even before JOINED is reported. A late message from the departed handle
+ * itself does not. */
 void peer_list_on_message(struct peer_list *list, const struct shuffle_wire_sender *sender);
 
 bool peer_list_contains(const struct peer_list *list, uint64_t node);

@@ -1,15 +1,16 @@
-/* Pacing, which Flink calls buffer debloating: limits what lies ahead of a barrier to about 0.4
- * seconds of the receiving program's work.
+/* Pacing, which Flink calls buffer debloating: limits the data queued ahead of a barrier to about
+ * 0.4 seconds of the receiving program's work.
  *
  * The program *works* from a receive that returns a record until a receive that returns none. After
  * each PEER_PACE_PERIOD_MS of work, the senders' *windows* are set to twice what the program has
- * taken in that time. Most of a window follows from its own sender's traffic. An eighth of the
- * total is divided equally, so that a sender which starts late catches up with the others. Within a
- * period, a window can only grow, as in TCP's slow start.
+ * taken in that time. Seven eighths of the total are divided in proportion to each sender's
+ * traffic. The rest is divided equally, so that a sender which starts late catches up with the
+ * others. Within a period, a window can only grow, as in TCP's slow start.
  *
- * A sender starts no record beyond its window. That is only advice, which must not cause a
- * deadlock: it lapses unless it is renewed (peer_link.h), and a sender ignores it while others wait
- * for that sender (peer_flow.h). Credit still bounds the memory (shuffle/peers/credit.h).
+ * A sender does not start a new record once it has filled its window. The limit is only advisory,
+ * so that it cannot cause a deadlock: it expires unless it is renewed (peer_link.h), and a sender
+ * may ignore it while other peers are waiting for that sender to receive (peer_flow.h). Credit
+ * still bounds the memory (shuffle/peers/credit.h).
  *
  * This file is pure arithmetic. _peers/pace.py is the counterpart in Python. */
 #pragma once
@@ -22,10 +23,12 @@ enum {
     PEER_PACE_PERIOD_MS = 200,
 };
 
-/* The pace of one sender. All fields but the window are positions in the sender's bytes. */
+/* The pacing state of one sender. `limit` and `period_start` are byte offsets in the data from that
+ * sender. */
 struct peer_pace {
     uint64_t window_bytes; /* 0 in a handle without WEFT_PEERS_PACE. */
-    uint64_t limit; /* The sender was told to wait here. 0 means that it must be told again. */
+    /* The offset at which the sender was told to stop, or 0 if a new limit must be sent. */
+    uint64_t limit;
     uint64_t period_start; /* What the program had taken when the current period began. */
 };
 
@@ -41,7 +44,8 @@ void peer_pace_grow(struct peer_pace *pace, uint64_t taken);
 /* Sets the window at the end of a period. */
 void peer_pace_resize(struct peer_pace *pace, uint64_t taken, struct peer_period period);
 
-/* True if the sender's limit is wrong by a quarter of its window, and should be renewed. */
+/* True if the limit last sent differs from `taken + window_bytes` by more than a quarter of the
+ * window, and so should be renewed. */
 bool peer_pace_is_outdated(const struct peer_pace *pace, uint64_t taken);
 
 /* Renews the limit, and returns the window for CREDIT, which counts from `credited`. */

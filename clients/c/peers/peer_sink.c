@@ -13,7 +13,8 @@ enum {
     READ_BYTES = 128 << 10,
     LARGE_BYTES = 16 << 10, /* A larger frame is read directly into its chunk. */
     TURN_BYTES = 256 << 10,
-    NOTICES_MAX = 1 << 17, /* Notices need no credit, so reading stops when this many are queued. */
+    /* Credit does not limit notices, so reading stops when this many are queued. */
+    NOTICES_MAX = 1 << 17,
 };
 
 void peer_sink_fail(struct peer_sink *sink, int failure, const char *reason)
@@ -83,7 +84,8 @@ void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q)
     queue_credit(sink, peer_inbox_take_loan(q));
 }
 
-/* A peer that stops lends to everyone, so that its senders can finish without waiting for it. */
+/* Queues the CREDIT frames that are due. A peer that is stopping also credits unread messages, so
+ * that its senders can finish without waiting for its program. */
 static void queue_due_credit(struct peer_sink *sink)
 {
     struct peer_inbox *in = &sink->inbox;
@@ -100,8 +102,9 @@ static void queue_due_credit(struct peer_sink *sink)
     }
 }
 
-/* Returns a peer whose barrier the alignment lacks, or 0. Only the program knows which senders take
- * part, so those of earlier alignments are expected, and all senders in the first alignment. */
+/* Returns a peer whose barrier is still missing from the current alignment, or 0. Only the program
+ * knows which senders take part, so this assumes that they are the senders of earlier alignments,
+ * or all senders if this is the first. */
 static uint64_t find_missing_barrier(const struct peer_sink *sink)
 {
     for (size_t i = 0; i < sink->inbox.count; i++) {
@@ -209,7 +212,8 @@ int peer_sink_leave(struct peer_sink *sink, struct error *err)
     return WEFT_OK;
 }
 
-/* The node closes an account that has neither a balance nor a window. */
+/* Returns all of a sender's outstanding credit and sets its window to 0, which makes the node
+ * delete its account for that sender. */
 static void close_account(struct peer_sink *sink, const struct peer_queue *q)
 {
     const struct shuffle_wire_credit rest = {q->node, q->received_bytes - q->credited_bytes, 0};
@@ -299,7 +303,8 @@ static void on_peers(struct peer_sink *sink, const struct shuffle_wire_peers *pe
     }
 }
 
-/* The handle has validated its ATTACH, so a node that calls it invalid does not know peers. */
+/* True if the node's release predates peers. The handle has already validated its ATTACH, so only
+ * such a node would reject it as invalid. */
 static bool is_older_node(const struct peer_sink *sink, const struct shuffle_wire_state *state)
 {
     if (state->code == SHUFFLE_STATE_REFUSED) {

@@ -34,9 +34,10 @@ struct peer_sink {
     size_t large_read_bytes;
     uint64_t granted_records;
     bool has_all_messages; /* The peer or its node is stopping, and all senders have finished. */
-    bool may_report; /* The node has invited PROGRESS. */
+    bool may_report; /* The node has asked for PROGRESS reports. */
     struct shuffle_wire_progress reported;
-    /* The alignments, and the wait of the latest call that was blocked and does not receive. */
+    /* The barrier alignment statistics, and what the latest blocked list, send or flush call was
+     * waiting for. */
     struct shuffle_wire_progress progress;
     bool is_aligning;
     bool was_starved; /* A receive has found no message since the latest periodic report. */
@@ -71,7 +72,7 @@ void peer_sink_write(struct peer_sink *sink);
 /* Queues a loan for one sender. peer_sink_write must follow. */
 void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q);
 
-/* Begins the leave of an attached sink. A second call does nothing. */
+/* Starts the graceful departure of an attached sink. A second call does nothing. */
 int peer_sink_leave(struct peer_sink *sink, struct error *err);
 
 /* Frees the empty queues of the senders that are neither listed nor paused. */

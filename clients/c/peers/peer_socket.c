@@ -108,7 +108,8 @@ size_t peer_socket_write(struct peer_socket *s, struct bytes tail)
     return size;
 }
 
-/* A socket that lacks memory waits for room too, so that its owner gets an event and ends it. */
+/* A socket whose buffer could not be allocated is also watched for writability, so that its owner
+ * gets an event and closes it. */
 void peer_socket_watch(struct peer_socket *s, bool wants_input)
 {
     unsigned events = 0;

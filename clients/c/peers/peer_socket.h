@@ -50,8 +50,10 @@ void peer_socket_commit(struct peer_socket *s, size_t size);
 /* Encodes and queues a frame without records. */
 void peer_socket_queue(struct peer_socket *s, uint8_t tag, const void *frame);
 
-/* Writes as much output as the connection accepts, and returns the number of bytes. The last bytes
- * of the output may still be in `tail`. Only the part of them that is not written is copied. */
+/* Writes as much output as the connection accepts, and returns the number of bytes. If `tail` is
+ * not empty, it holds the last bytes of the output, for which buffer space is committed but not yet
+ * filled. They are written directly from `tail`, and only the unwritten remainder is copied into
+ * the buffer. */
 size_t peer_socket_write(struct peer_socket *s, struct bytes tail);
 
 /* Watches for room while there is output, and for input if `wants_input` is set. */

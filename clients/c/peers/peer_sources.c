@@ -14,15 +14,16 @@ enum {
     QUEUE_BYTES = 256 << 10, /* A send waits while a peer's buffer holds this many bytes. */
     /* The limit for shared memory is higher, because it also replaces the socket's buffer. */
     SHARED_QUEUE_BYTES = 768 << 10,
-    /* A paced stream starts with small frames, which fill the buffers less well. When its pace has
-     * lapsed, it gets this much more, so that it accepts as much as a stream without a pace. */
+    /* A paced stream starts with small frames, which fill the buffers less well. When its pacing
+     * limit expires, its buffer limit is raised by this amount, so that it can hold as much data as
+     * an unpaced stream. */
     LAPSE_EXTRA_BYTES = 512 << 10,
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
     IDLE_MS = 2, /* After this long without a write, a stream's next record is written at once. */
     /* A source stops waiting for its peer when no send has tried for this long. */
     UNUSED_MS = 5000,
-    OUTAGE_MEMORY_MS = 10 * 60 * 1000, /* Its outage is forgotten after this time. */
+    OUTAGE_MEMORY_MS = 10 * 60 * 1000, /* How long the outage of an unused source is remembered. */
 };
 
 static uint64_t read_clock_ms(const struct peer_sources *pool)
@@ -141,7 +142,8 @@ size_t peer_sources_unsent_bytes(const struct peer_sources *pool)
 
 /* --- to the node --- */
 
-/* Without any capacity, the next record takes the slow path. */
+/* Completes the open frame. Setting the packer's capacity to 0 forces the next record onto the slow
+ * path. */
 static void close_frame(struct peer_source *s)
 {
     size_t size = packer_close(&s->packer);
@@ -410,8 +412,9 @@ static int send_in_stream(
     return WEFT_OK;
 }
 
-/* The stream of an idle source may have ended long ago. The source is read before each new buffer,
- * unless that has just happened, so that the message goes into a new stream instead of vanishing. */
+/* The stream of an idle source may have ended long ago. Before filling an empty buffer, read the
+ * source's socket unless it has just been polled. The message then goes into a new stream instead
+ * of being lost in the old one. */
 static void prepare_to_send(struct peer_sources *pool, struct peer_source *s)
 {
     bool may_have_news;
@@ -591,7 +594,8 @@ void peer_sources_prepare_close(struct peer_sources *pool)
     for (size_t i = 0; i < pool->count; i++) {
         struct peer_source *s = pool->items[i];
 
-        /* A source that has started after its send gave up must not count as lost. */
+        /* A stream may have opened after the send that requested it gave up. End such an empty
+         * stream cleanly, so that it is not reported as lost. */
         if (s->packer.records == 0 && s->link.state != PEER_LINK_FINISHING) {
             send_end(pool, s);
         }

@@ -15,11 +15,12 @@
 #include "clients/c/peers/peer_socket.h"
 
 enum {
-    /* The most peers that a handle remembers. It then forgets a peer without a connection. */
+    /* The maximum number of peers that a handle tracks. At this limit, a peer without a connection
+     * is evicted to make room for a new one. */
     PEER_SOURCES_MAX = 4096,
 };
 
-/* What the sends of one call report to it. */
+/* The state through which individual sends report their results to the call that issued them. */
 struct peer_outcome {
     void (*wake)(void *sleeper); /* Ends the sleep of the call, if it is sleeping. */
     void *sleeper;
@@ -36,7 +37,7 @@ struct peer_send {
     struct peer_outcome *outcome;
     bool may_overdraw; /* The send may exceed the limit of its buffer. */
     int result;
-    struct peer_source *source; /* The source in whose line it stands, or NULL. */
+    struct peer_source *source; /* The source on which this send is queued, or NULL. */
     struct peer_send *next;
 };
 
@@ -47,10 +48,11 @@ struct peer_source {
     struct packer packer; /* Its open frame is in the area, or at the end of the socket's output. */
     size_t unwritten_bytes; /* The size of the frames that were closed since the latest write. */
     struct peer_send *line;
-    uint64_t number; /* Counts the connections of the pool. */
+    uint64_t number; /* The sequence number of this source's connection within the pool. */
     uint64_t used_ms; /* When a send last took the slow path. */
     uint64_t written_ms; /* When messages were last written. */
-    /* The barriers that were sent to the peer, less the times that the program has resumed it. */
+    /* The number of barriers sent to the peer, minus the number of times that the program has
+     * resumed that peer. */
     uint64_t open_barriers;
     struct peer_link link;
 };
@@ -65,10 +67,12 @@ struct peer_sources {
     uint64_t written_bytes;
     uint64_t polled_ms; /* When every source that had input was last served. */
     uint64_t changes; /* Counts the events after which a call that waits should try again. */
-    bool ignores_pace; /* This lasts until the program next receives. */
+    bool ignores_pace; /* Sends ignore pacing limits until the program next receives. */
     bool may_share; /* The node supports shared memory. */
     bool has_unsent; /* A source may have bytes in its buffer. */
-    bool has_forgotten_break; /* A forgotten peer was owed LOST, so every new peer is sent one. */
+    /* A peer was evicted before it could be sent LOST. Its id is no longer known, so the first
+     * stream to every new peer begins with LOST. */
+    bool has_forgotten_break;
     uint64_t losses; /* Counts the streams that have broken with unacknowledged messages. */
     struct error loss; /* Describes the latest of them. */
     struct peer_source *items[PEER_SOURCES_MAX]; /* Sorted by the peers' ids. */
@@ -83,8 +87,9 @@ void peer_sources_close(struct peer_sources *pool);
 /* The fast path: adds a record that needs no escape to the peer's open frame, or returns false. */
 bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes record);
 
-/* Puts the send into its line, unless it is there, and performs the sends of that line as far as
- * possible. While its result is WEFT_AGAIN, call this again when `changes` has risen. */
+/* Queues the send on its source if it is not queued yet, and then performs as many of that source's
+ * queued sends as possible. While `send->result` is WEFT_AGAIN, call this again whenever `changes`
+ * increases. */
 void peer_sources_send(struct peer_sources *pool, struct peer_send *send);
 
 /* Ends a send with this result, and removes it from its line. `reason` may be NULL. */

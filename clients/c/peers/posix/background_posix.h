@@ -29,7 +29,8 @@ struct background {
     struct pollfd watched[1 + PEER_SOURCES_MAX]; /* Only the thread uses this array. */
 };
 
-/* The caller of these two must not hold the lock. The first returns false if it fails. */
+/* These start and stop the thread, and must be called without the lock. background_start() returns
+ * false on failure. */
 bool background_start(struct background *b);
 void background_stop(struct background *b);
 

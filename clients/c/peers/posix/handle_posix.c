@@ -63,7 +63,8 @@ static bool add_to_loop(const struct weft_peers *p, int fd)
     return epoll_ctl(p->loop_fd, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = EPOLLIN}) == 0;
 }
 
-/* The sets are nested only on demand, because nesting makes every wake-up slower. */
+/* The sockets' epoll set is added to `loop_fd` only when the program asks for that descriptor,
+ * because nested epoll sets make every wake-up slower. */
 struct weft_poll weft_peers_poll(struct weft_peers *p)
 {
     if (!handle_lock(p)) {

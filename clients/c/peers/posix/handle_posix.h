@@ -1,9 +1,9 @@
 /* The system's side of a peer's handle: its life cycle, its lock, and how its calls sleep.
  *
  * All connections are in one epoll set, which sleeping threads share as sharing_posix.h describes.
- * Unlike there, any thread may read and write the sockets, so a thread that has changed something
- * wakes the leader before it releases the lock. An event loop is woken for the same changes by a
- * timer, which a second epoll set combines with the first. */
+ * Here, however, any thread may read and write the sockets, so a thread that changes the handle's
+ * state wakes the polling thread (the leader) before it releases the lock. An event loop is woken
+ * for the same changes by a timer, which a second epoll set combines with the first. */
 #pragma once
 
 #include "clients/c/peers/peer_calls.h"
@@ -39,7 +39,7 @@ static inline uintptr_t handle_thread(void)
     return (uintptr_t)pthread_self();
 }
 
-/* Takes the lock. Returns false, with errno set, for NULL and in a forked child. */
+/* Takes the lock. Returns false and sets errno if `p` is NULL or the caller is a forked child. */
 bool handle_lock(struct weft_peers *p);
 
 /* Schedules the delayed write of any buffers, and releases the lock. Returns `rc`, except that it

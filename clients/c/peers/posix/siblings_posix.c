@@ -42,7 +42,8 @@ void siblings_remove(struct sibling *s)
     (void)pthread_mutex_unlock(&list_mutex);
 }
 
-/* Another handle of the same stage stands for another peer, and must be able to delay this one. */
+/* True if `thread` should serve `other` while it is blocked on `s`. A handle of the same stage is
+ * skipped, because it is a separate peer that must be able to apply back-pressure to this one. */
 static bool must_visit(const struct sibling *s, const struct sibling *other, uintptr_t thread)
 {
     bool is_own = other->owner == thread || (!other->is_read && other->owner == s->opener);

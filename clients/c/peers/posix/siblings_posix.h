@@ -2,8 +2,9 @@
  *
  * A handle belongs to the thread that has last received from it, or before any receive to the
  * thread that has last called it. A thread that was given several handles may sleep in one before
- * it has touched the others, so it also serves the unread handles that are still with their common
- * opener. The list's lock is taken after a handle's lock, so further handles are only tried. */
+ * it has touched the others, so it also serves any handle that has never been received from and
+ * still belongs to the thread that opened the handle it sleeps in. The list's lock is taken while a
+ * handle's lock is held, so other handles are locked only with trylock, to avoid deadlock. */
 #pragma once
 
 #include <stdatomic.h>

@@ -24,7 +24,7 @@ class Area:
     def __init__(self, output: bytearray) -> None:
         self.memory: Optional[mmap.mmap] = None
         self.is_requested = False
-        self.descriptors: list[int] = []  # The link stores here what the node has passed.
+        self.descriptors: list[int] = []  # File descriptors received from the node.
         self.used_bytes = 0
         self._frames: list[tuple[int, int]] = []  # The offset and size of each frame in the ring.
         self._output = output

@@ -51,7 +51,8 @@ class Queue:
         self.turn = 0
         self.receive = 0  # The number of the call in which its latest turn began.
         self.pace = Pace(window_bytes)
-        self.is_stopped = False  # Its barrier is in `rest`, or has been returned.
+        # The sender's barrier has been moved to `rest` or returned to the program.
+        self.is_stopped = False
         self.was_resumed = False  # The sender has taken part in an earlier alignment.
 
     @property
@@ -75,7 +76,7 @@ class Inbox:
     def __init__(self, align: bool, watch: bool, pace: bool) -> None:
         self.aligns, self.watches, self.paces = align, watch, pace
         self.has_options = align or watch or pace
-        self.first_window_bytes = 0  # The pace of a new sender.
+        self.first_window_bytes = 0  # The initial pacing window of a sender.
         self.receives = 0  # Counts the calls that receive, unless they only take from `rest`.
         self._is_idle = True  # The latest such call has found no message.
         self._work_began_at: Optional[float] = None
@@ -88,7 +89,7 @@ class Inbox:
         self.queued_bytes = 0
         self.queued_notices = 0
         self.owes_credit = False  # A queue may have earned credit.
-        self.alerts = 0  # Counts the arrivals that can matter to a call that does not receive.
+        self.alerts = 0  # Counts the arrivals that should wake a blocked list, send or flush call.
         self.was_starved = False  # A receive has found no message since the latest periodic report.
         self.alignments = 0, 0.0  # The number of completed alignments, and their total seconds.
         self._alignment_began_at: Optional[float] = None
@@ -145,7 +146,8 @@ class Inbox:
             self._work_began_at = now if is_record else None
 
     def count_work(self, now: float) -> None:
-        """Begins a receive, which may complete a period of the pace."""
+        """Adds the time worked since the previous receive, and ends the pacing period if it is
+        complete. Called at the start of a receive."""
         self.receives += 1
         began_at, self._work_began_at = self._work_began_at, None
         if began_at is not None:
@@ -168,7 +170,7 @@ class Inbox:
             if queue.holds_sender and (renews_paused or not self.is_paused(queue)):
                 queue.pace.limit = 0
 
-    # --- arrivals, which return the changes for the step that consumes their cause ---
+    # --- arrivals: the caller applies the returned changes as it consumes the input ---
 
     def _queue_of(self, node: int) -> Queue:
         return self.queues.get(node) or self.queues.setdefault(
@@ -213,7 +215,8 @@ class Inbox:
         return [assigning(self, "_batch", batch), assigning(self, "rest", iter(batch))]
 
     def _plan_turn(self, queue: Queue, chunk: Chunk) -> tuple[int, int]:
-        """Returns the most messages in the turn, and how much of the chunk is taken after it."""
+        """Returns the maximum number of messages in the turn, and how many bytes of the chunk will
+        have been consumed when the turn ends."""
         if not self.has_options:
             return len(chunk.messages), chunk.size
         if not (self.paces and chunk.size):
@@ -297,7 +300,7 @@ class Inbox:
         return 1 if self.aligns and self._batch[-left].kind != "record" else left
 
     def is_paused(self, queue: Queue) -> bool:
-        """A pause begins only when the program has the barrier."""
+        """True if the queue is stopped at a barrier that the program has already received."""
         return queue.is_stopped and not (length_hint(self.rest) > 0
                                          and self._batch[-1][:2] == ("barrier", queue.node))
 

@@ -4,7 +4,7 @@ keeps the two versions equal."""
 from __future__ import annotations
 
 PERIOD_MS = 200
-START_BYTES = 16 << 10  # All senders share this at first.
+START_BYTES = 16 << 10  # The initial pacing window, divided equally among the peers.
 
 _WINDOW_MAX_BYTES = 64 << 20
 

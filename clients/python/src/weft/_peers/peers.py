@@ -28,7 +28,8 @@ from .siblings import owner_for_thread
 from .steps import PeerSteps
 from .waits import Call, Caller, Kind, Waits
 
-# A receive takes the shortcut for this long. A second thread may be noticed this late.
+# How long a receive waits in `await_briefly` before it uses the general path. It may take this long
+# to notice that a second thread has begun to use the handle.
 BRIEF_S = 0.05
 
 
@@ -77,7 +78,7 @@ class Peers:
         self._steps = PeerSteps(self, path, core)
         self._threads: set[int] = set()  # The threads that have used the handle.
         self._thread = _Thread(self._threads)
-        self._sleepers: builtins.list[_Sleeper] = []  # No call is using these.
+        self._sleepers: builtins.list[_Sleeper] = []  # Idle sleepers, kept for reuse.
         try:
             self._run(self._call("list", open_timeout), self._steps.open())
         except BaseException:
@@ -230,7 +231,8 @@ class Peers:
             if error is not None:
                 self._steps.abort(error)
             elif not (self._steps.is_closed or self._steps.is_inherited):
-                self._thread.caller.known_losses = None  # Any thread may have handled a loss.
+                # Do not raise again for a loss that was already reported to any thread.
+                self._thread.caller.known_losses = None
                 self.flush()
         finally:
             self.close()

@@ -37,13 +37,13 @@ from .pace import START_BYTES
 
 ABSENT_S = 3  # How long sends wait for an absent peer in each outage.
 CONNECT_S = 30  # How long sends wait for a live peer that does not answer.
-PACE_S = 2  # How long sends wait for a pace that is not renewed.
+PACE_S = 2  # How long sends wait at a pacing limit before it expires, unless it is renewed.
 LAPSE_EXTRA_BYTES = 512 << 10  # The buffer of a stream grows by this much when its pace lapses.
 UNUSED_S = 5  # A stream stops waiting for its peer when no send has tried for this long.
-OUTAGE_MEMORY_S = 600  # Its outage is forgotten after this time.
+OUTAGE_MEMORY_S = 600  # How long the outage of an unused stream is remembered.
 STREAMS_MAX = 4096  # A handle that knows this many peers forgets one whose stream has ended.
 DEPARTED_MAX = 256  # The number of departures that are remembered.
-NOTICES_MAX = 1 << 17  # Notices need no credit, so reading stops when this many are queued.
+NOTICES_MAX = 1 << 17  # Credit does not limit notices, so reading stops when this many are queued.
 
 _REFUSALS: dict[Optional[int], type[PeerError]] = {wire.SHUTTING_DOWN: NodeStoppingError,
                                                    wire.LIMIT: PeerError}
@@ -70,7 +70,7 @@ class PeerStream(SourceStream):
         super().__init__(stage, None, 1, None, None, f"\0{node}:peer")
         self.node = node
         self.area = Area(self.output)
-        self.may_share = False  # The node knows shared memory.
+        self.may_share = False  # The node supports shared memory.
         self.unwritten_bytes = 0  # The size of the frames that were closed since the latest write.
         # See struct peer_link_pace in peer_link.h.
         self.accepted_bytes, self.pace_limit, self.lapse_at = 0, _NO_LIMIT, math.inf
@@ -81,11 +81,13 @@ class PeerStream(SourceStream):
         self.is_settled = False  # The handle has dealt with the end of this stream.
         self.is_delivered = False  # See PEER_LINK_DELIVERED in peer_link.h.
         self.refusal = ""  # Why the stream could not start, until a send has reported that.
-        # The barriers that were sent to the peer, less the times that the program has resumed it.
+        # The number of barriers sent to the peer, minus the number of times that the program has
+        # resumed that peer.
         self.open_barriers: int = 0 if previous is None else previous.open_barriers
         self.used_at = now  # When a send last took the slow path.
         self.written_at = -math.inf  # When records were last written.
-        # Records that must follow the waiting calls up to a number, with that number.
+        # Pairs of (call number, record). Each record is held back until the waiting calls up to
+        # that number have had their turn.
         self._deferred: deque[tuple[int, bytes]] = deque()
         self._deferred_bytes = 0
         self._now = now
@@ -97,7 +99,8 @@ class PeerStream(SourceStream):
 
     @property
     def has_receiver(self) -> bool:
-        """False while the peer is awaited, and once a peer that stops has the whole stream."""
+        """True if the stream is attached, unless the peer is stopping and has already received all
+        of it."""
         return self.is_attached and not self.is_delivered
 
     @property
@@ -106,7 +109,8 @@ class PeerStream(SourceStream):
 
     @property
     def leaves_gap(self) -> bool:
-        """Even acknowledged messages are lost if their receiver exits without reading its inbox."""
+        """True if the next stream must begin with LOST. Even acknowledged messages are lost if the
+        receiver exits without reading its inbox."""
         if self.count == 0:
             return self.follows_gap
         is_clean = self._reason_code == wire.PEER_CLOSED and self.acknowledged() == self.count
@@ -156,15 +160,18 @@ class PeerStream(SourceStream):
             self._absent_until = min(self._absent_until, now + ABSENT_S)
 
     def note_sign_of_life(self, now: float) -> None:
-        """The first request of a restarted peer can overtake the gossip about its sink. Sends
-        therefore wait once more, so that the reply does not fail."""
-        if self.is_over and not self.refusal:  # No source is attached whose start ends the outage.
+        """Notes that the peer is alive. A restarted peer's first request can arrive before gossip
+        has announced its sink, so sends get one more waiting period. Otherwise the reply would
+        fail."""
+        # No stream is being opened, so nothing else would end the outage.
+        if self.is_over and not self.refusal:
             self._absent_until, self._is_renewed = math.inf, False
         if now >= self._absent_until and not self._is_renewed:
             self._absent_until, self._is_renewed = now + ABSENT_S, True
 
     def add_message(self, body: Buffer, is_last: bool = False) -> None:
-        """Copies the message. `is_last` says that no other will join its frame."""
+        """Copies the message into the stream. `is_last` means that no further message will be added
+        to the same frame."""
         if len(body) > self.record_bytes:
             raise ValueError(f"the record has {len(body):,} bytes, but shuffle.max_frame and "
                              f"shuffle.memory_budget of the nodes allow only {self.record_bytes:,}")
@@ -209,8 +216,9 @@ class PeerStream(SourceStream):
         self._packed_bytes, self.is_collecting = 0, False
 
     def defer(self, call_number: int, body: Buffer) -> bool:
-        """Accepts a record that must follow the waiting calls. If its caller had to wait too, busy
-        callers would take turns after every record. Returns False if the record does not fit."""
+        """Buffers a record to be sent after the calls that are already waiting, so that its caller
+        need not block. Otherwise busy callers would switch after every record. Returns False if the
+        record does not fit."""
         size = (self._deferred_bytes if self._deferred else 0) + wire.LENGTH_BYTES + len(body)
         if size > wire.FRAME_BYTES:
             return False
@@ -240,7 +248,8 @@ class PeerStream(SourceStream):
             self.handle_input()
         if not is_open and not self.is_over:
             self.fail("the local node closed the connection")
-        # An id that has stayed unknown is only an outage, because that member may still join.
+        # Treat an unknown node id as an outage rather than a refusal, because the node may still
+        # join.
         if not self.is_attached and self._reason_code != wire.NO_SUCH_NODE:
             self.refusal = self.reason
 
@@ -299,7 +308,8 @@ class PeerCore(Stream):
         self.losses: dict[int, tuple[int, str]] = {}  # The number and reason of a peer's last loss.
         self.is_leaving = False
         self._has_all_messages = False  # The peer or its node stops, and all senders have finished.
-        self._progress: Optional[bytes] = None  # The latest PROGRESS, once the node has invited it.
+        # The latest PROGRESS payload, or None until the node asks for reports.
+        self._progress: Optional[bytes] = None
         self._peer_list: Optional[list[tuple[int, ...]]] = None  # Release 0.9 sends no ROSTER.
         self._sender, self._has_envelopes, self._incarnation = 0, False, 0
         self._granted = -1, False  # The records and the flag for leaving in the latest GRANT.
@@ -405,12 +415,14 @@ class PeerCore(Stream):
                 assigning(self, "_settled_bytes", settled_bytes))
 
     def sweep(self, now: float) -> list[PeerStream]:
-        """Frees what is left of peers that have gone. Returns the streams that wait in vain."""
+        """Frees the queues and streams of departed peers. Returns the unused streams that are still
+        waiting to attach, which the caller must close."""
         for node in sorted(self.inbox.queues.keys() - self.peers):
             queue = self.inbox.queues[node]
             if not (queue.chunks or queue.is_stopped):
                 if queue.received_bytes:
-                    self._send_credit(queue, queue.received_bytes)  # This closes its account.
+                    # This makes the node delete its account for the sender.
+                    self._send_credit(queue, queue.received_bytes)
                 del self.inbox.queues[node]
         unused = [self.streams[node] for node in self.streams.keys() - self.peers
                   if now >= self.streams[node].used_at + UNUSED_S]
@@ -459,7 +471,8 @@ class PeerCore(Stream):
         inbox = self.inbox
         if self._granted != (inbox.received[0], self.is_leaving):
             self._send_grant(0)
-        # A peer that stops lends to everyone, so that its senders can finish without waiting.
+        # A peer that is stopping also credits unread messages, so that its senders can finish
+        # without waiting for its program.
         if self.is_stopping and not inbox.is_full:
             for queue in inbox.queues.values():
                 self.lend(queue)
@@ -595,7 +608,8 @@ class PeerCore(Stream):
             self._note_sign_of_life(node, now)
 
     def _is_older_node(self, state: int) -> bool:
-        """The handle's ATTACH is valid, so a node that calls it invalid does not know peers."""
+        """True if the node's release predates peers. The handle's ATTACH is known to be valid, so
+        only such a node would reject it as invalid."""
         if state == wire.REFUSED:
             return self._reason_code in (None, wire.INVALID)
         return state == wire.ATTACHED and self.id == 0

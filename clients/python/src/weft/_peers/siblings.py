@@ -1,5 +1,5 @@
-"""The handles of a process, among which a sleeping call finds the others of its thread or task.
-clients/c/peers/siblings_posix.h explains whom a handle belongs to."""
+"""The registry of a process's handles. A blocked call uses it to find the other handles that belong
+to its thread or task. clients/c/peers/posix/siblings_posix.h defines that ownership."""
 
 from __future__ import annotations
 
@@ -37,7 +37,8 @@ def owner_for_task(task: object) -> Owner:
 
 
 class Sibling:
-    """One handle's entry. `visit` is told whether the handle's records may be being forwarded."""
+    """One handle's entry in the registry. The argument to `visit` is True if the blocked call could
+    be forwarding records received from this handle."""
 
     def __init__(self, stage: str, visit: Callable[[bool], None]) -> None:
         self.stage = stage
@@ -55,7 +56,8 @@ class Sibling:
             self.owner = owner
 
     def visit_others(self, owner: Owner, is_send: bool, now: float) -> float:
-        """Returns when the call should wake up to do this again."""
+        """Serves the owner's handles in other stages, and returns when the blocked call should wake
+        up to serve them again."""
         if len(_visits) < 2:
             return math.inf
         if now < owner.visit_at:

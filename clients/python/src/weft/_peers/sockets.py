@@ -60,7 +60,9 @@ class PeerSockets:
             if isinstance(stream, PeerStream):
                 stream.release()
                 if stream.count == 0:
-                    stream.end()  # It may have started after its send gave up, and is no loss.
+                    # The stream may have opened after its send gave up. End it cleanly, so that it
+                    # is not reported as lost.
+                    stream.end()
             self.write(stream)
             self._drop(stream)
         self._on_change = lambda _: None  # A cycle of references would keep the epoll set open.
@@ -131,7 +133,8 @@ class PeerSockets:
         now = time.monotonic()
         self.report_at = min(self.report_at, now + REPORT_S)
         if now >= self.report_at:
-            # The program takes the messages of a turn without a call that would wake the thread.
+            # Taking messages from `inbox.rest` does not wake this thread, so schedule another
+            # report while any remain.
             self.report_at = now + REPORT_S if self._core.inbox.is_in_turn else math.inf
             self.report_progress()
         self.is_thread_due = False

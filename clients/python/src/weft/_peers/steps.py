@@ -91,7 +91,8 @@ class PeerSteps:
             raise WeftError("the handle is closed")
 
     def _tend(self) -> select.poll:
-        """A call that has timed out is usually repeated, so its wait lasts until a report."""
+        """Does the background thread's work. A call that times out is usually retried, so its wait
+        status is cleared only after a progress report."""
         is_report_due = time.monotonic() >= self._sockets.report_at
         poll = self._sockets.tend()
         if is_report_due:
@@ -191,7 +192,8 @@ class PeerSteps:
     # --- running a call ---
 
     def begin(self, call: Call) -> None:
-        """Gives the call its place among the others, which its first step would otherwise do."""
+        """Registers the call now instead of at its first step, which fixes its order relative to
+        other calls."""
         self._locked(self._begin, call)
 
     def _begin(self, call: Call) -> None:
@@ -230,10 +232,13 @@ class PeerSteps:
         if not call.number:
             self._begin(call)
         waits.note_overlap(call)
-        # The sockets are read only if necessary, because a node of release 0.9 knows no credit.
+        # Read the sockets only if necessary. A node of release 0.9 has no per-sender flow control,
+        # so each read could grow the inbox.
         if (wait := next(call.waits, None)) and not call.is_queued:
             self._sockets.advance()
-            waits.sleeping.add(call)  # The attempt itself may consume an event that concerns it.
+            # Register first, because the attempt may itself read an event that should wake this
+            # call.
+            waits.sleeping.add(call)
             wait = next(call.waits, None)
         now = time.monotonic()
         if wait and call.kind != "receive" and not call.is_queued:
@@ -337,7 +342,8 @@ class PeerSteps:
         return is_added
 
     def send_at_once(self, caller: Caller, node: int, body: Buffer) -> bool:
-        """Sends a record in a stream that is running, has room, and has no line."""
+        """Sends a record if its stream is running, has room, and has no sends waiting. Otherwise
+        returns False."""
         if caller.known_losses is None:
             caller.known_losses = self._reported_losses
         return self._locked(self._send_at_once, (node, body))
@@ -361,8 +367,8 @@ class PeerSteps:
         return True
 
     def _add(self, stream: PeerStream, body: Buffer, is_barrier: bool) -> None:
-        """The handle's thread cannot run while the program computes with the interpreter's lock, so
-        the first record on an idle stream does not wait for it."""
+        """Adds a message to the stream. The first record on an idle stream is written immediately,
+        because the background thread cannot run while the program holds the GIL."""
         now = stream.used_at
         is_urgent = is_barrier or stream.written_at < max(now - LINGER_S, self._slept_at)
         self._sockets.write_at_next_call(stream)
@@ -378,13 +384,17 @@ class PeerSteps:
     def _find_obstacle(self, node: int) -> str:
         core = self.core
         if node in core.departed:
-            self._sockets.advance(READS_MAX)  # A program that only sends must notice a return.
+            # Read the latest list, so that a program that only sends notices when the peer comes
+            # back.
+            self._sockets.advance(READS_MAX)
         if core.is_node_stopping:
             return "the local node is shutting down"
         if node in core.departed or (node == core.id and core.is_leaving):
             return "that peer has left or was lost"
         if stream := core.streams.get(node):
-            self._sockets.serve(stream)  # An idle stream may have ended, and the message vanish.
+            # Check whether the stream ended while it was idle, since a message added to it would be
+            # lost.
+            self._sockets.serve(stream)
             refusal, stream.refusal = stream.refusal, ""
             return refusal
         return ""
@@ -490,7 +500,8 @@ class PeerSteps:
     # --- receiving ---
 
     def _take(self, fill: Callable[[], int]) -> int:
-        """Moves messages to the inbox's `rest`, and returns their credit."""
+        """Moves messages to `inbox.rest`, sends any credit that is due, and returns the result of
+        `fill`."""
         if self.inbox.queued_bytes >= INBOX_BYTES or not self.core.may_read:
             self._sockets.write_soon(self.core)  # This resumes reading once there is room.
         count = fill()
@@ -502,7 +513,8 @@ class PeerSteps:
         return count
 
     def fill(self, caller: Caller) -> bool:
-        """Begins a receive. Returns False if it needs `receive`, because no message is queued."""
+        """Begins a receive. Returns False if no message is queued, in which case the caller must
+        wait with `receive`."""
         return self._locked(self._fill, caller)
 
     def _begin_receive(self, caller: Caller, now: float) -> None:
@@ -515,8 +527,8 @@ class PeerSteps:
         self._begin_receive(caller, now)
         self.fresh_until = now + SERVE_S
         has_work = inbox.queued_bytes or inbox.changes or inbox.owes_credit or inbox.is_in_turn
-        # Other senders and the notices must not wait for a backlog. Without a backlog, the receive
-        # is about to serve the sockets anyway.
+        # Serve the sockets regularly during a backlog, so that notices and other senders' messages
+        # are not stuck behind it. Without a backlog, the receive is about to serve them anyway.
         if now >= self._sockets.served_at + (SERVE_S if has_work else SWEEP_S) and core.has_credit:
             self._sockets.advance(READS_MAX)
         elif not (has_work or core.is_over or core.is_stopping):

@@ -32,7 +32,7 @@ class Caller:
 
     known_losses: Optional[int] = None
     has_receiver = False
-    call: Optional[Call] = None  # Its send or flush that has not been ended.
+    call: Optional[Call] = None  # The caller's send or flush in progress, if any.
 
     def __init__(self, owner: Owner) -> None:
         self.owner = owner
@@ -66,9 +66,10 @@ class PeerWaits:
         self.last_number = 0
         self._receiving: set[Call] = set()
         self._receiver: Optional[Caller] = None
-        self.ignores_pace = False  # This lasts until the program next receives.
+        # If set, sends ignore pacing limits until the program next receives.
+        self.ignores_pace = False
         self._moved = 0, 0.0  # The bytes that were written and taken, and when that last changed.
-        self._visited_bytes = 0  # The part of the inbox that `visit` has let in.
+        self._visited_bytes = 0  # The bytes in the inbox that were read by `visit`.
         self._alerts = 0
         self._ignored_bytes = self._earlier_surplus = 0
         self._blocked_at: Optional[float] = None
@@ -159,7 +160,8 @@ class PeerWaits:
         self.core.inbox.count_work(now)
 
     def note_overlap(self, call: Call) -> None:
-        """Callers that merely take turns with the handle do not receive for each other."""
+        """Records whether another caller receives concurrently with this call. One that receives
+        only between this caller's calls does not count."""
         if self._receiver is call.caller:
             call.caller.has_receiver = False
         elif self._receiving or self.core.inbox.receives != call.earlier_receives:
