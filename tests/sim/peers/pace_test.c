@@ -236,7 +236,7 @@ STORY(wait_for_a_pace_names_the_slow_peer)
     start_senders(2);
     pass_time(10000);
     assert_in_range(programs[2].sent - consumer->records, 1, 1000);
-    expect_answer(w, 3, pipeline, 0, "the peer on node 1 is slow");
+    expect_answer(w, 3, pipeline, 0, "the peer on node 1 (loom) is slow");
 }
 
 /* --- cycles --- */
