@@ -50,7 +50,7 @@ static bool is_ignored(int number)
     return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
 }
 
-/* A terminal that does not deliver lines belongs to a pager or to the prompt of a shell, whose modes
+/* A terminal that does not deliver lines belongs to a pager or to a shell prompt, whose modes
  * must not outlast them. */
 static void save_terminal(struct programs *p)
 {

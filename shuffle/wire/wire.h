@@ -141,7 +141,7 @@ enum {
     SHUFFLE_FLAG_COMMIT = 8, /* the mark comes from an exactly-once source */
     /* The mark also stands for the sink's unmarked streams on this link, which have no new record. */
     SHUFFLE_FLAG_SHARED = 16,
-    /* With DRAIN, to a peer that is stopping: send DONE only when its program has read everything. */
+    /* With DRAIN, to a stopping peer: send DONE only when its program has read everything. */
     SHUFFLE_FLAG_RECEIPT = 32,
 };
 

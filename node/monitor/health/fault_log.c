@@ -177,7 +177,7 @@ static void log_wait_end(struct node *n, const struct stage_reason *wait)
             (const char *)wait->stage.data, format_ms(n->now_ms - wait->since_ms, took));
 }
 
-/* A stall is logged once, and again if it turns out that only a change of the program can end it. */
+/* A stall is logged once, and again if only a change to the program can end it. */
 static bool is_news(const struct node *n, const struct stage_reason *wait)
 {
     const struct stage_reason *logged = stage_reasons_find(&n->waits.logged, wait->stage);
