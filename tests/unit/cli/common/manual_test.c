@@ -1,5 +1,5 @@
-/* The manual page contains every command, flag and counter. Its settings are generated
- * from their table. */
+/* The man page contains every command and flag, and docs/reference/counters.md every counter. The
+ * settings are generated from their table. */
 #include "base/macros.h"
 #include "cli/common/cli.h"
 #include "gossip/wire/counters.h"
@@ -11,16 +11,22 @@ struct manual {
 };
 
 /* Tests run in the root of the repository. */
-static int read_manual(void **state)
+static void read_page(struct manual *manual, const char *path)
 {
-    static struct manual manual;
-    FILE *file = fopen("docs/weft.1.in", "rb");
+    FILE *file = fopen(path, "rb");
     size_t size;
 
     assert_non_null(file);
-    size = fread(manual.text, 1, sizeof(manual.text) - 1, file);
+    size = fread(manual->text, 1, sizeof(manual->text) - 1, file);
     assert_int_equal(fclose(file), 0);
-    manual.text[size] = '\0';
+    manual->text[size] = '\0';
+}
+
+static int read_manual(void **state)
+{
+    static struct manual manual;
+
+    read_page(&manual, "docs/weft.1.in");
     *state = &manual;
     return 0;
 }
@@ -55,18 +61,20 @@ TEST(every_counter_is_in_the_manual)
 {
     static const char *const others[] = {
             "truncated", "udp_receive", "udp_refused", "udp_send", "udp_full", "accept"};
+    static struct manual counters;
 
+    read_page(&counters, "docs/reference/counters.md");
     for (size_t i = 0; i < COUNT_OF(others); i++) {
-        expect(*state, "\n.It Ic ", others[i], "\n");
+        expect(&counters, "\n- `", others[i], "`: ");
     }
     for (int why = GOSSIP_DROP_NONE + 1; why < GOSSIP_DROP_COUNT; why++) {
-        expect(*state, "\n.It Ic ", gossip_drop_name((enum gossip_drop)why), "\n");
+        expect(&counters, "\n- `", gossip_drop_name((enum gossip_drop)why), "`: ");
     }
     for (int why = 0; why < GOSSIP_REFUSED_COUNT; why++) {
-        expect(*state, "\n.It Ic ", gossip_refusal_name((enum gossip_refusal)why), "\n");
+        expect(&counters, "\n- `", gossip_refusal_name((enum gossip_refusal)why), "`: ");
     }
     for (int why = 0; why < SHUFFLE_DROP_COUNT; why++) {
-        expect(*state, "\n.It Ic ", shuffle_drop_name((enum shuffle_drop)why), "\n");
+        expect(&counters, "\n- `", shuffle_drop_name((enum shuffle_drop)why), "`: ");
     }
 }
 
