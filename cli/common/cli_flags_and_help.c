@@ -31,7 +31,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
         "read settings from FILE (default: $WEFT_CONFIG, or /etc/weft/weft.ini if it exists)"},
     [CLI_SET] = {'s', "set", "SECTION.KEY=VALUE", CLI_TEXT, 0, 0, "override one setting; may be repeated"},
     [CLI_SOCKET] = {'S', "socket", "PATH", CLI_TEXT, 0, 0,
-        "path of the node's local socket (default: $WEFT_NODE_SOCKET, or the setting node.socket)"},
+        "path of the node's local socket (default, except in weft dev: $WEFT_NODE_SOCKET, or the "
+        "setting node.socket)"},
     [CLI_OUTPUT] = {'o', "output", "text|json", CLI_FORMAT, 0, 0, "output format (default: text)"},
     [CLI_TIMEOUT] = {0, "timeout", "DURATION", CLI_DURATION, 0, 0, "how long to wait, such as 250ms, 5s or 10m"},
     [CLI_QUIET] = {'q', "quiet", NULL, CLI_NOTHING, 0, 0, "hide progress and notices, but not warnings"},
@@ -143,7 +144,8 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
         "another DIR and -S PATH; node 1 then uses the socket PATH, and node 2 uses PATH.2.\n\n"
         "With a PROGRAM, the command runs one copy of it beside each node, and stops the cluster "
         "when all copies have exited. WEFT_GROUP_SIZE is set to their number. If a copy fails, the "
-        "command stops the others, reports each failure and exits with the code of the first.",
+        "command stops the others, reports each failure and exits with the code of the first. "
+        "Only the copy at node 1 receives the standard input.",
         "weft dev --nodes 5"},
     [CLI_RUN] = {"run", "[FLAG…] [-- PROGRAM [ARGUMENT…]]", 0, MANY, CLI_NO_TIMEOUT, 0,
         "run one node in the foreground",

@@ -67,6 +67,15 @@ def inline(words: list[str]) -> str:
     return markup + text + markup
 
 
+def table_row(words: list[str]) -> str:
+    """Returns a row of a table whose cells are plain text. A row in bold is the table's heading."""
+    cells = " ".join(word for word in words if word != "Sy").split(" Ta ")
+    row = f"\n| {' | '.join(cells)} |"
+    if words[0] == "Sy":
+        row += "\n|" + "---|" * len(cells)
+    return row
+
+
 def section(title: str, heading: str = "##") -> str:
     """Returns a section of the man page without its title. Each command gets a heading."""
     source = (ROOT / "docs/weft.1.in").read_text(encoding="utf-8")
@@ -88,6 +97,8 @@ def section(title: str, heading: str = "##") -> str:
         elif macro == "El":
             indents.pop()
             text += "\n\n" + indents[-1]
+        elif macro == "It" and "Ta" in words:
+            text += table_row(words)
         elif macro == "It" and words[0] == "Cm" and len(indents) == 2:
             name = re.split(r" [^a-z]", expand(words))[0]
             text += f"\n\n### weft {name}\n\n    weft {expand(words)}\n\n"
