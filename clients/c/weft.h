@@ -37,7 +37,8 @@
  * needs no timers.
  *
  * Threads. An object is used by one thread at a time, except for peers and shared sources.
- * The library has no global state, prints nothing, handles no signals, and never raises SIGPIPE. A
+ * The library prints nothing, handles no signals, and never raises SIGPIPE. It keeps a global list
+ * of the handles of peers, so that a waiting call can receive for its thread's other handles. A
  * source without an event loop starts a thread that sends the records which the program does not
  * flush. Peers and batches also use a thread.
  *
@@ -93,7 +94,7 @@ struct weft_poll {
  * So that peers can send to each other before they receive, a call that waits accepts more, into an
  * inbox of 64 MiB. If the inbox is full and nothing moves for ten seconds, the call returns
  * WEFT_AGAIN even without a timeout. A call that sleeps also receives, more slowly, for the handles
- * that its thread has in other stages.
+ * that its thread has in other stages, whose inboxes can then reach 128 MiB.
  *
  * An error concerns one call, and leaves the handle usable. A handle fails for good only if its own
  * node refuses it or stops, and weft_peers_recv and weft_peers_drain then return WEFT_ERROR. After
@@ -106,8 +107,9 @@ struct weft_poll {
  *     ENOMEM      The process or the local node lacks memory or another resource.
  *
  * Any threads may call these functions at the same time, but only one of them may receive. Sends
- * that wait for the same peer proceed in the order of their calls. A signal does not interrupt a
- * call, and its handler must not make one. */
+ * that wait for the same peer proceed in the order of their calls. Neither a signal nor another
+ * call interrupts a call, so a thread that must be able to stop needs a timeout. A signal handler
+ * must not make a call. */
 struct weft_peers;
 
 /* The program chooses all three numbers, which Weft only delivers. */
@@ -128,7 +130,8 @@ enum weft_message_kind {
 
 enum weft_peers_option {
     /* Returning a barrier pauses its sender until weft_peers_resume. Send your own barrier, receive
-     * until you have all barriers, take the snapshot, resume, and only then send again. */
+     * until you have all barriers, take the snapshot, and resume. You may keep sending after your
+     * barrier, and those records belong to the next snapshot. */
     WEFT_PEERS_ALIGN = 1,
     /* JOINED and LEFT report each change of the list, beginning with the peers that are present.
      * They overtake all other messages. After LEFT, a send to that peer fails at once. */
@@ -201,7 +204,10 @@ void weft_peers_resume(struct weft_peers *peers, uint64_t node);
 /* Removes this peer from the list, and asks its senders to finish. Does not wait for them, and the
  * program can still send to others. Then receive until WEFT_END, flush, and close: every send that
  * has succeeded is received, and nobody gets LOST or RESET. Receiving fails with EINVAL while only
- * paused senders have messages left. The nodes must be of release 0.10 or later. */
+ * paused senders have messages left. The nodes must be of release 0.10 or later.
+ *
+ * A peer that has left gets no replies and cannot send to itself, so first finish your own requests
+ * and your round. */
 int weft_peers_leave(struct weft_peers *peers);
 
 /* Waits until all messages that were sent before this call have reached their receivers' handles.
@@ -227,7 +233,9 @@ void weft_peers_copy_error(struct weft_peers *peers, char *text, size_t size);
 void weft_peers_set_timeout(struct weft_peers *peers, int timeout_ms);
 
 /* For event loops. The result is always the same. Whenever the descriptor is readable, first call
- * weft_peers_drain, and then repeat the calls that have returned WEFT_AGAIN. */
+ * weft_peers_drain, and then repeat the calls that have returned WEFT_AGAIN. A relay must neither
+ * poll nor drain this handle while its next stage has no room, or it will accumulate records
+ * without limit. */
 struct weft_poll weft_peers_poll(struct weft_peers *peers);
 
 /* --- sources --- */
