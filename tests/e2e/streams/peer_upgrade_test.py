@@ -1,0 +1,102 @@
+"""Upgrades and rolls back a cluster with running peers, as in docs/operate/upgrading.md."""
+
+import collections
+import json
+import subprocess
+import sys
+
+from support.cluster import LIMIT_S, WEFT, ClusterTest, agree
+from support.programs import FAST
+from support.released import V0_10, released_python, released_weft
+
+# The peer sends to all peers until SIGTERM, and fails on LOST or RESET. A record identifies the
+# sending process and the receiving node. The output counts the sent and the received records.
+PEER = f"""
+import collections, contextlib, json, os, signal, time, weft
+
+sent, received = collections.Counter(), collections.Counter()
+present, heard, signals = set(), set(), []
+signal.signal(signal.SIGTERM, lambda number, _: signals.append(number))
+
+def handle(message):
+    if message.kind == "joined":
+        present.add(message.sender)
+    elif message.kind == "left":
+        present.remove(message.sender)
+    else:
+        assert message.kind == "record", message
+        received[message.record.decode()] += 1
+        heard.add(message.sender)
+
+def exchange():
+    for node in present:
+        record = str((os.getpid(), node))
+        with contextlib.suppress(weft.AbsentPeerError):
+            peers.send_to(node, record)
+            sent[record] += 1
+    time.sleep(0.005)
+    for message in peers.drain():
+        handle(message)
+
+with weft.connect().peers("mesh", {LIMIT_S}, watch=True) as peers:
+    deadline = time.monotonic() + {LIMIT_S}
+    while len(heard) < 3 or len(sent) < 3:
+        assert time.monotonic() < deadline, (heard, sent)
+        exchange()
+    print(weft.__file__, flush=True)
+    while not signals:
+        exchange()
+    peers.send_to(peers.id, "unread at the leave")
+    sent["unread at the leave"] += 1
+    peers.leave()
+    for message in peers:
+        handle(message)
+print(json.dumps([sent, received]))
+"""
+
+
+class RunningPeers(ClusterTest):
+    release = V0_10
+    usual_seconds = 10
+
+    def setUp(self):
+        super().setUp()
+        self.old_library = {"PYTHONPATH": released_python(self.release, self.path("older"))}
+        self.nodes, self.programs = {}, {}
+        self.sent, self.received = collections.Counter(), collections.Counter()
+
+    def start_machines(self, numbers, is_old):
+        """Starts nodes and their programs, and waits until these have heard from all peers."""
+        weft = released_weft(self.release) if is_old else WEFT
+        library = self.old_library if is_old else {}
+        for number in numbers:
+            self.nodes[number] = self.start_node(number, weft=weft, **FAST)
+        agree(list(self.nodes.values()), [1, 2, 3])
+        for number in numbers:
+            self.programs[number] = self.start_process(
+                [sys.executable, "-c", PEER],
+                {"WEFT_NODE_SOCKET": self.nodes[number].socket, **library}, stdout=subprocess.PIPE)
+        for number in numbers:
+            path = self.programs[number].stdout.readline()
+            self.assertTrue(path, "the program has failed")
+            self.assertEqual(b"/older/" in path, is_old)
+
+    def stop_program(self, number):
+        program = self.programs[number]
+        program.terminate()
+        output, _ = program.communicate(timeout=LIMIT_S)
+        self.assertEqual(program.returncode, 0)
+        sent, received = json.loads(output)
+        self.sent.update(sent)
+        self.received.update(received)
+
+    def test_upgrade_and_rollback_lose_no_message(self):
+        self.start_machines([1, 2, 3], is_old=True)
+        for is_old in False, True:
+            for number in 1, 2, 3:
+                self.stop_program(number)
+                self.assertEqual(self.nodes[number].stop(), 0)
+                self.start_machines([number], is_old)
+        for number in 1, 2, 3:
+            self.stop_program(number)
+        self.assertEqual(self.received, self.sent)
