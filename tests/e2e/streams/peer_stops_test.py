@@ -123,6 +123,25 @@ class UnreadMessages(ClusterTest, Handles):
         receiver.close()
         self.assertEqual((self.kind_at_successor(sender), sender.drain()), ("record", []))
 
+    def test_leave_is_clean_after_a_flush_even_if_exit_handlers_are_skipped(self):
+        """A child of multiprocessing exits in this way."""
+        self.nodes = self.start_nodes(2, **FAST)
+        sender = self.open(self.nodes[0], align=True)
+        receiver = self.start_peer(self.nodes[1], """
+            import time
+            peers.recv()
+            input()
+            peers.leave()
+            time.sleep(1)  # The sender's stream ends while its last record is unread.
+            peers.recv()
+            peers.flush()
+            os._exit(0)""")
+        sender.list(2)
+        sender.send_to(2, "first")
+        sender.send_to(2, "last")
+        self.assertEqual(receiver.communicate(b"\n", timeout=LIMIT_S), (b"", b""))
+        self.assertEqual((self.kind_at_successor(sender), sender.drain()), ("record", []))
+
     def test_sender_that_has_flushed_may_exit_before_its_receipt(self):
         sender, receiver = self.stop_with_unread_message(weft.Peers.leave)
         sender.close()

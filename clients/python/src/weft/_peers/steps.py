@@ -496,6 +496,8 @@ class PeerSteps:
                                     f"{next(iter(losses.values()))}", losses)
         if not self.inbox.has_unread_data():
             self._flushed_bytes = self._traffic_bytes()
+            if self.core.is_stopping:
+                self._sockets.report_progress()  # The program may skip its exit handlers.
 
     # --- receiving ---
 
