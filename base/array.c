@@ -30,3 +30,13 @@ bool array_has_u64(const uint64_t *items, size_t count, uint64_t value)
     }
     return false;
 }
+
+bool array_has_bytes(const struct bytes *items, size_t count, struct bytes value)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal(items[i], value)) {
+            return true;
+        }
+    }
+    return false;
+}

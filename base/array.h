@@ -15,6 +15,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "base/bytes.h"
+
 /* Returns the array with room for `count` + 1 items.
  *
  * The capacity is not stored: it is at least `count` rounded up to a power of two. The array must
@@ -50,3 +52,4 @@ static inline void array_remove(
 }
 
 bool array_has_u64(const uint64_t *items, size_t count, uint64_t value);
+bool array_has_bytes(const struct bytes *items, size_t count, struct bytes value);

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "commit/acceptor/messenger.h"
 #include "commit/partition_claims.h"
@@ -223,12 +224,7 @@ int commit_forget_partitions(struct commit *c, uint64_t now_ms,
 
 static bool is_given_up(const struct commit_forget *forget, uint64_t id)
 {
-    for (size_t i = 0; i < forget->count; i++) {
-        if (forget->ids[i] == id) {
-            return true;
-        }
-    }
-    return false;
+    return array_has_u64(forget->ids, forget->count, id);
 }
 
 /* Returns an absent voter, or 0 if there is none. If `named` is set, only the voters that the

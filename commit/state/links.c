@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "commit/state/participants.h"
 #include "control/compat.h"
 
@@ -77,12 +78,7 @@ void commit_set_stream_use(struct commit *c, bool is_in_use, const struct stage_
 
 static bool reports(const struct control_epochs *epochs, uint64_t id)
 {
-    for (size_t i = 0; i < epochs->unreachable_count; i++) {
-        if (epochs->unreachable[i] == id) {
-            return true;
-        }
-    }
-    return false;
+    return array_has_u64(epochs->unreachable, epochs->unreachable_count, id);
 }
 
 bool commit_links_is_reported_by(const struct commit *c, uint64_t id)

@@ -1,5 +1,6 @@
 #include "commit/state/stages.h"
 
+#include "base/array.h"
 #include "commit/state/participants.h"
 
 /* Iterates over the committing sinks of all live nodes, and then over the partitioned stages, each
@@ -69,16 +70,6 @@ static size_t count_sinks(const struct commit *c, struct bytes stage)
     return count;
 }
 
-static bool has_name(const struct bytes *names, size_t count, struct bytes name)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (bytes_equal(names[i], name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Appends stages without a placement for as long as there is room, and returns the new count.
  * `sinks` is the number of sinks of the stages that are listed already. */
 static size_t admit_new(const struct commit *c, struct bytes names[static COMMIT_STAGES_MAX],
@@ -88,7 +79,7 @@ static size_t admit_new(const struct commit *c, struct bytes names[static COMMIT
     struct bytes stage;
 
     while (count < COMMIT_STAGES_MAX && next_sink(c, &at, &stage)) {
-        if (!has_name(names, count, stage)) {
+        if (!array_has_bytes(names, count, stage)) {
             sinks += count_sinks(c, stage);
             if (sinks > COMMIT_ADMITTED_SINKS_MAX) {
                 break;
@@ -150,7 +141,7 @@ void commit_stages_add_refused(const struct commit *c, const struct bytes *admit
     struct bytes stage;
 
     while (next_sink(c, &at, &stage)) {
-        if (!has_name(admitted, admitted_count, stage)) {
+        if (!array_has_bytes(admitted, admitted_count, stage)) {
             struct shuffle_reason why;
 
             (void)shuffle_reason_set(&why, SHUFFLE_WAIT_CLUSTER, 0,

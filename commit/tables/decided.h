@@ -17,6 +17,7 @@
 #pragma once
 
 #include "base/actions.h"
+#include "base/array.h"
 #include "commit/tables/log.h"
 #include "commit/tables/partition_table.h"
 #include "commit/tables/roster.h"
@@ -151,12 +152,8 @@ static inline bool commit_skips_stage(const struct epoch_value *value, struct by
             return true;
         }
     }
-    for (size_t i = 0; i < value->only_stages_count; i++) {
-        if (bytes_equal(value->only_stages[i], stage)) {
-            return false;
-        }
-    }
-    return value->only_stages_count > 0;
+    return value->only_stages_count > 0 &&
+           !array_has_bytes(value->only_stages, value->only_stages_count, stage);
 }
 
 static inline uint64_t commit_cut_id_of(const struct epoch_value *value)

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/sort.h"
 #include "base/xmalloc.h"
 #include "shuffle/barriers/coverage.h"
@@ -142,12 +143,8 @@ static bool has_died(const struct shuffle_members *m, uint64_t id, uint64_t gene
 static bool is_unlisted(const struct shuffle_streams *st, const struct shuffle_cut_order *order,
         uint64_t node, uint64_t generation)
 {
-    for (size_t i = 0; i < order->excluded_count; i++) {
-        if (order->excluded[i] == node) {
-            return false;
-        }
-    }
-    return !shuffle_barriers_includes(st, node) && !has_died(&st->members, node, generation);
+    return !array_has_u64(order->excluded, order->excluded_count, node) &&
+           !shuffle_barriers_includes(st, node) && !has_died(&st->members, node, generation);
 }
 
 /* Returns a node that has a connected stream here although the order neither lists nor excludes it,

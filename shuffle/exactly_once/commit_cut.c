@@ -5,6 +5,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/xmalloc.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
@@ -126,12 +127,8 @@ static void list_named_sources(struct shuffle_streams *st)
 
 bool shuffle_commit_has_member(const struct shuffle_streams *st, uint64_t node)
 {
-    for (size_t i = 0; i < st->commit->members_count; i++) {
-        if (st->commit->members[i] == node) {
-            return true;
-        }
-    }
-    return node == st->options.id;
+    return array_has_u64(st->commit->members, st->commit->members_count, node) ||
+           node == st->options.id;
 }
 
 /* Replaces the list of nodes that take part in cuts with a copy of `members`. */

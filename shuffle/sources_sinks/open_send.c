@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"
@@ -182,16 +183,6 @@ static void notify_opening(struct shuffle_streams *st, struct shuffle_source *so
 
 /* ---- which placement ---- */
 
-static bool is_excluded(const struct shuffle_excluded *excluded, uint64_t node)
-{
-    for (size_t i = 0; i < excluded->count; i++) {
-        if (excluded->nodes[i] == node) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Returns the member's at-most-once sink of the stage. Its number is 0 if there is none. */
 static struct shuffle_sink_id sink_of(const struct shuffle_member_entry *entry, struct bytes stage)
 {
@@ -232,7 +223,7 @@ struct shuffle_wire_sinks shuffle_open_send_list_sinks(const struct shuffle_stre
             put_if_placeable(&w, own_sink(st, stage));
             is_own_put = true;
         }
-        if (id.number != 0 && !is_excluded(excluded, id.node)) {
+        if (id.number != 0 && !array_has_u64(excluded->nodes, excluded->count, id.node)) {
             put_if_placeable(&w, id);
         }
     }

@@ -324,16 +324,6 @@ static void load_batch(struct checkpoint *c, struct bytes after)
     }
 }
 
-static bool is_rotated(const struct control_announcement *attempt, struct bytes stage)
-{
-    for (size_t i = 0; i < attempt->rotate_count; i++) {
-        if (bytes_equal(attempt->rotate[i], stage)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Returns how many stages at the start of the batch the checkpoint has dealt with. That may be
  * fewer than all, because a Prepare and a Commit have a limited size. A stage that has no sink on
  * another node gets no placement either. If the Commit places no stage of the batch, all stages
@@ -345,8 +335,9 @@ static size_t count_handled(const struct checkpoint *c, const struct control_ann
     size_t listed = 0;
     size_t placed = 0;
 
-    while (listed < batch->count && (attempt->rotate_count < CHECKPOINT_STAGES_MAX ||
-                                            is_rotated(attempt, batch->list[listed]))) {
+    while (listed < batch->count &&
+            (attempt->rotate_count < CHECKPOINT_STAGES_MAX ||
+                    array_has_bytes(attempt->rotate, attempt->rotate_count, batch->list[listed]))) {
         listed++;
     }
     while (placed < listed && commit->placements_count > 0 &&

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/xmalloc.h"
 #include "commit/policy/voters.h"
 #include "node/core/cluster/member_view.h"
@@ -351,16 +352,6 @@ static bool begin_metric(struct writer *w, const struct row_metric *metric)
     return metric->name != NULL;
 }
 
-static bool has_stage(const struct bytes names[], size_t count, struct bytes name)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (bytes_equal(names[i], name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Writes a zero for each stage that has sinks elsewhere but no client here yet. A source may
  * start and fail between two scrapes, and Prometheus only sees an increase if the counter
  * existed before. */
@@ -376,7 +367,8 @@ static void put_unused_stages(struct writer *w, const struct node *n)
         for (size_t s = 0; s < m->sinks_count && count < SHUFFLE_STAGES_MAX; s++) {
             struct bytes name = m->sinks[s].stage;
 
-            if (shuffle_stage_find(&n->streams, name) == NULL && !has_stage(names, count, name)) {
+            if (shuffle_stage_find(&n->streams, name) == NULL &&
+                    !array_has_bytes(names, count, name)) {
                 names[count++] = name;
                 put(w, "weft_stage_lost_records_total{stage=\"%.*s\"} 0\n", (int)name.size,
                         (const char *)name.data);
