@@ -41,6 +41,15 @@ static inline struct bytes writer_copy(struct writer *w, struct bytes b)
     return bytes_of(w->data + w->size - b.size, b.size);
 }
 
+/* Like writer_copy, for structs or numbers. The caller must keep the position aligned. */
+static inline void *writer_copy_array(struct writer *w, const void *items, size_t bytes)
+{
+    void *copy = w->data + w->size;
+
+    writer_put(w, bytes_of(items, bytes));
+    return copy;
+}
+
 static inline void writer_u8(struct writer *w, uint8_t value)
 {
     writer_put(w, bytes_of(&value, 1));

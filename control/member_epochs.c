@@ -70,18 +70,10 @@ static size_t counts_texts_bytes(const struct control_stage_count *counts, size_
     return bytes;
 }
 
-static void *copy_array(struct writer *arrays, const void *items, size_t bytes)
-{
-    void *copy = arrays->data + arrays->size;
-
-    writer_put(arrays, bytes_of(items, bytes));
-    return copy;
-}
-
 static const struct control_stage_count *copy_counts(struct writer *arrays, struct writer *texts,
         const struct control_stage_count *counts, size_t count)
 {
-    struct control_stage_count *copy = copy_array(arrays, counts, count * sizeof(*counts));
+    struct control_stage_count *copy = writer_copy_array(arrays, counts, count * sizeof(*counts));
 
     for (size_t i = 0; i < count; i++) {
         copy[i].stage = writer_copy(texts, counts[i].stage);
@@ -99,13 +91,14 @@ struct control_epochs *control_epochs_copy(const struct control_epochs *epochs)
                          counts_texts_bytes(from->jobs, from->jobs_count);
     struct writer arrays = writer_of(xmalloc(arrays_bytes + texts_bytes), arrays_bytes);
     struct writer texts = writer_of(arrays.data + arrays_bytes, texts_bytes);
-    struct control_epochs *copy = copy_array(&arrays, epochs, sizeof(*epochs));
+    struct control_epochs *copy = writer_copy_array(&arrays, epochs, sizeof(*epochs));
     struct control_detours *d = &copy->detours;
 
-    copy->unreachable =
-            copy_array(&arrays, copy->unreachable, copy->unreachable_count * sizeof(uint64_t));
-    d->unanswering = copy_array(&arrays, d->unanswering, d->unanswering_count * sizeof(uint64_t));
-    d->avoided = copy_array(&arrays, d->avoided, d->avoided_count * sizeof(uint64_t));
+    copy->unreachable = writer_copy_array(
+            &arrays, copy->unreachable, copy->unreachable_count * sizeof(uint64_t));
+    d->unanswering =
+            writer_copy_array(&arrays, d->unanswering, d->unanswering_count * sizeof(uint64_t));
+    d->avoided = writer_copy_array(&arrays, d->avoided, d->avoided_count * sizeof(uint64_t));
     d->sources = copy_counts(&arrays, &texts, d->sources, d->sources_count);
     d->jobs = copy_counts(&arrays, &texts, d->jobs, d->jobs_count);
     return copy;

@@ -69,14 +69,6 @@ static size_t texts_bytes(const struct shuffle_member *member)
     return bytes;
 }
 
-static void *copy_array(struct writer *arrays, const void *items, size_t bytes)
-{
-    void *copy = arrays->data + arrays->size;
-
-    writer_put(arrays, bytes_of(items, bytes));
-    return copy;
-}
-
 /* Makes a deep copy of the facts, with all arrays and strings in a single allocation. */
 static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_member *member)
 {
@@ -84,9 +76,9 @@ static void copy_facts(struct shuffle_member_entry *entry, const struct shuffle_
     size_t placements_bytes = member->placements_count * sizeof(*member->placements);
     size_t bytes = sinks_bytes + placements_bytes + texts_bytes(member);
     struct writer w = writer_of(xmalloc(bytes + 1), bytes);
-    struct shuffle_member_sink *sinks = copy_array(&w, member->sinks, sinks_bytes);
+    struct shuffle_member_sink *sinks = writer_copy_array(&w, member->sinks, sinks_bytes);
     struct shuffle_member_placement *placements =
-            copy_array(&w, member->placements, placements_bytes);
+            writer_copy_array(&w, member->placements, placements_bytes);
     struct control_epochs *epochs = entry->facts.epochs;
 
     for (size_t i = 0; i < member->sinks_count; i++) {

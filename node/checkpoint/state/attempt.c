@@ -25,14 +25,6 @@ uint64_t checkpoint_attempt_cut_id(
 
 /* --- lists --- */
 
-static const uint64_t *put_ids(struct writer *w, const uint64_t *ids, size_t count)
-{
-    const void *at = w->data + w->size;
-
-    writer_put(w, bytes_of(ids, count * sizeof(*ids)));
-    return at;
-}
-
 static struct writer allocate_lists(const struct control_announcement *prepare)
 {
     size_t size = (2 * prepare->members_count + prepare->left_out_count) * sizeof(uint64_t) +
@@ -58,11 +50,12 @@ void checkpoint_attempt_copy(
     struct bytes *rotate;
 
     copy.asked_count = 0;
-    copy.members = put_ids(&w, prepare->members, copy.members_count);
-    copy.generations = put_ids(&w, prepare->generations, copy.members_count);
-    copy.left_out = put_ids(&w, prepare->left_out, copy.left_out_count);
-    rotate = (void *)(w.data + w.size);
-    writer_put(&w, bytes_of(prepare->rotate, copy.rotate_count * sizeof(*rotate)));
+    copy.members = writer_copy_array(&w, prepare->members, copy.members_count * sizeof(uint64_t));
+    copy.generations =
+            writer_copy_array(&w, prepare->generations, copy.members_count * sizeof(uint64_t));
+    copy.left_out =
+            writer_copy_array(&w, prepare->left_out, copy.left_out_count * sizeof(uint64_t));
+    rotate = writer_copy_array(&w, prepare->rotate, copy.rotate_count * sizeof(*rotate));
     for (size_t i = 0; i < copy.rotate_count; i++) {
         rotate[i] = writer_copy(&w, prepare->rotate[i]);
     }
