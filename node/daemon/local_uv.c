@@ -15,6 +15,7 @@
 
 #include "api/client_posix.h"
 #include "api/socket_path_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "node/core/node.h"
 #include "node/daemon/exit_watch_uv.h"
 #include "node/daemon/shared_memory_posix.h"
@@ -72,7 +73,7 @@ static void remove_dirty(struct local_uv_client *client)
 static void close_client(struct local_uv_client *client)
 {
     remove_dirty(client);
-    shared_memory_close(&client->area_fd);
+    descriptor_close(&client->area_fd);
     exit_watch_close(client->exit_watch);
     client->owner->clients[client->number] = NULL;
     uv_close((uv_handle_t *)&client->poll, on_client_closed);

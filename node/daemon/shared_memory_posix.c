@@ -9,6 +9,8 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/files/descriptor_posix.h"
+
 uint8_t *shared_memory_map(size_t bytes, int *fd)
 {
     void *memory = MAP_FAILED;
@@ -23,7 +25,7 @@ uint8_t *shared_memory_map(size_t bytes, int *fd)
         memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, *fd, 0);
     }
     if (memory == MAP_FAILED) {
-        shared_memory_close(fd);
+        descriptor_close(fd);
         return NULL;
     }
     (void)madvise(memory, bytes, MADV_DONTFORK);
@@ -63,18 +65,10 @@ ssize_t shared_memory_send(int socket, const struct msghdr *message, int *fd)
         if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
             return size;
         }
-        shared_memory_close(fd);
+        descriptor_close(fd);
         if (size >= 0) {
             return size;
         }
     }
     return sendmsg(socket, message, MSG_NOSIGNAL);
-}
-
-void shared_memory_close(int *fd)
-{
-    if (*fd >= 0) {
-        (void)close(*fd);
-        *fd = -1;
-    }
 }

@@ -14,6 +14,3 @@ void shared_memory_unmap(uint8_t *memory, size_t bytes);
 /* Works like sendmsg without SIGPIPE. Unless `*fd` is -1, the message also passes that descriptor,
  * which is then closed. If the system refuses the descriptor, the message is sent without it. */
 ssize_t shared_memory_send(int socket, const struct msghdr *message, int *fd);
-
-/* Closes the descriptor unless it is -1, and sets it to -1. */
-void shared_memory_close(int *fd);

@@ -240,9 +240,7 @@ static int sync_parent(const struct store *s, const char *dir, struct error *err
         code = error_set(err, ERR_IO, "cannot sync the parent of node.data_dir \"%s\": %s", dir,
                 strerror(errno));
     }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    descriptor_close(&fd);
     return code;
 }
 
@@ -443,9 +441,7 @@ char *store_read_file(const struct store *s, const char *name, size_t *size, str
     } else {
         text[count] = '\0';
     }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    descriptor_close(&fd);
     *size = text == NULL ? 0 : (size_t)count;
     return text;
 }
@@ -491,11 +487,7 @@ int store_write_keys(const struct store *s, const struct keyring *ring, struct e
 void store_close(struct store *s)
 {
     store_journal_close(&s->journal);
-    if (s->lock_fd >= 0) {
-        (void)close(s->lock_fd);
-    }
-    if (s->dir_fd >= 0) {
-        (void)close(s->dir_fd);
-    }
+    descriptor_close(&s->lock_fd);
+    descriptor_close(&s->dir_fd);
     *s = (struct store){.dir_fd = -1, .lock_fd = -1};
 }
