@@ -318,20 +318,6 @@ static void drop_expired(struct placement *p, uint64_t now_ms)
     }
 }
 
-static bool are_present(struct bytes packed, const struct shuffle_wire_sinks *present)
-{
-    const struct shuffle_wire_sinks sinks = {.packed = packed};
-
-    for (size_t i = 0; i < shuffle_wire_sinks_count(&sinks); i++) {
-        struct shuffle_sink_id sink = shuffle_wire_sink_at(&sinks, i);
-
-        if (!shuffle_wire_has_sink(present, &sink)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* If the stage was placed within the last second, replaces the present sinks with those of that
  * placement. Otherwise remembers the present sinks for a second. */
 static void reuse_or_remember(struct placement *p, uint64_t now_ms,
@@ -345,7 +331,8 @@ static void reuse_or_remember(struct placement *p, uint64_t now_ms,
         recent = &p->recent[i - 1];
         if (strcmp(recent->stage, query->stage) == 0 &&
                 recent->packed.size >= query->want * SHUFFLE_SINK_BYTES &&
-                are_present(recent->packed, sinks)) {
+                shuffle_wire_has_all_sinks(
+                        sinks, &(struct shuffle_wire_sinks){.packed = recent->packed})) {
             sinks->packed = recent->packed;
             return;
         }

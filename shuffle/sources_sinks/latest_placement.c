@@ -15,26 +15,13 @@ static const struct shuffle_member_placement *placement_of(
     return NULL;
 }
 
-/* True if every sink in `sinks` is also in `present`. */
-static bool are_present(
-        const struct shuffle_wire_sinks *sinks, const struct shuffle_wire_sinks *present)
-{
-    for (size_t i = 0; i < shuffle_wire_sinks_count(sinks); i++) {
-        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, i);
-
-        if (!shuffle_wire_has_sink(present, &id)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 void shuffle_latest_placement_update(const struct shuffle_wire_sinks *present,
         const struct shuffle_wire_sinks *found, struct shuffle_wire_sinks *sinks)
 {
     bool is_newer = sinks->packed.size == 0 || found->epoch > sinks->epoch;
 
-    if (is_newer && found->packed.size > 0 && (present == NULL || are_present(found, present))) {
+    if (is_newer && found->packed.size > 0 &&
+            (present == NULL || shuffle_wire_has_all_sinks(present, found))) {
         *sinks = *found;
     }
 }

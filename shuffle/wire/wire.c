@@ -146,6 +146,19 @@ bool shuffle_wire_has_sink(
     return false;
 }
 
+bool shuffle_wire_has_all_sinks(
+        const struct shuffle_wire_sinks *sinks, const struct shuffle_wire_sinks *wanted)
+{
+    for (size_t i = 0; i < shuffle_wire_sinks_count(wanted); i++) {
+        struct shuffle_sink_id id = shuffle_wire_sink_at(wanted, i);
+
+        if (!shuffle_wire_has_sink(sinks, &id)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void shuffle_wire_put_sink(struct writer *w, const struct shuffle_sink_id *sink)
 {
     writer_u64le(w, sink->node);

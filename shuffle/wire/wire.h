@@ -229,6 +229,8 @@ struct shuffle_sink_id shuffle_wire_sink_at(const struct shuffle_wire_sinks *sin
 bool shuffle_wire_is_same_sink(const struct shuffle_sink_id *a, const struct shuffle_sink_id *b);
 bool shuffle_wire_has_sink(
         const struct shuffle_wire_sinks *sinks, const struct shuffle_sink_id *sink);
+bool shuffle_wire_has_all_sinks(
+        const struct shuffle_wire_sinks *sinks, const struct shuffle_wire_sinks *wanted);
 void shuffle_wire_put_sink(struct writer *w, const struct shuffle_sink_id *sink);
 
 struct shuffle_wire_open {
