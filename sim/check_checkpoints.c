@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "base/macros.h"
+
 enum {
     END_MS = 2000, /* The time that a checkpoint may take beyond its deadline. */
     LATE_US = 20000, /* The time by which a turn may begin after its timer is due. */
@@ -108,9 +110,7 @@ static void on_commit(struct world *w, const struct world_attempt *a)
     uint64_t checkpoint = a->checkpoint;
 
     w->commits++;
-    if (a->epoch > w->committed_epoch) {
-        w->committed_epoch = a->epoch;
-    }
+    w->committed_epoch = MAX(w->committed_epoch, a->epoch);
     check_quorum(w, a);
     check_epoch_is_unique(w, a);
     for (size_t i = 0; i < w->programs_count; i++) {

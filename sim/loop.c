@@ -6,6 +6,7 @@
 #include "sim/internal.h"
 
 #include "base/array.h"
+#include "base/macros.h"
 
 enum {
     PIECES_MAX = 64, /* The most buffers that one write gathers. */
@@ -305,9 +306,7 @@ static size_t receive_space(const struct world_program *c)
     size_t size;
 
     (void)frame_peek(byte_queue_peek(&c->from_node), &frame, &size);
-    if (size > most) {
-        most = size;
-    }
+    most = MAX(most, size);
     return byte_queue_size(&c->from_node) < most ? most - byte_queue_size(&c->from_node) : 0;
 }
 

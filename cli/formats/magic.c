@@ -67,9 +67,7 @@ static bool is_spreadsheet(struct bytes begin)
 {
     size_t i = 0;
 
-    if (begin.size > SPREADSHEET_SEARCH_BYTES) {
-        begin.size = SPREADSHEET_SEARCH_BYTES;
-    }
+    begin.size = MIN(begin.size, SPREADSHEET_SEARCH_BYTES);
     while (i < COUNT_OF(spreadsheet_markers) &&
             !contains(begin, bytes_text(spreadsheet_markers[i]))) {
         i++;

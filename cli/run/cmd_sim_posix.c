@@ -96,9 +96,7 @@ static int apply_flags(struct sim *sim)
     }
     if (flag[CLI_UNTIL].given) {
         s->shows_nodes = true;
-        if (flag[CLI_UNTIL].number < s->duration_ms) {
-            s->duration_ms = flag[CLI_UNTIL].number;
-        }
+        s->duration_ms = MIN(s->duration_ms, flag[CLI_UNTIL].number);
     }
     return choose_seed(sim);
 }

@@ -191,9 +191,7 @@ void commit_leader_on_want_outcome(
         struct commit *c, uint64_t now_ms, uint64_t from, const struct epoch_want_outcome *want)
 {
     commit_leader_on_want_cut(c, now_ms, from, &(struct epoch_want_cut){.is_deferred = false});
-    if (want->epoch > c->agenda.wanted_epoch) {
-        c->agenda.wanted_epoch = want->epoch;
-    }
+    c->agenda.wanted_epoch = MAX(c->agenda.wanted_epoch, want->epoch);
     if (want->epoch <= commit_head(c)) {
         /* The requested epoch is decided already, and the sender has missed it. */
         commit_messenger_send_state(c, from, EPOCH_STATE);

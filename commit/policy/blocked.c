@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/deadline.h"
+#include "base/macros.h"
 #include "commit/policy/schedule.h"
 #include "commit/state/links.h"
 #include "commit/state/lost_sinks.h"
@@ -292,9 +293,7 @@ static void prolong_cut(struct commit *c, uint64_t now_ms)
     uint64_t until_ms = deadline_earlier(now_ms + SILENT_MS,
             lead->phase_started_ms + c->options.align_timeout_ms + PROLONG_MAX_MS);
 
-    if (until_ms > lead->deadline_ms) {
-        lead->deadline_ms = until_ms;
-    }
+    lead->deadline_ms = MAX(lead->deadline_ms, until_ms);
 }
 
 /* Returns whether the report names a stage of the running cut. It also counts the report as a

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "commit/state/links.h"
 #include "commit/state/participants.h"
 #include "commit/state/state.h"
@@ -115,9 +116,7 @@ void commit_leadership_step_down(struct commit *c)
 
 void commit_leadership_yield(struct commit *c, uint64_t round)
 {
-    if (c->highest_round < round) {
-        c->highest_round = round;
-    }
+    c->highest_round = MAX(c->highest_round, round);
     if (c->lead.phase != COMMIT_PHASE_FOLLOWING) {
         commit_leadership_step_down(c);
     }

@@ -279,9 +279,7 @@ static void load_names(struct commit_decided *d, struct commit_changes *changes,
     while (table->count > loaded) {
         remove_name(d, changes, &table->items[table->count - 1], COMMIT_REMOVED_IN_MISSED_EPOCH);
     }
-    if (d->removal_epoch < state->removal_epoch) {
-        d->removal_epoch = state->removal_epoch;
-    }
+    d->removal_epoch = MAX(d->removal_epoch, state->removal_epoch);
 }
 
 /* Adopts the state's table of unfinished sources. `head` is the latest epoch that was known before

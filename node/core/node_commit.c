@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "commit/state/participants.h"
 #include "commit/state/stages.h"
@@ -137,9 +138,7 @@ uint64_t node_commit_deadline_ms(const struct node *n)
     uint64_t due_ms = commit_deadline_ms(&n->commit);
     uint64_t settles_ms = node_settled_ms(n);
 
-    if (n->forget_ms < due_ms) {
-        due_ms = n->forget_ms;
-    }
+    due_ms = MIN(due_ms, n->forget_ms);
     return n->state == NODE_ACTIVE && n->now_ms < settles_ms && settles_ms < due_ms ? settles_ms
                                                                                     : due_ms;
 }

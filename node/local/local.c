@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "shuffle/wire/record.h"
 
 enum {
@@ -144,9 +145,7 @@ static bool grow_clients(struct local *l)
     uint32_t count = l->clients_count == 0 ? FIRST_CLIENTS : 2 * l->clients_count;
     struct local_client *clients;
 
-    if (count > LOCAL_CLIENTS_MAX) {
-        count = LOCAL_CLIENTS_MAX;
-    }
+    count = MIN(count, LOCAL_CLIENTS_MAX);
     clients = realloc(l->clients, count * sizeof(*clients));
     if (clients == NULL) {
         return false;

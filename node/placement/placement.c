@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "control/leader_choice.h"
 #include "node/placement/query.h"
@@ -222,9 +223,7 @@ static void on_query(
 static void on_message(
         struct placement *p, uint64_t now_ms, uint64_t from, const struct control_placing *message)
 {
-    if (message->ballot > p->ballot) {
-        p->ballot = message->ballot;
-    }
+    p->ballot = MAX(p->ballot, message->ballot);
     switch (message->step) {
     case CONTROL_ASK:
         placement_query_begin(p, now_ms, message->stage, from, message->number);
@@ -315,9 +314,7 @@ uint64_t placement_deadline_ms(const struct placement *p)
     uint64_t first_ms = UINT64_MAX;
 
     for (size_t i = 0; i < p->requests_count; i++) {
-        if (p->requests[i].due_ms < first_ms) {
-            first_ms = p->requests[i].due_ms;
-        }
+        first_ms = MIN(first_ms, p->requests[i].due_ms);
     }
     for (size_t i = 0; i < p->queries_count; i++) {
         const struct placement_query *query = &p->queries[i];

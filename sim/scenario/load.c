@@ -7,6 +7,7 @@
  * Sources and sinks are restarted like systemd services: one second after a failure, once their
  * node is active again. */
 #include "base/text/format.h"
+#include "base/macros.h"
 #include "sim/scenario/run_internal.h"
 
 enum {
@@ -67,9 +68,7 @@ static void measure_stale(struct run *r, uint64_t node, uint64_t owner)
     uint64_t now_ms = run_now_ms(r);
     uint64_t from_ms = k->writes[owner].times_ms[*seen_of(r, node, owner)];
 
-    if (from_ms < r->nodes[node].interrupted_ms) {
-        from_ms = r->nodes[node].interrupted_ms;
-    }
+    from_ms = MAX(from_ms, r->nodes[node].interrupted_ms);
     if (now_ms - from_ms > k->worst_ms) {
         k->worst_ms = now_ms - from_ms;
         k->worst_node = node;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 
@@ -419,9 +420,7 @@ int spool_queue_committed(struct spool_queue *q, uint64_t records, struct error 
 {
     size_t count = 0;
 
-    if (records > q->committed) {
-        q->committed = records;
-    }
+    q->committed = MAX(q->committed, records);
     while (count < q->opened && file_at(q, count)->end <= q->committed) {
         count++;
     }

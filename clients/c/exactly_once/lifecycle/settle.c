@@ -3,6 +3,8 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/macros.h"
+
 void settle_init(struct settle *s, const char *path, struct bytes stage,
         struct commit_files *own_files, bool is_single_reader)
 {
@@ -80,9 +82,7 @@ void settle_offer(struct settle *s, const char *name)
     if (!commit_files_parse(&file, s->stage, name) || file.epoch > s->epoch_max) {
         return;
     }
-    if (file.epoch > s->highest_epoch) {
-        s->highest_epoch = file.epoch;
-    }
+    s->highest_epoch = MAX(s->highest_epoch, file.epoch);
     if (precedes(s, &s->file, &file) && (!s->has_next || precedes(s, &file, &s->next))) {
         s->next = file;
         s->has_next = true;
