@@ -2,7 +2,6 @@
 #include "commit/commit.h"
 
 #include "commit/acceptor/acceptor.h"
-#include "commit/acceptor/messenger.h"
 #include "commit/acceptor/presence.h"
 #include "commit/acceptor/probes.h"
 #include "commit/diagnosis/waiting.h"

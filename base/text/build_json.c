@@ -1,6 +1,5 @@
 #include "base/text/build_json.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

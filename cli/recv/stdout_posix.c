@@ -2,7 +2,6 @@
 
 #include "cli/recv/stdout_posix.h"
 
-#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>

@@ -1,6 +1,5 @@
 #include "cli/send/send_posix.h"
 
-#include <assert.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdlib.h>

@@ -1,7 +1,5 @@
 #include "commit/state/links.h"
 
-#include <string.h>
-
 #include "base/array.h"
 #include "commit/state/participants.h"
 #include "control/compat.h"

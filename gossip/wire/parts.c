@@ -10,7 +10,6 @@
 #include "base/writer.h"
 
 enum {
-    TYPE_AT = 3,
     TYPE_PART = 4,
 };
 

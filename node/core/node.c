@@ -15,7 +15,6 @@
 #include "node/core/cluster/cluster_keys.h"
 #include "node/core/cluster/duplicate.h"
 #include "node/core/cluster/joining.h"
-#include "node/core/cluster/member_view.h"
 #include "node/core/cluster/session.h"
 #include "node/core/cluster/unknown_senders.h"
 #include "node/core/encrypt.h"

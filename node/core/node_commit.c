@@ -4,7 +4,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/macros.h"
 #include "base/xmalloc.h"
@@ -13,7 +12,6 @@
 #include "control/compat.h"
 #include "node/admission/diskless.h"
 #include "node/core/cluster/joining.h"
-#include "node/core/cluster/member_view.h"
 #include "node/core/requests/forget.h"
 #include "node/core/state/output.h"
 #include "node/monitor/health/fault_log.h"

@@ -1,9 +1,6 @@
 /* Handles the events of gossip, and passes changes of members on to the other cores. */
 #include "node/core/node_internal.h"
 
-#include <inttypes.h>
-#include <stdio.h>
-
 #include "commit/state/leadership.h"
 #include "node/admission/destinations.h"
 #include "node/admission/job_turns.h"

@@ -11,7 +11,6 @@
 #include "node/core/requests/request.h"
 #include "node/local/area_transfer.h"
 #include "node/monitor/programs/sink_reports.h"
-#include "shuffle/data_path/send.h"
 
 int node_client_accepted(struct node *n, uint64_t now_ms)
 {

@@ -2,10 +2,8 @@
  * the client that it is meant for. */
 #include "node/core/node_internal.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "node/core/cluster/member_view.h"
 #include "node/core/cluster/named_text.h"

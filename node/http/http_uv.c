@@ -1,6 +1,5 @@
 #include "node/http/http_uv.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

@@ -1,6 +1,5 @@
 #include "node/http/linger_uv.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <unistd.h>
 

@@ -14,7 +14,6 @@
 #include "shuffle/exactly_once/pace.h"
 #include "shuffle/exactly_once/severed.h"
 #include "shuffle/sources_sinks/shares.h"
-#include "shuffle/sources_sinks/sink.h"
 #include "shuffle/sources_sinks/source.h"
 #include "shuffle/sources_sinks/workers.h"
 

@@ -7,7 +7,6 @@
 #include "base/macros.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/compat.h"
-#include "shuffle/data_path/send.h"
 
 enum {
     RETRY_MS = 200, /* The pause after a failed attempt. */

@@ -3,7 +3,6 @@
 #include "base/macros.h"
 #include "shuffle/link/internal.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>

@@ -3,7 +3,6 @@
 #include "shuffle/link/tcp_uv.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>

@@ -13,7 +13,6 @@
 #include "shuffle/data_path/route.h"
 #include "shuffle/data_path/send.h"
 #include "shuffle/data_path/source_state.h"
-#include "shuffle/data_path/stage.h"
 #include "shuffle/sources_sinks/open_send.h"
 #include "shuffle/sources_sinks/source.h"
 #include "shuffle/tables/actions.h"

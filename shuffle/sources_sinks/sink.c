@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "base/list.h"
-#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/data_path/context.h"

@@ -1,6 +1,5 @@
 #include "shuffle/tables/member_table.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 #include "base/array.h"

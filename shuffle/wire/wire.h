@@ -100,13 +100,10 @@ enum {
     SHUFFLE_OPEN_HEAD_MAX = 33 + 1 + SHUFFLE_STAGE_MAX + 10,
     SHUFFLE_DATA_HEAD_BYTES = 12,
     SHUFFLE_GRANT_BYTES = 33,
-    SHUFFLE_MARK_BYTES = 36, /* excluding the CSV header */
     /* The longest CSV header. A longer first row is treated as an ordinary record. */
     SHUFFLE_HEADER_MAX = 64 << 10,
-    SHUFFLE_DONE_BYTES = 12,
     SHUFFLE_FAIL_HEAD_BYTES = 13,
     SHUFFLE_RESULT_HEAD_BYTES = 6,
-    SHUFFLE_POSITION_HEAD_BYTES = 8,
     SHUFFLE_ATTACH_MAX = 6 + 1 + 255 + SHUFFLE_SINK_OPTIONS_BYTES,
 };
 

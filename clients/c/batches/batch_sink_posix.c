@@ -8,7 +8,6 @@
 
 #include "api/fields.h"
 #include "base/files/descriptor_posix.h"
-#include "base/macros.h"
 #include "base/text/format.h"
 #include "clients/c/batches/batch_sink_internal_posix.h"
 #include "clients/c/exactly_once/status_posix.h"

@@ -7,7 +7,6 @@
 
 #include "api/fields.h"
 #include "clients/c/stream_posix.h"
-#include "clients/c/weft.h"
 
 enum {
     ANSWER_MS = 2000,

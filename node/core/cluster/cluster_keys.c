@@ -1,7 +1,5 @@
 #include "node/core/cluster/cluster_keys.h"
 
-#include <assert.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 

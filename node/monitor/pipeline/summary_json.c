@@ -13,7 +13,6 @@
 #include "shuffle/data_path/job.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
-#include "shuffle/data_path/stage.h"
 #include "shuffle/wire/legacy_texts.h"
 
 enum {

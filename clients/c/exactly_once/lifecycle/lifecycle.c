@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <string.h>
 
 /* `recv` has run markers even with --follow, because it moves the markers of earlier releases. */
 struct lifecycle_options lifecycle_recv_options(void)
