@@ -57,6 +57,12 @@ explain() {
     echo
 }
 
+# show LABEL TEXT: prints a program's output beside a label, within 80 columns.
+show() {
+    printf '  %-14s ' "$1"
+    fold -s -w 63 <<<"$2" | sed 's/ *$//; 2,$s/^/                 /'
+}
+
 fail() {
     printf '\n%s\n' "demo: $*" >&2
     show_logs >&2
@@ -138,7 +144,7 @@ show_contact_with_gamma() {
     local address
     address=$(address_of c)
     eventually "alpha has logged no contact with $address" contact_with "$address"
-    echo "  alpha logs     $(contact_with "$address" | tail -n 1)"
+    show "alpha logs" "$(contact_with "$address" | tail -n 1)"
 }
 
 show_gossip() {
@@ -193,8 +199,7 @@ show_round() {
     local node
     eventually "the counts of the peers on $* do not add up at any barrier" find_round "$@"
     for node in "$@"; do
-        printf '  %-14s %s\n' "${name[$node]} prints" \
-            "$(grep "^barrier $barrier:" "$work/$node.rounds")"
+        printf '  %-6s %s\n' "${name[$node]}:" "$(grep "^barrier $barrier:" "$work/$node.rounds")"
     done
 }
 
@@ -395,7 +400,9 @@ demo() {
     explain "A source on alpha sends the text, one word per record, to the stage \"words\"." \
         "The word is the record's key, so all copies of a word reach the same node, and" \
         "each node can count its share on its own. Halfway through, a checkpoint records" \
-        "how far every node has got."
+        "how far every node has got. The command for that is called \"weft barrier\", but it" \
+        "is unrelated to the barriers of peers. It prints the checkpoint's number, or" \
+        "epoch. Epochs always increase, but may skip numbers."
     echo "  on each node   weft recv words --marks | sort | uniq -c"
     echo "  on alpha       weft send words --sinks 3 < text"
     run words checkpoint
