@@ -5,8 +5,9 @@ usage: reading_order_test.py WEFT
 
 commands_test.py isolates each page, so it cannot notice a table, stage, port or variable that one
 page leaves in the way of another. This test follows the order of the index, and between two pages
-does only what docs/learn/setup.md tells the reader to do. It finally resets the database as that
-page describes, and repeats the service tutorial. The build of WEFT replaces the installation.
+does only what docs/learn/setup.md tells the reader to do. It follows each tutorial twice: in the
+same directory, or after the reset of that page if the tutorial links to it. The build of WEFT
+replaces the installation.
 """
 
 import dataclasses
@@ -25,11 +26,14 @@ terminals=()
 """
 
 
+def is_tutorial(page: pathlib.Path) -> bool:
+    return page.read_text("utf-8").startswith("# Tutorial")
+
+
 def pages_in_reading_order() -> list[pathlib.Path]:
     docs = ROOT / "docs"
     links = [docs / link for link in LINK.findall((docs / "README.md").read_text("utf-8"))]
-    tutorials = [page for page in docs.glob("learn/*.md")
-                 if page.read_text("utf-8").startswith("# Tutorial")]
+    tutorials = filter(is_tutorial, docs.glob("learn/*.md"))
     recipes = set(docs.glob("recipes/*.md")) - {docs / "recipes/s3.md"}  # See s3_test.py.
     return [ROOT / "README.md", *sorted(tutorials, key=links.index),
             *sorted(recipes, key=links.index), *sorted(ROOT.glob("clients/*/README.md"))]
@@ -40,7 +44,8 @@ def follow(page: pathlib.Path) -> list[Step]:
     (stop,) = setup_steps("Run a page")
     # The command fails if the page has left no programs running.
     script = f"{STOP_TERMINALS}{{\n{stop.script}}} || true\nwait\n"
-    return [*read_steps(page), dataclasses.replace(stop, place=f"the end of {page}", script=script)]
+    return [*read_steps(page, is_release_check=True),
+            dataclasses.replace(stop, place=f"the end of {page}", script=script)]
 
 
 def main(weft: str) -> int:
@@ -48,7 +53,10 @@ def main(weft: str) -> int:
     steps = []
     for page in pages:
         steps += [Step(f"the start of {page}", "", 'cd "$(mktemp -d)"\n', ""), *follow(page)]
-    steps += setup_steps("Reset") + follow(ROOT / "docs/learn/tutorial.md")
+        if is_tutorial(page):
+            if "setup.md#reset" in page.read_text("utf-8"):
+                steps += setup_steps("Reset")
+            steps += follow(page)
     return check(weft, f"{len(pages)} pages in reading order", steps, TIMEOUT_S)
 
 
