@@ -1,0 +1,61 @@
+#!/usr/bin/env python3
+"""Takes the picture of the console that the README shows, docs/operate/console.png.
+
+usage: screenshot.py WEFT
+
+It needs Chromium and its driver, and the console's default port. It fails, and keeps the old
+picture, unless all six links between the three nodes have a rate and no value is unknown.
+"""
+
+import contextlib
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "tests/e2e"))
+from support.browser import Browser
+from support.cluster import wait_until
+
+PEER = """
+import time, weft
+peers = weft.connect().peers("orders")
+nodes = peers.list(wait=3)
+print("connected", flush=True)
+while True:
+    for key in range(100):
+        peers.send_to(peers.owner(nodes, str(key)), bytes(200))
+    peers.drain()
+    time.sleep(0.02)
+"""
+
+
+def is_complete(page: Browser) -> bool:
+    rates = page.run("return [...document.getElementById('flows').rows].slice(1)"
+                     ".map((row) => parseFloat(row.cells[2].innerText) > 0)")
+    text = page.text()
+    return rates == [True] * 6 and "unknown" not in text and "measuring" not in text
+
+
+def main(weft: str) -> None:
+    with contextlib.ExitStack() as cleanups:
+        directory = cleanups.enter_context(tempfile.TemporaryDirectory())
+        cluster = cleanups.enter_context(subprocess.Popen(
+            [os.path.abspath(weft), "dev", "-S", f"{directory}/weft.sock", "--",
+             sys.executable, "-c", PEER], cwd=directory, stdout=subprocess.PIPE,
+            env={**os.environ, "PYTHONPATH": str(ROOT / "clients/python/src")}))
+        cleanups.callback(cluster.terminate)
+        if not cluster.stdout or not cluster.stdout.readline():
+            sys.exit("the peers did not start")
+        page = cleanups.enter_context(contextlib.closing(Browser(width=1200, height=850)))
+        page.open("http://127.0.0.1:7743/")
+        wait_until("every link has a rate, and no value is unknown", lambda: is_complete(page))
+        page.screenshot(ROOT / "docs/operate/console.png")
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    main(sys.argv[1])
