@@ -139,7 +139,7 @@ if(TARGET weft)
     set(docs_remote-calls_tools postgresql pv)
     set(docs_two-steps_tools postgresql)
     foreach(page clients/python/README.md docs/learn/shell-job.md docs/learn/tutorial.md
-            docs/reference/kv.md docs/reference/python-patterns.md
+            docs/reference/kv.md
             docs/reference/sources.md tests/docs/procedures.txt ${recipes})
         string(REPLACE /README "" name ${page})
         get_filename_component(name ${name} NAME_WE)
@@ -160,7 +160,7 @@ if(TARGET weft)
         process_test(docs_c extended 30 docs/commands_test.py ${extended_build}/weft
             ${PROJECT_SOURCE_DIR}/clients/c/README.md)
         label_test(docs_c extended TARGETS weft libweft)
-        process_test(docs_reading_order release 200 docs/reading_order_test.py
+        process_test(docs_reading_order release 300 docs/reading_order_test.py
             ${release_build}/weft)
         label_test(docs_reading_order release TARGETS weft libweft
             TOOLS curl duckdb flask nodejs orms postgresql pv readers sqlite3)

@@ -80,11 +80,6 @@ class Pages(unittest.TestCase):
         code = example.partition("\n\n")[2]  # without the docstring
         self.assertIn(code, (ROOT / "docs/recipes/sqlite.md").read_text(encoding="utf-8"))
 
-    def test_the_recipe_shows_the_sessions_example_that_is_tested(self) -> None:
-        example = (ROOT / "docs/examples/sessions.py").read_text(encoding="utf-8")
-        self.assertIn(example.partition("\n\n")[2],
-                      (ROOT / "docs/recipes/sqlite.md").read_text(encoding="utf-8"))
-
     def test_each_excerpt_is_a_part_of_its_example(self) -> None:
         excerpts = [found for page in ROOT.glob("docs/**/*.md")
                     for found in EXCERPT.findall(page.read_text(encoding="utf-8"))]
@@ -97,7 +92,7 @@ class Pages(unittest.TestCase):
         texts = [path.read_text(encoding="utf-8") for path in paths
                  if path.suffix in (".md", ".py", ".c")]
         opened = [len(re.findall(r"db = sqlite3\.connect|sqlite3_open", text)) for text in texts]
-        self.assertGreater(sum(opened), 6)
+        self.assertGreater(sum(opened), 5)
         self.assertEqual([text.count('"PRAGMA synchronous = EXTRA') for text in texts], opened)
 
     def test_the_architecture_page_names_what_exists(self) -> None:

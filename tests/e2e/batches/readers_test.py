@@ -41,7 +41,7 @@ def section(page, title):
     return text.split(f"## {title}\n")[1].split("\n#")[0]
 
 
-BATCHES = ("docs/reference/python-patterns.md", "Reading a batch")
+BATCHES = ("docs/recipes/sqlite.md", "Reading a batch")
 FILES = ("docs/reference/files.md", "Reading committed files")
 
 
