@@ -20,7 +20,7 @@ class Batch:
     A batch can be read any number of times until the program requests the next batch.
 
     `csv()` and `lines()` copy the whole batch into memory [for a
-    library](python-patterns.md#reading-a-batch), which is usually much faster than a
+    library](../recipes/sqlite.md#reading-a-batch), which is usually much faster than a
     loop."""
 
     def __init__(self, number: int, paths: list[str]) -> None:
