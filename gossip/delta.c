@@ -121,7 +121,8 @@ static void compare_one(struct gossip_ranking *r, const struct gossip_member *me
     }
 }
 
-/* Finds the range of members that a message covers: its span, or all members if it has none. */
+/* Sets `first` and `end` to the range of members that the message's digest covers. A message
+ * without a trailer (gossip/wire/message.h) or with an empty digest covers all members. */
 static void find_range(struct gossip_ranking *r, const struct gossip_members *members,
         const struct gossip_message *m)
 {
@@ -148,8 +149,8 @@ static bool is_new_to_peer(
            member->state.last_gc_version != entry->last_gc;
 }
 
-/* Compares only the members that the digest lists. This is enough for a SynAck with a trailer,
- * which lists only the members that differ. */
+/* Compares only the members that the digest lists. This is enough for a SynAck with a Weft trailer,
+ * because its sender omits the members on which the two nodes agree (gossip/send.h). */
 static void compare_listed(struct gossip_ranking *r, const struct gossip_members *members,
         const struct gossip_message *m, struct prng *prng)
 {
@@ -283,8 +284,9 @@ static enum outcome write_candidate(const struct gossip_ranking *r, struct gossi
     return OUTCOME_SENT;
 }
 
-/* If an entry is too large for any datagram, the rest of that member's entries are skipped, and the
- * delta continues with the next member. */
+/* Writes candidates in order of priority. With `keeps_unsent`, stops at the first entry that does
+ * not fit. Without it, an entry that is too large even for an empty delta is skipped together with
+ * its member's later entries, and writing continues with the next member. */
 bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
 {
     enum outcome outcome = OUTCOME_SENT;

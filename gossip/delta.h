@@ -22,14 +22,15 @@
  * later entries of the same member.
  *
  * Resets. A peer whose max_version is below its last_gc_version has been reset and is catching up.
- * This node sends it entries only if its own copy is complete up to that last_gc_version, because
- * an older copy could bring deleted entries back (chitchat would apply them). If this node's
- * last_gc_version is the lower of the two, the delta states the peer's value. Otherwise the peer
- * would reject every delta that needs more than one datagram, and would never catch up.
+ * This node sends entries to such a peer only if this node's max_version or last_gc_version has
+ * reached the peer's last_gc_version. An older copy could bring deleted entries back, and chitchat
+ * would apply them. The delta states the higher of the two nodes' last_gc_versions. If it stated a
+ * value below the peer's, the peer would reject any delta that also ends below the peer's value
+ * (kv_state_decide), and could not catch up over several datagrams.
  *
- * Spans. A message with a trailer covers only a range of the members, and only that range is
- * compared. Candidates that do not fit into one datagram are kept for the next datagram of the same
- * reply (gossip/send.h).
+ * Spans. A message with a trailer (gossip/wire/message.h) covers only a range of the members, and
+ * only that range is compared. Candidates that do not fit into one datagram are kept for the next
+ * datagram of the same reply (gossip/send.h).
  *
  * Non-ASCII keys. chitchat stops gossiping when it receives an entry whose key starts with a
  * multibyte character. Such keys are therefore sent to chitchat with the prefix "weft:key:". Weft
@@ -96,8 +97,9 @@ void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
 /* Writes as many candidates as fit into the delta. Returns true if it wrote anything. */
 bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e);
 
-/* Writes a single entry, which was too large for a small datagram. If the entry does not fit into
- * this delta either, its candidate is dropped. */
+/* Writes only the next entry of the next candidate. This is used for an entry that does not fit
+ * into GOSSIP_SMALL_BYTES. If the entry does not fit into this delta either, its candidate is
+ * dropped. */
 void gossip_delta_write_one(struct gossip_ranking *r, struct gossip_encoder *e);
 
 /* Strips the prefix that was added to a non-ASCII key for chitchat, if there is one. */

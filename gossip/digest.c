@@ -25,7 +25,8 @@ struct gossip_digest_entry gossip_digest_entry_of(const struct gossip_member *m)
             .max_version = m->state.max_version};
 }
 
-/* Returns the index of the first listed member at or after `index`, or the size of the table. */
+/* Returns the index of the first member at or after `index` that appears in digests, or the size of
+ * the table if there is none. */
 static size_t next_listed(const struct gossip_members *t, size_t index)
 {
     while (index < t->count && !gossip_digest_lists(t, t->list[index])) {
@@ -36,8 +37,9 @@ static size_t next_listed(const struct gossip_members *t, size_t index)
 
 /* Moves the cursor to table position `index`, or to the position after the first `listed` members
  * that appear in digests, whichever comes first. The cursor is cached, because counting from the
- * start for each span would take quadratic time. It can be stale if the table changes within one
- * millisecond but keeps its size, in which case the span's hash fails to match. */
+ * start for each span would take quadratic time. The cursor can be stale if the table changes
+ * within one millisecond but keeps its size. That only causes a hash mismatch, after which a full
+ * digest is sent. */
 static struct gossip_cursor seek(struct gossip_members *t, size_t index, size_t listed)
 {
     struct gossip_cursor c = t->cursor;

@@ -10,10 +10,11 @@
  *                              <---    compact SynAck, with an empty span if the hash differs
  *     full Syn, in that case   --->
  *
- * A span's starting position is counted only among the members that appear in digests, because each
- * node removes the unlisted members from its table at a different time. Dead members that are still
- * listed are part of the hash. If they were left out, the receiver would take them for unknown and
- * send their entries again. */
+ * A *span* is the range of members that one Syn covers (gossip/send.h). Its starting position is
+ * counted only among the members that appear in digests, because each node removes the unlisted
+ * members from its table at a different time. Dead members that are still listed are part of the
+ * hash. If they were left out, the receiver would take them for unknown and send their entries
+ * again. */
 #pragma once
 
 #include "gossip/members/members.h"
@@ -26,8 +27,8 @@ bool gossip_digest_lists(const struct gossip_members *t, const struct gossip_mem
 struct gossip_digest_entry gossip_digest_entry_of(const struct gossip_member *m);
 
 /* Fills `c` with the members whose indexes are in [first, end), as far as they fit into
- * `room_bytes`. In a Syn all of them get an entry, and in a SynAck only the selected members do.
- * Returns the index of the first member that did not fit, or `end`. */
+ * `room_bytes`. In a Syn all of them get an entry, and in a SynAck only those with `is_selected`
+ * do. Returns the index of the first member that did not fit, or `end`. */
 size_t gossip_digest_compact(struct gossip_members *t, enum gossip_type type, size_t first,
         size_t end, size_t room_bytes, struct gossip_compact *c);
 

@@ -61,7 +61,7 @@ static bool is_joining(const struct gossip_early *e)
 }
 
 /* Returns true if early Syns should be sent to this member. A joining node includes the members
- * that share its name, to find out whether they are still running. */
+ * that have the same name as this node, to find out whether they are still running. */
 static bool is_in_audience(const struct gossip *g, const struct gossip_member *m)
 {
     bool has_own_name = bytes_equal(m->id.node_id, g->self->id.node_id);
@@ -159,8 +159,9 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
     }
 }
 
-/* Returns true if the peer needs another early Syn. A passive node keeps contacting every peer,
- * because any of them may know of another node with this node's name. */
+/* Returns true if the peer needs another early Syn. In passive mode (gossip/gossip.h), this node
+ * keeps contacting every peer, because any of them may know of another node with this node's
+ * name. */
 static bool is_pending(const struct gossip *g, const struct gossip_early_peer *peer)
 {
     const struct gossip_member *m = gossip_versions_member(&g->versions, &peer->addr);
@@ -173,8 +174,9 @@ static bool is_pending(const struct gossip *g, const struct gossip_early_peer *p
     return g->self->is_hidden || (!is_done && peer->answers < GOSSIP_EARLY_TRIES);
 }
 
-/* A seed about which nothing is known may be overloaded by a large cluster that is starting. It is
- * therefore asked only in the rounds 0, 1, 2, 4, 8 and so on. */
+/* Returns true if the peer may be sent a Syn in this round. A seed that has not answered and is not
+ * a known member gets a Syn only in rounds 0, 1, 2, 4, 8 and so on, because it may be overloaded by
+ * a large cluster that is starting. */
 static bool is_due(const struct gossip *g, const struct gossip_early_peer *peer)
 {
     unsigned round = g->early.round;
@@ -206,7 +208,7 @@ static void ask(struct gossip *g, struct gossip_early_peer *peer)
     }
 }
 
-/* Returns true if any peer has yet to confirm. */
+/* Sends the Syns of one early round. Returns false if no peer needs another Syn. */
 static bool run_round(struct gossip *g)
 {
     struct gossip_early *e = &g->early;
@@ -215,7 +217,7 @@ static bool run_round(struct gossip *g)
     bool any = false;
 
     e->members_count = g->members.count;
-    gossip_send_discard(g); /* A cached span would show the previous heartbeat and version. */
+    gossip_send_discard(g); /* Discard the cached Syn, whose heartbeat and version are outdated. */
     g->self->heartbeat++;
     for (size_t i = 0; i < e->count; i++) {
         struct gossip_early_peer *peer = &e->peers[i];
@@ -316,9 +318,9 @@ static const struct gossip_digest_entry *find_sender(
     return found;
 }
 
-/* The Syn must cover all members, and its field `wanted` must be empty. A passive node fills in
- * `wanted` and omits itself from its digest, so any entry with its address would belong to an
- * earlier generation. */
+/* Confirms only a Syn that covers all members and has an empty `wanted` field. The second condition
+ * excludes a sender in passive mode (gossip/gossip.h). Such a sender omits itself from its digest,
+ * so find_sender could mistake an earlier generation for the sender. */
 bool gossip_early_may_confirm(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {

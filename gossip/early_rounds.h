@@ -1,8 +1,8 @@
 /* Early rounds: exchanges that carry urgent changes without waiting for the next regular round.
  *
  * When this node starts, or writes an entry that other nodes are waiting for, its owner calls
- * gossip_early_start. The node then sends a Syn to its audience at once, and repeats it at short,
- * growing intervals to the peers that have not confirmed:
+ * gossip_early_start. The node then sends a Syn to a set of peers (enum gossip_audience) at once,
+ * and repeats it at short, growing intervals to the peers that have not confirmed:
  *
  *   this node                               peer
  *     Syn                         --->
@@ -12,14 +12,14 @@
  *                                 <---    SynAck(is_in_sync)
  *
  * These are ordinary exchanges. Each also carries a higher heartbeat in both directions, so two
- * nodes that have just met consider each other live after three of them. A peer confirms by setting
- * `is_in_sync` in its trailer, which means that it considers this node live, that it has all of
- * this node's entries, and that this node lacks none of the entries that the peer has. Earlier
- * releases never confirm, and are asked until they have answered GOSSIP_EARLY_TRIES times. Only a
- * joining node needs a confirmation. Any other node is content with an answer that shows that the
- * peer has the urgent entries, and asks each peer at most GOSSIP_EARLY_TRIES times.
- * chitchat gets no early Syns once it is recognized, because its failure detector would take their
- * rate for the usual one.
+ * nodes that have just met consider each other live after three exchanges. A peer confirms by
+ * setting `is_in_sync` in its SynAck. This means that the peer considers this node live, that the
+ * peer has all of this node's entries, and that this node lacks none of the entries that the peer
+ * has. Earlier releases never confirm, and are asked until they have answered GOSSIP_EARLY_TRIES
+ * times. Only a joining node needs a confirmation. Any other node is content with an answer that
+ * shows that the peer has the urgent entries, and asks each peer at most GOSSIP_EARLY_TRIES times.
+ * chitchat gets no early Syns once it is recognized, because its failure detector would come to
+ * expect heartbeats at that high rate.
  *
  * Nothing depends on early rounds. Whatever they fail to deliver, regular rounds deliver later.
  *
@@ -54,8 +54,8 @@ enum {
 
 /* The addresses to which a series sends its Syns. */
 enum gossip_audience {
-    /* The leader and random live members, GOSSIP_EARLY_FEW in all. This is meant for changes that
-     * many nodes can make at once. */
+    /* The `leader` passed to gossip_early_start and random live members, GOSSIP_EARLY_FEW in all.
+     * This is meant for changes that many nodes can make at once. */
     GOSSIP_AUDIENCE_FEW,
     /* All live members, or only a few if there are more than GOSSIP_EARLY_PEERS_MAX. */
     GOSSIP_AUDIENCE_LIVE,
@@ -115,8 +115,8 @@ void gossip_early_forget_peers(struct gossip_early *e);
 void gossip_early_reply_received(
         struct gossip *g, const struct gossip_message *m, const struct addr *from);
 
-/* True if the reply to this Syn may set `is_in_sync`, provided that its delta is empty. Call this
- * after applying the Syn's digest. */
+/* True if the reply to this Syn may set `is_in_sync`. The caller must also check that the reply's
+ * delta is empty. Call this after applying the Syn's digest. */
 bool gossip_early_may_confirm(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from);
 

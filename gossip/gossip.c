@@ -168,8 +168,8 @@ static void send_syn(struct gossip *g, const struct addr *to)
     (void)gossip_send_syn(g, &(struct gossip_pending_syn){.to = *to, .is_compact = true});
 }
 
-/* Sorts each known address into the live or the dead set, according to the member that runs there.
- * An address without such a member has only former members left, and counts as dead. */
+/* Sorts each known address into the live or the dead set, according to the member that currently
+ * uses it (gossip/versions.h). If that member has been removed, the address counts as dead. */
 static void gather_candidates(struct gossip *g)
 {
     struct gossip_targets *t = &g->targets;
@@ -237,8 +237,8 @@ static void try_removed_addr(struct gossip *g)
 }
 
 /* Garbage-collects tombstones. A collection forces a reset of every copy that has not reached the
- * collected version, so collections are spaced out. Otherwise, if entries were deleted
- * continuously, a new node would never finish copying a large state. */
+ * collected version, so collections are spaced out. Without the spacing, continuous deletions would
+ * keep a new node from ever completing its copy of a large state. */
 static void collect_tombstones(struct gossip *g)
 {
     uint64_t grace_ms = g->options.tombstone_grace_ms;

@@ -48,15 +48,15 @@
  *
  * Passive mode. Until gossip_announce is called, outgoing Syns do not mention this node. Instead
  * they ask for all members that have its name. A joining node uses this mode to detect a duplicate
- * id before other nodes learn that it exists.
+ * id before other nodes learn of the joining node.
  *
  * Identity. Only this node writes its own state, so deltas about it are ignored. If a peer knows
  * versions that this node never wrote, another node has exactly the same identity, and
  * GOSSIP_IDENTITY_CLONED is reported. After gossip_change_identity, peers see this node as a new
  * member with the same entries.
  *
- * Seeds. GOSSIP_FOREIGN reports, once, that a seed belongs to another cluster. Otherwise a mistyped
- * cluster name would look like a seed that is down.
+ * Seeds. GOSSIP_FOREIGN reports, once, that a seed belongs to another cluster. Without this event,
+ * a mistyped cluster name would look like a seed that is down.
  *
  * Protocol versions. Syns are sent in V0 or V1 (gossip/versions.h). GOSSIP_UNANSWERED reports an
  * address that does not reply to V1.
@@ -140,8 +140,8 @@ struct gossip_options {
     /* For this long after startup, replies never set `is_in_sync` (gossip/early_rounds.h). */
     uint64_t confirm_after_ms;
     bool is_passive; /* Start in passive mode, which lasts until gossip_announce. */
-    /* Behave like chitchat: send no trailers or spans, run no early rounds, declare members live
-     * only in rounds, and write no tombstone when a TTL ends. */
+    /* Behave like chitchat: send each message whole and without a trailer (gossip/send.h), run no
+     * early rounds, declare members live only in rounds, and write no tombstone when a TTL ends. */
     bool is_plain;
     uint64_t seed; /* The seed for all random choices. */
 };
@@ -206,7 +206,8 @@ void gossip_close(struct gossip *g);
 void gossip_receive(
         struct gossip *g, uint64_t now_ms, const struct addr *from, struct bytes datagram);
 
-/* Runs the rounds, the failure checks and the probes of suspects that are due at `now_ms`. */
+/* Runs the rounds, the failure checks and the probes of suspected members (gossip/suspects.h) that
+ * are due at `now_ms`. */
 void gossip_tick(struct gossip *g, uint64_t now_ms);
 
 /* Advances the clock and detects a pause, without doing other work. This lets the caller fetch
@@ -228,7 +229,8 @@ void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_i
 
 /* Ends passive mode, and schedules an extra round immediately. The schedule of the regular rounds
  * is left unchanged, because nodes that join together announce themselves at the same moment. If
- * that synchronized their rounds, a write could travel only one hop per interval. */
+ * they all restarted their schedules then, their rounds would coincide, and a write could travel
+ * only one hop per interval. */
 void gossip_announce(struct gossip *g, uint64_t now_ms);
 
 /* Changes this node's generation or address, keeps its KV entries, and makes a round due

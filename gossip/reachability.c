@@ -1,7 +1,8 @@
 #include "gossip/reachability.h"
 
 enum {
-    /* When this many Syns have been sent, both counts are halved, so that old losses fade. */
+    /* When this many Syns have been sent, `sent` and `answered` are halved, so that old losses
+     * fade. */
     DECAY_AT_SYNS = 2 * GOSSIP_REACH_SYNS,
     /* The network counts as lossy if a smaller share of the Syns gets a reply. */
     ANSWERED_MIN_PERCENT = 90,

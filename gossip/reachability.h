@@ -2,8 +2,9 @@
  *
  * Every node sends Syns to live members with the same fanout, so a node normally receives about as
  * many Syns as replies. If a node receives replies but no Syns, its peers consider it live but are
- * sending to an address that does not reach it. Syns sent to any other address, such as a seed's,
- * do not count; the sender marks them as misaddressed (gossip/wire/message.h).
+ * sending to an address that does not reach it. Syns that reach this node through any other
+ * address, such as an address from a seed list, do not count; the sender marks them as misaddressed
+ * (gossip/wire/message.h).
  *
  * This node is considered unreachable after GOSSIP_UNREACHABLE_ROUNDS rounds that brought a reply
  * but no Syn. With two nodes and 30% packet loss, the chance of a false alarm is about one in
@@ -37,7 +38,8 @@ struct gossip_reach {
     uint64_t since_ms; /* When the latest Syn arrived, or when the check was started. */
     unsigned rounds; /* The number of rounds since `since_ms` in which a reply arrived. */
     bool is_answered; /* True if a reply has arrived in the current round. */
-    /* Syns sent to live members. Both counts are halved when this reaches 2 * GOSSIP_REACH_SYNS. */
+    /* Syns sent to live members. `sent` and `answered` are halved when `sent` reaches 2 *
+     * GOSSIP_REACH_SYNS. */
     unsigned sent;
     unsigned answered; /* How many of the Syns in `sent` got a reply. */
     struct gossip_reach_peer peers[GOSSIP_REACH_PEERS];

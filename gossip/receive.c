@@ -126,8 +126,8 @@ static struct gossip_member *add_member(
     return m;
 }
 
-/* The first heartbeat seen for a member is stored but is no sign of life, because its age is
- * unknown. */
+/* Stores a higher heartbeat and reports it to the failure detector. The first heartbeat seen for a
+ * member is not reported, because it may be old. */
 static void apply_heartbeat(struct gossip *g, struct gossip_member *m, uint64_t heartbeat)
 {
     if (heartbeat <= m->heartbeat) {
@@ -182,7 +182,8 @@ static void apply_digest(struct gossip *g, const struct gossip_message *m, const
 
 /* --- deltas ------------------------------------------------------------- */
 
-/* Clears the copy of a member's state. Its next heartbeat is treated as the first one again. */
+/* Clears the copy of a member's state. The heartbeat is cleared too, so apply_heartbeat will not
+ * count the next heartbeat as a sign of life. */
 static void reset_copy(struct gossip_member *member, uint64_t last_gc)
 {
     kv_state_reset(&member->state, last_gc);
@@ -266,8 +267,8 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
 }
 
 /* Requests the rest of an incomplete reply, provided that the part received so far added a member
- * or an entry. The new Syn is compact if the original one was, because a span with a full digest
- * would cover fewer members. */
+ * or an entry. The new Syn uses a compact digest (gossip/digest.h) if the original Syn did, because
+ * a full digest would fit fewer members into the datagram. */
 static void request_rest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     if (m->has_trailer && m->trailer.has_more && addr_equal(from, &g->receiving.progress_from)) {
@@ -293,12 +294,12 @@ static void apply_delta(struct gossip *g, const struct gossip_message *m, const 
 
 /* --- messages ----------------------------------------------------------- */
 
-/* Counts a completed exchange. Only a SynAck qualifies, because only a SynAck reveals whether
- * another member has this node's name. An Ack ends an exchange that a peer started, which may not
- * have covered that name.
+/* Updates the counters for a SynAck or an Ack. A joining node waits for `exchanges` to rise before
+ * it concludes that no other member has its name (node_may_announce). Only a SynAck counts as an
+ * exchange, because it answers this node's own Syn, which asked about that name.
  *
- * By now the digest has added the sender to the table. If the table still holds no other member, a
- * seed address leads back to this node, and the reply is its own. */
+ * A SynAck is not counted if this node is still the only member after the digest has been applied.
+ * Such a reply came from this node itself, through a seed address that leads back to it. */
 static void count_reply(struct gossip *g, const struct gossip_message *m)
 {
     if (m->type == GOSSIP_SYN_ACK && g->members.count > 1) {
@@ -307,10 +308,11 @@ static void count_reply(struct gossip *g, const struct gossip_message *m)
     g->counters.truncated += m->is_truncated ? 1 : 0;
 }
 
-/* Checks that a SynAck was meant for this node. Without a trailer it does not identify its cluster,
- * and could be a late reply to a node of another cluster that used this address before. A genuine
- * reply lists this node, because the peer has read this node's digest. If the peer's digest had no
- * room for that entry, it is enough that the peer's address is known. */
+/* Checks that a SynAck was meant for this node. A SynAck without a trailer (gossip/wire/message.h)
+ * does not identify its cluster, and could be a late reply to a node of another cluster that used
+ * this address before. A genuine reply lists this node, because the peer has read this node's
+ * digest. If the peer's digest had no room for that entry, it is enough that the peer's address is
+ * known. */
 static bool is_for_this_node(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
@@ -320,8 +322,9 @@ static bool is_for_this_node(
     return gossip_digest_find(m, &g->self->id) != NULL || gossip_versions_has(&g->versions, from);
 }
 
-/* Repeats a compact exchange with full digests at once, so that a mismatch does not delay it until
- * the next round. Several spans may report a mismatch, but the exchange is repeated only once. */
+/* Repeats an exchange with full digests after a compact digest could not be expanded
+ * (gossip/digest.h), without waiting for the next round. Several replies may report the mismatch,
+ * but the exchange is repeated only once. */
 static void repeat_in_full(struct gossip *g, const struct addr *peer)
 {
     uint64_t until_ms = g->members.now_ms + GOSSIP_MISMATCH_INTERVALS * g->options.interval_ms;

@@ -7,9 +7,10 @@
  *
  * The only reply to a Syn of another cluster is a BadCluster.
  *
- * The digest is applied first, because it adds the members that this node does not know yet. A node
- * delta is skipped if it concerns this node or an unknown member. For every other node delta,
- * kv_state_decide determines whether to apply it.
+ * The digest is applied first, because it adds the members that this node does not know yet. A
+ * *node delta* is the part of a delta that concerns one member. It is skipped if it concerns this
+ * node or an unknown member. For every other node delta, kv_state_decide determines whether to
+ * apply it.
  *
  * Deferred messages. A reply may consist of many datagrams (gossip/send.h), each of which continues
  * the previous one. If the network reorders them, or loses the digest that introduces a member, a
@@ -42,8 +43,9 @@ struct gossip_receiving {
     /* A member or an entry was added since the deferred messages were last retried. */
     bool has_progress;
     struct addr progress_from; /* The peer whose message last set `has_progress`. */
-    /* A Syn has asked for members with this node's name. If this node is passive, the Syn was its
-     * own, or came from a node that has the same name. */
+    /* A Syn has asked for members with this node's name. If this node is in passive mode
+     * (gossip/gossip.h), that Syn came from this node itself or from another node with the same
+     * name. */
     bool was_own_name_wanted;
 };
 

@@ -7,7 +7,8 @@
  *
  * - The next round removes all former runs.
  * - A new generation that does not fit replaces a silent, lower generation of its node. Under
- *   `remote_max_bytes`, it is added only when it is next seen, because the memory is released later.
+ *   `remote_max_bytes`, the new generation is added only when a digest next lists it, because the
+ *   old generation's memory is not released immediately.
  * - Former runs that other nodes still advertise are not added.
  *
  * A limit counts as reached for GOSSIP_FULL_INTERVALS after it last caused a refusal. */
@@ -46,7 +47,7 @@ bool gossip_room_is_short(const struct gossip *g);
 
 /* Makes room for the new member `id` by removing the previous generation of the same node, provided
  * that it has stopped sending heartbeats. Returns false if there is no such generation. Must not be
- * called while a reply is pending. */
+ * called while a reply is pending, because the reply may refer to the removed member. */
 bool gossip_room_replace(struct gossip *g, const struct gossip_id *id);
 
 /* Removes the members whose grace period has ended, and old generations of restarted nodes if

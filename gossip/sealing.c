@@ -189,8 +189,8 @@ static struct bytes token_reply(
 }
 
 /* Decides whether a rejected datagram gets a reply. An empty message is itself a token reply, and
- * gets none. Among unencrypted datagrams only a Syn gets one, because another program might respond
- * to the reply and start a loop. */
+ * is not answered. An unencrypted datagram is answered only if it is a Syn, because an unrelated
+ * program might respond to the reply and start a loop. */
 static bool deserves_reply(enum gossip_envelope_drop why, struct bytes datagram)
 {
     struct reader r = reader_of(datagram);
@@ -239,10 +239,10 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
         s->drops[why]++;
         return opened;
     }
-    /* The peer sends a token reply for every span that it rejects, but the exchange needs to be
-     * repeated only once, so duplicates are ignored for a second. After that, a token reply
-     * triggers an exchange again, because a peer whose primary key this node lacks has no other way
-     * to start one. */
+    /* An empty message is a token reply (gossip/sealing.h), which asks this node to repeat its
+     * exchange. The peer sends such a reply for every datagram that it rejects, so duplicates are
+     * ignored for a second. Later duplicates are honoured, because a peer whose primary key this
+     * node lacks has no other way to start an exchange. */
     opened.must_repeat =
             learn_token(s, now_ms, from, envelope.from_token) && envelope.message.size == 0;
     opened.message = envelope.message;

@@ -78,8 +78,8 @@ static struct bytes split_if_large(struct gossip *g, struct bytes message, const
  * rounds. The receiver assumes that this node does not know an omitted member, and offers all of
  * that member's entries, which is inefficient but correct.
  *
- * A V1 digest is compressed, so it may hold more members. If it still cannot hold all of them, it
- * is written again with only as many as would fit uncompressed. */
+ * A V1 digest is compressed, so it may hold more members. If the members do not all fit even then,
+ * the digest is written again with only as many as would fit uncompressed. */
 
 static bool write_entry(struct gossip *g, const struct gossip_member *m)
 {
@@ -206,8 +206,7 @@ static struct bytes write_whole_reply(struct gossip *g)
     return finish_message(g, &r->trailer);
 }
 
-/* True if a current member advertises this address: the member that runs there has no
- * newer generation elsewhere. */
+/* True if the member at this address is the current generation of its node. */
 static bool is_current_address(const struct gossip *g, const struct addr *addr)
 {
     const struct gossip_member *m = gossip_versions_member(&g->versions, addr);
@@ -453,7 +452,8 @@ static struct bytes write_fitting_span(
     return message;
 }
 
-/* Writes as many members as fit, and advances `syn->index` to the last of them if more follow. */
+/* Writes a Syn with a compact digest (gossip/digest.h) of as many members as fit, and advances
+ * `syn->index` to the last of them if more follow. */
 static struct bytes write_compact_span(
         struct gossip *g, struct gossip_pending_syn *syn, struct gossip_trailer *trailer)
 {
@@ -473,8 +473,8 @@ static struct bytes write_compact_span(
     return gossip_compact_encode(&digest, g->sending.datagram, finish_message(g, trailer).size);
 }
 
-/* Writes the next span. Its first entry repeats the last entry of the previous span, to mark the
- * boundary. */
+/* Writes the Syn for the next span, or range of members (gossip/send.h). Its first entry repeats
+ * the last entry of the previous span, to mark the boundary. */
 static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
 {
     struct gossip_trailer trailer = {.start_index = syn->index,
@@ -502,8 +502,9 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
     return message;
 }
 
-/* Probes and early Syns are repeated rapidly, and often go to a node that is dead. They therefore
- * count neither toward the estimate of packet loss nor toward the fallback to V0. */
+/* True unless the Syn asks about a suspected member (gossip/suspects.h) or belongs to an early
+ * round (gossip/early_rounds.h). Those two kinds are repeated rapidly and often go to a dead node,
+ * so they count neither toward the estimate of packet loss nor toward the fallback to V0. */
 static bool is_regular(const struct gossip_pending_syn *syn)
 {
     return syn->wanted.size == 0 && !syn->is_early;
@@ -540,7 +541,8 @@ static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
     return split_if_large(g, s->span, &syn->to);
 }
 
-/* A peer that may not support spans gets only the span that starts with this node's own entry. */
+/* Chooses the member at which the exchange starts. A peer that may not support spans
+ * (gossip/send.h) gets only the span that starts with this node's own entry. */
 static void choose_first_span(
         const struct gossip *g, struct gossip_pending_syn *syn, enum gossip_form form)
 {
@@ -578,8 +580,8 @@ static struct bytes open_exchange(struct gossip *g, struct gossip_pending_syn *s
     enum gossip_version version = choose_version(g, syn);
 
     if (is_regular(syn)) {
-        /* A passive node cannot use compact digests. It asks about members that it does not know
-         * yet, so the reply must include their identities. */
+        /* A node in passive mode (gossip/gossip.h) cannot use compact digests. It asks about
+         * members that it does not know yet, so the reply must include their identities. */
         bool is_wanted = syn->is_compact && form == GOSSIP_FORM_SPANS && version == GOSSIP_V1 &&
                          !g->self->is_hidden;
 
@@ -610,7 +612,8 @@ int gossip_send_syn(struct gossip *g, const struct gossip_pending_syn *syn)
     return 0;
 }
 
-/* Finds the generations of the name that a joining node or a probe asks about. */
+/* Finds the members whose name is in the request's `wanted` field, and stores their index range in
+ * the reply. Only the newest WANTED_MAX generations are included. */
 static void find_wanted(
         const struct gossip *g, struct gossip_reply *r, const struct gossip_message *m)
 {

@@ -20,9 +20,10 @@
  * The exchanges of a round are interleaved span by span, so that each span is encoded once and sent
  * to all of the round's peers.
  *
- * A reply uses spans if the request had a trailer. A Syn uses spans if its destination is known to
- * support them (gossip/versions.h). If that is not known yet, the first Syn is a single span. Every
- * implementation replies to it, and the reply shows whether spans are supported. */
+ * A reply uses spans if the request had a trailer (gossip/wire/message.h). A Syn uses spans if its
+ * destination is known to support them (gossip/versions.h). If that is not known yet, the first Syn
+ * is a single span. Every implementation replies to it, and the reply shows whether spans are
+ * supported. */
 #pragma once
 
 #include "gossip/wire/parts.h"

@@ -47,8 +47,8 @@ void gossip_suspects_remove(struct gossip *g, const struct gossip_member *member
     }
 }
 
-/* Only the newest generation of a live member can become a suspect. All other members are left to
- * the failure detector. */
+/* True if the member can become a suspect, which requires it to be live and the newest generation
+ * of its node. All other members are left to the failure detector. */
 static bool is_eligible(const struct gossip *g, const struct gossip_member *m)
 {
     return m != NULL && m->is_live && addr_is_target(&m->id.addr) &&
@@ -68,7 +68,8 @@ static void send_probe(struct gossip *g, const struct gossip_member *about, cons
     (void)gossip_send_syn(g, &syn);
 }
 
-/* True for live members other than the suspect, unless they are suspects themselves. */
+/* True if `m` can be asked about the suspect: `m` is live, has a different address, and is not a
+ * suspect itself. */
 static bool is_witness(
         struct gossip *g, const struct gossip_suspect *suspect, const struct gossip_member *m)
 {
@@ -218,8 +219,8 @@ static bool has_other_members(const struct gossip *g, const struct gossip_suspec
 }
 
 /* A suspect is dead if it has refused a connection since its latest heartbeat, and has been silent
- * for more than an interval. Unless there is no other live member, one must have replied within the
- * last two steps, which shows that this node's own network works. */
+ * for more than an interval. If other members are live, at least one of them must also have replied
+ * within the last two probe steps, which shows that this node's own network works. */
 static bool is_proven_dead(const struct gossip *g, const struct gossip_suspect *suspect)
 {
     return suspect->suspicion == GOSSIP_SUSPECT_REFUSED &&

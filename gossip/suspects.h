@@ -20,13 +20,14 @@
  * does not declare others dead. A suspect that can send but not receive sends only one Syn per
  * interval; the extra step allows for jitter in that Syn.
  *
- * The connection must have been refused after the suspect's latest heartbeat. Otherwise a node that
- * was once blocked by a firewall would be declared dead when it later pauses.
+ * The connection must have been refused after the suspect's latest heartbeat. Without this rule, a
+ * node that was once blocked by a firewall would be declared dead when it later pauses.
  *
  * A node that is asked about a member probes that member too. If no reply arrives within
- * GOSSIP_SUSPECT_ASK_STEPS, it reports GOSSIP_SUSPECTED, and its owner tries to connect. If that
- * connection is also refused, the node asks other members in turn. Nodes that had no connection to
- * the killed process thus detect its death just as quickly, each from its own evidence.
+ * GOSSIP_SUSPECT_ASK_STEPS, the gossip core reports GOSSIP_SUSPECTED, and its caller tries to
+ * connect to the member. If that connection is also refused, the node asks other members in turn.
+ * Nodes that had no connection to the killed process thus detect its death just as quickly, each
+ * from its own evidence.
  *
  * A suspect that replies to this node is cleared. A suspect is left to the ordinary failure
  * detector if a newer generation of it appears, or if there is no verdict after
@@ -51,7 +52,7 @@ enum {
     GOSSIP_SUSPECT_WITNESSES = 2, /* How many other members are asked in each step. */
 };
 
-/* The evidence against a suspect. Only REFUSED can lead to a verdict.
+/* The evidence against a suspect. A suspect can be declared dead only in the state REFUSED.
  *
  *           connection refused               new heartbeat
  *   ASKED ──────────────────────► REFUSED ──────────────────────► HEARD_SINCE

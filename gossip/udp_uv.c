@@ -65,8 +65,8 @@ static void on_received(uv_udp_t *socket, ssize_t size, const uv_buf_t *buffer,
     self->counters.receive_errors += size < 0 && buffer->base != NULL ? 1 : 0;
 }
 
-/* uv_udp_open enables SO_REUSEADDR, which would let another socket share the port. Disable it
- * again. */
+/* Hands the socket to libuv and starts receiving. SO_REUSEADDR, which uv_udp_open enables, is
+ * disabled again so that no other socket can share the port. */
 static int use_socket(struct gossip_udp_uv *self, int fd)
 {
     int code = uv_udp_open(&self->socket, fd);

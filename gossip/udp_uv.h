@@ -8,7 +8,7 @@
  * counted and dropped, because the next round repeats its content. Sending to an address where
  * nothing listens is not an error.
  *
- * A socket bound to [::] also receives IPv4. Its addresses are then shown and accepted
+ * A socket bound to [::] also receives IPv4. IPv4 peers' addresses are then reported and accepted
  * as IPv4, not as mapped IPv6. */
 #pragma once
 

@@ -295,7 +295,7 @@ bool gossip_versions_choose_compact(struct gossip_versions *v, const struct goss
     if (record == NULL) {
         return false;
     }
-    /* The count of unanswered Syns already includes this Syn. */
+    /* `unanswered` already includes this Syn, so 1 means that no earlier Syn is unanswered. */
     record->was_compact = is_wanted && members->now_ms >= v->full_until_ms &&
                           record->unanswered == 1 && reads_compact(members, record->latest);
     return record->was_compact;
@@ -374,8 +374,8 @@ static bool is_state_incomplete(
     return entry != NULL && entry->max_version > 0;
 }
 
-/* An empty digest identifies a Weft node in passive mode, because every other node lists at least
- * itself. */
+/* Without other evidence, the sender of an empty digest is classified as unknown, not as chitchat.
+ * chitchat always lists itself, whereas a Weft node in passive mode (gossip/gossip.h) does not. */
 enum gossip_reader gossip_versions_reader(
         const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m)
 {

@@ -2,21 +2,21 @@
  * address.
  *
  * This node always decodes both versions, and replies in the version of the request, so only a Syn
- * involves a choice. Every implementation supports V0. One that supports only V0 silently drops a
- * V1 Syn, and receiving V0 from a peer does not reveal whether it also supports V1. The setting
+ * involves a choice. Every implementation supports V0. A peer that supports only V0 silently drops
+ * a V1 Syn, and receiving V0 from a peer does not reveal whether it also supports V1. The setting
  * therefore offers three policies:
  *
  *   PROTOCOL_V0    V0 only
  *   PROTOCOL_V1    V1; V0 for a while after three V1 Syns without a reply
  *   PROTOCOL_AUTO  as PROTOCOL_V1 if the address is known to read V1, else V0
  *
- * An address is known to support V1 if it has sent a V1 message (it is *proven*), or if the member
- * that runs there has published the entry weft:protocol, which marks a Weft node.
+ * An address is known to support V1 if it has sent a V1 message, or if the member that runs there
+ * has published the entry weft:protocol, which marks a Weft node.
  *
  * Several members can share an address. The one that *runs* there is the one added last, unless an
- * earlier member is still beating; in that case the new member takes over once its own heartbeat
- * rises. If the running member stops beating or is superseded by a newer generation, another
- * beating member at that address takes over in the next round.
+ * earlier member is still *beating* (its heartbeat has risen recently); in that case the new member
+ * takes over once its own heartbeat rises. If the running member stops beating or is superseded by
+ * a newer generation, another beating member at that address takes over in the next round.
  *
  * After GOSSIP_MISSES_MAX V1 Syns without a V1 message in return, this node falls back to V0 for
  * that address for GOSSIP_FALLBACK_MS. This does not apply to a Weft node whose heartbeat keeps
@@ -25,13 +25,13 @@
  * Form. Weft nodes send each other small datagrams (gossip/send.h), which chitchat and older Weft
  * nodes would misinterpret. An address supports them if its latest message had a trailer, or if the
  * member that runs there has published the entry weft:gossip. A Weft node writes that entry first,
- * so a member that has other entries but not this one does not support them.
+ * so a member that has other entries but lacks weft:gossip does not support small datagrams.
  *
  * Compact digests (gossip/digest.h). A member supports them if its weft:gossip entry has the value
  * GOSSIP_COMPACT_LEVEL. That entry says nothing about later generations, so full digests are sent
  * whenever another program may have taken over the address: when the member is not live, has a
- * newer generation, or has not answered the previous Syn. After a mismatch, all members get full
- * digests for a few rounds.
+ * newer generation, or has not answered the previous Syn. After a *mismatch*, when a compact digest
+ * could not be expanded, all members get full digests for a few rounds.
  *
  * The records are indexed by address, because a datagram identifies its sender in no other way.
  * There is one record for each seed and for each address of a known member. Any other address gets
@@ -162,9 +162,10 @@ bool gossip_versions_was_compact(const struct gossip_versions *v, const struct a
 void gossip_versions_mismatch(
         struct gossip_versions *v, const struct addr *from, uint64_t until_ms);
 
-/* Counts a large Syn to this address. Returns true if the previous GOSSIP_MISSES_MAX large Syns got
- * no reply even though the member there is live, which suggests that the network drops IP
- * fragments. It returns true only once, until the address replies again. */
+/* Counts a Syn to this address that is large enough for IP to fragment it. Returns true if the
+ * previous GOSSIP_MISSES_MAX large Syns got no reply even though the member there is live, which
+ * suggests that the network drops IP fragments. It returns true only once, until the address
+ * replies again. */
 bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to);
 
 /* Determines which implementation sent this message, and will therefore read the reply. */

@@ -18,9 +18,11 @@
 /* The node supports gossip messages that are divided into spans (gossip/send.h). */
 #define NODE_GOSSIP_KEY "weft:gossip"
 #define NODE_PROTOCOL_KEY "weft:protocol" /* The node speaks Weft's own frames. */
-#define NODE_LEVEL_KEY "weft:level" /* Its protocol level, in decimal. */
+#define NODE_LEVEL_KEY "weft:level" /* The node's protocol level, in decimal. */
 #define NODE_ZONE_KEY "weft:zone" /* The value of node.zone, unless that is empty. */
-#define NODE_SESSION_KEY "weft:session" /* The node's generation at the start of its session. */
+/* The node's generation at the start of its session. A session continues when a running node
+ * changes its generation (node/core/cluster/session.c). */
+#define NODE_SESSION_KEY "weft:session"
 #define NODE_PORT_KEY "weft:port" /* The node keeps its shuffle port open until it exits. */
 #define NODE_CLUSTER_KEYS_KEY "weft:keys"
 #define NODE_KEYS_OBSTACLE_KEY "weft:keys-obstacle"
@@ -35,7 +37,7 @@
 #define NODE_COMMITS_KEY "weft:commits"
 /* The stages in which the node claims partitions. */
 #define NODE_PARTITIONED_KEY "weft:partitioned"
-#define NODE_EPOCHS_KEY "weft:epochs" /* The node's view of the epochs. */
+#define NODE_EPOCHS_KEY "weft:epochs" /* What the node knows about commit epochs. */
 /* The node runs the sink of a job that has an explicit list of sources. */
 #define NODE_JOB_PREFIX "weft:job:"
 /* A group member on this node is waiting for the named group. */

@@ -215,8 +215,8 @@ static void destroy(struct kv_state *s, struct kv_entry *entry)
 /* --- dropped entries --------------------------------------------------- */
 
 /* Disposes of an entry that has been removed from both treaps. If `is_news` is set, readers have
- * yet to be told of the removal, so the entry is kept in `dropped` without its value. Otherwise it
- * is freed. */
+ * yet to be told of the removal, so the entry is kept in `dropped` without its value. If `is_news`
+ * is not set, the entry is freed. */
 static void drop(struct kv_state *s, struct kv_entry *entry, bool is_news)
 {
     struct kv_entry *shrunk;
@@ -237,7 +237,7 @@ static void drop(struct kv_state *s, struct kv_entry *entry, bool is_news)
     kv_tree_insert(&s->dropped, &entry->node);
 }
 
-/* `node` may be NULL. */
+/* Removes an entry from `dropped` and frees it. Does nothing if `node` is NULL. */
 static void forget_dropped(struct kv_state *s, struct kv_tree_node *node)
 {
     if (node != NULL) {

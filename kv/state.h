@@ -80,7 +80,7 @@ struct kv_state {
     struct prng prng;
 };
 
-/* The header of a node delta. */
+/* The header of a node delta, which is the part of a gossip message that updates one copy. */
 struct kv_delta {
     uint64_t last_gc_version;
     /* The delta applies only to a copy that is complete up to this version. */
@@ -114,8 +114,9 @@ int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value, enum 
 int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms);
 
 /* Replaces each entry that was given a TTL at least `grace_ms` ago with a tombstone, and returns
- * true if there was one. Only the owner calls this. A copy measures a TTL from the time at which it
- * learned of the entry, so without the tombstone each new copy would prolong the entry's life. */
+ * true if any entry was replaced. Only the owner calls this. A copy measures a TTL from the time at
+ * which it learned of the entry, so without the tombstone each new copy would prolong the entry's
+ * life. */
 bool kv_state_expire(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms);
 
 /* Returns the entry with this key, or NULL if it is absent or deleted. */

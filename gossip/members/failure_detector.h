@@ -28,7 +28,7 @@ void gossip_failure_detector_heartbeat(struct gossip_members *t, struct gossip_m
 void gossip_failure_detector_check(struct gossip_members *t, bool only_live);
 
 /* Declares the member live if its phi is within the threshold and checks are not suspended. Never
- * declares it dead. */
+ * declares the member dead. */
 void gossip_failure_detector_check_alive(struct gossip_members *t, struct gossip_member *m);
 
 /* Declares a member dead regardless of its phi. Two new heartbeats revive it. */

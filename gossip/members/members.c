@@ -22,7 +22,6 @@ bool gossip_member_is_live(const struct gossip_member *m)
     return m->is_self || m->is_live;
 }
 
-/* A member that has been dead for exactly half of the grace period is not scheduled yet. */
 bool gossip_member_is_scheduled_for_removal(
         const struct gossip_members *t, const struct gossip_member *m)
 {

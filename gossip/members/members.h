@@ -43,13 +43,14 @@ enum gossip_event {
     GOSSIP_DEAD,
     /* `entry` of `member` has a new version. This node's own writes are reported too. */
     GOSSIP_KEY,
-    /* `entry` of `member` is gone without a tombstone: it has expired in this copy, or has not come
-     * back after a reset. */
+    /* `entry` of `member` is gone without a tombstone: it has expired in this copy, or was not
+     * received again after the copy was reset (kv/state.h). */
     GOSSIP_KEY_DROPPED,
     /* A peer has reported a version or heartbeat for this node that this node never produced. */
     GOSSIP_IDENTITY_CLONED,
-    /* Other nodes are asking about `member`, and it does not reply. The caller should try to
-     * connect to it, and call gossip_port_closed if the connection is refused. */
+    /* `member` is suspected of having been killed, and does not reply (gossip/suspects.h). The
+     * caller should try to connect to it, and call gossip_port_closed if the connection is
+     * refused. */
     GOSSIP_SUSPECTED,
     GOSSIP_REMOVED, /* `member` has been removed. No further events refer to it. */
 
@@ -78,8 +79,8 @@ struct gossip_action {
     uint64_t pause_ms;
 };
 
-/* The fields that a digest needs come first, so that they share cache lines. An exchange reads them
- * for every member, and its speed is limited by cache misses. */
+/* The fields that a digest needs come first, so that they share cache lines. An exchange reads
+ * these fields for every member, so its speed is limited by cache misses. */
 struct gossip_member {
     struct gossip_id id; /* The name is stored in the same allocation as the member. */
     uint64_t heartbeat; /* The member's latest heartbeat counter, or 0 if none is known. */
@@ -116,9 +117,9 @@ bool gossip_member_is_live(const struct gossip_member *m);
 bool gossip_member_is_scheduled_for_removal(
         const struct gossip_members *t, const struct gossip_member *m);
 
-/* True if this node's digests and deltas include the member. They omit a member that is hidden or
- * scheduled for removal. They also omit a member that this node has never seen alive, once it has
- * been dead for three times `max_interval_ms`. */
+/* True if this node's digests and deltas include the member. They omit this node while it is in
+ * passive mode, and any member that is scheduled for removal. They also omit a member that this
+ * node has never seen alive, once it has been dead for three times `max_interval_ms`. */
 bool gossip_member_is_advertised(const struct gossip_members *t, const struct gossip_member *m);
 
 /* True if nothing but the member's identity is known: it has no entries, and its heartbeat has
@@ -152,7 +153,8 @@ struct gossip_members {
     struct gossip_member *last_event;
     /* The member whose removal was reported last. The next gossip_members_next_event frees it. */
     struct gossip_member *removed;
-    /* The place in the table at which gossip/digest.c began the latest compact span. */
+    /* The table position at which the latest compact digest began. gossip/digest.c caches it to
+     * avoid counting from the start of the table. */
     struct gossip_cursor {
         size_t index;
         size_t listed; /* The number of members before `index` that a digest lists. */
@@ -186,10 +188,11 @@ size_t gossip_members_index(const struct gossip_members *t, const struct gossip_
 size_t gossip_members_index_after(const struct gossip_members *t, const struct gossip_id *id);
 
 /* Returns the generation that represents the node with this name, or NULL if the name is unknown.
- * That is the newest generation that is beating; a high generation number alone proves nothing,
- * because any datagram can claim one. If none is beating, it is the newest confirmed generation.
- * Generations scheduled for removal rank below other confirmed ones, because their higher
- * generation number may come from a clock that was set too far ahead.
+ * That is the newest generation with `is_beating` set. A high generation number alone proves
+ * nothing, because a datagram can claim any number. If no generation is beating, the newest
+ * confirmed generation is preferred (see gossip_member_is_unconfirmed). Generations scheduled for
+ * removal rank below other confirmed ones, because their higher generation number may come from a
+ * clock that was set too far ahead.
  *
  * The latest result is cached until gossip_members_clear_cache. */
 const struct gossip_member *gossip_members_newest(

@@ -97,9 +97,9 @@ enum gossip_drop gossip_blocks_read(
     }
 }
 
-/* The zstd context is placed in memory that this writer owns. If zstd managed the memory itself, it
- * would free it after 128 consecutive small blocks and allocate it again for the next large block.
- * That would happen constantly, because small digests alternate with full deltas. */
+/* The zstd context is placed in memory that this writer owns. If zstd managed the memory itself,
+ * the memory would be freed after 128 consecutive small blocks and allocated again for the next
+ * large block. That would happen constantly, because small digests alternate with full deltas. */
 int gossip_blocks_writer_init(struct gossip_blocks_writer *b)
 {
     size_t zstd_bytes = ZSTD_estimateCCtxSize_usingCParams(
@@ -161,8 +161,8 @@ struct writer gossip_blocks_item(struct gossip_blocks_writer *b)
     return writer_of(b->pending + b->pending_size, room - b->pending_size);
 }
 
-/* Writes one block from the pending bytes. It always fits, because each item was checked when it
- * was appended. */
+/* Writes one block from the pending bytes. The block always fits, because each item was checked
+ * when it was appended. */
 static void flush(struct gossip_blocks_writer *b)
 {
     size_t size = MIN(b->pending_size, b->threshold_bytes);

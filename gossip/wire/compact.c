@@ -111,7 +111,7 @@ struct bytes gossip_compact_encode(
 
 /* --- decoding ----------------------------------------------------------- */
 
-/* Fails the reader if the varint does not fit into 64 bits. */
+/* Reads a varint. Sets `r->failed` if the value does not fit into 64 bits. */
 static uint64_t read_varint(struct reader *r)
 {
     uint64_t value = 0;

@@ -1,4 +1,5 @@
-/* The wire format of compact digests, which replace the identities of a span with their hash.
+/* The wire format of compact digests, which replace the identities of a range of members (a *span*,
+ * gossip/send.h) with their hash.
  *
  *   [53 b0 01 05][hash u64][first varint][size varint][bitmap][counters][message]
  *

@@ -45,7 +45,8 @@ void gossip_decoder_close(struct gossip_decoder *d)
 
 /* ---- digest ---- */
 
-/* Records the first error only, because later errors may be its consequences. */
+/* Marks the datagram as malformed. Only the first error is recorded, because later errors may be
+ * its consequences. */
 static void drop(struct gossip_decoder *d, enum gossip_drop why)
 {
     if (d->why == GOSSIP_DROP_NONE) {
@@ -75,7 +76,8 @@ static bool is_ascending(const struct gossip_digest_entry *digest, size_t count)
     return true;
 }
 
-/* Equal ids are ordered by the position of their names in the datagram. */
+/* Orders digest entries by identity. Entries with the same identity keep their order in the
+ * message, so that make_ascending can keep the last of them. */
 static int compare_entries(const void *a, const void *b)
 {
     const struct gossip_id *x = &((const struct gossip_digest_entry *)a)->id;

@@ -139,8 +139,9 @@ bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id, ui
     return e->is_node_held ? !item.failed : gossip_blocks_append(&e->blocks, &item);
 }
 
-/* Begins an operation of the current node delta. If the Node operation was held back, it is written
- * together with this operation, so that the message gets either both or neither. */
+/* Begins an operation of the current node delta. If the Node operation was held back (see
+ * gossip/wire/encode.h), it is written together with this operation, so that the message gets
+ * either both or neither. */
 static struct writer begin_op(struct gossip_encoder *e, enum gossip_op op)
 {
     struct writer item = gossip_blocks_item(&e->blocks);

@@ -16,8 +16,9 @@
  * "Gossip: budgets").
  *
  * A Node operation that starts at version 0 and has a last_gc may reset the receiver's copy. It is
- * therefore held back until an entry or a SetMaxVersion of the same node fits into the message with
- * it. Otherwise the receiver would clear its copy and receive nothing to refill it with. */
+ * therefore held back until an entry or a SetMaxVersion of the same node also fits into the
+ * message. If the Node operation were sent alone, the receiver would clear its copy and receive
+ * nothing to refill it with. */
 #pragma once
 
 #include "gossip/wire/blocks.h"

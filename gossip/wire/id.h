@@ -51,8 +51,9 @@ size_t gossip_id_bytes(const struct gossip_id *id);
  * than 65,535 bytes. */
 void gossip_id_encode(struct writer *w, const struct gossip_id *id);
 
-/* Decodes an identity, whose name points into the reader's input. Truncated input fails the reader.
- * Otherwise returns GOSSIP_DROP_TEXT, GOSSIP_DROP_FAMILY or, on success, GOSSIP_DROP_NONE. */
+/* Decodes an identity, whose name points into the reader's input. Sets `r->failed` if the input is
+ * truncated. For complete input, returns GOSSIP_DROP_TEXT, GOSSIP_DROP_FAMILY or, on success,
+ * GOSSIP_DROP_NONE. */
 enum gossip_drop gossip_id_decode(struct reader *r, struct gossip_id *id);
 
 /* Writes `node-<id>` as a NUL-terminated string, and returns `name`. The id must be at least 1. */

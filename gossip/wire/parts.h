@@ -1,4 +1,5 @@
-/* Fragmentation and reassembly of messages that are larger than a small datagram.
+/* Fragmentation and reassembly of messages that are larger than a *small datagram*, which holds at
+ * most GOSSIP_SMALL_BYTES.
  *
  * A message that carries a large value does not fit into a small datagram. It
  * is sent in parts, each in a datagram of its own. Parts are identified by the

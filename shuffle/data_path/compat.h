@@ -31,14 +31,15 @@ static inline bool shuffle_compat_can_share(
     return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
 }
 
-/* True if the node supports neither direct sources nor groups. A dead node does not count, because it
- * may return upgraded. */
+/* True if the node supports neither direct (single-destination) sources nor groups. A dead node
+ * does not count, because it may return upgraded. */
 static inline bool shuffle_compat_lacks_sending_to_peers(const struct shuffle_member *node)
 {
     return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_8;
 }
 
-/* True if the node would let checkpoints cut a stream from or to the handle of a peer. */
+/* True if the node predates peers (release 0.9), and so would wrongly include their streams in
+ * checkpoints. */
 static inline bool shuffle_compat_lacks_handles(const struct shuffle_member *node)
 {
     return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_9;

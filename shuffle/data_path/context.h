@@ -46,8 +46,8 @@ struct shuffle_streams_options {
     /* Returns true if the client has left earlier frames unread. The function may be NULL. */
     bool (*has_backlog)(const void *owner, uint32_t client);
     const void *owner;
-    /* The decided tables of source names and of unfinished sources, which the node keeps current.
-     * Both must outlive the streams. */
+    /* The cluster-wide tables of source names and of unfinished sources, which the node keeps
+     * current. Both must outlive the streams. */
     const struct shuffle_names *names;
     const struct shuffle_names *unfinished;
     struct block_pool *blocks; /* supplies the frames of sources; must outlive the streams */
@@ -79,7 +79,9 @@ struct shuffle_streams {
     const struct shuffle_mode *exactly_once;
     struct shuffle_fanout fanout;
 
-    /* Time, and work that is due. */
+    /* Timers and pending work. A *turn* is one iteration of the event loop, and serves the programs
+     * that are *due*, meaning that they have work to do. A *tick* is a timer event that serves all
+     * programs. */
     uint64_t now_ms; /* as passed to the latest call */
     uint64_t deadline_ms; /* when the next tick is due; may be earlier than necessary */
     uint64_t turn_ms; /* when the programs that are due need another turn */
@@ -102,7 +104,7 @@ struct shuffle_streams {
     uint32_t last_source_number;
     uint64_t last_sink_number;
     struct stage_reasons waits; /* stages that are stalled, with the reason */
-    struct stage_reasons without_epochs; /* exactly-once stages that get no epochs at present */
+    struct stage_reasons without_epochs; /* exactly-once stages that cannot commit at present */
     struct stage_reasons sink_faults; /* stages with a sink that cannot write, on any node */
     struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */
     struct shuffle_owner_tables *owner_tables; /* a cache, which queries may also fill */
@@ -153,8 +155,8 @@ struct shuffle_streams {
     struct shuffle_commit *commit;
 };
 
-/* Starts a call from the node that may affect any source or sink: sets the clock, and makes all
- * programs due. */
+/* Starts a call from the node that may affect any source or sink: sets the clock, and schedules all
+ * programs to be served. */
 void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms);
 
 /* Queues an action that has no variable-length data. */
@@ -164,14 +166,14 @@ static inline void shuffle_streams_emit(
     shuffle_actions_push(&st->actions, action, bytes_of(NULL, 0));
 }
 
-/* Requests another turn, in which all programs are due, before the node waits for input. */
+/* Requests another pass over all programs before the node waits for input. */
 void shuffle_streams_request_turn(struct shuffle_streams *st);
 
-/* Requests a tick no later than `at_ms`. */
+/* Requests a timer tick no later than `at_ms`. */
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
 
-/* Requests a turn no later than `at_ms`. Unlike a tick, it visits only the programs that are due.
- * Each turn must renew the request. */
+/* Requests an iteration of the event loop no later than `at_ms`. Unlike a timer tick, it visits
+ * only programs with pending work. Each iteration must renew the request. */
 void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms);
 
 /* Returns the time that a stream is allowed for replacing its connection. */

@@ -305,8 +305,8 @@ void shuffle_instream_acked(
     }
 }
 
-/* While data keeps arriving, one GRANT can serve several turns. It must not be delayed if the
- * source's next record might exceed its remaining credit. */
+/* True if the GRANT can wait for the next iteration of the event loop, because data is still
+ * arriving and the source has enough credit for another record. */
 static bool may_delay_grant(const struct shuffle_instream *in)
 {
     return in->got_data && !in->is_grant_delayed &&
@@ -344,8 +344,8 @@ void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream 
 
 /* ---- the end ---- */
 
-/* An unnamed source also sends its header as a record. Exactly-once workers must not receive that
- * record, so the hashes by which shares.c recognises it are kept. */
+/* Stores the stream's CSV header. An unnamed source also sends its header as a record. Exactly-once
+ * workers must not receive that record, so the hashes by which shares.c recognises it are kept. */
 void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header)
 {
     if (in->header.data != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
@@ -495,8 +495,8 @@ void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *
     free_instream(st, in);
 }
 
-/* The list is ordered from the newest stream to the oldest, so the streams to free form its
- * tail. */
+/* Frees the ended streams that have expired or exceed `max`. The list is ordered from the newest
+ * stream to the oldest, so the streams to free form its tail. */
 uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max)
 {
     struct shuffle_instream **at = &st->ended;

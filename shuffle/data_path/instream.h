@@ -49,11 +49,11 @@ struct shuffle_instream {
     bool is_from_handle; /* The source belongs to the handle of a peer. */
     bool is_held; /* The sender has used up its window in the handle (shuffle/peers/credit.h). */
     bool has_end; /* MARK DRAIN has arrived */
-    bool got_data; /* records have arrived in this turn */
+    bool got_data; /* records have arrived in this iteration of the event loop */
     bool is_grant_due;
-    bool is_grant_delayed; /* the due GRANT has already waited for one turn */
+    bool is_grant_delayed; /* the pending GRANT has already been postponed once */
     struct shuffle_mark mark; /* the mark of the latest cut */
-    /* Records from this number onwards are parked after a cut. UINT64_MAX if none are. */
+    /* Records from this number onwards follow a cut, and are held back. UINT64_MAX if none are. */
     uint64_t park_at;
     uint64_t received_records;
     uint64_t delivered_records; /* records sent to the local sink */
@@ -72,7 +72,8 @@ struct shuffle_instream {
     /* The number of the sink's streams that must end before this one is delivered. */
     uint32_t predecessors;
     struct shuffle_instream_pace pace;
-    uint64_t incarnation; /* The incarnation of the sending handle, or 0 if it is not known. */
+    /* Distinguishes the sending handle from earlier ones on its node. 0 if it is not known. */
+    uint64_t incarnation;
     bool needs_receipt; /* DONE waits until the program has read everything (peers/leave.h). */
     uint64_t total_records; /* the total number of records; valid if `has_end` is set */
     struct {
@@ -195,9 +196,9 @@ void shuffle_instream_report(
 void shuffle_instream_report_end(
         struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link);
 
-/* Sends a GRANT that is due, and is called at the end of each turn. While data keeps arriving, the
- * GRANT may be delayed by one turn if the source has credit for the largest record. In a stream of
- * peers, small acknowledgements are combined for a few milliseconds. */
+/* Sends a pending GRANT at the end of each iteration of the event loop. While data keeps arriving,
+ * the GRANT may be delayed by one iteration if the source has credit for any record of ordinary
+ * size. Small acknowledgements to or from a peer are combined for a few milliseconds. */
 void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in);
 
 void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instream *in);
@@ -214,7 +215,8 @@ void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *
 void shuffle_instream_abort(
         struct shuffle_streams *st, struct shuffle_instream *in, const char *text);
 
-/* Sends DONE or FAIL, removes the stream from its sink, and remembers it. */
+/* Sends DONE or FAIL, removes the stream from its sink, and keeps its result in case the source
+ * reconnects. */
 void shuffle_instream_end(struct shuffle_streams *st, struct shuffle_instream *in,
         enum shuffle_instream_state state, enum shuffle_fail_code code);
 

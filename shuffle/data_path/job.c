@@ -19,7 +19,8 @@ enum {
     KEEP_TURN_MS = 3000,
 };
 
-/* True for a counted job that must not succeed while a source that began in it is unfinished. */
+/* True if the sink's job waits for a number of sources rather than a list of names, and may succeed
+ * only when every source that began during the job has finished. */
 static bool tracks_sources(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     return shuffle_sink_has_job(sink) && sink->stage->job.listed == NULL &&
@@ -124,7 +125,7 @@ static void send_listed(struct shuffle_streams *st, const struct shuffle_job *jo
             st, client, SHUFFLE_TAG_SOURCES, &(struct shuffle_wire_sources){writer_bytes(&w)});
 }
 
-/* ---- other names and other lists ---- */
+/* ---- jobs that compete for a stage ---- */
 
 uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names)
 {
@@ -279,7 +280,8 @@ static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_
            entry->began < in->sink->stage->job.first_epoch;
 }
 
-/* A named source can be resumed, so its loss does not count as its end. */
+/* Records the loss of a stream's source. A named source can be resumed, so its loss does not count
+ * as its end. */
 void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     struct shuffle_stage *stage = in->sink->stage;
@@ -381,7 +383,8 @@ void shuffle_job_count_names_since(
     }
 }
 
-/* The options of a partition's worker apply only once its claim is granted. */
+/* Initializes the job of a new sink. For the worker of a fixed partition, the options `ended` and
+ * `since` are applied later, once it has been granted the partition. */
 void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach)
 {
@@ -528,7 +531,8 @@ uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_
 
 /* ---- the decision ---- */
 
-/* One unfinished source of each kind, or NULL if the job has none of that kind. */
+/* A summary of a job's unfinished sources. Each pointer is one example, or NULL: a named source
+ * that may still finish, a source whose name was forgotten, and a source without a name. */
 struct survey {
     const struct shuffle_name *awaited;
     const struct shuffle_name *forgotten;
@@ -553,7 +557,8 @@ static void add_to_survey(const struct shuffle_streams *st, const struct shuffle
     }
 }
 
-/* The result is empty while the sink has an open stream, and after it has left the job unfinished. */
+/* Summarizes the job's unfinished sources. The result is empty while the sink has an open stream,
+ * and after it has left the job unfinished. */
 static struct survey survey_of(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     const struct shuffle_names *lost = &sink->stage->job.lost_sources;
@@ -602,7 +607,8 @@ void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
     job->awaits_name = survey.awaited != NULL;
     job->has_forgotten_name = survey.forgotten != NULL;
     job->has_recent_loss = survey.recent_count > 0;
-    /* The sink has already counted the losses that it saw, or that it inherited in an eviction. */
+    /* The sink has already counted the losses that it saw, or that it inherited from an evicted
+     * sink. */
     if (job->has_recent_loss && !job->may_lack_sources) {
         job->ended_count = MAX(job->ended_count, survey.recent_count + job->finished_count);
     }
@@ -653,8 +659,8 @@ enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *s
     return SHUFFLE_JOB_NO_OBSTACLE;
 }
 
-/* Whether the job is unfinished must be decided now. Once the sink has retired, its streams end
- * even though their sources are still running. */
+/* Records whether the sink leaves its job unfinished. This cannot be decided after the sink has
+ * left the placement, because its streams then end even if their sources are still running. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     bool must_finish = tracks_sources(st, sink) || sink->stage->job.listed != NULL;

@@ -9,9 +9,9 @@
  * list. It accepts unnamed sources and generated names, which have no effect on its end, and resend
  * their uncommitted records to the next sink.
  *
- * A counted job ends when enough sources have ended, and succeeds only if every source that began in
- * it has finished. A source has begun
- * in it once it has a stream to one of its sinks. The next cut records that in the decided state
+ * A counted job ends when enough sources have ended, and succeeds only if every source that began
+ * during the job has finished. A source has begun once it has a stream to one of the job's sinks.
+ * The next cut records that fact in the cluster's table of unfinished sources
  * (shuffle/tables/unfinished.h), so it outlasts any sink or node. A source may be lost before that
  * cut, so each node also keeps a table of the losses that its own sinks have seen.
  *
@@ -23,7 +23,7 @@
  *   without a name         The job fails. The source counts as ended only if it began during the
  *                          present run of the sink, because a resumed sink expects another source.
  *
- * A source that has finished with the position SHUFFLE_INCOMPLETE_POSITION fails both kinds of job. */
+ * Any job fails if one of its sources ends with the position SHUFFLE_INCOMPLETE_POSITION. */
 #pragma once
 
 #include "shuffle/data_path/sink_state.h"
@@ -62,15 +62,16 @@ static inline bool shuffle_job_is_over(const struct shuffle_sink *sink)
 /* True if the sink needs a commit, for its records or in order to end its job. */
 bool shuffle_job_awaits_commit(const struct shuffle_sink *sink);
 
-/* Looks for unfinished sources in the tables, and counts the lost ones as ended. Call this in each
- * turn of the sink, before asking for the obstacle. */
+/* Looks for unfinished sources in the tables, and counts the lost ones as ended. Call this whenever
+ * the sink is served, before shuffle_job_find_obstacle(). */
 void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Describes the sources that the job still needs, if it can. Returns false otherwise. */
 bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why);
 
 /* If the job waits for a source that is not running, fills in `why` and returns true. The code is
- * SHUFFLE_WAIT_UNFINISHED_SOURCE if that source has begun, and otherwise SHUFFLE_WAIT_MORE_SOURCES. */
+ * SHUFFLE_WAIT_UNFINISHED_SOURCE if that source has begun, and otherwise
+ * SHUFFLE_WAIT_MORE_SOURCES. */
 bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         struct shuffle_reason *why);
 
@@ -81,7 +82,7 @@ void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle
 void shuffle_job_repeat_status(
         struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client);
 
-/* --- other names and other lists (node/admission/job_turns.h) --- */
+/* --- jobs that compete for a stage (node/admission/job_turns.h) --- */
 
 /* Returns a hash that is equal for lists that match. Nodes compare it, so it must not change. */
 uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names);
@@ -105,8 +106,8 @@ void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink
 
 /* --- events of the sink --- */
 
-/* Begins the run of a new sink, whose list of sources must be valid. A sink that attaches again after an eviction continues its run,
- * with the sources that had already ended. */
+/* Begins the run of a new sink, whose list of sources must be valid. A sink that attaches again
+ * after an eviction continues its run, with the sources that had already ended. */
 void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach);
 
@@ -126,7 +127,7 @@ void shuffle_job_on_placed(struct shuffle_sink *sink);
 /* Called before a sink whose node is shutting down is removed from its placement. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Called when a cut is committed in which a sink with keys has taken part.
+/* Called after a commit that included this sink, if the sink has been assigned keys.
  *
  * Rule: the run of an exactly-once sink ends only after such a commit, because a sink that attaches
  * again inherits the sources that have ended, but not those that are running. A running source
@@ -135,9 +136,9 @@ void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *si
 void shuffle_job_on_commit(
         const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes);
 
-/* Lets the sink end without the commit described at shuffle_job_on_commit(). This is safe if no
- * source can be running that the sink does not know about, or if the sink lists its sources and has
- * been assigned its keys. */
+/* Lets the sink end without waiting for a commit to prove that it knows all sources. This is safe
+ * if no source can be running that the sink does not know about, or if the sink lists its sources
+ * and has been assigned its keys. */
 void shuffle_job_confirm(struct shuffle_sink *sink);
 
 /* Notes that the sink's programs, or only some of them, have been told of a lost source. */
@@ -178,6 +179,6 @@ void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffl
 /* Called after each epoch, which may have changed the tables. */
 void shuffle_job_on_epoch(struct shuffle_streams *st);
 
-/* Called with the last entry of a name that has left the table. If its source had ended, it still
- * counts, unless the name was forgotten. */
+/* Called with the last entry of a name that has left the table. A source that had ended still
+ * counts as ended, unless the name was forgotten. */
 void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffle_name *name);

@@ -34,7 +34,7 @@ struct shuffle_job {
     bool is_list_reported; /* The sink's programs know the present states of `listed`. */
     uint64_t list_hash;
     char title[SHUFFLE_JOB_TITLE_BYTES]; /* The first listed names, for messages about the job. */
-    bool seemed_finished; /* The result of shuffle_job_seems_finished when the sink attached. */
+    bool seemed_finished; /* All listed sources appeared to have ended when the sink attached. */
     /* After an eviction, the stage stays reserved for this job until this time. */
     uint64_t turn_until_ms;
 
@@ -42,8 +42,8 @@ struct shuffle_job {
     uint64_t ended_count;
     /* The sources in `ended_count` that finished in a stream to the present sink. */
     uint64_t finished_count;
-    /* If set, named sources are counted in the decided table instead of in their streams: the
-     * `named_count` names that ended after the epoch `names_since`. */
+    /* If set, named sources are counted from the cluster's table of source names instead of from
+     * their streams. `named_count` is the number that ended after the epoch `names_since`. */
     bool counts_names;
     uint64_t names_since;
     uint64_t named_count;
@@ -58,11 +58,12 @@ struct shuffle_job {
     /* The sink's node is shutting down, and other sinks continue the unfinished job. */
     bool is_left_unfinished;
 
-    /* The kinds of unfinished sources that the latest review has found. */
+    /* The kinds of unfinished sources that shuffle_job_review() last found. */
     bool awaits_name;
     bool has_forgotten_name;
     bool has_recent_loss; /* An unnamed source that began after `first_epoch` was lost. */
-    /* The sources whose loss a sink of this node has seen, as in shuffle/tables/unfinished.h. */
+    /* The sources whose loss a sink of this node has seen. The entries have the same format as the
+     * table of unfinished sources (shuffle/tables/unfinished.h). */
     struct shuffle_names lost_sources;
 
     struct stopwatch evicted; /* Runs from the eviction of a sink until the next sink attaches. */

@@ -464,9 +464,9 @@ size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shu
     return most > others ? most - others : 0;
 }
 
-/* True if the stage may keep another block. Records before a mark and records of lost sinks are
- * always sent, because the outcome that frees memory depends on them. A record in the block from
- * the `credited` pool is always sent too, because other sources may be waiting for that block. */
+/* True if the stage may keep another sent block for resending. Records before a cut's MARK and
+ * records of lost sinks are always allowed, because the commit that frees memory depends on them.
+ * So is a block from the `credited` pool, because other sources may be waiting for it. */
 static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_stage *stage = out->source->stage;
@@ -510,8 +510,9 @@ static void send_need(struct shuffle_streams *st, struct shuffle_outstream *out,
             &(struct shuffle_wire_need){out->number, limit, out->returned_bytes});
 }
 
-/* The stream retains credit for four times the bytes that it has sent since the previous call,
- * because its window would grow back to that size at the current rate. */
+/* Gives unused credit back to the sink's node. The stream retains credit for four times the bytes
+ * that it has sent since the previous call, because its window would grow back to that size at the
+ * current rate. */
 void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     uint64_t kept = MAX(4 * (out->sent_bytes - out->period_bytes), SHUFFLE_QUIET_WINDOW_BYTES);
@@ -554,8 +555,7 @@ bool shuffle_outstream_has_credit(
     return has_credit(st, out, out->full != NULL ? out->full->size : filling_bytes(out));
 }
 
-/* A handle stops sending when it reaches its pacing limit. The statistics count that time as a wait
- * for credit. */
+/* Starts timing a wait for credit if the sending handle has reached its pacing limit. */
 static void note_pace_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->pace_limit != 0 && out->sent_bytes >= out->pace_limit) {

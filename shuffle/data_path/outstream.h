@@ -63,7 +63,7 @@ struct shuffle_outstream {
     bool is_done; /* exactly-once only: the sink has sent DONE */
     bool is_end_sent; /* MARK DRAIN was sent on the present link */
     bool was_open; /* the sink has accepted the stream at least once */
-    bool is_unlisted; /* The sink refuses the stream, because its job lists other names. */
+    bool is_unlisted; /* The sink refuses the stream, because its job does not list this source. */
     bool is_leaving; /* its sink has left the placement, so the stream is draining */
     uint32_t interval_ms; /* the commit interval that the sink wants, or 0 for the default */
     bool is_paused; /* the sink has asked for a pause */
@@ -85,7 +85,7 @@ struct shuffle_outstream {
     uint64_t acked_records;
     uint64_t progress_ms; /* when `acked_records` last increased */
     uint64_t credit_limit; /* the limit for `sent_bytes` */
-    uint64_t pace_limit; /* The value of `sent_bytes` at which a paced handle waits, or 0. */
+    uint64_t pace_limit; /* The receiver's pacing limit on `sent_bytes`, or 0. */
     uint32_t pace_serial;
     /* The total credit returned to the sink's node. It has already been subtracted from
      * `credit_limit`. */

@@ -1,4 +1,5 @@
-/* The placements of exactly-once stages, as decided by the latest epochs. */
+/* The placements of exactly-once stages, as decided by the latest commits. A placement lists the
+ * sinks among which a stage's keys are divided. */
 #pragma once
 
 #include "shuffle/data_path/context.h"

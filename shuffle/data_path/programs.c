@@ -5,7 +5,7 @@
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/source_state.h"
 
-/* ---- by number ---- */
+/* ---- lookup by client number ---- */
 
 static struct shuffle_program **program_bucket(struct shuffle_streams *st, uint32_t client)
 {
@@ -33,7 +33,7 @@ struct shuffle_program *shuffle_program_find(const struct shuffle_streams *st, u
     return program;
 }
 
-/* ---- due ones ---- */
+/* ---- programs with pending work ---- */
 
 void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program)
 {

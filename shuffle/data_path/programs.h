@@ -1,9 +1,10 @@
 /* The attached programs: a table by client number, and the list of those that have work to do.
  *
- * Idle programs must not make a turn more expensive, so a turn visits only the sources and sinks
- * that are *due*. A frame from its client or from another node makes one program due. Any other
- * event may affect all programs, and makes all of them due. After its turn, a program stays due
- * only if it waits for something other than a frame, such as memory or an epoch. */
+ * A *turn* is one iteration of the event loop. It visits only the sources and sinks that are *due*,
+ * meaning that they have pending work. A frame from its client or from another node makes one
+ * program due. Any other event may affect all programs, and makes all of them due. After its turn,
+ * a program stays due only if it waits for something other than a frame, such as memory or an
+ * epoch. */
 #pragma once
 
 #include "base/bytes.h"

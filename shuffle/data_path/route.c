@@ -252,9 +252,10 @@ static bool can_route(const struct shuffle_source *source)
            !source->input.is_paused;
 }
 
-/* Backpressure: the client's socket is read only while more input is expected, that input could be
- * routed, and no full frame is waiting for credit or memory. A source that reruns a finished name
- * is also read before it has any sinks, because it may end without sending a record. */
+/* Starts or stops reading the client's socket, to apply backpressure. The socket is read only while
+ * more input is expected, that input could be routed, and no full frame is waiting for credit or
+ * memory. A source that reruns a finished name is also read before it has any sinks, because it may
+ * end without sending a record. */
 static void update_reading(struct shuffle_streams *st, struct shuffle_source *source)
 {
     bool expects_input =
@@ -284,7 +285,7 @@ bool shuffle_route_announce(struct shuffle_streams *st, struct shuffle_source *s
     source->input.announced_bytes = bytes;
     update_reading(st, source);
     if (source->input.is_reading && st->credited_budget.used_bytes > 0) {
-        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS); /* The node retries in its ticks. */
+        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS); /* Schedule a retry. */
     }
     return source->input.is_reading;
 }
@@ -470,8 +471,8 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
     update_reading(st, source);
 }
 
-/* True if the spill may take over a block with that many bytes of records. Smaller records could
- * wait there for a paused receiver, so they must not occupy a reserve for large ones. */
+/* True if the spill may take over a block with that many bytes of records. Small records must not
+ * keep a block that is reserved for large records, because they may wait for a paused receiver. */
 static bool may_adopt(const struct shuffle_streams *st, const struct block *block, size_t bytes)
 {
     if (block->pool == &st->credited || block->pool == &st->unrouted) {

@@ -40,8 +40,9 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
 bool shuffle_route_is_spilled(const struct shuffle_source *source);
 size_t shuffle_route_spilled_bytes(const struct shuffle_source *source);
 
-/* Returns the offset in the spill up to which records may be routed now. Records after a cut that
- * moves the stage must wait, and all must wait until the sinks of a new placement have answered. */
+/* Returns the offset in the spill up to which records may be routed now. Records after a checkpoint
+ * that moves the stage to other sinks must wait, and all records must wait until the sinks of a new
+ * placement have answered. */
 size_t shuffle_route_end(const struct shuffle_source *source);
 
 /* Sets `records_before_cut` of each stream to the number of its records before a cut that is taken
@@ -55,7 +56,7 @@ bool shuffle_route_is_stuck(const struct shuffle_source *source);
 /* Holds back the records after `offset` in the spill, and all that are read later. */
 void shuffle_route_hold(struct shuffle_source *source, size_t offset);
 
-/* Ends a hold. The records are routed in the next turn. */
+/* Ends a hold. The records are routed in the next iteration of the event loop. */
 void shuffle_route_release(struct shuffle_source *source);
 
 /* Stops routing until none of the source's open streams is paused. */

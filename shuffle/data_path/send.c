@@ -183,8 +183,8 @@ void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client, uint64_t a
     shuffle_notify(st, client, SHUFFLE_TAG_FAIL, &fail);
 }
 
-/* No budget counts the unused part of a block, so a small amount of data is copied into a smaller
- * block. */
+/* Moves the data of a mostly empty block into a smaller block, because the unused space is not
+ * charged to any memory budget. */
 static struct block *shrink_if_sparse(struct block_pool *pool, struct block *block)
 {
     return block->capacity <= BLOCK_CLASS_MIN_BYTES
@@ -210,7 +210,7 @@ const struct shuffle_wire_sender *shuffle_sender_update(
     return latest;
 }
 
-/* SENDER uses the head room of the block, so that it needs no memory and no write of its own. */
+/* Writes a SENDER frame into the block's headroom, which saves an allocation and a write. */
 static void prepend_sender(struct block *block, const struct shuffle_wire_sender *sender)
 {
     uint8_t frame[FRAME_HEADER_BYTES + sizeof(*sender)];

@@ -35,7 +35,7 @@ enum shuffle_sink_cut_state {
     SHUFFLE_SINK_CUT_MARKED, /* the client has the MARK, and must echo it or send DONE */
 };
 
-/* pace.h explains these states. */
+/* The phases in which a slow exactly-once sink throttles its sources. See pace.h. */
 enum shuffle_sink_pace_state {
     SHUFFLE_SINK_PROMPT,
     SHUFFLE_SINK_FILLING,
@@ -66,7 +66,7 @@ struct shuffle_sink_placement {
 struct shuffle_delivery {
     struct shuffle_instream *in; /* NULL if the stream has ended since */
     uint64_t records; /* not yet acknowledged */
-    uint64_t dropped_records; /* Envelopes that the client was not sent. */
+    uint64_t dropped_records; /* Control messages from a peer that were filtered out. */
     uint64_t bytes; /* the size that is charged to the stream's credit */
 };
 
@@ -119,7 +119,7 @@ struct shuffle_sink_progress {
     /* When the program last read a message, had none to read, or was blocked in a call of the
      * handle. */
     uint64_t responsive_ms;
-    uint64_t alignment_ms; /* The mean duration of the latest alignments. */
+    uint64_t alignment_ms; /* The mean duration of the latest barrier alignments. */
 };
 
 /* The sink's part in checkpoints and epochs. */
@@ -197,8 +197,8 @@ struct shuffle_sink {
 
     /* Written by sink_streams.c. */
     struct shuffle_instream *streams;
-    struct shuffle_instream *due; /* the streams that have work to do in this turn */
-    struct shuffle_instream *turn; /* the due stream that is served next */
+    struct shuffle_instream *due; /* the streams that have pending work */
+    struct shuffle_instream *turn; /* the stream in `due` that is served next */
     size_t keyless_count; /* streams whose records may have lost their keys */
     struct shuffle_sink_deliveries deliveries;
 };

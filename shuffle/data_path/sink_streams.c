@@ -111,7 +111,6 @@ void shuffle_sink_remove_due(struct shuffle_sink *sink, struct shuffle_instream 
     }
 }
 
-/* Later acknowledgements of the stream's deliveries will be ignored. */
 void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
 {
     shuffle_sink_remove_due(sink, in);

@@ -1,5 +1,5 @@
-/* The incoming streams of a sink: the list of all of them, the list of those that are due in this
- * turn, and the deliveries that the client has not acknowledged yet. */
+/* Tracks a sink's incoming streams, and the deliveries that its client has not acknowledged yet. A
+ * stream with pending work is called *due*, and is also kept in a second list. */
 #pragma once
 
 #include "shuffle/data_path/sink_state.h"
@@ -16,8 +16,8 @@ void shuffle_sink_add(
 /* Removes the stream. Later acknowledgements of its deliveries are ignored. */
 void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in);
 
-/* Makes the stream due, because it has records, acknowledgements or its end to pass on. A turn
- * visits only the due streams, so that idle ones cost nothing. */
+/* Marks the stream as due, because it has records, acknowledgements or its end to pass on. The
+ * event loop visits only due streams, so idle ones cost nothing. */
 void shuffle_sink_wake_stream(struct shuffle_instream *in);
 
 /* Removes the stream from the list of due streams, if it is in that list. */
@@ -26,10 +26,11 @@ void shuffle_sink_remove_due(struct shuffle_sink *sink, struct shuffle_instream 
 /* Sets the due stream with which the next round of deliveries begins. */
 void shuffle_sink_set_turn(struct shuffle_sink *sink, struct shuffle_instream *in);
 
-/* True if the ring has room for another delivery from the stream. */
+/* True if the ring of unacknowledged deliveries has room for another one from the stream. */
 bool shuffle_sink_can_deliver(struct shuffle_sink *sink, const struct shuffle_instream *in);
 
-/* Records a delivery. Its dropped records are acknowledged together with its last record. */
+/* Records a delivery. Records that were filtered out of it are acknowledged together with its last
+ * record. */
 void shuffle_sink_add_delivery(struct shuffle_sink *sink, const struct shuffle_delivery *delivery);
 
 /* Passes the acknowledgement of `more` records on to the streams that they came from. */

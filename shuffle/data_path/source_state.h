@@ -73,7 +73,7 @@ struct shuffle_source_opening {
     uint64_t retry_ms; /* the earliest time of the next attempt */
     unsigned quick_retries; /* How many of the retries came after a shortened pause. */
     /* The node of a sink whose job does not list the source's name, or 0. An established source
-     * with such a sink is *unlisted* (open_send.h). */
+     * with such a sink is *unlisted*, and waits for that job to end (open_send.h). */
     uint64_t unlisted_at;
     struct stopwatch asked; /* Runs while the source waits for its node to choose a placement. */
     uint8_t *hint; /* the memory of `hint_sinks` */
@@ -109,11 +109,11 @@ struct shuffle_source_name {
     struct stopwatch waiting; /* Starts when the name is first requested. */
 };
 
-/* How the sinks learn where the latest cut divides a source's streams. The quiet sources of a stage
+/* How the sinks learn where the latest cut divides a source's streams. The idle sources of a stage
  * share one mark for each sink, so that they add no frames to a commit. */
 enum shuffle_source_marks {
     SHUFFLE_MARKS_OWN,
-    /* The source is quiet, and sends marks on behalf of all quiet sources of its stage. */
+    /* The source is idle, and sends marks on behalf of all idle sources of its stage. */
     SHUFFLE_MARKS_SHARED,
     SHUFFLE_MARKS_OMITTED,
 };
@@ -124,7 +124,7 @@ struct shuffle_source_cut {
     uint64_t records; /* the number of records before the latest cut */
     bool is_final; /* the input has ended, and all of it is before the latest cut */
     uint64_t positions; /* the number of positions that were reported before the latest cut */
-    /* Records, a position or the end precede the latest cut, and are not committed yet. */
+    /* Uncommitted records, an input position or the end of the input precede the latest cut. */
     bool has_changes;
     enum shuffle_source_marks marks;
     uint64_t placement_epoch; /* the placement under which the source last sent marks */
@@ -173,8 +173,9 @@ struct shuffle_source {
     uint32_t want; /* how many sinks the source waits for */
     uint64_t to_node; /* The node that receives all records of a direct source, or 0. */
     bool is_handle; /* The source belongs to the handle of a peer. */
-    bool always_answers; /* The handle has set SHUFFLE_GRANT_REPORTS. */
-    uint64_t incarnation; /* The handle's incarnation, or 0. */
+    /* The handle answers the node even while its program is busy (SHUFFLE_GRANT_REPORTS). */
+    bool always_answers;
+    uint64_t incarnation; /* Distinguishes the handle from earlier handles on this node, or is 0. */
     uint64_t attached_ms;
     uint8_t format;
     /* Set when all records are committed: the time at which the source ends even if its sinks
@@ -238,8 +239,8 @@ static inline bool shuffle_source_is_unlisted(const struct shuffle_source *sourc
     return source->opening.unlisted_at != 0;
 }
 
-/* True if a cut of its stage can commit a part of the source's input. An unlisted source that has
- * records to resend only repeats the marks of its last commit. */
+/* True if a cut of its stage can commit a part of the source's input. A source that is not listed
+ * by the current job and has records to resend only repeats the marks of its last commit. */
 static inline bool shuffle_source_can_advance(const struct shuffle_source *source)
 {
     return shuffle_source_is_established(source) && source->spill.replay.head == NULL;

@@ -64,7 +64,8 @@ struct shuffle_stage {
     uint64_t last_commit_epoch;
     uint64_t last_commit_ms;
     struct shuffle_stage_demand demand;
-    uint64_t shared_cut_id; /* the latest cut in which the quiet sources have shared their marks */
+    /* The latest cut in which one idle source sent marks on behalf of all idle sources. */
+    uint64_t shared_cut_id;
     uint64_t source_failed_ms; /* when a local source last failed */
     /* The number of marks that the local sink, or an earlier sink of this stage, has handled slowly
      * since the last one that was handled quickly. Written by pace.c. */
@@ -72,7 +73,8 @@ struct shuffle_stage {
     struct shuffle_job job;
     struct shuffle_pairs pairs;
     uint64_t new_crashes; /* The crashes of local peers that the node has not published yet. */
-    uint64_t alignments; /* The totals that the local peers have reported. */
+    /* The number and total duration of the barrier alignments that local peers have reported. */
+    uint64_t alignments;
     uint64_t aligned_ms;
 };
 
@@ -90,7 +92,7 @@ void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name);
 
 void shuffle_stage_close_all(struct shuffle_streams *st);
 
-/* If the exactly-once stage gets no epochs at present, fills in `why` and returns true. */
+/* If the exactly-once stage cannot commit at present, fills in `why` and returns true. */
 bool shuffle_stage_why_no_epochs(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, struct shuffle_reason *why);
 

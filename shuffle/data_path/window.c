@@ -22,7 +22,8 @@ static size_t reservation_bytes(size_t window)
     return 2 * window + MIN(window, SHUFFLE_DATA_FRAME_MAX);
 }
 
-/* A frame may need a block of twice its size while it arrives. */
+/* Charges `bytes` to the budget, and raises the limit for incomplete incoming frames by twice that
+ * amount, because a frame may need a block of twice its size. */
 bool shuffle_window_reserve(struct shuffle_streams *st, struct budget *budget, size_t bytes)
 {
     if (!budget_take(budget, bytes)) {
@@ -104,10 +105,9 @@ uint32_t shuffle_window_record_max(
     return MIN(sink->output.record_max, st->record_max);
 }
 
-/* True if the stream occupies the reserve, and will release it without waiting for another stream
- * or a cut. A held stream still delivers a frame that has arrived. But if the frame outgrew its
- * credit before it was sent, the stream gets no more credit while it is held, and so cannot release
- * the reserve. */
+/* True if the stream holds memory from `reserve`, and can release it without waiting for another
+ * stream or a checkpoint. A stream suspended by per-sender flow control (`is_held`) still delivers
+ * a frame that has arrived, but cannot release the memory if its frame needs more credit first. */
 static bool is_using(const struct shuffle_instream *in, const struct budget *reserve)
 {
     if (in->extra_bytes == 0 || in->extra_budget != reserve) {
@@ -134,7 +134,8 @@ static struct budget *reserve_for(struct shuffle_streams *st, const struct shuff
     return &st->minimum_budget;
 }
 
-/* Rule: the streams of a sink use a reserve one at a time, in the order of their requests. */
+/* True if the stream may use the reserve budget now. The streams of a sink use a reserve one at a
+ * time, in the order of their requests. */
 static bool has_turn(
         struct shuffle_streams *st, const struct shuffle_instream *in, const struct budget *reserve)
 {
@@ -384,7 +385,7 @@ static void copy_as_is(struct shuffle_streams *st, struct shuffle_instream *in,
     intake->records.failed = next.failed;
 }
 
-/* Copies records of format 2 or 4 as records of format 1. */
+/* Copies the records without their keys or hashes, which converts them to SHUFFLE_FORMAT_WHOLE. */
 static void copy_without_keys(struct shuffle_streams *st, struct shuffle_instream *in,
         struct shuffle_window_intake *intake)
 {
@@ -456,7 +457,8 @@ void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *i
     }
 }
 
-/* A block that fits into the last waiting block is copied into it and freed. */
+/* Appends the block to the undelivered records. A block that fits into the last waiting block is
+ * copied into it and freed. */
 void shuffle_window_push(struct shuffle_instream *in, struct block *block)
 {
     struct block *tail = in->waiting.blocks.tail;

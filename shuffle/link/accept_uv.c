@@ -20,7 +20,7 @@ static void on_pause_over(uv_timer_t *timer)
     shuffle_accept_resume(timer->data);
 }
 
-/* Stops polling for a while. Otherwise the pending connection would wake the loop again
+/* Stops polling for a while. If polling continued, the pending connection would wake the loop again
  * immediately. */
 static void pause_listening(struct shuffle_accept *self)
 {

@@ -94,7 +94,8 @@ static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *pe
 
 static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *peer, int code);
 
-/* Continues after RESOLVE if there is an address. */
+/* Resumes a connection attempt that was waiting for the peer's address, if the address is now
+ * known. The attempt fails if that same address has just failed. */
 static void continue_resolving(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
     if (peer->state != SHUFFLE_REMOTE_RESOLVING || peer->discovered.family == ADDR_NONE) {
@@ -212,7 +213,8 @@ static bool has_keys(const struct shuffle_pool *pool)
     return pool->options.keys != NULL && pool->options.keys->count > 0;
 }
 
-/* A peer that is known only by its registered address is assumed to have the primary key. */
+/* For a member, uses the shared key that gossip has reported. A peer that is known only by its
+ * registered address is assumed to have the primary key, which is the first in the keyring. */
 const struct keyring_key *shuffle_connect_key(
         const struct shuffle_pool *pool, const struct shuffle_remote *peer)
 {
@@ -308,7 +310,8 @@ static struct shuffle_pool_action *emit_unreachable(
     return &event->action;
 }
 
-/* Ends a failed round of connection attempts. The caller has stored the reason in `peer->why`. */
+/* Gives up connecting: reports UNREACHABLE, drops the queued frames, and enters the state `next`.
+ * The caller has stored the reason in `peer->why`. */
 static void end_failed_round(struct shuffle_pool *pool, struct shuffle_remote *peer, int code,
         enum shuffle_remote_state next)
 {
@@ -342,7 +345,7 @@ static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_remote
     return jittered_ms;
 }
 
-/* Handles the failure of this round of attempts. The caller has stored the reason in
+/* Reports the peer as unreachable and starts the back-off. The caller has stored the reason in
  * `peer->why`. */
 static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *peer, int code)
 {
@@ -350,8 +353,8 @@ static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *pee
     set_deadline(pool, peer, pool->now_ms + next_backoff_ms(pool, peer));
 }
 
-/* Handles an address that is unreachable or belongs to another node. Forgets the address if it
- * was discovered, and tries the next one. */
+/* Handles an address that is unreachable or belongs to another node. Forgets the address if it came
+ * from gossip, and tries the peer's next address. */
 static void address_failed(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
     if (peer->is_registered && !peer->registered_failed) {

@@ -156,7 +156,8 @@ static bool is_unfinished(const struct shuffle_link *link)
 }
 
 /* Returns true if an accepted link may be evicted, because its handshake is unfinished or it is
- * idle. A Weft peer reconnects when it has something to send. */
+ * idle. Evicting an idle link is safe, because a Weft peer reconnects when it has something to
+ * send. */
 static bool is_evictable(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return !link->outgoing &&
@@ -246,8 +247,9 @@ void shuffle_handshake_hello(
     shuffle_connect_peer_alive(pool, peer);
 }
 
-/* Supersedes the peer's other accepted Weft links. A link in state HELD is closed immediately,
- * whereas an established link is drained first. Returns true if a link remains to be drained. */
+/* Makes `newer` replace the peer's other accepted Weft links. A link that still awaits WELCOME
+ * (state HELD) is closed immediately. An established link is first drained of its remaining input.
+ * Returns true if a link remains to be drained. */
 static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
 {
     bool must_drain = false;

@@ -1,5 +1,5 @@
-/* Input of a connection: checks and handles each frame, and queues links whose long
- * frames wait for memory.
+/* Input of a connection: checks and handles each frame, and queues links whose long frames wait for
+ * memory. A *long frame* is one that needs a memory reservation of its own (base/frames/inbox.h).
  *
  * Which frames are allowed depends on which side connected, on the dialect, and on the
  * state of the link; their format is checked by shuffle/wire/wire.h. This covers F1 to
@@ -62,8 +62,8 @@ static enum phase phase_of(const struct shuffle_link *link)
     return is_weft ? PHASE_FROM_WEFT : PHASE_FROM_LAMINAR;
 }
 
-/* An Arrow stream begins with a continuation marker and the length of its schema
- * message. Checking these detects lost framing; the rest is not decoded. */
+/* Returns true if `body` begins like an Arrow IPC stream, with a continuation marker and a
+ * plausible length for the schema message. This detects lost framing without decoding the rest. */
 static inline bool is_arrow(struct bytes body)
 {
     struct reader r = reader_of(body);
@@ -129,14 +129,16 @@ static void handle_pong(
     (void)frame;
     link->ping_ms = 0;
     if (shuffle_link_has_output(link)) {
-        /* The output is not stalled: the kernel is still draining a full socket buffer. */
+        /* A PONG shows that the peer is still receiving, so restart the timeout for stalled output,
+         * even if the socket buffer is still too full for a write. */
         link->progress_ms = pool->now_ms;
     }
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
 }
 
-/* On a slow link, earlier data can delay a PING for longer than `peer_timeout`. The accepting node
- * therefore sends unsolicited PONGs while parts of an incomplete frame keep arriving. */
+/* Sends an unsolicited PONG on an accepted link while an incomplete frame keeps arriving. On a slow
+ * link, the peer's PING can be stuck behind that frame for longer than `peer_timeout`, and without
+ * a PONG the peer would close the link. */
 static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (link->outgoing || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
@@ -222,8 +224,8 @@ static enum shuffle_drop unexpected(enum phase phase, uint8_t tag)
     return shuffle_wire_payload_max(tag, 1) > 0 ? SHUFFLE_DROP_WRONG_STATE : SHUFFLE_DROP_TAG;
 }
 
-/* The frame after Hello is not GREET, so the peer speaks LaminarDB's dialect. UP is
- * reported first; the frame is handled after it. */
+/* Completes the handshake with a LaminarDB peer, which is recognized because its frame after Hello
+ * is not GREET. That frame is saved, and is handled after UP has been reported. */
 static void identify_laminar(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
@@ -294,8 +296,8 @@ static void start_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
 }
 
 /* Returns true if the frame must not wait for memory. This applies to every frame from a Weft peer
- * except VnodeData: memory for stream data was reserved when the credit was granted, and control
- * frames must not be delayed. */
+ * except VnodeData: memory for stream data was reserved when this node granted the flow-control
+ * credit, and control frames must not be delayed. */
 static bool never_waits(const struct shuffle_link *link, uint8_t tag)
 {
     return link->dialect == SHUFFLE_WEFT_DIALECT && tag != SHUFFLE_TAG_VNODE_DATA;
@@ -307,8 +309,8 @@ static bool reserve_at_once(struct shuffle_pool *pool, struct shuffle_link *link
            inbox_reserve(&link->in, &pool->pieces);
 }
 
-/* Reserves memory for a frame that may have to wait for its sink, but only if the budget can
- * spare it. */
+/* Reserves memory for a long frame, or returns false if that would leave too little of the budget.
+ * The margin is needed because the frame may occupy the memory until a slow consumer reads it. */
 static bool reserve_for_frame(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
     return budget_can_spare(pool->options.blocks->budget, link->in.long_bytes) &&
@@ -480,8 +482,8 @@ uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t number, siz
     return link == NULL || link->secure != NULL ? NULL : inbox_room(&link->in, size);
 }
 
-/* The first byte of an accepted connection shows whether it is encrypted. Returns false if the link
- * was ended because it is unencrypted. */
+/* Detects from its first byte whether an accepted connection is encrypted, and if so starts the
+ * encryption handshake. Returns false if the link was ended because it is unencrypted. */
 static bool detect_encryption(
         struct shuffle_pool *pool, struct shuffle_link *link, struct bytes bytes)
 {

@@ -21,7 +21,8 @@ enum {
     SHUFFLE_RETRY_MS = 100, /* retry interval after an allocation has failed */
     /* Backpressure: stop reading from a peer once this much output for it is queued. */
     SHUFFLE_UNREAD_OUTPUT_BYTES = 64 * 1024,
-    /* A superseded link is considered drained after it has been silent for this long. */
+    /* A link that a newer link from the same peer replaces is considered drained after it has been
+     * silent for this long. */
     SHUFFLE_SUPERSEDED_QUIET_MS = 20,
 };
 
@@ -101,7 +102,7 @@ static inline int shuffle_link_push(
     return 0;
 }
 
-/* Queues the written payload as an urgent frame. */
+/* Queues the contents of `payload` as an urgent frame, which overtakes queued data. */
 int shuffle_link_push_urgent(struct shuffle_pool *pool, struct shuffle_link *link, uint8_t tag,
         const struct writer *payload);
 
@@ -126,7 +127,7 @@ void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
 void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, uint8_t tag, size_t payload_bytes);
 
-/* Ends a link whose encryption has failed. */
+/* Ends a link whose encryption has failed, or that is unencrypted when encryption is required. */
 void shuffle_link_end_insecure(
         struct shuffle_pool *pool, struct shuffle_link *link, enum shuffle_drop drop);
 

@@ -145,8 +145,8 @@ struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct 
     return &event->action;
 }
 
-/* Reports the link as DOWN and detaches it from its peer. A newer link that was waiting for this
- * link to end is then welcomed. */
+/* Reports the link as DOWN and detaches it from its peer. If a newer link from the same peer was
+ * waiting for this link to end, WELCOME is sent on the newer link. */
 static void detach_link(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
@@ -247,9 +247,9 @@ void shuffle_link_close(
     shuffle_link_update_reading(pool, link);
 }
 
-/* Returns true if the peer has left too many replies unread. A peer that keeps sending requests
- * without reading would otherwise exhaust the memory that the replies to all peers share. Only
- * the accepting side stops reading, because the two sides could otherwise deadlock. */
+/* Returns true if reading must pause because the peer has left too many replies unread. The pause
+ * keeps one peer from exhausting the memory that the replies to all peers share. Only the accepting
+ * side pauses, because the connection could deadlock if both sides did. */
 static bool has_reply_backlog(const struct shuffle_link *link)
 {
     return !link->outgoing && link->out.copied_bytes > SHUFFLE_UNREAD_OUTPUT_BYTES;
@@ -312,7 +312,6 @@ void shuffle_link_end_insecure(
     shuffle_link_end(pool, link, &ending);
 }
 
-/* The frame's tag and size appear in both the Close frame and the DOWN action. */
 void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, uint8_t tag, size_t payload_bytes)
 {

@@ -6,12 +6,11 @@
  *   GREETING, NAMED, HELD, UP ─► CLOSING ─► FINISHING ─► (gone)
  *   any of them ─► (gone)
  *
- * GREETING: Hello and GREET are sent, WELCOME is expected. HELLO: nothing received
- * yet. NAMED: Hello was received, and the next frame decides the dialect. HELD:
- * GREET was received while an older link of the same peer is still being read to
- * its end; WELCOME is sent after that. CLOSING: Close is queued and nothing else
- * will be. FINISHING: everything is written and the sending side closed; input is
- * discarded until the peer closes too, so that no reset overtakes the Close.
+ * GREETING: Hello and GREET are sent, WELCOME is expected. HELLO: nothing received yet. NAMED:
+ * Hello was received, and the next frame decides the dialect. HELD: GREET was received while an
+ * older link of the same peer is still being read to its end; WELCOME is sent after that. CLOSING:
+ * Close is queued and nothing else will be. FINISHING: everything is written and the sending side
+ * closed; input is discarded until the peer closes too, so that no TCP reset overtakes the Close.
  *
  * A link number consists of a slot and a serial number; 0 means none. */
 #pragma once
@@ -76,7 +75,9 @@ struct shuffle_link {
     struct shuffle_link_sample sample;
     uint64_t progress_ms; /* when output was last written or queued */
     uint64_t ping_ms; /* when the unanswered PING was sent, or 0 if there is none */
-    uint32_t scouted; /* If this link is a scout (timeouts.c), the number of the silent link. */
+    /* If this link is a scout, a test connection that checks whether an unresponsive link's peer is
+     * reachable (timeouts.c), the number of the unresponsive link. 0 for all other links. */
+    uint32_t scouted;
     uint64_t next_scout_ms;
     uint64_t outage_ms; /* The latest time at which a scout or retransmission got no answer. */
     struct shuffle_link *next_waiting; /* the next link that waits for memory */

@@ -67,8 +67,8 @@ bool shuffle_noise_read(struct shuffle_noise *n, struct bytes message, uint8_t *
 void shuffle_noise_split(struct shuffle_noise *n, struct shuffle_noise_cipher *of_initiator,
         struct shuffle_noise_cipher *of_responder);
 
-/* True if libsodium has AEGIS, and the processor has AES instructions. Without those, the cipher
- * would be slow, and its timing could reveal the key. */
+/* True if libsodium has AEGIS, and the processor has AES instructions. Without AES instructions,
+ * the cipher would be slow, and its timing could reveal the key. */
 bool shuffle_noise_has_aegis(void);
 
 /* Uses AEGIS from the next message on. shuffle_noise_has_aegis must be true. */

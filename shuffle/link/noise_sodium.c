@@ -69,7 +69,7 @@ static void change_aegis_key(struct shuffle_noise_cipher *c)
 }
 
 /* Returns true if libsodium uses the arm64 AES instructions. Testing for AES-GCM is not enough: gcc
- * builds of libsodium 1.0.19 to 1.0.21 omit it on arm64, although their AEGIS does use the
+ * builds of libsodium 1.0.19 to 1.0.21 omit AES-GCM on arm64, although their AEGIS does use the
  * instructions. 32-bit and big-endian ARM are excluded, because there libsodium detects the
  * instructions but does not use them. */
 static bool has_arm64_aes(void)

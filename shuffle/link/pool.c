@@ -155,8 +155,8 @@ static struct shuffle_link *weft_link(const struct shuffle_pool *pool, uint32_t 
     return link;
 }
 
-/* DATA, OPEN, NEED and FAIL must stay in order with a stream's records. All other frames may
- * overtake them. */
+/* Returns how a frame with this tag is queued. DATA, OPEN, NEED and FAIL must stay in order with a
+ * stream's records. All other frames may overtake them. */
 static enum outbox_kind kind_of(uint8_t tag)
 {
     switch (tag) {
@@ -305,8 +305,8 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
     return code;
 }
 
-/* Fast path for a small frame to the same peer as the latest one. Returns false if it did nothing,
- * in which case the caller must use the general path. */
+/* Fast path for a small frame to the same peer as the previous frame. Returns false if it did
+ * nothing, in which case the caller must use the general path. */
 static inline bool append_vnode_data(
         struct shuffle_pool *pool, uint64_t peer, struct bytes head, struct bytes arrow)
 {

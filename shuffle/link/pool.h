@@ -6,16 +6,15 @@
  * one from each peer that has data for it. A connection is called a *link* here;
  * link numbers are never 0 and not soon reused.
  *
- * An outgoing link starts when `shuffle_pool_want`, a barrier or VnodeData needs
- * the peer. A registered address is tried first, then the one that the peer
- * publishes. If none is known, RESOLVE asks the node to read `shuffle:addr` and to
- * report it with `shuffle_pool_peer`, within `connect_timeout`. CONNECT gives the
- * address to the adaptor, which reports `_connected` or `_connect_failed`. After a
- * failure a discovered address is removed and resolved again; if there is no
- * other, the pool reports UNREACHABLE. The next attempt follows a back-off of
- * `reconnect_min` to `reconnect_max`, doubling, with jitter. While the peer is wanted,
- * the pool retries by itself, and the back-off stops growing at a second. A
- * new connection starts with:
+ * An outgoing link starts when `shuffle_pool_want`, a barrier or VnodeData needs the peer. An
+ * address set with `shuffle_pool_register` is tried first, then the *discovered* address, which the
+ * peer publishes through gossip. If none is known, RESOLVE asks the node to read `shuffle:addr` and
+ * to report it with `shuffle_pool_peer`, within `connect_timeout`. CONNECT gives the address to the
+ * I/O adaptor (shuffle/link/tcp_uv.h), which reports `_connected` or `_connect_failed`. After a
+ * failure a discovered address is removed and resolved again; if there is no other, the pool
+ * reports UNREACHABLE. The next attempt follows a back-off of `reconnect_min` to `reconnect_max`,
+ * doubling, with jitter. While the peer is wanted, the pool retries by itself, and the back-off
+ * stops growing at a second. A new connection starts with:
  *
  *   laminar peer   Hello ►                        UP
  *   weft peer      Hello GREET ►  ◄ WELCOME       UP   (or ◄ Close: DOWN)
@@ -76,9 +75,9 @@ struct shuffle_pool_options {
     uint64_t reconnect_min_ms;
     uint64_t reconnect_max_ms;
     struct block_pool *blocks; /* outlives the pool */
-    /* Memory set aside to back the flow-control credit granted to senders. Incomplete frames are
-     * allocated from it when their own reserve is exhausted. May be NULL. It must outlive the
-     * links. */
+    /* Memory set aside to back the flow-control credit granted to senders. Incomplete frames use
+     * this memory when their half of `reserve_bytes` is exhausted. May be NULL. The block pool must
+     * outlive the links. */
     struct block_pool *granted;
     /* The cluster keys, which must outlive the pool. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
@@ -96,15 +95,16 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_CLOSE, /* Close `link` now. Its number becomes invalid. */
     /* Close the sending side of `link` after its output is written, and keep reading. */
     SHUFFLE_POOL_FINISH,
-    SHUFFLE_POOL_WRITE, /* Write the output of `link` at the end of the turn. */
+    /* Write the output of `link` at the end of this iteration of the event loop. */
+    SHUFFLE_POOL_WRITE,
     SHUFFLE_POOL_READ, /* Start (`on`) or stop reading from `link`. */
     /* Read the gossip entry shuffle:addr of `peer`, and report it with shuffle_pool_peer. */
     SHUFFLE_POOL_RESOLVE,
     /* `link` to `peer` is established. `outgoing` and `dialect` describe it. An outgoing link also
      * sets `address`, `is_first_contact` and `is_registered`. */
     SHUFFLE_POOL_UP,
-    /* `link` to `peer` has ended. This sets `outgoing`, `dialect`, `reason` and `text`. For an outgoing
-     * link to a LaminarDB peer, it also sets `unsent_frames` and `unacked_frames`. */
+    /* `link` to `peer` has ended. The action sets `outgoing`, `dialect`, `reason` and `text`. For
+     * an outgoing link to a LaminarDB peer, it also sets `unsent_frames` and `unacked_frames`. */
     SHUFFLE_POOL_DOWN,
     /* An attempt to connect to `peer` has failed. `code`, `text` and `is_port_closed` say why. */
     SHUFFLE_POOL_UNREACHABLE,
@@ -127,7 +127,9 @@ enum shuffle_pool_action_type {
 struct shuffle_pool_action {
     enum shuffle_pool_action_type type;
     uint32_t link;
-    uint32_t scouted; /* CONNECT: the silent link that this connection tests, or 0. */
+    /* For CONNECT, the unresponsive link that this connection tests ("Scouts" in timeouts.c), or
+     * 0. */
+    uint32_t scouted;
     uint64_t peer;
     struct bytes payload;
     uint8_t tag;
@@ -183,7 +185,8 @@ int shuffle_pool_register(
 
 /* Requests a link to the peer. Unless a link is already up, the pool reports UNREACHABLE for every
  * failed attempt and UP on success. It keeps trying for four times `connect_timeout`. Another call
- * extends that time, but does not shorten a back-off. */
+ * extends that time. A back-off in progress is cut to at most one second, or to `reconnect_min` if
+ * that is longer. */
 void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 
 /* Returns the outgoing link to the peer if it is up, and otherwise 0. */
@@ -192,9 +195,9 @@ uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t peer);
 /* Returns a link that the Weft peer has opened to this node, or 0. */
 uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t peer);
 
-/* Queues a CONTROL frame or a frame of a stream on an established Weft link, copying head and
- * body. OPEN, DATA and FAIL keep their order. All other frames overtake queued ones, so MARK
- * must not be sent before the stream's OPENED has arrived.
+/* Queues a CONTROL frame or a frame of a stream on an established Weft link, copying head and body.
+ * OPEN, DATA, NEED and FAIL keep their order. All other frames overtake queued ones, so MARK must
+ * not be sent before the stream's OPENED has arrived.
  *
  * Returns ERR_NOT_FOUND if the link has ended. Returns ERR_FULL if there is no room, and closes
  * the link, because the two ends would disagree after a lost frame. */
@@ -235,10 +238,10 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t p
 
 /* Sends a control message (docs/internals/wire.md, "Checkpoints") to a Weft peer. If no link is up,
  * the pool queues the message and connects. If that attempt fails, the message is lost and
- * UNREACHABLE is reported. CONTROL, MARK and Barrier frames to one peer keep their order. Keys are
- * sent only on encrypted links. Returns ERR_NOT_FOUND if there is no such Weft peer, ERR_DENIED if
- * keys would be sent unencrypted, ERR_IO while the peer is unreachable, or ERR_FULL if its queue is
- * full. */
+ * UNREACHABLE is reported. CONTROL, MARK and Barrier frames to one peer keep their order. Cluster
+ * keys (SHUFFLE_CONTROL_KEYS) are sent only on encrypted links. Returns ERR_NOT_FOUND if there is
+ * no such Weft peer, ERR_DENIED if keys would be sent unencrypted, ERR_IO while the peer is
+ * unreachable, or ERR_FULL if its queue is full. */
 int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         enum shuffle_control_kind kind, struct bytes text, struct error *err);
 
@@ -254,8 +257,8 @@ void shuffle_pool_pause(struct shuffle_pool *pool, uint64_t now_ms, uint32_t lin
 void shuffle_pool_pause_laminar(struct shuffle_pool *pool, uint64_t now_ms, bool paused);
 
 /* Takes ownership of the block that holds the whole frame of the latest FRAME or LAMINAR action.
- * Returns NULL if the frame is in a shared buffer and must be copied, which never applies to a
- * long frame. */
+ * Returns NULL if the frame is in a shared buffer and must be copied, which is never the case for a
+ * long frame (base/frames/inbox.h). */
 struct block *shuffle_pool_take(struct shuffle_pool *pool);
 
 /* Reports that the latest frame contained a secret. The buffer of decrypted input is wiped as
@@ -289,8 +292,8 @@ int shuffle_pool_accepted(
         struct shuffle_pool *pool, uint64_t now_ms, const struct addr *from, uint32_t *link);
 
 /* Reports how many times in a row the kernel has retransmitted on the link without an answer. When
- * a scout connects, call this just before shuffle_pool_connected, passing the link named in the
- * `scouted` field of the CONNECT action. */
+ * a test connection is established ("Scouts" in timeouts.c), call this just before
+ * shuffle_pool_connected, passing the link named in the `scouted` field of the CONNECT action. */
 void shuffle_pool_retransmitted(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint32_t count);
 

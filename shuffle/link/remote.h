@@ -1,9 +1,9 @@
 /* Table of remote nodes, or remotes for short: the identity, addresses and reconnect state of each
  * one, and the frames that wait for a connection to it.
  *
- * A remote can have two addresses. The registered address is tried first and is never removed. The
- * discovered address is published by the remote, and is removed when a connection to it fails.
- * Connecting to a remote goes through these states:
+ * A remote can have two addresses. The registered address, set with shuffle_pool_register, is tried
+ * first and is never removed. The discovered address is published by the remote, and is removed
+ * when a connection to it fails. Connecting to a remote goes through these states:
  *
  *   IDLE ─► RESOLVING ─► CONNECTING ─► LINKED        (wanted, address, up)
  *
@@ -75,7 +75,7 @@ struct shuffle_remote {
     uint64_t ups_at_failure; /* The value of `ups` when a round of attempts last failed. */
 
     struct outbox pending; /* frames that wait until the link is up */
-    /* The cut ids of the barriers in `pending`. */
+    /* The `cut_id` field of each Barrier frame in `pending`. */
     uint64_t barriers[SHUFFLE_REMOTE_BARRIERS_MAX];
     size_t barriers_count;
     uint32_t accepted_count; /* links that the remote has opened */

@@ -379,7 +379,7 @@ const char *shuffle_secure_cipher_name(const struct shuffle_secure *s)
     return s->has_sent_offer && s->has_received_offer ? "aegis128l" : "chacha20poly1305";
 }
 
-/* Encrypts one piece, and returns how much of it fitted. */
+/* Encrypts as much of `piece` as fits into `b`, and returns the number of plaintext bytes used. */
 static size_t encrypt_piece(struct shuffle_secure *s, struct block *b, struct bytes piece)
 {
     const size_t extra = SHUFFLE_SECURE_LENGTH_BYTES + shuffle_noise_tag_bytes(&s->out);

@@ -6,9 +6,9 @@
  *     then both: transport messages, whose content is the byte stream of frames
  *
  * The preamble is "WEFT", version 1, the key's fingerprint (8 bytes) and the cluster tag (4). Read
- * as the length of a frame, it exceeds every limit, so a node without a key ends the connection at
- * once. Preamble and cluster name are the prologue of the Noise handshake (shuffle/link/noise.h). A
- * message is preceded by its length, u16 BE.
+ * as the length of a frame, the preamble exceeds every limit, so a node without a key ends the
+ * connection at once. Preamble and cluster name are the prologue of the Noise handshake
+ * (shuffle/link/noise.h). A message is preceded by its length, u16 BE.
  *
  * The cipher is negotiated with empty transport messages, which earlier releases ignore. The first
  * empty message that a node sends is an offer to use AEGIS. Once both nodes have made the offer,
@@ -54,7 +54,9 @@ struct shuffle_secure {
     bool is_initiator;
     bool is_ready; /* the handshake is complete */
     bool is_starved; /* there was no memory to encrypt */
-    bool permits_aegis; /* The owner may set this before the first transport message. */
+    /* Allows this node to offer AEGIS. The owner may set this before the first transport
+     * message. */
+    bool permits_aegis;
     bool has_sent_offer;
     bool has_received_offer;
     enum shuffle_drop drop;
@@ -80,7 +82,7 @@ struct shuffle_secure *shuffle_secure_connect(
 /* Starts a handshake as the accepting node. */
 struct shuffle_secure *shuffle_secure_accept(const struct keyring *ring);
 
-/* Wipes the keys. `s` may be NULL. */
+/* Wipes the keys and frees `s`. `s` may be NULL. */
 void shuffle_secure_close(struct shuffle_secure *s);
 
 /* Passes in at most SHUFFLE_SECURE_INPUT_BYTES of received data. The data is borrowed until

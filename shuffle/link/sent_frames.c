@@ -5,8 +5,9 @@ static const struct shuffle_sent_mark *mark_of(const struct shuffle_sent *sent, 
     return &sent->marks[(sent->first + i) % SHUFFLE_SENT_MARKS];
 }
 
-/* Returns the index at which to store a new mark. The latest mark is overwritten while it is
- * close to its predecessor, so that it always reflects the last write. */
+/* Returns the index at which to store a new mark. The latest mark is overwritten if the new mark is
+ * less than SHUFFLE_SENT_STEP_BYTES past the second latest, so that small writes do not fill the
+ * ring. */
 static size_t next_mark(struct shuffle_sent *sent, uint64_t bytes)
 {
     if (sent->count >= 2 &&

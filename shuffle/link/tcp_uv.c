@@ -21,18 +21,21 @@ enum {
     HELD_MAX_BYTES = 512 << 10,
     /* The limit on held-back output over all connections, chosen to fit in the CPU cache. */
     HELD_ALL_BYTES = 1536 << 10,
-    /* How long the attempt bound to the listening address may take before a second one starts. */
+    /* How long a connection attempt from the listening address may take before a second attempt
+     * starts, with a source address that the kernel chooses. */
     HEAD_START_MS = 250,
 };
 
-/* One connection. It outlives its link until the close callback. */
+/* One TCP connection. After the pool has closed its link, the struct lives on until libuv has
+ * closed its handles. */
 struct shuffle_tcp_conn {
     struct shuffle_tcp *self;
     uint32_t link;
     uv_tcp_t tcp;
     uv_connect_t connecting;
     struct addr to;
-    uint32_t scouted; /* The silent link that this connection tests, or 0. */
+    /* The unresponsive link that this connection tests ("Scouts" in timeouts.c), or 0. */
+    uint32_t scouted;
     int connect_error; /* The libuv error with which connecting has failed, or 0. */
     bool is_bound; /* The socket is bound to the listening address. */
     struct shuffle_tcp_conn *rival; /* The other attempt to connect the same link, or NULL. */
@@ -236,8 +239,8 @@ static void add_pending(struct shuffle_tcp_conn *conn)
     }
 }
 
-/* Pauses reading until the next turn once this connection, or all connections together, have
- * reached their limit for one turn. */
+/* Pauses reading until the next loop iteration once this connection, or all connections together,
+ * have reached their byte limit for one iteration. */
 static void throttle_if_needed(struct shuffle_tcp_conn *conn, size_t bytes)
 {
     struct shuffle_tcp *self = conn->self;
@@ -369,9 +372,10 @@ static bool can_defer_write_error(const struct shuffle_tcp_conn *conn, int why)
     return !conn->is_read_stopped && (why == UV_EPIPE || why == UV_ECONNRESET);
 }
 
-/* Coalesces small writes, and returns true if the output is held back. Records for several sinks
- * add a little output to many connections in each turn. Such output is held until it is worth a
- * write, until a turn adds nothing to it, or for one millisecond at most. */
+/* Coalesces small writes, and returns true if the output is held back. When records are spread over
+ * many peers, each connection gains only a little output per loop iteration. Such output is held
+ * until it reaches HELD_MAX_BYTES, until an iteration adds nothing to it, or for one millisecond at
+ * most. */
 static bool hold_back(struct shuffle_tcp_conn *conn, size_t bytes)
 {
     struct shuffle_tcp *self = conn->self;
@@ -426,7 +430,7 @@ static void write_some(struct shuffle_tcp_conn *conn)
 }
 
 /* Writes once for each connection with output, and resumes reading the throttled connections if a
- * new turn begins. */
+ * new loop iteration begins. */
 static void serve_pending(struct shuffle_tcp *self, bool is_new_turn)
 {
     struct shuffle_tcp_conn *conn = self->pending;
@@ -494,9 +498,9 @@ static void bind_to_link(struct shuffle_tcp_conn *conn, uint32_t link)
     conn->self->conns[shuffle_link_slot(link)] = conn;
 }
 
-/* Most frames that arrive here are answered on the connection in the other
- * direction, so immediate ACKs would only add packets. The sender does not wait for
- * them: it has TCP_NODELAY. */
+/* Enables delayed TCP ACKs on an accepted socket. Most incoming frames are answered on a separate,
+ * outgoing connection, so immediate ACKs would only add packets. The delay does not stall the
+ * sender, which sets TCP_NODELAY. */
 static void delay_acks(int fd)
 {
     const int is_quick = 0;
@@ -584,11 +588,11 @@ static void on_race_timer(uv_timer_t *timer)
     conn->self->on_turn(conn->self->owner);
 }
 
-/* Handles a failed connection attempt. The pool is normally told only after both attempts have
- * failed. However, if the attempt bound to the listening address is refused, we wait only briefly
- * for the unbound one, because a refusal is the earliest sign that the peer's process has died. A
- * refusal of the unbound attempt does not shorten the wait, since it may come from a firewall that
- * admits only the listening address. */
+/* Handles the failure of one of a link's two connection attempts (see tcp_uv.h). The pool is
+ * normally told only after both attempts have failed. However, if the attempt bound to the
+ * listening address is refused, we wait only briefly for the unbound one, because a refusal is the
+ * earliest sign that the peer's process has died. A refusal of the unbound attempt does not shorten
+ * the wait, since it may come from a firewall that admits only the listening address. */
 static void connect_failed(struct shuffle_tcp_conn *conn, int why)
 {
     conn->connect_error = why;
@@ -604,8 +608,8 @@ static void connect_failed(struct shuffle_tcp_conn *conn, int why)
 }
 
 /* Reports the link's unanswered retransmissions to the pool. Window probes count too, because the
- * kernel sends those instead when the peer's receive window is zero or a local firewall drops the
- * packets. */
+ * kernel sends them instead of retransmissions when the peer's receive window is zero or a local
+ * firewall drops the packets. */
 static void report_retransmissions(const struct shuffle_tcp *self, uint32_t link)
 {
     const struct shuffle_tcp_conn *conn = self->conns[shuffle_link_slot(link)];

@@ -6,10 +6,10 @@
  * `shuffle_tcp_perform`, the others are for the owner. All connections share one
  * read buffer, which is free again when `on_turn` returns.
  *
- * WRITE marks a connection as having output. At the end of the loop turn, each marked connection
- * writes up to 1 MiB with one `uv_try_write`. To coalesce writes, output below 512 KiB is held
- * back for up to a millisecond while it keeps growing. If the socket buffer is full, a small
- * `uv_write` reports when there is room again.
+ * WRITE marks a connection as having output. At the end of each *turn*, or iteration of the event
+ * loop, each marked connection writes up to 1 MiB with one `uv_try_write`. To coalesce writes,
+ * output below 512 KiB is held back for up to a millisecond while it keeps growing. If the socket
+ * buffer is full, a small `uv_write` reports when there is room again.
  *
  * A connection is not read again until the next turn once it has delivered 1 MiB, or once all
  * connections together have delivered 8 MiB. This keeps timers and gossip from starving.

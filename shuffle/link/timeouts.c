@@ -15,7 +15,8 @@
  * TCP doubles its retransmission timeout after each loss, so once an outage ends, a connection can
  * remain silent for as long as the outage itself lasted. While an outgoing link is silent, the pool
  * therefore opens a *scout* every second: a connection to the same address, which is closed as soon
- * as it is established. If one scout gets no answer and a later one does, the link is replaced.
+ * as it is established. If one scout fails to connect and a later scout succeeds, the link is
+ * replaced.
  *
  * The link is also replaced if a scout gets an answer while the link's own retransmissions get
  * none. That happens when a firewall or NAT has forgotten the connection.
@@ -147,7 +148,8 @@ static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link
     }
 }
 
-/* True if no more data is expected from the older link of a peer. */
+/* True if a newer link from the same peer replaces this link, and no more data is expected on this
+ * link. */
 static bool is_drained(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return link->is_superseded && pool->now_ms - link->received_ms >= SHUFFLE_SUPERSEDED_QUIET_MS;
@@ -260,8 +262,9 @@ static bool is_in_use(const struct shuffle_link *link)
     return link->streams_open > 0 || (link->outgoing && link->progress_ms > link->received_ms);
 }
 
-/* Returns the time from which the peer's silence is measured. On a connection that was idle, the
- * silence is measured relative to the PING instead of the last input. */
+/* Returns the time from which the peer's silence is measured. This is the time of the last input,
+ * but at most SHUFFLE_PING_AFTER_MS before the unanswered PING, so that the time for which the
+ * connection was unused does not count toward the timeout. */
 static uint64_t silent_since_ms(const struct shuffle_link *link)
 {
     return link->ping_ms > link->received_ms + SHUFFLE_PING_AFTER_MS
@@ -270,9 +273,9 @@ static uint64_t silent_since_ms(const struct shuffle_link *link)
 }
 
 /* Runs the keepalive check on a connection that is in use. The connecting node sends PING when
- * either direction has been idle, because a source that has sent all its data may still be waiting
- * for a slow sink. The accepting node only checks that data keeps arriving, and skips the check
- * while it has paused reading. Returns true if the link was closed. */
+ * either direction has been idle, so that the link stays open while a sender that has sent all its
+ * data waits for a slow receiver. The accepting node only checks that data keeps arriving, and
+ * skips the check while it has paused reading. Returns true if the link was closed. */
 static bool tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
@@ -298,7 +301,7 @@ static bool tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
     return false;
 }
 
-/* Requests another write if the last one found no memory for encrypting the output. */
+/* Requests another write if the previous write found no memory for encrypting the output. */
 static void retry_output(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (link->secure != NULL && link->secure->is_starved) {

@@ -16,7 +16,7 @@
 
 #include "shuffle/data_path/sink_state.h"
 
-/* Starts keeping accounts, because the handle has promised to send CREDIT. */
+/* Starts tracking each sender's outstanding bytes. The handle must have promised to send CREDIT. */
 void shuffle_credit_enable(struct shuffle_sink *sink, bool is_paced);
 
 void shuffle_credit_close(struct shuffle_sink *sink);

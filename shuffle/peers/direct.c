@@ -1,4 +1,5 @@
-/* Decides whether a source for one node can start. See direct.h. */
+/* Decides whether a direct source, which sends all its records to a single destination node, can
+ * start. See direct.h. */
 #include "shuffle/peers/direct.h"
 
 #include <inttypes.h>
@@ -64,7 +65,8 @@ static bool has_exactly_once_sink(
     return false;
 }
 
-/* A member that has just joined may be unknown, or known only in part, until this time. */
+/* Returns the time until which the source waits for its destination node to be discovered. A node
+ * that has just joined may not be fully known yet. */
 static uint64_t discovery_deadline_ms(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {

@@ -91,7 +91,8 @@ static void put_roster(
     }
 }
 
-/* A busy client may always have unread output, but its acknowledgements show that it reads. */
+/* True if the client is reading its socket. A busy client may always have unread output, but its
+ * acknowledgements show that it reads. */
 static bool is_reading(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     return sink->output.acked_records > sink->peers.acked_records ||
@@ -141,9 +142,9 @@ void shuffle_handle_update_peers(struct shuffle_streams *st, struct shuffle_sink
 
 /* ---- the order of streams ---- */
 
-/* A node repeats the OPENs of all its streams as soon as it has a new link, and sends records only
- * after an answer. A stream that has not moved to that link by now has therefore lost its
- * source. */
+/* Aborts the open streams that precede `in` and are not on its link. A node repeats the OPENs of
+ * all its streams as soon as it has a new link, and sends records only after an answer. A stream
+ * that has not moved to that link by now has therefore lost its source. */
 void shuffle_handle_drop_predecessors(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     if (in->predecessors == 0) {

@@ -12,7 +12,7 @@ enum {
     IDLE_MS = 1000, /* How long an older handle may take to write a record that it has buffered. */
 };
 
-/* Clients of releases 0.1 to 0.5 ignore a REASON without a STATE. */
+/* Sends REASON without a STATE frame. Clients of releases 0.1 to 0.5 ignore it. */
 static void notify_reason(struct shuffle_streams *st, uint32_t client, uint8_t code)
 {
     shuffle_notify(st, client, SHUFFLE_TAG_REASON, &(struct shuffle_wire_reason){.code = code});
@@ -55,7 +55,7 @@ void shuffle_leave_on_end(struct shuffle_streams *st, struct shuffle_instream *i
 {
     if ((flags & SHUFFLE_FLAG_RECEIPT) != 0 && in->sink->progress.is_reported) {
         in->needs_receipt = true;
-        /* The stream may be delivered already, and only a GRANT can report that. */
+        /* Schedule a GRANT, which tells the sender's node if all records are already delivered. */
         shuffle_instream_acked(st, in, 0, 0);
     }
 }
@@ -89,7 +89,8 @@ bool shuffle_leave_has_all_messages(const struct shuffle_sink *sink)
 
 /* --- at the node of a sender --- */
 
-/* The request is sent to a handle only once. Later calls just extend its deadline. */
+/* Asks the source's program to end its input. A handle is asked only once, and later calls extend
+ * the deadline for its answer. */
 void shuffle_leave_ask_to_finish(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (source->leave.answer_by_ms == 0) {

@@ -27,12 +27,12 @@
 
 /* --- at the node of the peer that stops --- */
 
-/* Tells the senders' nodes how the handle stops. */
+/* Tells the senders' nodes that the peer is stopping, and with which kind of departure. */
 void shuffle_leave_announce(
         struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_departure departure);
 
-/* Breaks the streams of a leaving handle that would never finish. They come from ordinary sources
- * and from nodes of release 0.9. */
+/* Fails the incoming streams of a leaving peer whose senders cannot be asked to finish: ordinary
+ * sources, and handles on nodes of release 0.9. */
 void shuffle_leave_break_endless(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* Handles the flags of the MARK that ends a stream. */

@@ -76,7 +76,8 @@ bool shuffle_progress_receive(
     note_waiting(sink, &frame, st->now_ms);
     sink->progress.latest = frame;
     sink->progress.reported_ms = st->now_ms;
-    /* The receipts cannot wait for the end of the turn, because the program may exit before it. */
+    /* Confirm fully read streams to their senders now, because the program may exit before this
+     * iteration of the event loop ends. */
     shuffle_leave_send_receipts(st, sink);
     return true;
 }

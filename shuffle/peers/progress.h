@@ -9,20 +9,22 @@
 
 #include "shuffle/data_path/context.h"
 
-/* Asks a handle that has offered PROGRESS to send it. A second call does nothing. */
+/* Asks a handle that supports progress reports to start sending them. A second call does
+ * nothing. */
 void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Handles PROGRESS. Returns false if it is malformed, or counts more than was acknowledged. */
 bool shuffle_progress_receive(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload);
 
-/* Notes whether the flags of a handle's GRANT announce a planned end. */
+/* Records whether a handle's GRANT announces that it is about to disconnect on purpose. */
 void shuffle_progress_on_flags(struct shuffle_sink *sink, uint32_t flags);
 
 /* Counts a crash, unless the end of the sink's connection was planned. */
 void shuffle_progress_on_disconnect(const struct shuffle_sink *sink);
 
-/* Notes whether the program has unread messages. Call it at least once a second. */
+/* Marks the program as responsive if it has no unread messages. Call this at least once a
+ * second. */
 void shuffle_progress_update(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Returns how long the program has gone without reading while messages were available. */
@@ -31,5 +33,6 @@ uint64_t shuffle_progress_silent_ms(const struct shuffle_sink *sink, uint64_t no
 /* Returns the enum shuffle_peer_wait of the latest report, unless that report has expired. */
 uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms);
 
-/* Returns for how many more peers the stage's local peer has been waiting a few seconds, or 0. */
+/* Returns the number of peers that the local program is still waiting for, or 0 if it has waited
+ * for less than a few seconds. */
 uint64_t shuffle_progress_missing_peers(const struct shuffle_stage *stage, uint64_t now_ms);

@@ -86,9 +86,9 @@ static int try_sends(struct peer_handle *h, struct peer_call *call, bool may_ove
     return rc;
 }
 
-/* The result of a flush depends only on how the sources end, so it can succeed while the node is
- * shutting down. If the handle has never opened a source, the handle's own status is checked
- * instead. */
+/* Tries to complete a flush. The result depends only on how the sources end, so it can succeed
+ * while the node is shutting down. If the handle has never opened a source, the handle's own status
+ * is checked instead. */
 static int try_flush(struct peer_handle *h, const struct peer_call *call, struct error *err)
 {
     int rc = peer_sources_finish(&h->sources, call->last_number, err);
@@ -123,7 +123,7 @@ static int attempt(struct peer_handle *h, struct peer_call *call)
     return peer_handle_explain_empty(h, err);
 }
 
-/* --- the remedies of peer_flow.h --- */
+/* --- deadlock avoidance (peer_flow.h) --- */
 
 static void describe_queues(const struct peer_handle *h, struct peer_wait *wait)
 {
@@ -241,7 +241,8 @@ static struct peer_plan make_plan(struct peer_handle *h, struct peer_call *call,
     return peer_flow_plan(&wait);
 }
 
-/* Makes the loans that are due, and returns the time of the next one. */
+/* Grants blocked senders credit for unread messages if such a loan is due. Returns the time of the
+ * next loan. */
 static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
@@ -269,7 +270,8 @@ static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64
     return next_ms;
 }
 
-/* Returns PEER_CALL_SLEEPS, or the result of a call that has overdrawn or must give up. */
+/* Applies deadlock avoidance to a blocked call. Returns WEFT_OK if that completes the call,
+ * WEFT_AGAIN if it must give up, and otherwise PEER_CALL_SLEEPS. */
 static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_t now_ms)
 {
     struct peer_plan plan = make_plan(h, call, now_ms);
@@ -296,8 +298,9 @@ static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_
     return PEER_CALL_SLEEPS;
 }
 
-/* The bytes read here are added to `visited_bytes`. The handle's own calls do not count them
- * against the inbox limit, so a visit cannot cause such a call to give up. */
+/* Serves `h` while its thread is blocked on another handle. The bytes read here are added to
+ * `visited_bytes`. The handle's own calls do not count them against the inbox limit, so a visit
+ * cannot cause such a call to give up. */
 void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
 {
     const struct peer_inbox *in = &h->sink.inbox;
@@ -362,7 +365,7 @@ static int end_call(struct peer_handle *h, struct peer_call *call, int rc)
     return call->outcome.failure != 0 ? call->outcome.failure : rc;
 }
 
-/* Writing the buffers may make room for the call, which must then not sleep. */
+/* Runs the call until it ends or must sleep. It is retried if writing the buffers makes room. */
 static int step(struct peer_handle *h, struct peer_call *call)
 {
     uint64_t changes;

@@ -23,7 +23,7 @@ struct peer_chunk {
     size_t capacity;
     size_t records;
     size_t read_records;
-    size_t taken_bytes; /* The part of the records that counts as taken (peer_inbox.h). */
+    size_t taken_bytes; /* The bytes that flow control counts as consumed (peer_inbox.h). */
     uint8_t *data;
     /* The shared memory that contains `data`, or NULL if the data is stored right after this
      * struct. */

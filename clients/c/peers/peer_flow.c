@@ -12,8 +12,8 @@ enum {
 
 /* True if a blocked send should ignore its pacing limit. A relay (a program that forwards what it
  * receives) obeys the limit while it is processing input, which slows its own senders in turn. In a
- * cycle that would deadlock. But at least one member of a cycle has a surplus as large as its
- * backlog, and that member ignores the limit. */
+ * cycle that would deadlock. But at least one member of a cycle has a surplus (bytes sent minus
+ * bytes consumed) as large as its backlog, and that member ignores the limit. */
 static bool must_ignore_pace(const struct peer_wait *w)
 {
     if (!w->is_send || !w->may_sleep || !w->holds_sender) {
@@ -41,8 +41,8 @@ static void plan_loans(const struct peer_wait *w, struct peer_plan *plan)
     if (w->has_receiver) {
         start_ms += LONG_MS;
     }
-    /* As a fallback, lend once every LONG_MS. This eventually breaks a deadlock, in whatever order
-     * the programs send and receive. */
+    /* As a fallback, lend (grant credit for unread messages) once every LONG_MS. This eventually
+     * breaks a deadlock, in whatever order the programs send and receive. */
     plan->loan_ms = w->lent_ms + LONG_MS;
     /* Lend early if the program has sent a large burst, or is blocked in a call other than a send.
      * A relay sends only as much as it receives, so it does not lend early, and back-pressure
@@ -51,7 +51,8 @@ static void plan_loans(const struct peer_wait *w, struct peer_plan *plan)
         plan->loan_ms = MIN(plan->loan_ms, start_ms + SHORT_MS);
     }
     /* Every message in a cycle was produced by one of its members. There is therefore room for all
-     * of them if each member accepts as many bytes as its own surplus. */
+     * of them if each member accepts as many bytes as it has sent in excess of what it has
+     * consumed. */
     if (w->may_sleep && w->surplus_bytes > (int64_t)w->queued_bytes) {
         plan->loan_ms = MIN(plan->loan_ms, start_ms);
     }
@@ -113,7 +114,8 @@ struct peer_plan peer_flow_plan(const struct peer_wait *wait)
     return plan;
 }
 
-/* If the blocked send is forwarding records from this handle, it is probably under ordinary
+/* Returns when to grant credit for unread messages while the thread is blocked on another handle.
+ * If the blocked send is forwarding records from this handle, it is probably under ordinary
  * back-pressure, so the first loan is delayed. */
 uint64_t peer_flow_visit_loan_ms(uint64_t blocked_ms, uint64_t lent_ms, bool is_forwarding)
 {

@@ -57,9 +57,9 @@ static uint64_t traffic_bytes(const struct peer_handle *h)
     return h->sources.accepted_bytes + h->sink.inbox.received_bytes;
 }
 
-/* A close is reported as clean only if nothing was sent or received since the last successful
- * flush. Any other close must look like a broken stream, because that is how other programs detect
- * an abort. */
+/* Writes the handle's last frames. A close is reported as clean only if nothing was sent or
+ * received since the last successful flush. Any other close must look like a broken stream, because
+ * that is how other programs detect an abort. */
 void peer_handle_prepare_close(struct peer_handle *h)
 {
     peer_sources_prepare_close(&h->sources);
@@ -253,7 +253,8 @@ static void serve_during_backlog(struct peer_handle *h)
     }
 }
 
-/* Adds the time up to `now_ms` to the program's work, which may complete a period of the pace. */
+/* Adds the time up to `now_ms` to the program's processing time, and ends the pacing period if it
+ * is complete. */
 static void count_work(struct peer_handle *h, uint64_t now_ms)
 {
     h->worked_ms += now_ms - h->work_began_ms;

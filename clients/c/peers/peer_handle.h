@@ -40,13 +40,13 @@ struct peer_handle {
     uint64_t alignment_began_ms;
     bool has_reported_end;
 
-    /* An offset that clamps the surplus (struct peer_wait) at the start of each receive. The
-     * surplus is `sources.accepted_bytes - sink.inbox.taken_bytes - ignored_bytes`. */
+    /* An offset that clamps the surplus (bytes sent minus bytes consumed) at the start of each
+     * receive. The surplus is `sources.accepted_bytes - sink.inbox.taken_bytes - ignored_bytes`. */
     int64_t ignored_bytes;
     int64_t earlier_surplus_bytes;
     uint64_t blocked_ms; /* 0 if no call has waited since the program last received. */
     uint64_t lent_ms;
-    uint64_t moved_bytes; /* The bytes that were written and taken when a call last looked. */
+    uint64_t moved_bytes; /* The total bytes written or consumed, as last seen by a blocked call. */
     uint64_t moved_ms; /* When that number last changed. */
     uint64_t visited_bytes; /* The bytes in the inbox that were read by peer_calls_visit(). */
 
@@ -108,7 +108,7 @@ int64_t peer_handle_surplus_bytes(const struct peer_handle *h);
 /* Notes that the thread sends or flushes, and returns its entry. */
 struct peer_thread *peer_handle_note_sender(struct peer_handle *h, uintptr_t thread);
 
-/* The fast path of a send. Returns false if the record needs a call of peer_calls.h. */
+/* The fast path of a send. Returns false if the record must be sent with peer_calls_begin(). */
 bool peer_handle_append(
         struct peer_handle *h, uintptr_t thread, uint64_t node, struct bytes record);
 

@@ -66,7 +66,8 @@ void peer_inbox_remove(struct peer_inbox *in, size_t index)
 
 /* --- arrivals --- */
 
-/* Returns false for an envelope that this release does not understand. */
+/* Decodes an envelope, which wraps a barrier, a loss notice or an escaped record. Returns false if
+ * this release does not understand it. */
 static bool open_envelope(struct bytes envelope, struct weft_message *message)
 {
     struct bytes content = shuffle_envelope_content(envelope);
@@ -111,7 +112,7 @@ static size_t count_events(struct bytes data)
     return count;
 }
 
-/* Returns false if the queue or the chunk could not be allocated. */
+/* Appends the chunk to the queue. Returns false if memory has run out. */
 static bool push(struct peer_inbox *in, struct peer_queue *q, struct peer_chunk *chunk)
 {
     if (q == NULL || chunk == NULL || in->is_out_of_memory) {
@@ -181,7 +182,7 @@ void peer_inbox_push_notice(
     }
 }
 
-/* --- credit and pace --- */
+/* --- credit and pacing --- */
 
 static bool is_credit_due(const struct peer_queue *q)
 {
@@ -205,7 +206,8 @@ struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct 
     return credit;
 }
 
-/* A loan carries no new pacing limit, because that limit would block the sender again. */
+/* Returns credit for unread messages. It carries no new pacing limit, which would block the sender
+ * again. */
 struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q)
 {
     struct shuffle_wire_credit credit = {.node = q->node};
@@ -231,10 +233,11 @@ static bool is_catching_up(const struct peer_inbox *in)
     return false;
 }
 
-/* The pacing limit of a blocked sender is sent again, so that it does not expire. A paused sender's
- * limit is normally left to expire, because the missing barrier may depend on that sender making
- * progress. It is renewed only while the program is working through a backlog, since otherwise each
- * slow alignment would let the buffers fill up and slow down the next one. */
+/* Resizes the senders' pacing windows. The pacing limit of a blocked sender is sent again, so that
+ * it does not expire. A paused sender's limit is normally left to expire, because the missing
+ * barrier may depend on that sender making progress. It is renewed only while the program is
+ * working through a backlog, since otherwise each slow alignment would let the buffers fill up and
+ * slow down the next one. */
 void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms)
 {
     bool renews_paused = is_catching_up(in);
@@ -383,7 +386,7 @@ static struct bytes read_body(struct peer_chunk *chunk)
     return bytes_of(chunk->data + chunk->at - size, size);
 }
 
-/* Returns false if the next record was an envelope that has to be skipped. */
+/* Reads the queue's next message. Returns false if it was not understood and has been skipped. */
 static inline bool read_message(
         struct peer_inbox *in, struct peer_queue *q, struct weft_message *message)
 {

@@ -32,7 +32,7 @@ struct peer_queue {
     struct peer_chunk *last;
     uint64_t received_bytes;
     uint64_t taken_bytes;
-    uint64_t credited_bytes; /* After a loan, this exceeds `taken_bytes`. */
+    uint64_t credited_bytes; /* Exceeds `taken_bytes` if unread messages were credited. */
     uint64_t turn; /* When its latest turn began, by the logical clock. */
     uint64_t receive; /* The number of the call in which that turn began. */
     struct peer_pace pace;
@@ -116,14 +116,14 @@ static inline bool peer_inbox_is_full(const struct peer_inbox *in)
     return in->queued_bytes >= PEER_INBOX_BYTES;
 }
 
-/* True if the sender is held back, or would be without its loans. */
+/* True if the sender has used up its credit, or has a full window of unread messages. */
 static inline bool peer_queue_is_full(const struct peer_queue *q)
 {
     return q->received_bytes - q->credited_bytes >= SHUFFLE_SENDER_WINDOW_BYTES ||
            q->received_bytes - q->taken_bytes >= SHUFFLE_SENDER_WINDOW_BYTES;
 }
 
-/* True if the queue is full, or its sender has reached its pace. */
+/* True if the queue is full, or its sender has reached the pacing limit. */
 static inline bool peer_queue_holds_sender(const struct peer_queue *q)
 {
     return peer_queue_is_full(q) ||

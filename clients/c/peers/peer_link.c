@@ -121,9 +121,9 @@ void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms)
 
 /* --- from the node --- */
 
-/* Even if everything was acknowledged, a receiver that has gone may not have read its inbox. Its
- * successor therefore gets LOST after any stream that has carried a message, unless the receiver
- * has stopped cleanly. */
+/* Handles a stream that was refused or has broken. If it carried any message, the next stream must
+ * begin with LOST, unless the receiver stopped cleanly. Even acknowledged messages may have been
+ * left unread in the receiver's inbox. */
 static enum peer_link_event on_failure(
         struct peer_link *link, struct bytes reason, uint64_t acked, uint64_t sent)
 {

@@ -34,7 +34,7 @@ enum peer_link_state {
     PEER_LINK_REFUSED, /* Like CLOSED, but no send has reported the reason yet. */
 };
 
-/* The receiver's pace (peer_pace.h), as its sender sees it. */
+/* The sender's view of the pacing limit, with which the receiver throttles it (peer_pace.h). */
 struct peer_link_pace {
     uint64_t sent_bytes; /* The size of the stream so far. */
     uint64_t limit; /* Records wait once the stream has this size. UINT64_MAX means no limit. */
@@ -68,7 +68,8 @@ enum peer_link_event {
     PEER_LINK_NO_EVENT,
     PEER_LINK_MUST_FINISH, /* The peer is leaving, or one of the two nodes is shutting down. */
     PEER_LINK_ENDED,
-    PEER_LINK_PEER_CLOSED, /* There is no gap. Report RESET only in a handle without options. */
+    /* No message was lost. Report RESET only if the handle was opened without options. */
+    PEER_LINK_PEER_CLOSED,
     PEER_LINK_BROKE, /* Report RESET. All messages had been acknowledged. */
     PEER_LINK_BROKE_WITH_LOSS, /* Report RESET, and fail the next flush. */
 };
@@ -84,7 +85,7 @@ static inline bool peer_link_is_ahead(const struct peer_link *link)
     return link->pace.sent_bytes >= link->pace.limit;
 }
 
-/* True if a record should wait for the receiver's pace, at most until `pace.lapse_ms`. */
+/* True if a record must wait at the receiver's pacing limit, which expires at `pace.lapse_ms`. */
 bool peer_link_awaits_pace(struct peer_link *link, uint64_t now_ms);
 
 /* These record that the caller has sent ATTACH, the envelope LOST, or MARK with DRAIN. */

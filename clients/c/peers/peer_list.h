@@ -16,7 +16,7 @@ struct peer_list {
     size_t count;
     uint8_t *sinks; /* The latest ROSTER, or NULL if the node runs release 0.9. */
     size_t sinks_bytes;
-    /* The handles that were reported as LEFT, and of which no successor is known. */
+    /* The handles that were reported as LEFT, and whose nodes have no known new handle. */
     struct shuffle_sink_id departed[PEER_DEPARTED_MAX];
     size_t departed_count;
 };

@@ -158,7 +158,7 @@ void peer_sink_write(struct peer_sink *sink)
     queue_due_credit(sink);
     if (is_stopping(sink) && sink->inbox.queued_frames == 0 &&
             sink->inbox.taken_records != sink->reported.taken) {
-        queue_progress(sink); /* The senders are waiting for their receipts. */
+        queue_progress(sink); /* The senders need confirmation that everything was read. */
     }
     if (peer_socket_unsent_bytes(&sink->socket) > 0) {
         peer_area_queue_free(&sink->area); /* FREE alone is not worth a write. */
@@ -414,7 +414,7 @@ static void handle_input(struct peer_sink *sink)
     }
 }
 
-/* Returns true if the frame is complete. */
+/* Reads more of a large DATA frame. Returns true if the frame is complete. */
 static bool read_large(struct peer_sink *sink)
 {
     struct peer_chunk *chunk = sink->large;

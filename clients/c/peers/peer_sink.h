@@ -41,7 +41,7 @@ struct peer_sink {
     struct shuffle_wire_progress progress;
     bool is_aligning;
     bool was_starved; /* A receive has found no message since the latest periodic report. */
-    bool is_neglected; /* See SHUFFLE_PEER_WAIT_OTHER_HANDLE. */
+    bool is_neglected; /* The inbox is full, and its thread is blocked on another handle. */
     uint64_t changes; /* Counts the frames that have arrived, and the end of the connection. */
 };
 
@@ -69,13 +69,13 @@ void peer_sink_advance(struct peer_sink *sink);
 /* Sends the acknowledgement and the credit that are due. */
 void peer_sink_write(struct peer_sink *sink);
 
-/* Queues a loan for one sender. peer_sink_write must follow. */
+/* Queues credit for a sender's unread messages. peer_sink_write must follow. */
 void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q);
 
 /* Starts the graceful departure of an attached sink. A second call does nothing. */
 int peer_sink_leave(struct peer_sink *sink, struct error *err);
 
-/* Frees the empty queues of the senders that are neither listed nor paused. */
+/* Frees the empty queues of the senders that are neither in the peer list nor paused. */
 void peer_sink_sweep(struct peer_sink *sink);
 
 bool peer_sink_is_node_stopping(const struct peer_sink *sink);

@@ -23,7 +23,8 @@ enum {
     IDLE_MS = 2, /* After this long without a write, a stream's next record is written at once. */
     /* A source stops waiting for its peer when no send has tried for this long. */
     UNUSED_MS = 5000,
-    OUTAGE_MEMORY_MS = 10 * 60 * 1000, /* How long the outage of an unused source is remembered. */
+    /* How long an unused source remembers that its peer is absent. */
+    OUTAGE_MEMORY_MS = 10 * 60 * 1000,
 };
 
 static uint64_t read_clock_ms(const struct peer_sources *pool)
@@ -153,7 +154,8 @@ static void close_frame(struct peer_source *s)
     s->packer.capacity = 0;
 }
 
-/* `tail` is the content of a large record that ends the open frame, and has not been copied. */
+/* Closes the open frame and writes the output. `tail` is the content of a large record that ends
+ * the open frame, and has not been copied. */
 static void write_with_tail(struct peer_sources *pool, struct peer_source *s, struct bytes tail)
 {
     bool was_blocked = is_buffer_full(s) && (s->socket.events & PEER_IO_WRITABLE) != 0;
@@ -412,9 +414,8 @@ static int send_in_stream(
     return WEFT_OK;
 }
 
-/* The stream of an idle source may have ended long ago. Before filling an empty buffer, read the
- * source's socket unless it has just been polled. The message then goes into a new stream instead
- * of being lost in the old one. */
+/* Closes the open frame, and serves the socket if the source was idle or is blocked. An idle stream
+ * may have ended long ago, and a message added to it would be lost. */
 static void prepare_to_send(struct peer_sources *pool, struct peer_source *s)
 {
     bool may_have_news;
@@ -465,7 +466,7 @@ static int try_send(struct peer_sources *pool, const struct peer_send *send, str
     return error_set(err, WEFT_AGAIN, "%s", s->link.reason.text);
 }
 
-/* --- the line --- */
+/* --- the queue of waiting sends --- */
 
 static void report(struct peer_send *send, int result, const char *reason)
 {

@@ -84,7 +84,8 @@ void peer_sources_prepare_close(struct peer_sources *pool);
 /* Frees the pool, and sends nothing. */
 void peer_sources_close(struct peer_sources *pool);
 
-/* The fast path: adds a record that needs no escape to the peer's open frame, or returns false. */
+/* The fast path: adds a record to the peer's open frame. Returns false if the record needs
+ * peer_sources_send() instead. */
 bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes record);
 
 /* Queues the send on its source if it is not queued yet, and then performs as many of that source's
@@ -113,7 +114,7 @@ size_t peer_sources_unsent_bytes(const struct peer_sources *pool);
  * until they have ended. */
 int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct error *err);
 
-/* Closes and frees the unused sources for peers that are not listed. */
+/* Closes and frees the unused sources for nodes that are not in `peers`. */
 void peer_sources_sweep(struct peer_sources *pool, const struct peer_list *peers);
 
 /* True if a flush would have nothing to wait for. */

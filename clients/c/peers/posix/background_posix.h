@@ -1,8 +1,8 @@
 /* The background thread of a peer's handle, which works while the program is busy elsewhere.
  *
  * The thread sleeps until a call wakes it, a source's socket is ready, or a report is due. It then
- * waits for LINGER_MS, so that small records are collected, and does the work that peer_handle_tend
- * describes. An idle handle never wakes it. A forked child has no such thread. */
+ * waits for LINGER_MS, so that small records are collected, and calls peer_handle_tend() to write
+ * buffers and report progress. An idle handle never wakes it. A forked child has no such thread. */
 #pragma once
 
 #include <poll.h>

@@ -63,8 +63,8 @@ static bool add_to_loop(const struct weft_peers *p, int fd)
     return epoll_ctl(p->loop_fd, EPOLL_CTL_ADD, fd, &(struct epoll_event){.events = EPOLLIN}) == 0;
 }
 
-/* The sockets' epoll set is added to `loop_fd` only when the program asks for that descriptor,
- * because nested epoll sets make every wake-up slower. */
+/* Returns the descriptor for an event loop. The sockets' epoll set is added to `loop_fd` only when
+ * the program asks for that descriptor, because nested epoll sets make every wake-up slower. */
 struct weft_poll weft_peers_poll(struct weft_peers *p)
 {
     if (!handle_lock(p)) {
@@ -307,7 +307,8 @@ struct weft_peers *weft_peers_open(const char *path, const char *stage)
     return weft_peers_open_with(path, stage, 0);
 }
 
-/* The wait for the lock is limited, so that no other thread can prevent the exit. */
+/* Sends the handle's final report at process exit. The wait for the lock is limited, so that no
+ * other thread can prevent the exit. */
 static void prepare_exit(struct weft_peers *p)
 {
     if (is_inherited(p)) {

@@ -43,7 +43,8 @@ static int connect_socket(void *owner, struct peer_connection *c, struct error *
     return WEFT_OK;
 }
 
-/* A forked child shares the socket and the epoll set with its parent, and must change neither. */
+/* Closes the connection. A forked child shares the socket and the epoll set with its parent, and
+ * must change neither. */
 static void close_socket(void *owner, const struct peer_connection *c)
 {
     const struct peer_epoll *set = owner;
@@ -66,7 +67,8 @@ static ptrdiff_t result_of(ssize_t size)
     return size > 0 ? size : -1;
 }
 
-/* The descriptor of an area arrives with the node's offer, or with earlier bytes. */
+/* Reads from the socket, and saves any shared memory descriptor that the node has passed. The
+ * descriptor may arrive before the frame that offers the memory. */
 static ptrdiff_t read_socket(void *owner, struct peer_connection *c, uint8_t *to, size_t size)
 {
     _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];

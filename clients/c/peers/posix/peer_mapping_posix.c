@@ -9,7 +9,8 @@
 #include <sys/stat.h>
 
 enum {
-    /* Beyond this limit, the handles of a process receive through their sockets. */
+    /* The maximum number of receive mappings in a process. Further handles receive through their
+     * sockets. */
     COPIED_MAX = 64,
 };
 

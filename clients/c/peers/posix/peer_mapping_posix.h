@@ -24,9 +24,9 @@ struct peer_pins {
 /* Pins the payload of a frame. A size of 0 removes the pin at this offset. */
 void peer_mapping_pin(struct peer_pins *pins, size_t offset, size_t size);
 
-/* Returns NULL on failure. The caller keeps the descriptor. `pins` must outlive the mapping, and
- * is NULL for the area of a source. */
+/* Maps the shared memory of `fd`, or returns NULL. The caller keeps the descriptor. `pins` must
+ * outlive the mapping, and is NULL for the area of a source. */
 uint8_t *peer_mapping_open(int fd, size_t bytes, const struct peer_pins *pins);
 
-/* Only the process that has mapped the memory may call this. */
+/* Unmaps the memory. Only the process that mapped it may call this. */
 void peer_mapping_close(uint8_t *memory, size_t bytes);

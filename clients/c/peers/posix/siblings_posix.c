@@ -9,7 +9,7 @@ static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct sibling *list;
 static atomic_size_t list_length;
 
-/* A forked child cannot use the handles of its parent. */
+/* Empties the list in a forked child, which cannot use its parent's handles. */
 static void clear_list(void)
 {
     (void)pthread_mutex_init(&list_mutex, NULL);

@@ -20,7 +20,7 @@ struct sibling {
     atomic_bool is_read; /* The owner has received from the handle. */
 };
 
-/* The caller of these two must not hold the handle's lock. */
+/* These register and unregister a handle. The caller must not hold its lock. */
 void siblings_add(struct sibling *s);
 void siblings_remove(struct sibling *s);
 

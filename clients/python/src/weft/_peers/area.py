@@ -1,8 +1,8 @@
 """The shared memory of one connection to the node, by the rules of shuffle/wire/area_frames.h.
 
 A source writes its frames into a ring, which the node frees in order. A sink copies the records out
-of each frame as it arrives, so no object of the program ever points into an area. The methods that
-return changes leave them to the step that consumes their cause (see atomic.py)."""
+of each frame as it arrives, so no object of the program ever points into an area. Methods that
+return `Changes` leave it to the caller to apply them atomically (see atomic.py)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """Fair queuing and barrier alignment, by the rules of clients/c/peers/peer_inbox.h.
 
-A whole turn moves to the iterator `rest` at once, from which the program takes messages without a
-lock. An exception from a signal handler may end any method, so each change is either harmless to
-repeat, or made in one step (see atomic.py)."""
+Senders are served in turns. All messages of a turn move to the iterator `rest` at once, from which
+the program takes messages without a lock. An exception from a signal handler may end any method, so
+each change is either harmless to repeat, or made in one step (see atomic.py)."""
 
 from __future__ import annotations
 
@@ -125,11 +125,12 @@ class Inbox:
             for queue in self.queues.values() if not queue.is_stopped for chunk in queue.chunks)
 
     def _has_unreturned_event(self) -> bool:
-        """With alignment, only the first and the last messages of `rest` can be events."""
+        """With alignment, only the first and the last messages of `rest` can be barriers or
+        notices, so only those are checked."""
         left = length_hint(self.rest)
         return left > 0 and not self._batch[-left].kind == self._batch[-1].kind == "record"
 
-    # --- the program's work, which sets the pace ---
+    # --- measuring the program's speed, for pacing ---
 
     @property
     def is_working(self) -> bool:
@@ -157,7 +158,8 @@ class Inbox:
                 self._end_period(worked_ms)
 
     def _end_period(self, worked_ms: int) -> None:
-        """See peer_inbox_end_period in peer_inbox.c."""
+        """Resizes the senders' pacing windows, and schedules the renewal of blocked senders'
+        limits. peer_inbox_end_period in peer_inbox.c explains the rules."""
         self.owes_credit, queues = True, self.queues.values()
         total = sum(queue.taken_bytes - queue.pace.period_start for queue in queues)
         renews_paused = any(queue.received_bytes - queue.taken_bytes > 2 * queue.pace.window_bytes
@@ -184,7 +186,8 @@ class Inbox:
 
     def pushing_data(self, sender: int, has_envelopes: bool, data: Union[bytes, mmap.mmap],
                      payloads: list[tuple[int, int]]) -> Changes:
-        """`payloads` has the start and the end of one or more DATA frames, which become a chunk."""
+        """Returns the changes that queue DATA frames as one chunk. `payloads` holds the start and
+        end offsets of each frame's payload in `data`."""
         queue, records, size = self._queue_of(sender), [], 0
         for start, end in payloads:
             records += wire.split_data(data, start, end)
@@ -325,7 +328,8 @@ class Inbox:
         return any(map(self.is_paused, queues)) and (self.was_starved or not is_ready)
 
     def find_missing_barrier(self, peers: list[int]) -> int:
-        """See find_missing_barrier in peer_sink.c."""
+        """Returns a peer whose barrier has not been received yet, or 0. After the first alignment,
+        only senders that took part in an earlier one are considered."""
         for node in peers:
             queue = self.queues.get(node)
             if queue and not queue.is_stopped and (queue.was_resumed or not self.alignments[0]):

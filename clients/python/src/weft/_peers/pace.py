@@ -1,5 +1,6 @@
-"""The pace of one sender. clients/c/peers/peer_pace.h explains the rules and the fields, and a test
-keeps the two versions equal."""
+"""The pacing window of one sender, which limits how much data it may queue at the receiver.
+clients/c/peers/peer_pace.h explains the rules and the fields, and a test keeps the two versions
+equal."""
 
 from __future__ import annotations
 

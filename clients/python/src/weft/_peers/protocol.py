@@ -38,7 +38,7 @@ from .pace import START_BYTES
 ABSENT_S = 3  # How long sends wait for an absent peer in each outage.
 CONNECT_S = 30  # How long sends wait for a live peer that does not answer.
 PACE_S = 2  # How long sends wait at a pacing limit before it expires, unless it is renewed.
-LAPSE_EXTRA_BYTES = 512 << 10  # The buffer of a stream grows by this much when its pace lapses.
+LAPSE_EXTRA_BYTES = 512 << 10  # A stream's buffer grows by this much when its pacing limit expires.
 UNUSED_S = 5  # A stream stops waiting for its peer when no send has tried for this long.
 OUTAGE_MEMORY_S = 600  # How long the outage of an unused stream is remembered.
 STREAMS_MAX = 4096  # A handle that knows this many peers forgets one whose stream has ended.
@@ -58,7 +58,8 @@ _ACCEPTED_BYTES = operator.attrgetter("accepted_bytes")
 
 
 class PeerStream(SourceStream):
-    """A stream to one peer. It inherits an unreported gap and an outage from its predecessor.
+    """A stream to one peer. It inherits any outage or unreported message loss from the previous
+    stream to that peer.
 
     An outage begins when the node reports that the peer is absent, and ends when a stream starts.
     The source stays attached while sends keep trying, so it starts as soon as the peer appears."""
@@ -72,14 +73,14 @@ class PeerStream(SourceStream):
         self.area = Area(self.output)
         self.may_share = False  # The node supports shared memory.
         self.unwritten_bytes = 0  # The size of the frames that were closed since the latest write.
-        # See struct peer_link_pace in peer_link.h.
+        # The bytes sent so far, the receiver's pacing limit on them, and when that limit expires.
         self.accepted_bytes, self.pace_limit, self.lapse_at = 0, _NO_LIMIT, math.inf
         self.read_at = -math.inf
         self.waits_for = "the connection has not been made yet"
         self.record_bytes = wire.SAFE_RECORD_BYTES - wire.LENGTH_BYTES
         self.follows_gap: bool = previous is not None and previous.leaves_gap
         self.is_settled = False  # The handle has dealt with the end of this stream.
-        self.is_delivered = False  # See PEER_LINK_DELIVERED in peer_link.h.
+        self.is_delivered = False  # The peer is stopping, and its handle has all messages.
         self.refusal = ""  # Why the stream could not start, until a send has reported that.
         # The number of barriers sent to the peer, minus the number of times that the program has
         # resumed that peer.
@@ -127,7 +128,7 @@ class PeerStream(SourceStream):
                 or self.area.used_bytes >= SHARED_QUEUE_BYTES + extra)
 
     def awaits_pace(self, now: float) -> bool:
-        """True if a record should wait for the receiver's pace, at most until `lapse_at`."""
+        """True if a record must wait at the pacing limit, which expires at `lapse_at`."""
         if self.accepted_bytes < self.pace_limit:
             return False
         self.lapse_at = min(self.lapse_at, now + PACE_S)
@@ -295,12 +296,13 @@ class PeerCore(Stream):
         self.input = bytearray()
         self.inbox = Inbox(align, watch, pace)
         self.is_neglected = False  # The inbox is full, and its thread sleeps in another handle.
-        self.blocked_call = ""  # The kind of the latest call that waits and does not receive.
+        self.blocked_call = ""  # The kind of the latest blocked call: "list", "send" or "flush".
         self.wanted_peers = 0
         self.area = Area(self.output)
         self.id = 0
         self.peers: list[int] = []
-        # The incarnation of each peer that was reported as "left", until a successor is known.
+        # Maps the node of each peer that has left to the id (incarnation) of its handle, until a
+        # new handle appears on that node.
         self.departed: dict[int, int] = {}
         self.streams: dict[int, PeerStream] = {}
         self._settled_bytes = 0  # The size of the streams that have ended.
@@ -442,7 +444,8 @@ class PeerCore(Stream):
         self._granted = granted
 
     def _send_credit(self, queue: Queue, total: int, limit: int = 0) -> None:
-        """Raises the sender's credit to `total`, and renews its pace unless `limit` is 0."""
+        """Raises the sender's credit to `total`, and renews its pacing limit unless `limit` is
+        0."""
         credit = wire.CREDIT_FIELDS.pack(queue.node, total - queue.credited_bytes)
         if limit:
             credit += pack_u32(max(limit - total, 1))
@@ -479,7 +482,7 @@ class PeerCore(Stream):
         if inbox.owes_credit:
             self._send_due_credit()
         if self.is_stopping and not inbox.has_unread_data():
-            self.report_progress()  # The senders are waiting for their receipts.
+            self.report_progress()  # The senders need confirmation that everything was read.
 
     def _find_wait(self) -> tuple[int, int]:
         """Returns the fields `wait` and `awaited` of PROGRESS."""
@@ -534,7 +537,8 @@ class PeerCore(Stream):
             self.fail("the local node has stopped; open a new handle when it is back")
 
     def _handle(self, tag: int, payload: bytes, now: float) -> Changes:
-        """Returns the changes that must be made in the step that removes the frame."""
+        """Handles a frame. Returns the changes to apply atomically with its removal from
+        `input`."""
         if tag == wire.DATA:
             self._note_sign_of_life(self._sender, now, self._incarnation)
             changes = self.area.requesting(len(payload)) if self.has_credit else []
@@ -590,7 +594,8 @@ class PeerCore(Stream):
         if self.inbox.watches:
             for node, generation, number in sorted(before.difference(sinks)):
                 changes.append(Message("left", node, b""))
-                departed[node] = ((generation << 20) + number) % 2**64  # See peer_frames.h.
+                # Compute the handle's id, like shuffle_incarnation() in peer_frames.h.
+                departed[node] = ((generation << 20) + number) % 2**64
             changes += [Message("joined", sink[0], b"") for sink in sinks if sink not in before]
         for sink in sinks:
             departed.pop(sink[0], None)
@@ -616,6 +621,6 @@ class PeerCore(Stream):
 
     def _note_sign_of_life(self, node: int, now: float, incarnation: int = 0) -> None:
         if self.departed.get(node, incarnation) != incarnation:
-            del self.departed[node]  # The message is from a successor.
+            del self.departed[node]  # The message is from a new handle on that node.
         if (stream := self.streams.get(node)) and not stream.has_receiver:
             stream.note_sign_of_life(now)

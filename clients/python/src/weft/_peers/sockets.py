@@ -42,7 +42,8 @@ class PeerSockets:
         self._swept_at = 0.0
 
     def connect(self, stream: AnyStream) -> bool:
-        """Returns False if the node is not accepting connections at the moment."""
+        """Connects the stream if necessary. Returns False if the node is not accepting connections
+        at the moment."""
         if stream not in self.links and not stream.is_over:
             link = connect(self._path, stream.output)
             if link is None:

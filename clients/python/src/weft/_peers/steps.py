@@ -57,7 +57,8 @@ class PeerSteps:
         self._slept_at = 0.0
         self._reported_losses = 0
         self._has_crashed = False
-        self._flushed_bytes: Optional[int] = None  # See struct peer_handle in peer_handle.h.
+        # The total bytes sent and received as of the last successful flush with nothing unread.
+        self._flushed_bytes: Optional[int] = None
         self._sibling = Sibling(core.stage, self._visit)
         left_to_parent.add(self)
         threading.Thread(target=self._tend_often, name="weft", daemon=True).start()
@@ -82,7 +83,7 @@ class PeerSteps:
             raise
         finally:
             if self._sockets.report_at == math.inf and not self._sockets.is_thread_due:
-                self._sockets.wakeup.notify()  # The call may have changed the progress.
+                self._sockets.wakeup.notify()  # A progress report may be needed.
             if self.is_closed:
                 self.close()
 
@@ -124,7 +125,8 @@ class PeerSteps:
         self.inbox.rest = iter(())
 
     def close(self) -> None:
-        """If a signal handler calls this during another call, that call completes the work."""
+        """Closes the handle. If this runs in a signal handler that has interrupted another call,
+        the interrupted call finishes closing it."""
         left_to_parent.detect_fork()
         self.is_closed = True
         self._sibling.remove()
@@ -184,7 +186,8 @@ class PeerSteps:
             self.close()
 
     def _finish_at_exit(self) -> None:
-        """The handle stays open, because other threads and exit handlers may still use it."""
+        """Sends a final report when the process exits. The handle stays open, because other threads
+        and exit handlers may still use it."""
         self._warn_if_unflushed()
         if not self.is_inherited:
             self._lock.call(PeerSteps._report_exit, self)
@@ -295,7 +298,8 @@ class PeerSteps:
         found += core.peers
 
     def leave(self) -> None:
-        """If a signal handler calls this during another call, the handle's thread does the work."""
+        """Begins a graceful departure. If this runs in a signal handler that has interrupted
+        another call, the background thread notifies the node."""
         if self.is_closed or self.core.is_over:
             return
         self.core.leave()

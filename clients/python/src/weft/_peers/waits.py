@@ -1,4 +1,4 @@
-"""The calls of a peer that are in progress: their order, who is woken, and the remedies for a wait.
+"""The calls of a peer that are in progress: their order, wake-ups, and deadlock avoidance.
 
 Sends to one peer stand in a line, in the order of their calls. Each call performs its own send,
 because a task that is cancelled must have sent nothing. The caller holds the handle's lock."""
@@ -28,7 +28,7 @@ Waits = Generator[Wait, None, None]
 
 
 class Caller:
-    """What a handle knows about one thread or task. See struct peer_thread in peer_handle.h."""
+    """A handle's state for one thread or task, like struct peer_thread in peer_handle.h."""
 
     known_losses: Optional[int] = None
     has_receiver = False
@@ -68,7 +68,8 @@ class PeerWaits:
         self._receiver: Optional[Caller] = None
         # If set, sends ignore pacing limits until the program next receives.
         self.ignores_pace = False
-        self._moved = 0, 0.0  # The bytes that were written and taken, and when that last changed.
+        # The total bytes written to peers or consumed by the program, and when it last changed.
+        self._moved = 0, 0.0
         self._visited_bytes = 0  # The bytes in the inbox that were read by `visit`.
         self._alerts = 0
         self._ignored_bytes = self._earlier_surplus = 0
@@ -143,7 +144,7 @@ class PeerWaits:
                 if stream.node in call.nodes:
                     call.wake()
 
-    # --- the remedies of flow.py ---
+    # --- deadlock avoidance (flow.py) ---
 
     def _surplus_bytes(self) -> int:
         return self.core.accepted_bytes - self.core.inbox.taken_bytes - self._ignored_bytes
@@ -210,7 +211,8 @@ class PeerWaits:
         return make_plan(self._add_alignment(awaited, facts) if inbox.aligns else facts)
 
     def visit(self, may_forward: bool) -> None:
-        """See peer_calls_visit in peer_calls.h."""
+        """Serves this handle's sockets and lends credit to its senders while its thread is blocked
+        on another handle. This mirrors peer_calls_visit in peer_calls.h."""
         if not self.core.has_credit:
             return
         inbox, queued_bytes = self.core.inbox, self.core.inbox.queued_bytes
@@ -228,7 +230,8 @@ class PeerWaits:
         return stream is not None and stream.is_in_flight and (stream.is_ending or stream.is_full)
 
     def lend(self, loan_at: float, mutual_loan_at: float, now: float) -> float:
-        """Makes the loans that are due, and returns the time of the next one."""
+        """Grants blocked senders credit for unread messages if such a loan is due. Returns the time
+        of the next loan."""
         next_at = math.inf
         for node, queue in self.core.inbox.queues.items():
             if not queue.is_full or self.core.inbox.is_paused(queue):
