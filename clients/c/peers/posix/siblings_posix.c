@@ -5,9 +5,11 @@
 #include "api/client_posix.h"
 #include "base/list.h"
 
+/* NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): handles share no owner. */
 static pthread_mutex_t list_mutex = PTHREAD_MUTEX_INITIALIZER;
 static struct sibling *list;
 static atomic_size_t list_length;
+/* NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables) */
 
 /* Empties the list in a forked child, which cannot use its parent's handles. */
 static void clear_list(void)
