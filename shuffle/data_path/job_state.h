@@ -40,7 +40,7 @@ struct shuffle_job {
 
     /* The sources that have finished or failed, except those in `named_count`. */
     uint64_t ended_count;
-    /* The sources in `ended_count` that finished in a stream to the present sink. */
+    /* How many of the sources in `ended_count` the current sink has seen finish. */
     uint64_t finished_count;
     /* If set, named sources are counted from the cluster's table of source names instead of from
      * their streams. `named_count` is the number that ended after the epoch `names_since`. */

@@ -19,7 +19,9 @@
 enum {
     /* The most unacknowledged deliveries. Further records wait in the windows. */
     SHUFFLE_DELIVERIES_MAX = 1024,
-    SHUFFLE_DELIVERY_BYTES = 32 << 10, /* a smaller delivery absorbs the next one of its stream */
+    /* While the latest delivery is below this size, the next one of its stream is merged into
+     * it. */
+    SHUFFLE_DELIVERY_BYTES = 32 << 10,
 };
 
 enum shuffle_sink_state {

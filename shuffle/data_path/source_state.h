@@ -120,7 +120,8 @@ enum shuffle_source_marks {
 
 /* The source's part in checkpoints and epochs. */
 struct shuffle_source_cut {
-    uint64_t first_epoch; /* the first epoch that cut an exactly-once source, or 0 */
+    /* Exactly-once only: the epoch of the first cut that included this source, or 0. */
+    uint64_t first_epoch;
     uint64_t records; /* the number of records before the latest cut */
     bool is_final; /* the input has ended, and all of it is before the latest cut */
     uint64_t positions; /* the number of positions that were reported before the latest cut */

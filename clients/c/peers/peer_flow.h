@@ -45,8 +45,8 @@ struct peer_wait {
 
     /* The other fields are set only with WEFT_PEERS_ALIGN. */
     uint64_t unsent_bytes;
-    /* The call waits for a peer that also sends to this handle, and the program has sent that peer
-     * a barrier without a matching resume. */
+    /* The call waits for a peer that also sends to this handle. The program has sent that peer more
+     * barriers than it has made calls of peer_handle_resume for it. */
     bool has_open_barrier;
     bool has_event; /* A barrier or notice is in a queue that is not paused. */
     bool has_full_queue; /* A queue that is not paused is full. */

@@ -325,7 +325,8 @@ bool peer_handle_pop(struct peer_handle *h, struct weft_message *message)
     return is_found;
 }
 
-/* True if a peer that leaves can get no further message unless its program resumes a sender. */
+/* True if this peer is leaving and nothing more can enter its inbox, because all messages have
+ * arrived or the inbox is full. */
 static bool has_reached_end(const struct peer_handle *h)
 {
     return h->sink.state == PEER_SINK_LEAVING &&
