@@ -123,24 +123,35 @@ class UnreadMessages(ClusterTest, Handles):
         receiver.close()
         self.assertEqual((self.kind_at_successor(sender), sender.drain()), ("record", []))
 
-    def test_leave_is_clean_after_a_flush_even_if_exit_handlers_are_skipped(self):
+    def leave_and_skip_exit_handlers(self, reading):
         """A child of multiprocessing exits in this way."""
         self.nodes = self.start_nodes(2, **FAST)
         sender = self.open(self.nodes[0], align=True)
-        receiver = self.start_peer(self.nodes[1], """
+        receiver = self.start_peer(self.nodes[1], f"""
             import time
             peers.recv()
             input()
             peers.leave()
-            time.sleep(1)  # The sender's stream ends while its last record is unread.
-            peers.recv()
-            peers.flush()
+            time.sleep(1)  # The sender's stream ends while its last records are unread.
+            {reading}
             os._exit(0)""")
         sender.list(2)
-        sender.send_to(2, "first")
-        sender.send_to(2, "last")
+        for record in "first", "second", "last":
+            sender.send_to(2, record)
         self.assertEqual(receiver.communicate(b"\n", timeout=LIMIT_S), (b"", b""))
+        return sender
+
+    def test_leave_is_clean_if_the_program_exits_directly_after_its_last_receive(self):
+        sender = self.leave_and_skip_exit_handlers("peers.recv(), peers.recv()")
         self.assertEqual((self.kind_at_successor(sender), sender.drain()), ("record", []))
+
+    def test_leave_is_clean_if_the_program_exits_directly_after_its_last_drain(self):
+        sender = self.leave_and_skip_exit_handlers("assert len(peers.drain()) == 2")
+        self.assertEqual((self.kind_at_successor(sender), sender.drain()), ("record", []))
+
+    def test_exit_before_the_last_record_of_a_leave_is_reported(self):
+        sender = self.leave_and_skip_exit_handlers("peers.recv()")
+        self.assertEqual(sender.recv()[:2], ("reset", 2))
 
     def test_sender_that_has_flushed_may_exit_before_its_receipt(self):
         sender, receiver = self.stop_with_unread_message(weft.Peers.leave)

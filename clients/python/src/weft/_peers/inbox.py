@@ -103,9 +103,13 @@ class Inbox:
     def _unreturned(self) -> list[Message]:
         return self._batch[len(self._batch) - length_hint(self.rest):]
 
+    def has_queued_data(self) -> bool:
+        """True if a record or a barrier has not been moved to `rest` yet."""
+        return any(chunk.size for queue in self.queues.values() for chunk in queue.chunks)
+
     def has_unread_data(self) -> bool:
-        return (any(chunk.size for queue in self.queues.values() for chunk in queue.chunks)
-                or any(message.kind in ("record", "barrier") for message in self._unreturned()))
+        unreturned = itertools.islice(reversed(self._batch), length_hint(self.rest))
+        return self.has_queued_data() or any(m.kind in ("record", "barrier") for m in unreturned)
 
     @property
     def is_in_turn(self) -> bool:

@@ -499,10 +499,11 @@ class PeerCore(Stream):
             return wire.WAIT_RESUME, 0
         return 0, 0
 
-    def report_progress(self, repeats_wait: bool = False) -> bool:
+    def report_progress(self, repeats_wait: bool = False, is_all_read: bool = False) -> bool:
         """Queues PROGRESS if something has changed. Returns whether the program is waiting."""
         (wait, awaited), (alignments, seconds) = self._find_wait(), self.inbox.alignments
-        progress = wire.PROGRESS_FIELDS.pack(self.inbox.taken_records(), wait, awaited, alignments,
+        taken = self.acknowledged() if is_all_read else self.inbox.taken_records()
+        progress = wire.PROGRESS_FIELDS.pack(taken, wait, awaited, alignments,
                                              round(1000 * seconds))
         if self._progress is not None and (progress != self._progress or (wait and repeats_wait)):
             self.output += wire.frame(wire.PROGRESS, progress)

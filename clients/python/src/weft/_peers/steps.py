@@ -17,6 +17,7 @@ import threading
 import time
 import warnings
 import weakref
+from operator import length_hint
 from typing import Callable, Optional, SupportsIndex, TypeVar
 
 from .._base.buffers import Buffer
@@ -303,6 +304,7 @@ class PeerSteps:
         if self.is_closed or self.core.is_over:
             return
         self.core.leave()
+        self.fresh_until = 0.0  # The next receive may return the last message.
         self._sockets.wakeup.notify()
         if not self._lock.is_owned():
             self._locked(PeerSockets.write_all, self._sockets)
@@ -500,8 +502,6 @@ class PeerSteps:
                                     f"{next(iter(losses.values()))}", losses)
         if not self.inbox.has_unread_data():
             self._flushed_bytes = self._traffic_bytes()
-            if self.core.is_stopping:
-                self._sockets.report_progress()  # The program may skip its exit handlers.
 
     # --- receiving ---
 
@@ -512,11 +512,22 @@ class PeerSteps:
             self._sockets.write_soon(self.core)  # This resumes reading once there is room.
         count = fill()
         self.inbox.note_result(count, time.monotonic())
+        if count and self.core.is_stopping and not self.inbox.has_queued_data():
+            self._report_if_last(count)
         if self.inbox.owes_credit or self.core.is_stopping:
             self._sockets.write(self.core)
         if not count:
             self.core.check_empty_inbox()
         return count
+
+    def _report_if_last(self, count: int) -> None:
+        """A stopping peer reports that it has read everything before it returns its last message,
+        because the program may then exit without another call. No receive may therefore take the
+        final messages directly from `inbox.rest`."""
+        self.fresh_until = 0.0
+        if count == length_hint(self.inbox.rest):
+            self.core.flush()  # The report must not count more than is acknowledged.
+            self.core.report_progress(is_all_read=True)
 
     def fill(self, caller: Caller) -> bool:
         """Begins a receive. Returns False if no message is queued, in which case the caller must
