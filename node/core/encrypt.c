@@ -60,27 +60,24 @@ bool node_encrypt(struct node *n, const struct addr *to, struct bytes *datagram)
     return datagram->size > 0;
 }
 
-/* Warns that other nodes use a cluster key that this node lacks, which is why it is alone. */
+/* Warns that other nodes use a cluster key that this node lacks. A node that is alone cannot tell
+ * which side is wrong, because it may be the first correct node to have started. */
 static void report_unknown_key(struct node *n, uint64_t id)
 {
+    const char *remedy = "add that key to security.key_file, and restart the node";
     char key[KEYRING_ID_TEXT_BYTES];
 
     if (!node_may_log_again(n, &n->encryption.unknown_key_logged_ms)) {
         return;
     }
-    (void)keyring_id_text(id, key);
     if (n->options.checkpoint.has_disk && n->keys.count > 0) {
-        node_log(n, NODE_WARNING,
-                "other nodes use cluster key %s, which this node does not have; copy the file "
-                "\"keys\" from the node.data_dir of one of them (or, if there is none, its "
-                "security.key_file), and run weft keys add FILE here",
-                key);
-    } else {
-        node_log(n, NODE_WARNING,
-                "other nodes use cluster key %s, which this node does not have; add it to "
-                "security.key_file, and restart the node",
-                key);
+        remedy = "copy the file \"keys\" from the node.data_dir of a correct node (or, if there is "
+                 "none, its security.key_file), and run weft keys add FILE here";
     }
+    node_log(n, NODE_WARNING,
+            "other nodes use cluster key %s, which this node does not have; run weft keys list on "
+            "each node to find out which side is wrong, and only if it is this node, %s",
+            keyring_id_text(id, key), remedy);
 }
 
 /* Records a refusal. A peer refuses a datagram of this node by replying with an empty message under
