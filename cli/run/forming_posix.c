@@ -113,7 +113,7 @@ static void report_first_peer(
 }
 
 /* Reports the group of a KV entry. */
-static void report(const char *socket, struct bytes key, char reported[static LINE_BYTES])
+static void report_group(const char *socket, struct bytes key, char reported[static LINE_BYTES])
 {
     size_t prefix = strlen(NODE_GROUP_PREFIX);
     const struct request request = {
@@ -155,7 +155,7 @@ _Noreturn void forming_report(const char *const *sockets, size_t count)
         }
         polls = (polls + 1) % POLLS_PER_REPORT;
         if (polls == 0 && entry != NULL) {
-            report(socket, json_text(entry, "key"), reported);
+            report_group(socket, json_text(entry, "key"), reported);
         } else if (polls == 0) {
             report_first_peer(sockets, count, reported);
         }
