@@ -67,11 +67,8 @@ const char *conf_origin_text(const struct conf *conf, const struct conf_setting 
     return text;
 }
 
-/* Reports an error in a setting. If `line` is 0, the error is attributed to the setting's
- * origin. */
-__attribute__((format(printf, 5, 6))) static void report_setting_error(struct conf_report *report,
-        const struct conf *conf, const struct conf_setting *setting, unsigned line,
-        const char *format, ...)
+void conf_report_setting(struct conf_report *report, const struct conf *conf,
+        const struct conf_setting *setting, unsigned line, const char *format, ...)
 {
     struct conf_origin origin = conf->origins[setting - conf_table];
     char place[CONF_ORIGIN_BYTES];
@@ -122,7 +119,7 @@ static void assign_list(struct conf *conf, const struct conf_setting *setting, s
     }
     for (; has_item; has_item = conf_text_item(&text, &item)) {
         if (conf_value_parse(conf, setting, item, line, &err) != 0) {
-            report_setting_error(report, conf, setting, 0, "%s", err.text);
+            conf_report_setting(report, conf, setting, 0, "%s", err.text);
         }
     }
 }
@@ -175,7 +172,7 @@ void conf_assign(struct conf *conf, const struct conf_setting *setting, struct b
     struct error err;
 
     if (is_added && origin.source == CONF_FILE && !conf_is_list(setting)) {
-        report_setting_error(report, conf, setting, origin.line,
+        conf_report_setting(report, conf, setting, origin.line,
                 "is already set on line %u; remove one of the two lines", known->line);
         return;
     }
@@ -187,7 +184,7 @@ void conf_assign(struct conf *conf, const struct conf_setting *setting, struct b
     if (conf_is_list(setting)) {
         assign_list(conf, setting, text, is_added, report);
     } else if (conf_value_parse(conf, setting, text, 0, &err) != 0) {
-        report_setting_error(report, conf, setting, 0, "%s", err.text);
+        conf_report_setting(report, conf, setting, 0, "%s", err.text);
     }
 }
 
@@ -250,7 +247,7 @@ static void check_order(const struct conf *conf, const struct order *o, struct c
     if (number_of(conf, settings[0]) + o->between <= number_of(conf, settings[1])) {
         return;
     }
-    report_setting_error(report, conf, setting, 0, "%s must be at %s %s, because shuffle.%s is %s",
+    conf_report_setting(report, conf, setting, 0, "%s must be at %s %s, because shuffle.%s is %s",
             conf_value_number(setting, number_of(conf, setting), value), is_high ? "least" : "most",
             conf_value_number(setting, is_high ? limit + o->between : limit - o->between, bound),
             other->key, conf_value_number(other, limit, text));
@@ -272,7 +269,7 @@ static void check_open(const struct conf *conf, const char *section, const struc
     if (conf->security.insecure || conf->security.key_file[0] != '\0' || addr_is_loopback(bind)) {
         return;
     }
-    report_setting_error(report, conf, conf_find(section, "bind"), 0,
+    conf_report_setting(report, conf, conf_find(section, "bind"), 0,
             "\"%s\" is open to the network, where anyone could join the cluster and read its data; "
             "create a cluster key with \"weft keys gen > FILE\" and set security.key_file, or "
             "allow unencrypted traffic with security.insecure = yes",
@@ -299,7 +296,7 @@ static void check_seeds(const struct conf *conf, struct conf_report *report)
         if (!addr_parse(bytes_text(text), &seed) || addr_is_loopback(&seed)) {
             continue;
         }
-        report_setting_error(report, conf, conf_find("gossip", "bind"), 0,
+        conf_report_setting(report, conf, conf_find("gossip", "bind"), 0,
                 "\"%s\" is a loopback address, from which the seed %s cannot be reached; bind to "
                 "%s:%u",
                 addr_format(bind, own), text, any_host(&seed), (unsigned)bind->port);
@@ -317,7 +314,7 @@ static void check_shuffle(const struct conf *conf, struct conf_report *report)
             conf->shuffle.advertise.family != ADDR_NONE) {
         return;
     }
-    report_setting_error(report, conf, conf_find("shuffle", "bind"), 0,
+    conf_report_setting(report, conf, conf_find("shuffle", "bind"), 0,
             "\"%s\" is a loopback address but gossip.bind is not, so other nodes would find this "
             "node and be unable to connect; bind to %s:%u",
             addr_format(&conf->shuffle.bind, text), any_host(&conf->gossip.bind),
@@ -336,7 +333,7 @@ static void check_peers(const struct conf *conf, struct conf_report *report)
             first++;
         }
         if (first < i || id == conf->node.id) {
-            report_setting_error(report, conf, conf_find("shuffle", "peer"), items[i].line,
+            conf_report_setting(report, conf, conf_find("shuffle", "peer"), items[i].line,
                     "node %llu is %s", (unsigned long long)id,
                     first < i ? "listed twice" : "this node itself");
         }

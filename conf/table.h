@@ -94,3 +94,9 @@ enum {
 /* Formats an origin as `default`, `FILE:LINE`, `env WEFT_…` or `flag`, and returns `text`. */
 const char *conf_origin_text(const struct conf *conf, const struct conf_setting *setting,
         struct conf_origin origin, char text[static CONF_ORIGIN_BYTES]);
+
+/* Reports an error in a setting. If `line` is 0, the error is attributed to the setting's
+ * origin. */
+void conf_report_setting(struct conf_report *report, const struct conf *conf,
+        const struct conf_setting *setting, unsigned line, const char *format, ...)
+        __attribute__((format(printf, 5, 6)));

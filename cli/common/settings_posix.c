@@ -84,8 +84,6 @@ struct settings *settings_open(const struct cli *cli, const char *file)
 void settings_check_key_file(struct settings *settings)
 {
     const struct conf *conf = &settings->conf;
-    const struct conf_setting *setting = conf_find("security", "key_file");
-    char origin[CONF_ORIGIN_BYTES];
     struct keyring ring;
     struct error err;
 
@@ -94,9 +92,8 @@ void settings_check_key_file(struct settings *settings)
     }
     if (keyring_init(&ring, bytes_text(conf->cluster.name), &err) != 0 ||
             key_file_read(AT_FDCWD, conf->security.key_file, &ring, &err) != 0) {
-        conf_report_add(&settings->report, "%s: security.key_file: \"%s\" %s",
-                conf_origin_text(conf, setting, conf->origins[setting - conf_table], origin),
-                conf->security.key_file, err.text);
+        conf_report_setting(&settings->report, conf, conf_find("security", "key_file"), 0,
+                "\"%s\" %s", conf->security.key_file, err.text);
     }
     keyring_close(&ring);
 }

@@ -30,16 +30,6 @@ enum {
 
 extern char **environ; /* NOLINT(cppcoreguidelines-*): the system's own */
 
-static void add_error(struct settings *s, const char *section, const char *key, const char *message)
-{
-    const struct conf_setting *setting = conf_find(section, key);
-    char origin[CONF_ORIGIN_BYTES];
-
-    conf_report_add(&s->report, "%s: %s.%s: %s",
-            conf_origin_text(&s->conf, setting, s->conf.origins[setting - conf_table], origin),
-            section, key, message);
-}
-
 /* --- secrets --- */
 
 /* Returns true for a systemd credential. The service gets its own copy of such a file, so its
@@ -57,7 +47,8 @@ static void check_token(struct settings *s)
 
     if (file[0] != '\0' && key_file_read_token(file, token, &err) != 0) {
         (void)error_prefix(&err, 0, "\"%s\" ", file);
-        add_error(s, "admin", "token_file", err.text);
+        conf_report_setting(
+                &s->report, &s->conf, conf_find("admin", "token_file"), 0, "%s", err.text);
     }
     keyring_wipe(token, sizeof(token));
 }
@@ -101,7 +92,8 @@ static void check_group(struct settings *s)
     gid_t group;
 
     if (socket_group(s->conf.node.socket_group, &group, &err) != 0) {
-        add_error(s, "node", "socket_group", err.text);
+        conf_report_setting(
+                &s->report, &s->conf, conf_find("node", "socket_group"), 0, "%s", err.text);
     }
 }
 
@@ -109,7 +101,6 @@ static void check_group(struct settings *s)
 static void check_data_dir(struct settings *s)
 {
     char dir[CONF_DIR_BYTES];
-    char message[2 * CONF_DIR_BYTES + 120];
     char *slash;
     struct stat st;
 
@@ -123,11 +114,10 @@ static void check_data_dir(struct settings *s)
     }
     *slash = '\0';
     if (stat(dir, &st) != 0 && errno == ENOENT) {
-        (void)snprintf(message, sizeof(message),
+        conf_report_setting(&s->report, &s->conf, conf_find("node", "data_dir"), 0,
                 "\"%s\" cannot be created, because its parent directory \"%s\" "
                 "does not exist; create the parent first",
                 s->conf.node.data_dir, dir);
-        add_error(s, "node", "data_dir", message);
     }
 }
 
@@ -136,7 +126,6 @@ static void check_data_dir(struct settings *s)
 static void check_writable(struct settings *s)
 {
     const char *dir = s->conf.node.data_dir;
-    char message[CONF_DIR_BYTES + 80];
     struct stat st;
     int reason;
 
@@ -145,9 +134,8 @@ static void check_writable(struct settings *s)
     }
     reason = !S_ISDIR(st.st_mode) ? ENOTDIR : access(dir, W_OK) != 0 && errno == EROFS ? EROFS : 0;
     if (reason != 0) {
-        (void)snprintf(message, sizeof(message), "cannot create files in \"%s\": %s", dir,
-                strerror(reason));
-        add_error(s, "node", "data_dir", message);
+        conf_report_setting(&s->report, &s->conf, conf_find("node", "data_dir"), 0,
+                "cannot create files in \"%s\": %s", dir, strerror(reason));
     }
 }
 
@@ -158,7 +146,7 @@ static void check_ports(struct settings *s)
     const struct addr *shuffle = &s->conf.shuffle.bind;
 
     if (admin->port != 0 && addr_equal(admin, shuffle)) {
-        add_error(s, "admin", "bind",
+        conf_report_setting(&s->report, &s->conf, conf_find("admin", "bind"), 0,
                 "shuffle.bind uses the same address; give each a different port");
     }
 }
