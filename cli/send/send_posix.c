@@ -1,7 +1,6 @@
 #include "cli/send/send_posix.h"
 
 #include <poll.h>
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/signalfd.h>
@@ -150,21 +149,6 @@ static void send_files(struct send *s)
 
 /* --- the source's events --- */
 
-static void end_with_error(struct send *s, int exit, const char *format, ...)
-        __attribute__((format(printf, 3, 4)));
-
-/* Ends with an error message. */
-static void end_with_error(struct send *s, int exit, const char *format, ...)
-{
-    va_list args;
-
-    va_start(args, format);
-    (void)vsnprintf(s->failure.text, sizeof(s->failure.text), format, args);
-    va_end(args);
-    s->exit = exit;
-    s->state = ENDED;
-}
-
 /* Finishes what give_up began; the reason is already in `failure`. The node stops reading from a
  * source whose sink is slow, so it may not have answered in time. */
 static void finish_giving_up(struct send *s)
@@ -294,11 +278,12 @@ static void end_failed(struct send *s)
     const char *reason = weft_source_error(s->source);
     char count[FORMAT_TEXT_BYTES];
 
+    s->state = ENDED;
     if (s->is_confirmed || s->committed_records == 0) {
-        end_with_error(s, CLI_EXIT_FAILURE, "%s", reason);
+        s->exit = error_set(&s->failure, CLI_EXIT_FAILURE, "%s", reason);
         return;
     }
-    end_with_error(s, CLI_EXIT_FAILURE, "%s (at least %s %s committed)", reason,
+    s->exit = error_set(&s->failure, CLI_EXIT_FAILURE, "%s (at least %s %s committed)", reason,
             format_count(s->committed_records, count), s->committed_records == 1 ? "was" : "were");
 }
 
@@ -329,7 +314,8 @@ static void on_deadline(struct send *s)
         finish_giving_up(s);
         return;
     }
-    end_with_error(s, CLI_EXIT_TIMED_OUT, "timed out before anything was sent: %s",
+    s->state = ENDED;
+    s->exit = error_set(&s->failure, CLI_EXIT_TIMED_OUT, "timed out before anything was sent: %s",
             s->progress.waiting.text[0] == '\0' ? "the source was not attached"
                                                 : s->progress.waiting.text);
 }
