@@ -14,6 +14,7 @@
 #include "base/text/read_json.h"
 #include "cli/common/cmd.h"
 #include "cli/common/settings_posix.h"
+#include "cli/formats/magic.h"
 #include "cli/send/input/suggestion_posix.h"
 #include "cli/send/replay_posix.h"
 #include "clients/c/sources_sinks/source_status_posix.h"
@@ -125,8 +126,8 @@ static int check_rows(const struct send_input_options *options, size_t index, st
         input_end(&rows->input);
     }
     if (preview.size > 0 && send_input_are_checked(options) &&
-            send_input_find_magic(bytes_of(text, preview.size), preview.is_complete, options,
-                    &magic) == MAGIC_FOUND) {
+            magic_find_for_keys(bytes_of(text, preview.size), preview.is_complete,
+                    &options->rows.keys, &magic) == MAGIC_FOUND) {
         return refuse_magic(options, index, preview.compression, magic, err);
     }
     while ((rc = rows_next(rows, &row, err)) > ROWS_MORE) {

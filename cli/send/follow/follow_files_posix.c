@@ -13,6 +13,7 @@
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
+#include "cli/formats/magic.h"
 #include "cli/send/input/input_file_posix.h"
 
 enum {
@@ -274,7 +275,7 @@ static int check_format(struct open_file *file, bool is_live, struct error *err)
             (options->skips_bad || (file->directory->has_position &&
                                            options->rows.keys.kind == RECORD_KEY_JSON)
                             ? magic_find(bytes_of(begin, size), false, false, &magic)
-                            : send_input_find_magic(bytes_of(begin, size), false, options,
+                            : magic_find_for_keys(bytes_of(begin, size), false, &options->rows.keys,
                                       &magic)) == MAGIC_FOUND) {
         return error_set(err, ERR_INVALID, "%.300s %s", file->name, magic->what);
     }

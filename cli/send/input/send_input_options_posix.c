@@ -45,12 +45,6 @@ bool send_input_are_checked(const struct send_input_options *options)
     return send_input_are_decompressed(options) && !options->accepts_binary;
 }
 
-enum magic_status send_input_find_magic(struct bytes begin, bool is_all,
-        const struct send_input_options *options, const struct magic **magic)
-{
-    return magic_find_for_keys(begin, is_all, &options->rows.keys, magic);
-}
-
 static bool is_terminal(const char *path)
 {
     struct stat st;

@@ -1,7 +1,6 @@
 /* Which files `weft send` reads, and how. */
 #pragma once
 
-#include "cli/formats/magic.h"
 #include "cli/formats/rows.h"
 #include "cli/send/spool/spool_posix.h"
 #include "clients/c/weft.h"
@@ -60,11 +59,6 @@ bool send_input_are_decompressed(const struct send_input_options *options);
 
 /* True if the content of each file is examined for binary data and foreign formats. */
 bool send_input_are_checked(const struct send_input_options *options);
-
-/* Examines the beginning of a file for a format that cannot be sent. `is_all` means that `begin` is
- * the whole file. */
-enum magic_status send_input_find_magic(struct bytes begin, bool is_all,
-        const struct send_input_options *options, const struct magic **magic);
 
 /* True if one of the files, or standard input, is a terminal. */
 bool send_input_include_terminal(const struct send_input_options *options);

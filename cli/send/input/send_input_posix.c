@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
+#include "cli/formats/magic.h"
 #include "cli/send/input/suggestion_posix.h"
 #include "clients/c/sources_sinks/source_posix.h"
 #include "shuffle/wire/record.h"
@@ -214,7 +215,7 @@ static int check_format(struct send_input *f, struct error *err)
             f->has_positions) {
         begin.size--; /* This line feed is not part of the file. */
     }
-    status = send_input_find_magic(begin, in->ended, f->options, &magic);
+    status = magic_find_for_keys(begin, in->ended, &f->options->rows.keys, &magic);
     if (status == MAGIC_NONE && f->options->spool != NULL && f->text.verdict == TEXT_IS_BINARY) {
         status = MAGIC_FOUND;
         magic = &NOT_TEXT;

@@ -10,6 +10,7 @@
 
 #include "base/xmalloc.h"
 #include "cli/common/cli.h"
+#include "cli/formats/magic.h"
 #include "cli/send/input/input_file_posix.h"
 
 enum {
@@ -78,8 +79,8 @@ static struct rejection examine(const struct send_input_options *options, const 
     struct input_file_preview preview = input_file_peek(path, true, begin, sizeof(begin));
     struct rejection r = {.compression = preview.compression};
 
-    if (preview.size == 0 || send_input_find_magic(bytes_of(begin, preview.size),
-                                     preview.is_complete, options, &r.magic) != MAGIC_FOUND) {
+    if (preview.size == 0 || magic_find_for_keys(bytes_of(begin, preview.size), preview.is_complete,
+                                     &options->rows.keys, &r.magic) != MAGIC_FOUND) {
         r.magic = NULL;
     }
     return r;
