@@ -184,16 +184,6 @@ bool csv_header_equals(const struct csv_header *a, const struct csv_header *b)
     return bytes_equal(bytes_of(a->names, a->size), bytes_of(b->names, b->size));
 }
 
-/* Removes the first name from `names` and returns it. */
-static struct bytes take_name(struct bytes *names)
-{
-    const uint8_t *end = memchr(names->data, '\0', names->size);
-    struct bytes name = bytes_of(names->data, (size_t)(end - names->data));
-
-    *names = bytes_skip(*names, name.size + 1);
-    return name;
-}
-
 /* Strips the spaces and quotes around a name. */
 static struct bytes strip_name(struct bytes name)
 {
@@ -219,7 +209,7 @@ static uint64_t count_columns(const struct csv_header *h, struct bytes name,
     uint64_t found = 0;
 
     for (uint64_t i = 1; names.size > 0; i++) {
-        if (is_same(take_name(&names), name) && found++ == 0) {
+        if (is_same(bytes_cut(&names, '\0'), name) && found++ == 0) {
             *number = i;
         }
     }
@@ -234,7 +224,7 @@ static const char *format_columns(const struct csv_header *h, char text[static L
 
     text[0] = '\0';
     while (names.size > 0) {
-        struct bytes name = take_name(&names);
+        struct bytes name = bytes_cut(&names, '\0');
 
         if (used + name.size + sizeof(", \"\", …") > LIST_BYTES) {
             (void)snprintf(text + used, LIST_BYTES - used, "%s…", used == 0 ? "" : ", ");

@@ -89,11 +89,9 @@ static int find_columns(struct record_key_finder *k, struct error *err)
     uint64_t number;
     int rc = csv_header_find(header, list, &number, err);
 
-    if (rc == 0 || memchr(list.data, ',', list.size) == NULL) {
-        if (rc == 0) {
-            add_field(k, number);
-        }
-        return rc;
+    if (rc == 0) {
+        add_field(k, number);
+        return 0;
     }
     do {
         rc = csv_header_find(header, take_part(&list), &number, err);
