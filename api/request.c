@@ -35,12 +35,12 @@ const char *request_source_state_name(enum request_source_state state)
     return (size_t)state < COUNT_OF(states) ? states[state] : NULL;
 }
 
-/* Returns the part of the input that an error message quotes. */
-static struct bytes quoted_part(struct bytes text)
+struct bytes request_excerpt(struct bytes text)
 {
-    return text.size == 0 ? bytes_text("")
-                          : bytes_trim_partial_utf8(bytes_of(text.data,
-                                    text.size < QUOTED_BYTES ? text.size : QUOTED_BYTES));
+    if (text.size == 0) {
+        return bytes_text("");
+    }
+    return bytes_trim_partial_utf8(bytes_of(text.data, MIN(text.size, QUOTED_BYTES)));
 }
 
 int request_read_partition(struct bytes text, uint32_t *partition, struct error *err)
@@ -51,7 +51,7 @@ int request_read_partition(struct bytes text, uint32_t *partition, struct error 
         *partition = (uint32_t)index;
         return 0;
     }
-    text = quoted_part(text);
+    text = request_excerpt(text);
     return error_set(err, ERR_INVALID,
             "\"%.*s\" is not the index of a partition, which is a number from 0 to %d, such as 2 "
             "for the partition 2/3",
@@ -63,7 +63,7 @@ int request_read_node(struct bytes text, uint64_t *id, struct error *err)
     if (bytes_to_u64(text, id) && *id != 0) {
         return 0;
     }
-    text = quoted_part(text);
+    text = request_excerpt(text);
     return error_set(err, ERR_INVALID,
             "\"%.*s\" is not a node id, which is a number from 1 to 2^64-1", (int)text.size,
             (const char *)text.data);

@@ -84,3 +84,6 @@ int request_read_partition(struct bytes text, uint32_t *partition, struct error 
 
 /* Encodes the request as JSON, which the caller frees. Returns NULL if there is no memory. */
 char *request_format(const struct request *r);
+
+/* Returns the part of the input that an error message quotes. */
+struct bytes request_excerpt(struct bytes text);

@@ -11,12 +11,6 @@
 /* The largest number in a report. Any JSON reader can represent it, and sums cannot overflow. */
 #define REPORT_NUMBER_MAX ((INT64_C(1) << 53) - 1)
 
-/* Returns the part of the input that an error message quotes. */
-static struct bytes excerpt(struct bytes text)
-{
-    return bytes_trim_partial_utf8(bytes_of(text.data, text.size < 64 ? text.size : 64));
-}
-
 static int find_command(struct bytes name, enum request_command *command, struct error *err)
 {
     const char *known;
@@ -28,7 +22,7 @@ static int find_command(struct bytes name, enum request_command *command, struct
         }
         (*command)++;
     }
-    name = excerpt(name);
+    name = request_excerpt(name);
     return error_set(err, ERR_INVALID, "there is no command \"%.*s\"", (int)name.size,
             (const char *)name.data);
 }
@@ -40,7 +34,7 @@ static int read_digits(
     struct bytes digits = json_text(object, name);
 
     if (digits.size > 0 && !bytes_to_u64(digits, number)) {
-        digits = excerpt(digits);
+        digits = request_excerpt(digits);
         return error_set(err, ERR_INVALID, "the %s \"%.*s\" is not a number from 0 to 2^64-1", name,
                 (int)digits.size, (const char *)digits.data);
     }
