@@ -33,7 +33,7 @@ static struct world_attempt *find_or_add(
     struct world_attempt *a = find_attempt(w, checkpoint);
 
     if (a == NULL) {
-        w->attempts = grow(w->attempts, w->attempts_count, sizeof(w->attempts[0]));
+        w->attempts = array_grow(w->attempts, w->attempts_count, sizeof(w->attempts[0]));
         a = &w->attempts[w->attempts_count++];
         *a = (struct world_attempt){.checkpoint = checkpoint, .leader = leader, .epoch = epoch};
     }

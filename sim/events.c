@@ -24,7 +24,7 @@ static struct world_event *push_event(struct world *w, struct world_event event)
 {
     size_t i = w->heap_count++;
 
-    w->heap = grow(w->heap, i, sizeof(w->heap[0]));
+    w->heap = array_grow(w->heap, i, sizeof(w->heap[0]));
     while (i > 0 && is_earlier(&event, &w->heap[(i - 1) / 2])) {
         w->heap[i] = w->heap[(i - 1) / 2];
         i = (i - 1) / 2;

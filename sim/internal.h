@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/byte_queue.h"
 #include "base/frames/frame.h"
 #include "base/prng.h"
@@ -22,13 +23,6 @@ enum {
     /* The longest delay from an input to the turn that processes it. */
     WORLD_DELAY_US = 60,
 };
-
-/* Makes room in an array for one more item than `count`, and returns the array. It is reallocated
- * only when `count` is zero or a power of two, so no capacity needs to be stored. */
-static inline void *grow(void *items, size_t count, size_t item_bytes)
-{
-    return (count & (count - 1)) == 0 ? xrealloc(items, (2 * count + 1) * item_bytes) : items;
-}
 
 void world_bytes_add(struct byte_queue *b, struct bytes more);
 void world_bytes_drop(struct byte_queue *b, size_t size);

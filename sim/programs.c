@@ -192,7 +192,7 @@ static void add_record(struct world *w, struct world_program *c, struct bytes bo
         c->on.record(w, c, &record);
         return;
     }
-    c->records = grow(c->records, c->records_count, sizeof(c->records[0]));
+    c->records = array_grow(c->records, c->records_count, sizeof(c->records[0]));
     c->records[c->records_count++] = record;
     world_check_record(w, c);
 }
@@ -254,7 +254,7 @@ static void on_grant(struct world *w, struct world_program *c, const union messa
 static void add_mark(
         struct world_program *c, const struct shuffle_wire_mark *mark, uint64_t records)
 {
-    c->marks = grow(c->marks, c->marks_count, sizeof(c->marks[0]));
+    c->marks = array_grow(c->marks, c->marks_count, sizeof(c->marks[0]));
     c->marks[c->marks_count++] = (struct world_mark){
             .checkpoint = mark->cut_id, .epoch = mark->epoch, .records = records};
 }
@@ -433,7 +433,7 @@ static void send_batch(struct world *w, struct world_program *c)
     do {
         write_record(&payload, c);
         if (c->name[0] == '\0') {
-            c->seen = grow(c->seen, (size_t)c->sent, sizeof(c->seen[0]));
+            c->seen = array_grow(c->seen, (size_t)c->sent, sizeof(c->seen[0]));
             c->seen[c->sent] = false;
         }
         c->sent++;
@@ -517,7 +517,7 @@ struct world_program *world_add_program(
     struct world_program *c = xcalloc(1, sizeof(*c));
 
     assert(w->nodes[node]->is_up);
-    w->programs = grow(w->programs, w->programs_count, sizeof(w->programs[0]));
+    w->programs = array_grow(w->programs, w->programs_count, sizeof(w->programs[0]));
     c->at_us = UINT64_MAX;
     c->role = role;
     c->node = node;

@@ -75,7 +75,7 @@ static void add_moment(struct scenario_result *all, const struct scenario_moment
         all->moments_left_out++;
         return;
     }
-    all->moments = grow(all->moments, i, sizeof(all->moments[0]));
+    all->moments = array_grow(all->moments, i, sizeof(all->moments[0]));
     for (; i > 0 && all->moments[i - 1].at_ms > m->at_ms; i--) {
         all->moments[i] = all->moments[i - 1];
     }
@@ -96,7 +96,7 @@ bool scenario_result_read(struct scenario_result *all, FILE *in)
         if (sample[0] < SCENARIO_MEASURES) {
             struct scenario_samples *samples = &all->samples[sample[0]];
 
-            samples->values = grow(samples->values, samples->count, sizeof(sample[0]));
+            samples->values = array_grow(samples->values, samples->count, sizeof(sample[0]));
             samples->values[samples->count++] = sample[1];
         } else if (fread(&moment, sizeof(moment), 1, in) == 1 && all->runs == 0) {
             add_moment(all, &moment);

@@ -38,7 +38,7 @@ static struct agreement_term *term_of(struct agreement *a, struct epoch_term id)
             return &a->terms[i - 1];
         }
     }
-    a->terms = grow(a->terms, a->terms_count, sizeof(a->terms[0]));
+    a->terms = array_grow(a->terms, a->terms_count, sizeof(a->terms[0]));
     a->terms[a->terms_count] = (struct agreement_term){.id = id};
     return &a->terms[a->terms_count++];
 }
@@ -118,7 +118,7 @@ static struct agreement_proposal *note_proposal(struct agreement *a, const struc
         }
     }
     check_proposal(a, w, &p, value->has_cut);
-    a->proposals = grow(a->proposals, a->proposals_count, sizeof(p));
+    a->proposals = array_grow(a->proposals, a->proposals_count, sizeof(p));
     a->proposals[a->proposals_count] = p;
     return &a->proposals[a->proposals_count++];
 }

@@ -112,7 +112,8 @@ void world_check_decision(struct world *w, uint64_t node, uint64_t epoch, uint64
         is_known = is_known || is_same;
     }
     if (!is_known) {
-        all->decisions = grow(all->decisions, all->decisions_count, sizeof(all->decisions[0]));
+        all->decisions =
+                array_grow(all->decisions, all->decisions_count, sizeof(all->decisions[0]));
         all->decisions[all->decisions_count++] =
                 (struct world_decision){.epoch = epoch, .cut = cut, .code = code};
     }

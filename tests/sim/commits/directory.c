@@ -41,7 +41,7 @@ static void apply(struct world_entries *entries, const struct world_change *c)
     drop(entries, c->name);
     drop(entries, c->to);
     if (c->to[0] != '\0') {
-        entries->items = grow(entries->items, entries->count, sizeof(entry));
+        entries->items = array_grow(entries->items, entries->count, sizeof(entry));
         entries->items[entries->count++] = entry;
     }
 }
@@ -57,7 +57,7 @@ static struct world_file *create(struct world_directory *d)
 {
     struct world_file *f = xcalloc(1, sizeof(*f));
 
-    d->files = grow(d->files, d->files_count, sizeof(struct world_file *));
+    d->files = array_grow(d->files, d->files_count, sizeof(struct world_file *));
     d->files[d->files_count++] = f;
     return f;
 }
@@ -71,7 +71,7 @@ void world_directory_change(struct world_directory *d, const char *name, const c
     (void)snprintf(change.name, sizeof(change.name), "%s", name);
     (void)snprintf(change.to, sizeof(change.to), "%s", to);
     apply(&d->now, &change);
-    d->changes = grow(d->changes, d->changes_count, sizeof(change));
+    d->changes = array_grow(d->changes, d->changes_count, sizeof(change));
     d->changes[d->changes_count++] = change;
 }
 
@@ -100,7 +100,7 @@ void world_directory_crash(struct world *w, struct world_directory *d)
 
         f->synced += (size_t)world_random(w, f->count - f->synced);
         f->count = f->synced;
-        d->now.items = grow(d->now.items, d->now.count, sizeof(*entry));
+        d->now.items = array_grow(d->now.items, d->now.count, sizeof(*entry));
         d->now.items[d->now.count++] = *entry;
     }
 }
@@ -125,6 +125,6 @@ void world_directory_copy(struct world_directory *to, const struct world_directo
 
 void world_file_append(struct world_file *f, const struct world_record *record)
 {
-    f->records = grow(f->records, f->count, sizeof(*record));
+    f->records = array_grow(f->records, f->count, sizeof(*record));
     f->records[f->count++] = *record;
 }

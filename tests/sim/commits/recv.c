@@ -623,7 +623,7 @@ struct world_recv *world_recv_add(
     r->partition = partition;
     r->partitions = partitions;
     r->interval_ms = bytes_equal_text(all->paced_stage, stage) ? all->interval_ms : 0;
-    all->items = grow(all->items, all->count, sizeof(struct world_recv *));
+    all->items = array_grow(all->items, all->count, sizeof(struct world_recv *));
     all->items[all->count++] = r;
     return r;
 }

@@ -357,7 +357,7 @@ struct member *member_start(
     m->program = world_add_program(all->w, WORLD_CALLER, node, group_name);
     m->program->owner = m;
     m->program->on = (struct world_handlers){.step = step, .ended = on_ended};
-    all->items = grow(all->items, all->count, sizeof(all->items[0]));
+    all->items = array_grow(all->items, all->count, sizeof(all->items[0]));
     all->items[all->count++] = m;
     world_put(all->w, m->program, SHUFFLE_TAG_ATTACH,
             &(struct shuffle_wire_attach){.role = SHUFFLE_ROLE_MEMBER,
@@ -446,7 +446,7 @@ static void watch_member(struct member *m, const struct shuffle_group *g)
             "forms a second run, or one that its node has formed before");
     all->abandoned += m->run != 0 ? 1 : 0;
     m->run = g->run;
-    all->attempts = grow(all->attempts, all->attempts_count, sizeof(all->attempts[0]));
+    all->attempts = array_grow(all->attempts, all->attempts_count, sizeof(all->attempts[0]));
     all->attempts[all->attempts_count++] = (struct member_attempt){g->run, m};
 }
 

@@ -32,7 +32,7 @@ static void put_record(struct writer *w, struct script *s)
         writer_u64le(w, hash_xxh3(body));
     }
     shuffle_record_put_whole(w, body);
-    p->seen = grow(p->seen, s->sent, sizeof(p->seen[0]));
+    p->seen = array_grow(p->seen, s->sent, sizeof(p->seen[0]));
     p->seen[s->sent] = false;
     p->sent = ++s->sent;
 }
@@ -159,7 +159,7 @@ static void on_data(struct script *s, const struct shuffle_wire_data *data)
         memcpy(words, record.body.data, sizeof(words));
         assert_true(words[1] < world_program(world, words[0])->sent);
         assert_int_equal(s->sender, world_program(world, words[0])->node);
-        p->records = grow(p->records, p->records_count, sizeof(p->records[0]));
+        p->records = array_grow(p->records, p->records_count, sizeof(p->records[0]));
         p->records[p->records_count++] = (struct world_record){words[0], words[1]};
         world_check_record(world, p);
     }
@@ -223,7 +223,7 @@ static void on_mark(struct script *s, const struct shuffle_wire_mark *mark)
     assert_int_equal(mark->flags, 0);
     assert_int_equal(mark->epoch, tap_attempt(mark->cut_id)->epoch);
     assert_false(s->is_sink && s->has_drained);
-    p->marks = grow(p->marks, p->marks_count, sizeof(p->marks[0]));
+    p->marks = array_grow(p->marks, p->marks_count, sizeof(p->marks[0]));
     p->marks[p->marks_count++] =
             (struct world_mark){mark->cut_id, mark->epoch, mark->records_before};
 }
