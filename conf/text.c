@@ -14,7 +14,7 @@ enum {
 
 static int shown_size(struct bytes text)
 {
-    return (int)(text.size < SHOWN_BYTES ? text.size : SHOWN_BYTES);
+    return (int)MIN(text.size, SHOWN_BYTES);
 }
 
 int conf_text_reject(struct bytes text, struct error *err, const char *format, ...)

@@ -286,7 +286,7 @@ static void check_deadline(
         struct world *w, const struct world_node *n, const struct checkpoint_entry *e)
 {
     uint64_t began_us = e->prepared_us - n->clock_us;
-    uint64_t from_us = began_us > n->resumed_us ? began_us : n->resumed_us;
+    uint64_t from_us = MAX(began_us, n->resumed_us);
     uint64_t most_us = (n->core.options.checkpoint.align_timeout_ms + END_MS) * 1000;
 
     if (w->now_us > from_us + most_us + LATE_US) {

@@ -2,6 +2,8 @@
  * each end. There is no congestion control. */
 #include "sim/internal.h"
 
+#include "base/macros.h"
+
 enum {
     SEGMENT_MAX_BYTES = 16 * 1024,
     RETRY_US = 800000, /* The retransmission timeout for a connect or for data. */
@@ -159,19 +161,14 @@ size_t world_send_space(const struct world *w, const struct world_endpoint *end)
     return used < w->options.buffer_bytes ? w->options.buffer_bytes - used : 0;
 }
 
-static size_t least(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
-
 /* Moves the bytes that have arrived into the peer's receive buffer, as far as they fit. */
 static void deliver(struct world *w, struct world_endpoint *end)
 {
     struct world_endpoint *other = world_peer_endpoint(end);
     struct bytes bytes = byte_queue_peek(&end->outbound);
 
-    bytes.size = least(bytes.size, end->arrived_bytes);
-    bytes.size = least(bytes.size, w->options.buffer_bytes - byte_queue_size(&other->inbound));
+    bytes.size = MIN(bytes.size, end->arrived_bytes);
+    bytes.size = MIN(bytes.size, w->options.buffer_bytes - byte_queue_size(&other->inbound));
     world_bytes_add(&other->inbound, bytes);
     world_bytes_drop(&end->outbound, bytes.size);
     end->arrived_bytes -= bytes.size;
@@ -217,12 +214,12 @@ static void transmit(struct world *w, struct world_endpoint *end, size_t bytes)
     uint64_t bytes_per_s = world_link_of(w, end->node, to)->bytes_per_s;
     uint64_t due_us;
 
-    end->free_us = end->free_us > w->now_us ? end->free_us : w->now_us;
+    end->free_us = MAX(end->free_us, w->now_us);
     if (bytes_per_s > 0) {
         end->free_us += bytes * 1000000 / bytes_per_s;
     }
     due_us = end->free_us + world_delay_us(w, end->node, to);
-    end->due_us = end->due_us > due_us ? end->due_us : due_us;
+    end->due_us = MAX(end->due_us, due_us);
     schedule(w, end->due_us, on_arrival, end, bytes);
 }
 
@@ -232,8 +229,9 @@ void world_write(struct world *w, struct world_endpoint *end, struct bytes bytes
     world_bytes_add(&end->outbound, bytes);
     while (bytes.size > 0) {
         size_t most = world_random(w, 3) == 0 ? 64 : SEGMENT_MAX_BYTES;
-        size_t size = least(bytes.size, 1 + (size_t)world_random(w, most - 1));
+        size_t size = 1 + (size_t)world_random(w, most - 1);
 
+        size = MIN(size, bytes.size);
         transmit(w, end, size);
         bytes = bytes_skip(bytes, size);
     }

@@ -5,6 +5,8 @@
  * of the nodes, which makes runs deterministic. */
 #include "sim/internal.h"
 
+#include "base/macros.h"
+
 enum {
     STRIDE_MS = 20, /* The time between two evaluations of a condition. */
     STEPS_PER_MOMENT_MAX = 1000000, /* More steps per node at one instant indicate a busy loop. */
@@ -110,7 +112,7 @@ static bool perform_next_event(struct world *w, uint64_t end_us)
         return false;
     }
     event = take_first(w);
-    w->now_us = event.due_us > w->now_us ? event.due_us : w->now_us;
+    w->now_us = MAX(event.due_us, w->now_us);
     if (event.end != NULL) {
         event.end->conn->events--;
     }
@@ -139,7 +141,7 @@ void world_run(struct world *w, uint64_t ms)
 bool world_within(struct world *w, world_condition *holds, uint64_t about, uint64_t ms)
 {
     while (!holds(w, about)) {
-        uint64_t stride_ms = ms < STRIDE_MS ? ms : STRIDE_MS;
+        uint64_t stride_ms = MIN(ms, STRIDE_MS);
 
         if (ms == 0) {
             return false;

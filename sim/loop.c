@@ -114,7 +114,7 @@ static void read_link(struct world *w, struct world_node *n, struct world_endpoi
     if (world_random(w, 7) == 0) {
         most = 1 + (size_t)world_random(w, 100 < most ? 100 : most - 1);
     }
-    size = waiting.size < most ? waiting.size : most;
+    size = MIN(waiting.size, most);
     assert(waiting.data != NULL);
     if (to == NULL) {
         to = n->input = xrealloc(n->input, size);
@@ -181,7 +181,7 @@ static void feed_client(struct world *w, struct world_node *n, void *about)
         node_client_gone(&n->core, world_clock_ms(n), c->client);
         return;
     }
-    bytes.size = bytes.size < WORLD_READ_BYTES ? bytes.size : WORLD_READ_BYTES;
+    bytes.size = MIN(bytes.size, WORLD_READ_BYTES);
     if (world_random(w, 7) == 0) {
         bytes.size = 1 + (size_t)world_random(w, bytes.size - 1);
     }
@@ -251,10 +251,10 @@ static struct bytes join_pieces(
 {
     size_t size = 0;
 
-    room = room < WORLD_READ_BYTES ? room : WORLD_READ_BYTES;
+    room = MIN(room, WORLD_READ_BYTES);
     for (size_t i = 0; i < count && size < room; i++) {
         size_t most = room - size;
-        size_t more = pieces[i].size < most ? pieces[i].size : most;
+        size_t more = MIN(pieces[i].size, most);
 
         memcpy(w->scratch + size, pieces[i].data, more);
         size += more;

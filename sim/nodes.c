@@ -118,9 +118,7 @@ void world_start_process(struct world *w, struct world_node *n)
     o->gossip_addr = world_gossip_addr(n->address);
     o->has_seeds = n->seeds_count > 0;
     o->decisions = n->store.decisions;
-    o->decisions_count = n->store.decisions_written < WORLD_DECISIONS_MAX
-                                 ? n->store.decisions_written
-                                 : WORLD_DECISIONS_MAX;
+    o->decisions_count = MIN(n->store.decisions_written, WORLD_DECISIONS_MAX);
     o->checkpoint.first_generation = n->store.first_generation;
     o->checkpoint.epoch_floor = n->store.reserved_epoch;
     o->commits = bytes_of(n->store.commits, n->store.commits_size);

@@ -1,6 +1,7 @@
 /* Programs at the local sockets of simulated nodes: the protocol of `weft send`,
  * `weft recv` and `weft barrier`, as the node sees it. */
 #include "base/hash.h"
+#include "base/macros.h"
 #include "shuffle/wire/passed_position.h"
 #include "shuffle/wire/record.h"
 #include "sim/internal.h"
@@ -437,7 +438,7 @@ static void send_batch(struct world *w, struct world_program *c)
             c->seen[c->sent] = false;
         }
         c->sent++;
-        origin->last = c->sent > origin->last ? c->sent : origin->last;
+        origin->last = MAX(c->sent, origin->last);
         c->next_us += c->pace_us;
     } while (has_record_due(w, c) && c->sent < end &&
              payload.size + SHUFFLE_HASHED_HEAD_BYTES + c->record_bytes <= SHUFFLE_DATA_FRAME_MAX);
@@ -556,7 +557,7 @@ size_t world_source(struct world *w, const struct world_source_options *o)
     c->keys = o->keys;
     c->reports_end = o->reports_end;
     c->pace_us = o->pace_us;
-    c->record_bytes = o->record_bytes > RECORD_BYTES ? o->record_bytes : RECORD_BYTES;
+    c->record_bytes = MAX(o->record_bytes, RECORD_BYTES);
     assert(c->record_bytes < WORLD_SCRATCH_BYTES - SHUFFLE_DATA_FRAME_MAX);
     put_attach(w, c, SHUFFLE_ROLE_SOURCE, o->sinks, bytes_text(c->name));
     return c->number;

@@ -5,6 +5,7 @@
 
 #include "api/client_posix.h"
 #include "base/deadline.h"
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "cli/common/progress_posix.h"
@@ -86,7 +87,7 @@ static uint64_t retry_until_ms(
     if (has_timeout || cli_waits_for_cluster(cli)) {
         until_ms += CMD_GRACE_MS;
     }
-    return until_ms < deadline_ms ? until_ms : deadline_ms;
+    return MIN(until_ms, deadline_ms);
 }
 
 /* Reports, only once, that the command is still waiting for its node. */

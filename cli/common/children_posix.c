@@ -11,6 +11,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/macros.h"
+
 enum {
     /* How many descriptors are closed one by one if the kernel lacks close_range. */
     FILES_MAX = 4096,
@@ -137,7 +139,7 @@ void children_close_files(const int *kept, size_t count)
     int last = 0;
 
     for (size_t i = 0; i < count; i++) {
-        last = kept[i] > last ? kept[i] : last;
+        last = MAX(kept[i], last);
     }
     if (!close_files_from(last + 1)) {
         last += FILES_MAX;

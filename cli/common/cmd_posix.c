@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
+#include "base/macros.h"
 #include "base/stop_requests.h"
 #include "base/text/columns.h"
 
@@ -40,7 +41,7 @@ void cmd_exit_on_signals(void)
 {
     static const int numbers[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 
-    for (size_t i = 0; getpid() == 1 && i < sizeof(numbers) / sizeof(int); i++) {
+    for (size_t i = 0; getpid() == 1 && i < COUNT_OF(numbers); i++) {
         (void)signal(numbers[i], exit_on_signal);
     }
 }

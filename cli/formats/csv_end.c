@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/macros.h"
 #include "cli/formats/block.h"
 
 /* --- byte by byte --- */
@@ -175,7 +176,7 @@ static bool find_quoted_end(struct csv_end *e, struct bytes text, size_t at, siz
 /* The hot path: most records have no quote. */
 static bool find_fast(struct csv_end *e, struct bytes text, size_t *size)
 {
-    size_t max = text.size < PLAIN_MAX ? text.size : PLAIN_MAX;
+    size_t max = MIN(text.size, PLAIN_MAX);
     block delimiters = {0};
 
     e->newlines = 0;

@@ -43,7 +43,7 @@ static const char *const spreadsheet_markers[] = {
 
 static enum magic_status compare(struct bytes begin, const struct magic *magic)
 {
-    size_t size = begin.size < magic->size ? begin.size : magic->size;
+    size_t size = MIN(begin.size, magic->size);
 
     for (size_t i = 0; i < size; i++) {
         uint8_t c = begin.data[i];

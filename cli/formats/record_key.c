@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/macros.h"
 #include "base/text/json_walk.h"
 #include "base/xmalloc.h"
 #include "cli/formats/input.h"
@@ -18,7 +19,7 @@ static void add_field(struct record_key_finder *k, uint64_t number)
 {
     k->fields = array_grow(k->fields, k->fields_count, sizeof(*k->fields));
     k->fields[k->fields_count++] = number;
-    k->last = number > k->last ? number : k->last;
+    k->last = MAX(number, k->last);
 }
 
 /* Removes the first item from a comma-separated list and returns it. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "cli/send/spool/spool_format.h"
 #include "clients/c/exactly_once/files/commit_files.h"
 
@@ -321,7 +322,7 @@ static int sync_earlier_steps(struct pipe_files *p, struct error *err)
     static const char *const PLACES[] = {".", PIPE_IN, PIPE_OUT, PIPE_FAILED};
     struct directory *d = &p->directory;
 
-    for (size_t i = 0; i < sizeof(PLACES) / sizeof(PLACES[0]); i++) {
+    for (size_t i = 0; i < COUNT_OF(PLACES); i++) {
         int rc = d->ops->sync(d, PLACES[i]);
 
         /* DIR/failed is optional, and only setting input aside requires access to it. */

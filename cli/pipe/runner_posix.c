@@ -13,6 +13,7 @@
 
 #include "base/files/descriptor_posix.h"
 #include "base/hash.h"
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "cli/common/cmd.h"
@@ -97,7 +98,7 @@ static void define_columns(const struct output_check *c, struct rows *rows)
         size_t size;
         uint8_t *to = input_room(&rows->input, &size);
 
-        size = size < rest.size ? size : rest.size;
+        size = MIN(size, rest.size);
         memcpy(to, rest.data, size);
         rows_filled(rows, size);
         rest = bytes_skip(rest, size);

@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/macros.h"
+
 static bool is_read_only(int fd)
 {
     return (fcntl(fd, F_GETFL) & O_ACCMODE) == O_RDONLY;
@@ -74,8 +76,7 @@ static void grow_if_fast(struct stdout_file *out, size_t bytes, uint64_t now_ms)
 
 ssize_t stdout_write(struct stdout_file *out, struct bytes data, uint64_t now_ms)
 {
-    ssize_t written =
-            write(out->fd, data.data, data.size < out->write_max ? data.size : out->write_max);
+    ssize_t written = write(out->fd, data.data, MIN(data.size, out->write_max));
 
     if (written > 0 && out->may_grow) {
         grow_if_fast(out, (size_t)written, now_ms);

@@ -1,5 +1,6 @@
 /* Observes members, leaders and checkpoints. Reports about several nodes are collected
  * and combined into one sentence. */
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "sim/scenario/run_internal.h"
 
@@ -285,7 +286,7 @@ static uint64_t measure_gap(struct run *r)
     struct run_checkpoints *c = &r->checkpoints;
     uint64_t gap_ms = c->commit_ms > 0 ? run_now_ms(r) - c->commit_ms : 0;
 
-    c->worst_ms = gap_ms > c->worst_ms ? gap_ms : c->worst_ms;
+    c->worst_ms = MAX(gap_ms, c->worst_ms);
     return gap_ms;
 }
 

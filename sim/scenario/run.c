@@ -1,5 +1,7 @@
 #include "sim/scenario/run_internal.h"
 
+#include "base/macros.h"
+
 enum {
     OBSERVE_MS = 20,
     LINK_DELAY_US = 500, /* The default for both the delay and the jitter of a link. */
@@ -246,7 +248,7 @@ static void observe_nodes(struct run *r, uint64_t ms)
 static void step(struct run *r)
 {
     uint64_t left_ms = r->scenario->duration_ms - run_now_ms(r);
-    uint64_t ms = left_ms < OBSERVE_MS ? left_ms : OBSERVE_MS;
+    uint64_t ms = MIN(left_ms, OBSERVE_MS);
 
     world_run(r->world, ms);
     observe_nodes(r, ms);

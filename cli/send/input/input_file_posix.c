@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 
 enum {
@@ -123,8 +124,7 @@ static int read_compressed(struct input_file *f, struct writer *output, struct e
 /* Reads into the caller's buffer, and moves the bytes out again if they are not text. */
 static int read_undecided(struct input_file *f, struct writer *output, struct error *err)
 {
-    struct writer first = writer_of(
-            output->data, output->capacity < BUFFER_BYTES ? output->capacity : BUFFER_BYTES);
+    struct writer first = writer_of(output->data, MIN(output->capacity, BUFFER_BYTES));
     int rc;
 
     writer_put(&first, bytes_of(f->head, f->head_size));

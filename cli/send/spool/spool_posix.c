@@ -14,6 +14,7 @@
 #include "base/files/descriptor_posix.h"
 #include "base/files/directory_posix.h"
 #include "base/keyring.h"
+#include "base/macros.h"
 #include "base/text/format.h"
 
 enum {
@@ -303,7 +304,7 @@ static void back_off(struct spool_schedule *s, const struct spool_listing *l, ui
                                             : IDLE_PAUSE_MS + l->count;
     uint64_t doubled_ms = 2 * s->pause_ms + POLL_MS;
 
-    s->pause_ms = doubled_ms < limit_ms ? doubled_ms : limit_ms;
+    s->pause_ms = MIN(doubled_ms, limit_ms);
     s->earliest_ms = now_ms + l->count / CHANGED_ENTRIES_PER_MS;
     s->latest_ms = now_ms + s->pause_ms;
 }

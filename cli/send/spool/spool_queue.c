@@ -50,7 +50,7 @@ static void insert(struct spool_queue *q, size_t index, const struct spool_file 
     }
     array_insert(q->slots + q->first, &q->count, index, sizeof(*q->slots));
     *file_at(q, index) = *file;
-    q->serial = file->serial > q->serial ? file->serial : q->serial;
+    q->serial = MAX(file->serial, q->serial);
 }
 
 static void pop_oldest(struct spool_queue *q)
@@ -178,7 +178,7 @@ static void drop_plan(struct spool_queue *q)
  * constant time per file. */
 static void plan_upcoming(struct spool_queue *q)
 {
-    size_t limit = q->streak < SPOOL_PLAN_MAX ? q->streak : SPOOL_PLAN_MAX;
+    size_t limit = MIN(q->streak, SPOOL_PLAN_MAX);
     size_t count = q->hooks.find_upcoming(q->hooks.context, q->plan, limit);
 
     spool_queue_cancel_plan(q);
@@ -370,7 +370,7 @@ int spool_queue_end_file(struct spool_queue *q, uint64_t records, struct error *
     int rc;
 
     file->end = file->begin + records;
-    q->to_skip -= records < q->to_skip ? records : q->to_skip;
+    q->to_skip -= MIN(records, q->to_skip);
     rc = redo_planned_rename(q, err);
     return rc == 0 ? spool_queue_committed(q, q->committed, err) : rc;
 }
