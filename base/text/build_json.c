@@ -28,11 +28,7 @@ void json_add_text(struct json_object *object, const char *name, const char *tex
 
 void json_add_text_or_null(struct json_object *object, const char *name, const char *text)
 {
-    if (text[0] == '\0') {
-        json_add(object, name, NULL);
-    } else {
-        json_add_text(object, name, text);
-    }
+    json_add_bytes_or_null(object, name, bytes_text(text));
 }
 
 void json_add_number(struct json_object *object, const char *name, uint64_t number)

@@ -36,12 +36,11 @@ int cmd_stages(const struct cli *cli)
     struct client_answer answers[2];
     uint64_t next_ms = client_now_ms() + SAMPLE_MS;
     int code = cmd_ask(cli, &request, "node", cmd_deadline_ms(cli), &clients[0], &answers[0]);
-    uint64_t now_ms = client_now_ms();
 
     if (code != CLI_EXIT_DONE) {
         return cmd_finish(code);
     }
-    (void)poll(NULL, 0, now_ms < next_ms ? (int)(next_ms - now_ms) : 0);
+    (void)poll(NULL, 0, client_remaining_ms(next_ms));
     code = cmd_ask(cli, &request, "node", cmd_deadline_ms(cli), &clients[1], &answers[1]);
     if (code == CLI_EXIT_DONE) {
         print(cli, answers[0].json, answers[1].json, &clients[1]);

@@ -7,6 +7,7 @@
 
 #include "api/client_posix.h"
 #include "base/addr_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "base/keyring.h"
 #include "base/macros.h"
 #include "cli/common/cmd.h"
@@ -52,8 +53,7 @@ static void begin_stop(struct listener *l)
 
     (void)!read(l->stop_fd, &signal, sizeof(signal));
     cmd_await_second_signal();
-    (void)close(l->listen_fd);
-    l->listen_fd = -1;
+    descriptor_close(&l->listen_fd);
     l->stop_fd = -1;
     l->server.is_stopping = true;
 }

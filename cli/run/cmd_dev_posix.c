@@ -86,7 +86,7 @@ static void set_pid(struct dev *d, unsigned node, pid_t pid, bool is_child)
     file = fopen(path, "we");
     is_written = file != NULL && fprintf(file, "%ld\n", (long)pid) > 0;
     if (file == NULL || fclose(file) != 0 || !is_written) {
-        (void)cmd_fail(0, "cannot write \"%s\": %s", path, strerror(errno));
+        cmd_notice("cannot write \"%s\": %s", path, strerror(errno));
     }
 }
 
@@ -290,7 +290,7 @@ static void warn_of_variables(void)
 {
     for (size_t i = 0; environ[i] != NULL; i++) {
         if (conf_env_has_effect(environ[i])) {
-            (void)cmd_fail(0,
+            cmd_notice(
                     "weft dev ignores %.*s, but other weft commands do not; unset it in the shell "
                     "where you use this cluster",
                     (int)strcspn(environ[i], "="), environ[i]);
@@ -449,7 +449,7 @@ static int run_cluster(struct dev *d)
     int code;
 
     if (started < 0) {
-        (void)cmd_fail(0, "%s", err.text);
+        cmd_notice("%s", err.text);
         (void)stop_cluster(d);
         return CLI_EXIT_FAILURE;
     }
