@@ -11,15 +11,6 @@ enum {
     GAP = 2, /* The number of spaces between two columns. */
 };
 
-void columns_close(struct columns *c)
-{
-    for (size_t i = 0; i < c->cells_count; i++) {
-        free(c->cells[i].text);
-    }
-    free(c->cells);
-    *c = (struct columns){0};
-}
-
 static char *escaped(struct bytes text)
 {
     size_t capacity = (text.size + 1) * FORMAT_ESCAPE_BYTES + 1;
@@ -149,7 +140,7 @@ static void put_cell(const struct columns *c, const struct layout *layout, size_
     }
 }
 
-void columns_print(const struct columns *c, FILE *out)
+void columns_finish(struct columns *c, FILE *out)
 {
     struct layout layout = lay_out(c);
 
@@ -163,6 +154,10 @@ void columns_print(const struct columns *c, FILE *out)
         put_cell(c, &layout, column, &c->cells[i], out);
     }
     (void)fputc('\n', out);
+    for (size_t i = 0; i < c->cells_count; i++) {
+        free(c->cells[i].text);
+    }
+    free(c->cells);
 }
 
 void columns_put_text(struct bytes text, FILE *out)

@@ -48,18 +48,17 @@ struct columns {
     struct columns_style style;
 };
 
-/* `columns` is borrowed until columns_close. */
+/* `columns` is borrowed until columns_finish. */
 void columns_init(struct columns *c, const struct column *columns, size_t columns_count,
         const struct columns_style *style);
-void columns_close(struct columns *c);
 
 /* Adds the next cell, from left to right. */
 void columns_cell(struct columns *c, struct bytes text);
 void columns_coloured(struct columns *c, struct bytes text, enum columns_colour colour);
 
-/* Prints the headings and all rows. If the table is too wide, columns are dropped in the order of
- * their `drop_rank` until it fits. */
-void columns_print(const struct columns *c, FILE *out);
+/* Prints the headings and all rows, and frees the table. If the table is too wide, columns are
+ * dropped in the order of their `drop_rank` until it fits. */
+void columns_finish(struct columns *c, FILE *out);
 
 /* Prints text with its control characters as escapes. */
 void columns_put_text(struct bytes text, FILE *out);

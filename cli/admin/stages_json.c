@@ -424,8 +424,7 @@ static void put_members(FILE *out, struct json_object *group, const struct colum
         put_number(&c, member, "rank", format_count, "-");
         put_text(&c, json_text(member, "barrier"));
     }
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
 }
 
 static void put_groups(FILE *out, struct json_object *groups, const struct columns_style *style)
@@ -441,8 +440,7 @@ static void put_groups(FILE *out, struct json_object *groups, const struct colum
         put_number(&c, json_item(groups, i), "running", format_count, "?");
         put_number(&c, json_item(groups, i), "joining", format_count, "?");
     }
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
     for (size_t i = 0; i < json_count(groups); i++) {
         if (json_text(json_item(groups, i), "wait").size > 0) {
             bool has_notes = false;
@@ -486,8 +484,7 @@ static void put_peers(FILE *out, struct json_object *stage, const struct columns
         put_number(&c, peer, "alignment_ms", format_ms, "-");
     }
     end_note(out, "\nThe peers of ", json_text(stage, "name"));
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
     for (size_t i = 0; i < json_count(peers); i++) {
         if (json_text(json_item(peers, i), "note").size > 0) {
             begin_note(out, &has_notes, json_text(stage, "name"));
@@ -507,8 +504,7 @@ static void put_stages(FILE *out, struct json_object *stages, const struct colum
     for (size_t i = 0; i < json_count(stages); i++) {
         put_stage(&c, json_item(stages, i));
     }
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
     put_all_progress(out, stages);
     for (size_t i = 0; i < json_count(stages); i++) {
         put_peers(out, json_item(stages, i), style);
@@ -606,8 +602,7 @@ static void put_sinks(FILE *out, struct json_object *stage, const struct columns
         put_sink(&c, stage, json_item(sinks, i));
     }
     (void)fputc('\n', out);
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
 }
 
 /* Prints a row for each running PostgreSQL worker that reports its work. */
@@ -632,8 +627,7 @@ static void put_workers(FILE *out, struct json_object *sinks, const struct colum
         }
     }
     (void)fputc('\n', out);
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
 }
 
 /* A node of an earlier release reports no state. */
@@ -667,8 +661,7 @@ static void put_sources(FILE *out, struct json_object *sources, const struct col
         put_source_state(&c, source);
     }
     (void)fputc('\n', out);
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
 }
 
 /* Each attached peer also has a row among the sinks. */

@@ -165,8 +165,7 @@ static void put_table(FILE *out, struct json_object *rows, const struct table_co
             columns_cell(&c, text_of(row, s->field, text));
         }
     }
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
 }
 
 void show_answer(show_view *view, struct bytes json, const struct columns_style *style, FILE *out)

@@ -203,8 +203,7 @@ static void print_table(
         }
         columns_cell(&c, bytes_text(format_count(found.count, text)));
     }
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
 }
 
 /* Observations are indented, events are not. */

@@ -95,8 +95,7 @@ TEST(columns_are_as_wide_as_their_widest_cell)
     columns_cell(&c, bytes_text("1234"));
     columns_cell(&c, bytes_text("b"));
     columns_coloured(&c, bytes_text("x"), COLUMNS_GOOD);
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
     close_text(out);
     assert_string_equal(text, "  ID  NAME   LAST\n"
                               "   7  schön  \n"
@@ -111,8 +110,7 @@ TEST(colours_are_printed_only_if_enabled)
 
     columns_init(&c, columns, 1, &coloured);
     columns_coloured(&c, bytes_text("yes"), COLUMNS_GOOD);
-    columns_print(&c, out);
-    columns_close(&c);
+    columns_finish(&c, out);
     close_text(out);
     assert_string_equal(text, "\033[2mA\033[0m\n\033[32myes\033[0m\n");
 }
