@@ -129,7 +129,7 @@ int cmd_connect(const struct cli *cli, uint64_t deadline_ms, struct client *clie
         return cmd_timed_out(cli);
     }
     if (rc == ERR_NOT_FOUND) {
-        (void)start_hint(cli, path, hint);
+        start_hint(cli, path, hint);
     }
     if (!cli->flag[CLI_TIMEOUT].given) {
         return cmd_fail(CLI_EXIT_NO_NODE, "%s%s", err.text, hint);

@@ -66,22 +66,20 @@ static void add_run(const struct cli *cli, char hint[static START_HINT_BYTES])
                     : ", or select a running node's configuration file with -c or $WEFT_CONFIG");
 }
 
-const char *start_hint(const struct cli *cli, const char *path, char hint[static START_HINT_BYTES])
+void start_hint(const struct cli *cli, const char *path, char hint[static START_HINT_BYTES])
 {
     bool is_machines = strcmp(path, machine_socket) == 0;
 
     if (is_machines && start_hint_has_service()) {
-        return strcpy(hint, "; start it with `systemctl start weft`, and check `journalctl -u "
-                            "weft` if it fails to start");
-    }
-    if (!is_machines && !cli->flag[CLI_CONFIG].given && !cli->flag[CLI_SOCKET].given &&
-            exists(machine_socket)) {
+        (void)strcpy(hint, "; start it with `systemctl start weft`, and check `journalctl -u "
+                           "weft` if it fails to start");
+    } else if (!is_machines && !cli->flag[CLI_CONFIG].given && !cli->flag[CLI_SOCKET].given &&
+               exists(machine_socket)) {
         (void)snprintf(hint, START_HINT_BYTES,
                 "; this machine has a node at %s, which is open to root and to members of its "
                 "node.socket_group; to use it, add -S %s",
                 machine_socket, machine_socket);
-        return hint;
+    } else {
+        add_run(cli, hint);
     }
-    add_run(cli, hint);
-    return hint;
 }

@@ -10,5 +10,5 @@ enum {
 /* True if systemd runs this machine, and has a unit for the node. */
 bool start_hint_has_service(void);
 
-/* Writes the text that follows the message that no node answers at `path`. Returns `hint`. */
-const char *start_hint(const struct cli *cli, const char *path, char hint[static START_HINT_BYTES]);
+/* Writes the text that follows the message that no node answers at `path`. */
+void start_hint(const struct cli *cli, const char *path, char hint[static START_HINT_BYTES]);
