@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
@@ -46,12 +47,7 @@ static size_t round_up_to_sector(size_t size)
 /* Makes room for `size` more bytes, and for the zeros that complete their sector. */
 static void reserve(struct writer *w, size_t size)
 {
-    size_t needed = round_up_to_sector(w->size + size);
-
-    if (needed > w->capacity) {
-        w->capacity = MAX(needed, 2 * w->capacity);
-        w->data = xrealloc(w->data, w->capacity);
-    }
+    w->data = array_reserve(w->data, &w->capacity, round_up_to_sector(w->size + size), 1);
 }
 
 /* Empties the output, and leaves room for the head of a frame that starts at `at`. */

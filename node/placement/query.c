@@ -41,27 +41,18 @@ bool placement_is_participant(const struct shuffle_member_entry *entry)
            (facts->active || facts->draining);
 }
 
-static size_t find_silent(const struct placement *p, uint64_t id)
-{
-    size_t i = 0;
-
-    while (i < p->silent_count && p->silent[i] != id) {
-        i++;
-    }
-    return i;
-}
-
 bool placement_is_silent(const struct placement *p, uint64_t id)
 {
-    return find_silent(p, id) < p->silent_count;
+    return array_has_u64(p->silent, p->silent_count, id);
 }
 
 void placement_end_silence(struct placement *p, uint64_t id)
 {
-    size_t at = find_silent(p, id);
-
-    if (at < p->silent_count) {
-        p->silent[at] = p->silent[--p->silent_count];
+    for (size_t i = 0; i < p->silent_count; i++) {
+        if (p->silent[i] == id) {
+            p->silent[i] = p->silent[--p->silent_count];
+            return;
+        }
     }
 }
 

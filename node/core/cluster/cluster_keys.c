@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/text/format.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
@@ -158,12 +159,7 @@ bool node_key_order_is_done(const struct gossip_member *m, enum node_key_verb ve
 
 bool node_has_removed_key(const struct node *n, uint64_t key)
 {
-    for (size_t i = 0; i < KEYRING_MAX; i++) {
-        if (key != 0 && n->key_history.removed[i] == key) {
-            return true;
-        }
-    }
-    return false;
+    return key != 0 && array_has_u64(n->key_history.removed, KEYRING_MAX, key);
 }
 
 /* If the node is alone because it lacked this key, it also starts to encrypt with it. */

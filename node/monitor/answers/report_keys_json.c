@@ -3,6 +3,7 @@
 #include <json-c/json.h>
 
 #include "api/request.h"
+#include "base/array.h"
 #include "base/text/build_json.h"
 #include "base/text/read_json.h"
 #include "node/core/cluster/cluster_keys.h"
@@ -38,12 +39,7 @@ static void add_key(const struct node *n, struct json_object *rows, uint64_t key
     size_t count = json_count(rows);
     struct json_object *row;
 
-    for (size_t i = 0; i < count; i++) {
-        if (listed[i] == key) {
-            return;
-        }
-    }
-    if (count == REQUEST_KEYS_MAX) {
+    if (array_has_u64(listed, count, key) || count == REQUEST_KEYS_MAX) {
         return;
     }
     listed[count] = key;

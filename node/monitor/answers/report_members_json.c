@@ -6,6 +6,7 @@
 
 #include <json-c/json.h>
 
+#include "base/array.h"
 #include "base/text/build_json.h"
 #include "base/text/write_json.h"
 #include "base/xmalloc.h"
@@ -167,10 +168,7 @@ char *report_members(const struct node *n)
 
 static void reserve_text(struct writer *w, size_t bytes)
 {
-    if (bytes > w->capacity - w->size) {
-        w->capacity = 2 * w->capacity + bytes;
-        w->data = xrealloc(w->data, w->capacity);
-    }
+    w->data = array_reserve(w->data, &w->capacity, w->size + bytes, 1);
 }
 
 static void write_digits_or_null(struct writer *w, uint64_t number)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "base/macros.h"
 #include "base/sort.h"
@@ -95,7 +96,7 @@ struct pipeline_stage *pipeline_view_find(const struct pipeline_view *view, stru
 struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct bytes name)
 {
     struct pipeline_stage *stage = pipeline_view_find(view, name);
-    size_t at = view->stages_count;
+    size_t at = lower_bound(view, name);
 
     if (stage != NULL || !shuffle_wire_is_stage(name)) {
         return stage;
@@ -104,27 +105,18 @@ struct pipeline_stage *pipeline_view_stage(struct pipeline_view *view, struct by
         view->is_truncated = true;
         return NULL;
     }
-    for (size_t place = lower_bound(view, name); at > place; at--) {
-        view->stages[at] = view->stages[at - 1];
-    }
     stage = xcalloc(1, sizeof(*stage));
     memcpy(stage->name, name.data, name.size);
     row_fill(request_report_fields, ROW_TOTAL | ROW_WORK, &stage->reported, ROW_UNKNOWN);
+    array_insert(view->stages, &view->stages_count, at, sizeof(*view->stages));
     view->stages[at] = stage;
-    view->stages_count++;
     return stage;
-}
-
-/* Makes room for one more item. An array is full whenever its length is 0 or a power of two. */
-static void *grow(void *items, size_t count, size_t item_bytes)
-{
-    return (count & (count - 1)) == 0 ? xreallocarray(items, MAX(2 * count, 1), item_bytes) : items;
 }
 
 void pipeline_view_add_member(struct pipeline_view *view, uint64_t id)
 {
     assert(view->members_count == 0 || view->members[view->members_count - 1].id < id);
-    view->members = grow(view->members, view->members_count, sizeof(view->members[0]));
+    view->members = array_grow(view->members, view->members_count, sizeof(view->members[0]));
     view->members[view->members_count++] = (struct pipeline_member){.id = id};
 }
 
@@ -147,7 +139,7 @@ void pipeline_view_add_node(
         stage->rows_left_out++;
         return;
     }
-    stage->nodes = grow(stage->nodes, stage->nodes_count, sizeof(*node));
+    stage->nodes = array_grow(stage->nodes, stage->nodes_count, sizeof(*node));
     stage->nodes[stage->nodes_count++] = *node;
     view->node_rows++;
 }
@@ -204,7 +196,7 @@ void pipeline_view_add_sink(
         view->is_truncated |= pipeline_sink_needs_attention(sink);
         return;
     }
-    stage->sinks = grow(stage->sinks, stage->sinks_count, sizeof(*sink));
+    stage->sinks = array_grow(stage->sinks, stage->sinks_count, sizeof(*sink));
     copy = &stage->sinks[stage->sinks_count++];
     *copy = *sink;
     copy_texts(request_report_fields, &copy->report);
