@@ -16,6 +16,7 @@
 #include "api/client_posix.h"
 #include "api/socket_path_posix.h"
 #include "base/files/descriptor_posix.h"
+#include "base/list.h"
 #include "node/core/node.h"
 #include "node/daemon/exit_watch_uv.h"
 #include "node/daemon/shared_memory_posix.h"
@@ -59,13 +60,8 @@ static void watch(struct local_uv_client *client)
 
 static void remove_dirty(struct local_uv_client *client)
 {
-    struct local_uv_client **at = &client->owner->dirty;
-
-    while (client->dirty && *at != client) {
-        at = &(*at)->next_dirty;
-    }
     if (client->dirty) {
-        *at = client->next_dirty;
+        LIST_UNLINK(local_uv_client, &client->owner->dirty, client, next_dirty);
         client->dirty = false;
     }
 }

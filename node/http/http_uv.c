@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/addr_posix.h"
+#include "base/list.h"
 #include "base/xmalloc.h"
 #include "node/http/call_uv.h"
 
@@ -119,16 +120,12 @@ static void start_call(struct admin_http *self, struct MHD_Connection *connectio
 static void end_call(struct admin_call *call)
 {
     struct admin_http *self = call->self;
-    struct admin_call **at = &self->calls;
 
     if (call->has_unread_body && call->is_answering) {
         admin_linger_start(&self->linger, self->loop, descriptor(call));
     }
     admin_answer_close(&call->answer, now_ms(self));
-    while (*at != call) {
-        at = &(*at)->next;
-    }
-    *at = call->next;
+    LIST_UNLINK(admin_call, &self->calls, call, next);
     self->calls_count--;
     self->streams_count -= call->answer.is_stream ? 1 : 0;
     free(call->body);
