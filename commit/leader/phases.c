@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/macros.h"
 #include "base/xmalloc.h"
 #include "commit/acceptor/messenger.h"
 #include "commit/leader/idlers.h"
@@ -71,8 +72,7 @@ static void send_elect(struct commit *c, uint64_t now_ms)
 static uint64_t next_round(const struct commit *c)
 {
     const uint64_t random_bits = (UINT64_C(1) << ROUND_RANDOM_BITS) - 1;
-    uint64_t highest = c->highest_round > c->acceptor.promised.round ? c->highest_round
-                                                                     : c->acceptor.promised.round;
+    uint64_t highest = MAX(c->highest_round, c->acceptor.promised.round);
 
     return (highest | random_bits) + 1 + (c->options.seed & random_bits);
 }

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 
+#include "base/macros.h"
 #include "commit/policy/keeper.h"
 #include "commit/policy/quorum.h"
 #include "commit/state/participants.h"
@@ -173,7 +174,7 @@ static bool must_await_silent_voter(const struct commit *c)
 static size_t choose_size(const struct commit *c, struct candidates candidates, bool is_founding)
 {
     size_t limit = c->options.voters_max;
-    size_t most = candidates.count < limit ? candidates.count : limit;
+    size_t most = MIN(candidates.count, limit);
     size_t expected = c->options.expect / 2 + 1;
 
     if (!is_founding && must_await_silent_voter(c)) {
@@ -188,7 +189,7 @@ static size_t choose_size(const struct commit *c, struct candidates candidates, 
     }
     if (is_founding) {
         /* `expect` promises that decisions are on more than half of that many disks. */
-        return most < expected ? most : expected;
+        return MIN(most, expected);
     }
     return must_shrink(c, candidates) ? 1 : 0;
 }

@@ -111,8 +111,7 @@ bool local_has_long_lived_slot(const struct local *l, uint32_t client, enum loca
             reporters += l->clients[i].wait == LOCAL_WAIT_STATUS ? 1 : 0;
         }
     }
-    return needed <= LOCAL_LONG_LIVED_MAX +
-                             (reporters < LOCAL_REPORTERS_MAX ? reporters : LOCAL_REPORTERS_MAX);
+    return needed <= LOCAL_LONG_LIVED_MAX + MIN(reporters, LOCAL_REPORTERS_MAX);
 }
 
 /* Returns true for a caller that has received all answers and is not waiting for one. */

@@ -160,7 +160,7 @@ void placement_request(struct placement *p, uint64_t now_ms, struct bytes stage,
                 .due_ms = now_ms, .takeover_ms = now_ms + p->options.interval_ms};
         memcpy(request->stage, stage.data, stage.size);
     }
-    request->want = want > request->want ? want : request->want;
+    request->want = MAX(request->want, want);
     placement_tick(p, now_ms);
 }
 
@@ -191,7 +191,7 @@ static bool promise(struct placement *p, uint64_t ballot, uint64_t node)
         if (is_below(ballot, node, last->other_ballot, last->other_node)) {
             return false;
         }
-        last->ballot = ballot > last->ballot ? ballot : last->ballot;
+        last->ballot = MAX(last->ballot, ballot);
         return true;
     }
     if (is_below(ballot, node, last->ballot, last->node)) {
@@ -317,10 +317,8 @@ uint64_t placement_deadline_ms(const struct placement *p)
         first_ms = MIN(first_ms, p->requests[i].due_ms);
     }
     for (size_t i = 0; i < p->queries_count; i++) {
-        const struct placement_query *query = &p->queries[i];
-        uint64_t due_ms = query->due_ms < query->deadline_ms ? query->due_ms : query->deadline_ms;
-
-        first_ms = due_ms < first_ms ? due_ms : first_ms;
+        first_ms = MIN(first_ms, p->queries[i].due_ms);
+        first_ms = MIN(first_ms, p->queries[i].deadline_ms);
     }
     return first_ms;
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/deadline.h"
 #include "node/checkpoint/state/outgoing.h"
 #include "node/checkpoint/state/peers.h"
 
@@ -304,9 +305,7 @@ uint64_t checkpoint_requests_due(const struct checkpoint *c)
     uint64_t due_us = needs_leader(c) ? c->requests.due_us : UINT64_MAX;
 
     for (size_t i = 0; i < c->requests.clients_count; i++) {
-        uint64_t refuse_us = refuse_at_us(c, &c->requests.clients[i]);
-
-        due_us = refuse_us < due_us ? refuse_us : due_us;
+        due_us = deadline_earlier(due_us, refuse_at_us(c, &c->requests.clients[i]));
     }
     return due_us;
 }

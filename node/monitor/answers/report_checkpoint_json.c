@@ -4,6 +4,7 @@
 
 #include <json-c/json.h>
 
+#include "base/macros.h"
 #include "base/text/build_json.h"
 
 /* Adds the checkpoint's outcome, or null if it is still running. */
@@ -24,8 +25,7 @@ static void add_step(struct json_object *object, const char *name,
 
 static void add_entry(struct json_object *object, const struct checkpoint_entry *entry)
 {
-    size_t named = entry->members_count < CHECKPOINT_NAMED_MAX ? entry->members_count
-                                                               : CHECKPOINT_NAMED_MAX;
+    size_t named = MIN(entry->members_count, CHECKPOINT_NAMED_MAX);
 
     json_add_digits(object, "epoch", entry->epoch);
     json_add_digits(object, "checkpoint_id", entry->checkpoint_id);
