@@ -297,43 +297,20 @@ bool epoch_message_read(struct control_memory *m, struct bytes json, struct epoc
 
 /* --- writing --- */
 
+static enum step step_of(enum epoch_kind kind)
+{
+    for (size_t step = 0; step < COUNT_OF(FORMATS); step++) {
+        if (FORMATS[step].kind == kind) {
+            return (enum step)step;
+        }
+    }
+    abort();
+}
+
+/* Requests share their steps with other kinds of message. Every other kind has its own step. */
 static struct wire wire_of(const struct epoch_message *msg)
 {
     switch (msg->kind) {
-    case EPOCH_ELECT:
-        return (struct wire){STEP_ELECT, .msg = *msg};
-    case EPOCH_PREPARE_CUT:
-        return (struct wire){STEP_PREPARE, .msg = *msg};
-    case EPOCH_ACCEPT:
-        return (struct wire){STEP_ACCEPT, .msg = *msg};
-    case EPOCH_DECIDED:
-        return (struct wire){STEP_DECIDED, .msg = *msg};
-    case EPOCH_CANCEL:
-        return (struct wire){STEP_CANCEL, .msg = *msg};
-    case EPOCH_PROMISE:
-        return (struct wire){STEP_PROMISE, .msg = *msg};
-    case EPOCH_WRITTEN:
-        return (struct wire){STEP_WRITTEN, .msg = *msg};
-    case EPOCH_ACCEPTED:
-        return (struct wire){STEP_ACCEPTED, .msg = *msg};
-    case EPOCH_REFUSE:
-        return (struct wire){STEP_REFUSE, .msg = *msg};
-    case EPOCH_STATE:
-        return (struct wire){STEP_STATE, .msg = *msg};
-    case EPOCH_BLOCKED:
-        return (struct wire){STEP_BLOCKED, .msg = *msg};
-    case EPOCH_PROBE:
-        return (struct wire){STEP_PROBE, .msg = *msg};
-    case EPOCH_PROBE_REPLY:
-        return (struct wire){STEP_REPLY, .msg = *msg};
-    case EPOCH_STORING:
-        return (struct wire){STEP_STORING, .msg = *msg};
-    case EPOCH_ASIDE:
-        return (struct wire){STEP_ASIDE, .msg = *msg};
-    case EPOCH_RETURN:
-        return (struct wire){STEP_RETURN, .msg = *msg};
-    case EPOCH_WELCOME:
-        return (struct wire){STEP_WELCOME, .msg = *msg};
     case EPOCH_STATE_REQUEST:
         return (struct wire){STEP_REFUSE, .msg.refuse = {.state = msg->state_request}};
     case EPOCH_WANT_CUT:
@@ -351,8 +328,9 @@ static struct wire wire_of(const struct epoch_message *msg)
                 STEP_WANT, .want = {.removes_voters = true,
                                    .removal = msg->want_voter_removal,
                                    .partitions.history = msg->want_voter_removal.history}};
+    default:
+        return (struct wire){step_of(msg->kind), .msg = *msg};
     }
-    abort();
 }
 
 int epoch_message_write(const struct epoch_message *msg, char *text, size_t capacity)
