@@ -452,24 +452,10 @@ bool codec_read_value(
     case GENERATIONS:
         members = *count;
         return read_list(m, &LISTS[kind], value, at, count) && *count == members;
-    case IDS:
-    case ASCENDING_IDS:
-    case PASSED:
-    case STAGES:
-    case ASKED:
-    case SINKS:
-    case PLACES:
-    case REASONS:
-    case EPOCHS:
-    case COUNTS:
-    case TIMES:
-    case VOTERS:
-    case LEAVING:
-    case NAMES:
-    case PARTITIONS:
+    default:
+        assert(kind >= IDS);
         return read_list(m, &LISTS[kind], value, at, count);
     }
-    return false;
 }
 
 static void put_value(struct writer *w, enum kind kind, const void *at, size_t count)
@@ -532,22 +518,8 @@ static void put_value(struct writer *w, enum kind kind, const void *at, size_t c
     case NAME:
         put_object(w, NAME_FIELDS, COUNT_OF(NAME_FIELDS), 0, at);
         break;
-    case IDS:
-    case ASCENDING_IDS:
-    case GENERATIONS:
-    case PASSED:
-    case STAGES:
-    case ASKED:
-    case SINKS:
-    case PLACES:
-    case REASONS:
-    case EPOCHS:
-    case COUNTS:
-    case TIMES:
-    case VOTERS:
-    case LEAVING:
-    case NAMES:
-    case PARTITIONS:
+    default:
+        assert(kind >= IDS);
         put_list(w, &LISTS[kind], at, count);
         break;
     }
