@@ -51,20 +51,11 @@ static bool may_be_out_of_reach(const struct commit *c, uint64_t id)
     return entry == NULL || !entry->facts.live;
 }
 
-static bool may_any_voter_be_out_of_reach(const struct commit *c)
+/* Returns the id of the first voter that meets a condition, or 0. */
+static uint64_t find_voter(const struct commit *c, bool (*matches)(const struct commit *, uint64_t))
 {
     for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
-        if (may_be_out_of_reach(c, c->decided.roster.voters[i].id)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static uint64_t find_diskless_voter(const struct commit *c)
-{
-    for (size_t i = 0; i < c->decided.roster.voters_count; i++) {
-        if (commit_participants_is_diskless(c, c->decided.roster.voters[i].id)) {
+        if (matches(c, c->decided.roster.voters[i].id)) {
             return c->decided.roster.voters[i].id;
         }
     }
@@ -83,8 +74,8 @@ static uint64_t find_diskless_member(const struct commit *c)
 
 static void explain_voters(const struct commit *c, struct error *why)
 {
-    bool has_doubt = may_any_voter_be_out_of_reach(c);
-    uint64_t diskless = find_diskless_voter(c);
+    bool has_doubt = find_voter(c, may_be_out_of_reach) != 0;
+    uint64_t diskless = find_voter(c, commit_participants_is_diskless);
     char absent[IDS_BYTES];
 
     if (diskless != 0) {
@@ -201,10 +192,8 @@ static uint64_t find_unreachable(const struct commit *c)
     if (leader != c->options.id) {
         return commit_links_is_in_use(c) && commit_links_is_unreachable(c, leader) ? leader : 0;
     }
-    for (size_t i = 0; commit_links_is_isolated(c) && i < c->decided.roster.voters_count; i++) {
-        if (commit_links_is_unreachable(c, c->decided.roster.voters[i].id)) {
-            return c->decided.roster.voters[i].id;
-        }
+    if (commit_links_is_isolated(c)) {
+        return find_voter(c, commit_links_is_unreachable);
     }
     return 0;
 }
