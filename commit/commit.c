@@ -220,11 +220,6 @@ void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
     members_changed(c, now_ms);
 }
 
-bool commit_has_quorum(const struct commit *c)
-{
-    return commit_quorum_is_possible(c);
-}
-
 void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch)
 {
     commit_messenger_ask_leader(

@@ -224,9 +224,6 @@ int commit_forget_begin(const struct commit *c, struct commit_forget *forget, st
 int commit_forget_continue(struct commit *c, uint64_t now_ms, const struct commit_forget *forget,
         bool *is_done, struct error *err);
 
-/* Returns true if gossip shows enough nodes to decide an epoch. */
-bool commit_has_quorum(const struct commit *c);
-
 /* Asks the leader to decide `epoch`, because a program needs to know its outcome. */
 void commit_request_outcome(struct commit *c, uint64_t now_ms, uint64_t epoch);
 

@@ -6,6 +6,7 @@
 
 #include "base/macros.h"
 #include "base/xmalloc.h"
+#include "commit/policy/quorum.h"
 #include "node/core/cluster/member_view.h"
 #include "node/core/state/output.h"
 #include "node/monitor/programs/sink_reports.h"
@@ -197,7 +198,7 @@ static void adopt(struct node *n, struct node_destination *d, struct stage_claim
 
 static bool is_cut_off(const struct node *n)
 {
-    return n->checkpoint.is_fenced || !commit_has_quorum(&n->commit);
+    return n->checkpoint.is_fenced || !commit_quorum_is_possible(&n->commit);
 }
 
 /* What a local worker has left in the tables is outdated once another worker has run after it. */
