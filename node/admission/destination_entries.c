@@ -11,24 +11,17 @@
 #include "node/monitor/programs/sink_reports.h"
 
 enum {
-    KEY_BYTES = sizeof(NODE_WORKERS_PREFIX) + SHUFFLE_STAGE_MAX,
     VALUE_BYTES = 5 * sizeof("18446744073709551615"),
     LIST_BYTES = 4096, /* The destinations that do not fit are left out of the list. */
 };
 
 /* --- keys --- */
 
-static const char *key_of(const char *prefix, struct bytes stage, char key[static KEY_BYTES])
-{
-    (void)snprintf(key, KEY_BYTES, "%s%.*s", prefix, (int)stage.size, (const char *)stage.data);
-    return key;
-}
-
 static struct bytes value_of(const struct gossip_member *m, const char *prefix, struct bytes stage)
 {
-    char key[KEY_BYTES];
+    char key[NODE_STAGE_KEY_BYTES];
 
-    return node_member_value(m, key_of(prefix, stage, key));
+    return node_member_value(m, node_stage_key(prefix, stage, key));
 }
 
 static bool has_number(
@@ -238,11 +231,11 @@ static void set_entry(struct node *n, const char *key, const char *value)
 static void set_number(
         struct node *n, const char *prefix, const char *stage, bool exists, uint64_t number)
 {
-    char key[KEY_BYTES];
+    char key[NODE_STAGE_KEY_BYTES];
     char value[VALUE_BYTES];
 
     (void)snprintf(value, sizeof(value), "%" PRIu64, number);
-    set_entry(n, key_of(prefix, bytes_text(stage), key), exists ? value : "");
+    set_entry(n, node_stage_key(prefix, bytes_text(stage), key), exists ? value : "");
 }
 
 void node_publish_contest(struct node *n, const struct node_destination *d, bool is_contested)
@@ -261,29 +254,30 @@ void node_publish_destination(
 {
     const struct stage_claim *claim = &d->claim;
     struct bytes stage = bytes_text(d->stage);
-    char key[KEY_BYTES];
+    char key[NODE_STAGE_KEY_BYTES];
     char value[VALUE_BYTES] = "";
 
-    set_entry(n, key_of(NODE_NEEDS_PREFIX, stage, key), claim->is_held && is_needed ? "1" : "");
+    set_entry(n, node_stage_key(NODE_NEEDS_PREFIX, stage, key),
+            claim->is_held && is_needed ? "1" : "");
     set_entry(n, NODE_NEEDS_KEY, "1");
     if (claim->is_held) {
         (void)snprintf(value, sizeof(value), "%" PRIu64 " %" PRIu64 " %d", claim->tables,
                 claim->epoch, (int)MAX(workers, NODE_WORKERS_AWAY));
     }
-    set_entry(n, key_of(NODE_WORKERS_PREFIX, stage, key), value);
+    set_entry(n, node_stage_key(NODE_WORKERS_PREFIX, stage, key), value);
     (void)snprintf(value, sizeof(value), "%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %d",
             claim->generation, claim->location, claim->tables, claim->epoch, claim->is_held);
     if (!bytes_equal_text(value_of(n->gossip.self, NODE_CLAIM_PREFIX, stage), value)) {
-        set_entry(n, key_of(NODE_CLAIM_PREFIX, stage, key), value);
+        set_entry(n, node_stage_key(NODE_CLAIM_PREFIX, stage, key), value);
         node_list_destinations(n); /* Both entries must reach the disk in the same write. */
     }
 }
 
 void node_withdraw_destination(struct node *n, const struct node_destination *d)
 {
-    char key[KEY_BYTES];
+    char key[NODE_STAGE_KEY_BYTES];
 
-    set_entry(n, key_of(NODE_CLAIM_PREFIX, bytes_text(d->stage), key), "");
+    set_entry(n, node_stage_key(NODE_CLAIM_PREFIX, bytes_text(d->stage), key), "");
 }
 
 void node_list_destinations(struct node *n)

@@ -12,7 +12,6 @@
 #define EPOCH_UNPLACED UINT64_MAX
 
 enum {
-    KEY_BYTES = sizeof(NODE_JOB_PREFIX) + SHUFFLE_STAGE_MAX,
     VALUE_BYTES = 2 * sizeof("18446744073709551615") + SHUFFLE_JOB_TITLE_BYTES,
 };
 
@@ -24,13 +23,6 @@ struct bid {
 };
 
 /* --- bids --- */
-
-static const char *key_of(struct bytes stage, char key[static KEY_BYTES])
-{
-    (void)snprintf(
-            key, KEY_BYTES, NODE_JOB_PREFIX "%.*s", (int)stage.size, (const char *)stage.data);
-    return key;
-}
 
 static struct bid own_bid(const struct node *n, const struct shuffle_job *job)
 {
@@ -70,12 +62,12 @@ static struct bid find_best_bid(const struct node *n, struct bytes name)
 {
     const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
     struct bid best = {.node = 0};
-    char key[KEY_BYTES];
+    char key[NODE_STAGE_KEY_BYTES];
 
     if (stage != NULL && shuffle_job_wants_turn(&n->streams, stage)) {
         best = own_bid(n, &stage->job);
     }
-    (void)key_of(name, key);
+    (void)node_stage_key(NODE_JOB_PREFIX, name, key);
     for (size_t i = 0; i < n->streams.members.count; i++) {
         const struct shuffle_member_entry *entry = &n->streams.members.items[i];
         struct bid bid = {.node = entry->facts.id};
@@ -96,10 +88,10 @@ struct bytes node_find_job_title(const void *node, const char *stage)
 static void publish_bid(struct node *n, const struct shuffle_stage *stage)
 {
     const struct bid bid = own_bid(n, &stage->job);
-    char key[KEY_BYTES];
+    char key[NODE_STAGE_KEY_BYTES];
     char value[VALUE_BYTES];
 
-    (void)key_of(bytes_text(stage->name), key);
+    (void)node_stage_key(NODE_JOB_PREFIX, bytes_text(stage->name), key);
     (void)snprintf(value, sizeof(value), "%" PRIu64 " %" PRIu64 " %s", bid.epoch, bid.hash,
             stage->job.title);
     if (!bytes_equal_text(node_member_value(n->gossip.self, key), value)) {
@@ -116,11 +108,12 @@ static void withdraw_stale_bids(struct node *n)
     for (const struct kv_entry *e = kv_state_first(own, prefix); e != NULL; e = next) {
         struct bytes name = bytes_skip(e->node.key, prefix.size);
         const struct shuffle_stage *stage = shuffle_stage_find(&n->streams, name);
-        char key[KEY_BYTES];
+        char key[NODE_STAGE_KEY_BYTES];
 
         next = kv_state_next(own, e, prefix);
         if (stage == NULL || !shuffle_job_wants_turn(&n->streams, stage)) {
-            (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key_of(name, key)), NULL);
+            (void)gossip_kv_delete(&n->gossip, n->now_ms,
+                    bytes_text(node_stage_key(NODE_JOB_PREFIX, name, key)), NULL);
         }
     }
 }

@@ -1,31 +1,20 @@
 /* Connects the groups (shuffle/group/groups.h) to gossip. */
 #include "node/core/node_internal.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/xmalloc.h"
 #include "node/core/cluster/member_view.h"
 
-enum {
-    KEY_BYTES = sizeof(NODE_GROUP_PREFIX) + SHUFFLE_STAGE_MAX,
-};
-
-static const char *key_of(struct bytes group, char key[static KEY_BYTES])
-{
-    (void)snprintf(
-            key, KEY_BYTES, NODE_GROUP_PREFIX "%.*s", (int)group.size, (const char *)group.data);
-    return key;
-}
-
 void node_publish_group(struct node *n, struct bytes group, struct bytes value)
 {
-    char key[KEY_BYTES];
+    char key[NODE_STAGE_KEY_BYTES];
     struct error err;
 
+    (void)node_stage_key(NODE_GROUP_PREFIX, group, key);
     if (value.size == 0) {
-        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key_of(group, key)), NULL);
-    } else if (gossip_kv_publish(&n->gossip, bytes_text(key_of(group, key)), value, &err) != 0) {
+        (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
+    } else if (gossip_kv_publish(&n->gossip, bytes_text(key), value, &err) != 0) {
         shuffle_groups_on_publish_failed(&n->groups, group);
     }
 }
@@ -34,10 +23,10 @@ static void review_group(struct node *n, struct shuffle_group *g)
 {
     const struct shuffle_members *members = &n->streams.members;
     struct shuffle_group_entry *entries = xcalloc(members->count + 1, sizeof(*entries));
-    char key[KEY_BYTES];
+    char key[NODE_STAGE_KEY_BYTES];
     size_t count = 0;
 
-    (void)key_of(bytes_text(g->name), key);
+    (void)node_stage_key(NODE_GROUP_PREFIX, bytes_text(g->name), key);
     for (size_t i = 0; i < members->count; i++) {
         const struct shuffle_member *node = &members->items[i].facts;
 

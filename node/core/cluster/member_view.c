@@ -29,6 +29,14 @@ struct bytes node_value_of(const struct node *n, uint64_t id, const char *key)
     return gossip_kv_read(&n->gossip, id, bytes_text(key), &value) ? value : bytes_of(NULL, 0);
 }
 
+const char *node_stage_key(
+        const char *prefix, struct bytes stage, char key[static NODE_STAGE_KEY_BYTES])
+{
+    (void)snprintf(
+            key, NODE_STAGE_KEY_BYTES, "%s%.*s", prefix, (int)stage.size, (const char *)stage.data);
+    return key;
+}
+
 bool node_is_active(const struct node *n, uint64_t id)
 {
     return bytes_equal_text(node_value_of(n, id, NODE_STATE_KEY), "active");

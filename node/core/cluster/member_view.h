@@ -9,6 +9,8 @@
 enum {
     /* Room for text such as "node 3 (loom)". A name that does not fit is omitted. */
     NODE_PEER_BYTES = 96,
+    /* Room for the result of node_stage_key. No prefix is longer than that of the workers. */
+    NODE_STAGE_KEY_BYTES = sizeof(NODE_WORKERS_PREFIX) + SHUFFLE_STAGE_MAX,
 };
 
 /* Formats the node's id and name for use in a message, and returns `text`. */
@@ -20,6 +22,10 @@ struct bytes node_member_value(const struct gossip_member *m, const char *key);
 
 /* Returns true if the node publishes `active`. */
 bool node_is_active(const struct node *n, uint64_t id);
+
+/* Formats the name of a KV entry about a stage or a group, and returns `key`. */
+const char *node_stage_key(
+        const char *prefix, struct bytes stage, char key[static NODE_STAGE_KEY_BYTES]);
 
 /* Returns the value of a KV entry of the node's newest generation, or an empty value. */
 struct bytes node_value_of(const struct node *n, uint64_t id, const char *key);

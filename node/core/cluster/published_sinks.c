@@ -1,7 +1,6 @@
 #include "node/core/cluster/published_sinks.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/sort.h"
@@ -115,10 +114,9 @@ size_t node_read_sinks(struct node *n, const struct gossip_member *m,
 
 void node_publish_placement(struct node *n, const struct shuffle_streams_action *action)
 {
-    char key[sizeof(NODE_PLACE_PREFIX) + SHUFFLE_STAGE_MAX];
+    char key[NODE_STAGE_KEY_BYTES];
 
-    (void)snprintf(key, sizeof(key), NODE_PLACE_PREFIX "%.*s", (int)action->stage.size,
-            (const char *)action->stage.data);
+    (void)node_stage_key(NODE_PLACE_PREFIX, action->stage, key);
     if (!action->has_placement) {
         (void)gossip_kv_delete(&n->gossip, n->now_ms, bytes_text(key), NULL);
     } else if (control_write_placement(
