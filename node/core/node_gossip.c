@@ -24,13 +24,12 @@ enum {
     SHARED_SILENCE_INTERVALS = 5,
 };
 
-static void update_pool(
-        struct node *n, uint64_t id, const struct gossip_member *m, bool speaks_weft)
+static void update_pool(struct node *n, uint64_t id, const struct gossip_member *m)
 {
     struct shuffle_remote_facts facts = {
             .id = id,
             .generation = m->id.generation,
-            .speaks_weft = speaks_weft,
+            .speaks_weft = node_member_speaks_weft(m),
             .key = node_common_key(n, m),
     };
 
@@ -121,7 +120,7 @@ void node_update_member(struct node *n, uint64_t id)
         return;
     }
     session_member = node_session_member(n, newest);
-    update_pool(n, id, newest, node_member_speaks_weft(newest));
+    update_pool(n, id, newest);
     update_streams(n, id, newest, session_member);
     update_checkpoint(n, id, newest, session_member);
 }

@@ -142,7 +142,7 @@ static void log_unreachable(struct node *n, const struct shuffle_pool_action *ac
             action->was_just_reachable) {
         return;
     }
-    if (m != NULL && gossip_member_is_live(m) && node_is_active(n, peer) &&
+    if (m != NULL && gossip_member_is_live(m) && node_member_is_in_state(m, "active") &&
             node_may_log_again(n, &n->unreachable_logged_ms)) {
         char named[sizeof(struct error)];
         struct bytes text =

@@ -37,11 +37,6 @@ const char *node_stage_key(
     return key;
 }
 
-bool node_is_active(const struct node *n, uint64_t id)
-{
-    return bytes_equal_text(node_value_of(n, id, NODE_STATE_KEY), "active");
-}
-
 const char *node_peer_text(const struct node *n, uint64_t id, char text[static NODE_PEER_BYTES])
 {
     struct bytes name = node_value_of(n, id, NODE_NAME_KEY);

@@ -20,9 +20,6 @@ const char *node_peer_text(const struct node *n, uint64_t id, char text[static N
  * entry. */
 struct bytes node_member_value(const struct gossip_member *m, const char *key);
 
-/* Returns true if the node publishes `active`. */
-bool node_is_active(const struct node *n, uint64_t id);
-
 /* Formats the name of a KV entry about a stage or a group, and returns `key`. */
 const char *node_stage_key(
         const char *prefix, struct bytes stage, char key[static NODE_STAGE_KEY_BYTES]);

@@ -35,12 +35,9 @@ static void add_value(struct json_object *object, const char *name, const struct
 
 static void add_shuffle_addr(struct json_object *object, const struct gossip_member *m)
 {
-    const struct kv_entry *entry = kv_state_get(&m->state, bytes_text(NODE_SHUFFLE_ADDR_KEY));
     struct addr addr = {.family = ADDR_NONE};
 
-    if (entry != NULL) {
-        (void)addr_parse(entry->value, &addr);
-    }
+    (void)addr_parse(node_member_value(m, NODE_SHUFFLE_ADDR_KEY), &addr);
     json_add_addr(object, "shuffle_addr", &addr);
 }
 

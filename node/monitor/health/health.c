@@ -165,7 +165,7 @@ void node_note_connected(struct node *n)
 static bool can_probe(const struct node *n, const struct gossip_member *m)
 {
     return m->is_live && node_member_value(m, NODE_SESSION_KEY).size > 0 &&
-           bytes_equal_text(node_member_value(m, NODE_STATE_KEY), "active") &&
+           node_member_is_in_state(m, "active") &&
            gossip_members_newest(&n->gossip.members, m->id.node_id) == m;
 }
 
