@@ -28,6 +28,16 @@ enum commit_trouble node_find_trouble(const struct node *n, struct error *why)
     return trouble;
 }
 
+/* Logs a warning in which the first mention of `node` is followed by its name. */
+static void warn_about_node(struct node *n, uint64_t node, const struct error *line)
+{
+    char named[sizeof(*line)];
+    struct bytes text =
+            node_named_text(n, node, bytes_text(line->text), writer_of(named, sizeof(named)));
+
+    node_log(n, NODE_WARNING, "%.*s", (int)text.size, (const char *)text.data);
+}
+
 static void log_end(struct node *n)
 {
     static const char *const ends[] = {
@@ -55,11 +65,7 @@ static void check_trouble(struct node *n)
         n->commit_watch.trouble = (struct node_trouble){.cause = cause, .since_ms = n->now_ms};
     } else if (cause != COMMIT_TROUBLE_NONE && !n->commit_watch.trouble.is_logged &&
                n->now_ms - n->commit_watch.trouble.since_ms >= QUIET_MS) {
-        char named[sizeof(why.text)];
-        struct bytes text = node_named_text(n, commit_trouble_find_node(&n->commit, cause),
-                bytes_text(why.text), writer_of(named, sizeof(named)));
-
-        node_log(n, NODE_WARNING, "%.*s", (int)text.size, (const char *)text.data);
+        warn_about_node(n, commit_trouble_find_node(&n->commit, cause), &why);
         n->commit_watch.trouble.is_logged = true;
     }
 }
@@ -109,15 +115,6 @@ void node_log_commit_changes(struct node *n)
 
 /* --- losses between peers --- */
 
-static void log_about_peer(struct node *n, uint64_t node, const struct error *line)
-{
-    char named[sizeof(*line)];
-    struct bytes text =
-            node_named_text(n, node, bytes_text(line->text), writer_of(named, sizeof(named)));
-
-    node_log(n, NODE_WARNING, "%.*s", (int)text.size, (const char *)text.data);
-}
-
 /* Losses that follow a warning closely are added up for the next one. */
 static void log_losses(struct node *n, const char *stage, struct shuffle_pair *pair)
 {
@@ -132,13 +129,13 @@ static void log_losses(struct node *n, const char *stage, struct shuffle_pair *p
     if (lost > 0) {
         (void)error_set(&line, 0, "stage %s has lost %s message%s to the peer on node %" PRIu64,
                 stage, format_count(lost, count), lost == 1 ? "" : "s", pair->node);
-        log_about_peer(n, pair->node, &line);
+        warn_about_node(n, pair->node, &line);
     }
     if (gaps > 0) {
         (void)error_set(&line, 0,
                 "stage %s has %s gap%s in the messages from the peer on node %" PRIu64, stage,
                 format_count(gaps, count), gaps == 1 ? "" : "s", pair->node);
-        log_about_peer(n, pair->node, &line);
+        warn_about_node(n, pair->node, &line);
     }
     pair->logged_messages = pair->lost_messages;
     pair->logged_gaps = pair->gaps;
