@@ -169,10 +169,7 @@ void node_request_pipeline(struct node *n, uint32_t client, uint32_t call, const
 {
     struct local_client *c = &n->local.clients[client];
 
-    if (r->stage.size > 0 && !shuffle_wire_is_stage(r->stage)) {
-        node_answer_report(n, client, call, 2,
-                report_error("the name of a stage must be 1 to 64 letters, digits, dots, dashes or "
-                             "underscores"));
+    if (r->stage.size > 0 && !node_check_requested_stage(n, client, call, r)) {
         return;
     }
     if (!node_begin_waiting(n, client, LOCAL_WAIT_PIPELINE, call)) {
