@@ -27,17 +27,10 @@ bool node_has_client_room(const struct node *n)
 static void send_state(struct node *n, uint32_t client, enum shuffle_state_code state,
         enum shuffle_reason_code code, const char *sentence)
 {
-    uint8_t payload[SHUFFLE_REASON_BYTES];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(
-            &w, SHUFFLE_TAG_REASON, &(struct shuffle_wire_reason){.code = (uint8_t)code});
-    local_push(&n->local, client, SHUFFLE_TAG_REASON, writer_bytes(&w), bytes_of(NULL, 0));
-    w = writer_of(payload, sizeof(payload));
-    shuffle_wire_encode(&w, SHUFFLE_TAG_STATE,
+    local_push_encoded(&n->local, client, SHUFFLE_TAG_REASON,
+            &(struct shuffle_wire_reason){.code = (uint8_t)code});
+    local_push_encoded(&n->local, client, SHUFFLE_TAG_STATE,
             &(struct shuffle_wire_state){(uint8_t)state, bytes_text(sentence)});
-    assert(!w.failed);
-    local_push(&n->local, client, SHUFFLE_TAG_STATE, writer_bytes(&w), bytes_of(NULL, 0));
 }
 
 static void refuse_program(

@@ -13,16 +13,6 @@ enum {
     IDLE_MS = 2000,
 };
 
-static void push_frame(struct local *l, uint32_t client, uint8_t tag, const void *frame)
-{
-    uint8_t payload[16];
-    struct writer w = writer_of(payload, sizeof(payload));
-
-    shuffle_wire_encode(&w, tag, frame);
-    assert(!w.failed);
-    local_push(l, client, tag, writer_bytes(&w), bytes_of(NULL, 0));
-}
-
 /* --- offering and recalling --- */
 
 static void recall(struct local *l, uint32_t client)
@@ -31,7 +21,8 @@ static void recall(struct local *l, uint32_t client)
 
     a->state = AREA_RECALLED;
     l->areas.provider.release_pages(a->memory, a->bytes);
-    push_frame(l, client, SHUFFLE_TAG_AREA, &(struct shuffle_wire_area){SHUFFLE_AREA_RECALL, 0});
+    local_push_encoded(
+            l, client, SHUFFLE_TAG_AREA, &(struct shuffle_wire_area){SHUFFLE_AREA_RECALL, 0});
 }
 
 /* Counts a DATA frame. Once the connection is busy, this offers it an area. If its current area is
@@ -58,7 +49,7 @@ static void note_frame(struct local *l, uint64_t now_ms, uint32_t client, size_t
     if (a->state == AREA_ACTIVE) {
         recall(l, client);
     } else if (a->state == AREA_WANTED && area_map(&l->areas, a, client, bytes)) {
-        push_frame(l, client, SHUFFLE_TAG_AREA,
+        local_push_encoded(l, client, SHUFFLE_TAG_AREA,
                 &(struct shuffle_wire_area){SHUFFLE_AREA_OFFER, (uint32_t)bytes});
     }
 }
@@ -135,7 +126,7 @@ static void share_frames(struct local *l, uint32_t client, struct bytes rest, ui
     assert(size == rest.size);
     memcpy(a->memory + offset, rest.data, size);
     extents_add(&a->lent, (struct extent){offset, (uint32_t)size});
-    push_frame(
+    local_push_encoded(
             l, client, SHUFFLE_TAG_SHARED, &(struct shuffle_wire_shared){offset, (uint32_t)size});
 }
 

@@ -490,6 +490,16 @@ void local_push(struct local *l, uint32_t client, uint8_t tag, struct bytes head
     push(l, client, &frame);
 }
 
+void local_push_encoded(struct local *l, uint32_t client, uint8_t tag, const void *frame)
+{
+    uint8_t payload[SHUFFLE_REASON_BYTES];
+    struct writer w = writer_of(payload, sizeof(payload));
+
+    shuffle_wire_encode(&w, tag, frame);
+    assert(!w.failed);
+    local_push(l, client, tag, writer_bytes(&w), bytes_of(NULL, 0));
+}
+
 void local_push_long(
         struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body)
 {

@@ -285,6 +285,9 @@ void local_push_long(
         struct local *l, uint32_t client, uint8_t tag, struct bytes head, struct bytes body);
 void local_push_block(struct local *l, uint32_t client, struct block *block);
 
+/* Encodes a short frame with shuffle_wire_encode, and queues it like local_push. */
+void local_push_encoded(struct local *l, uint32_t client, uint8_t tag, const void *frame);
+
 /* Pauses or resumes reading from the client. */
 void local_pause(struct local *l, uint32_t client, bool is_paused);
 
