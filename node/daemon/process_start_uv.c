@@ -447,7 +447,7 @@ static void try_to_start(struct process *p)
         return;
     }
     if (!p->has_gossip && open_gossip(p, &err) != 0) {
-        process_fail(p, 1, &err);
+        process_fail(p, &err);
         return;
     }
     choice = process_gossip_address(p);
@@ -455,7 +455,7 @@ static void try_to_start(struct process *p)
         return;
     }
     if (start_node(p, &choice, &err) != 0) {
-        process_fail(p, 1, &err);
+        process_fail(p, &err);
     }
 }
 

@@ -17,11 +17,11 @@ enum {
     LAST_WRITE_MS = 25000,
 };
 
-void process_fail(struct process *p, int exit_code, const struct error *err)
+void process_fail(struct process *p, const struct error *err)
 {
     if (p->phase != CLOSING) {
         p->phase = CLOSING;
-        p->exit_code = exit_code;
+        p->exit_code = 1;
         p->failure = *err;
         uv_stop(&p->loop);
     }
@@ -45,7 +45,7 @@ static void save_generation(struct process *p, uint64_t generation)
     struct error err;
 
     if (store_write_identity(&p->store, p->store.id, generation, &err) != 0) {
-        process_fail(p, 1, &err);
+        process_fail(p, &err);
     }
 }
 
@@ -353,7 +353,7 @@ void process_on_stored(void *owner, enum node_action_type kind, const char *why)
     }
     if (kind == NODE_STORE_DECISION && p->store.in_doubt) {
         (void)error_set(&err, ERR_IO, "%s", why);
-        process_fail(p, 1, &err);
+        process_fail(p, &err);
         return;
     }
     update_clock(p);
@@ -407,7 +407,7 @@ void process_on_signal(uv_signal_t *handle, int number)
     }
     if (p->stop_requests.count > 1) {
         (void)error_set(&err, 0, "exiting on a second signal, without leaving the cluster cleanly");
-        process_fail(p, 1, &err);
+        process_fail(p, &err);
         return;
     }
     node_stop(&p->node, uv_now(&p->loop));

@@ -107,8 +107,8 @@ int process_run(const struct conf *conf, void (*on_active)(void), struct error *
  * CLOCK_BOOTTIME and the loop's clock, whose current value is `now_us`. */
 uint64_t process_suspended_us(uint64_t now_us);
 
-/* Stops the loop, so that the process exits with this code and error message. */
-void process_fail(struct process *p, int exit_code, const struct error *err);
+/* Stops the loop, so that the process exits with status 1 and this error message. */
+void process_fail(struct process *p, const struct error *err);
 
 /* Performs all actions of the node. */
 void process_drain(struct process *p);

@@ -23,12 +23,6 @@ struct admin_call {
     struct admin_answer answer;
 };
 
-static inline const union MHD_ConnectionInfo *admin_call_info(
-        const struct admin_call *call, enum MHD_ConnectionInfoType type)
-{
-    return call->self->mhd.get_connection_info(call->connection, type);
-}
-
 /* The request handler for libmicrohttpd. It is called with the request's headers, with each part
  * of its body, at the end of the request, and when a suspended connection is resumed. */
 enum MHD_Result admin_request(void *owner, struct MHD_Connection *connection, const char *path,

@@ -46,7 +46,10 @@ static void resume_call(struct admin_call *call)
 
 static int descriptor(const struct admin_call *call)
 {
-    return admin_call_info(call, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    const union MHD_ConnectionInfo *info = call->self->mhd.get_connection_info(
+            call->connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+
+    return info->connect_fd;
 }
 
 /* Shuts down a connection whose client is too slow. */
