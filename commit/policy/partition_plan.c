@@ -52,7 +52,7 @@ struct commit_obstacle commit_partition_plan_find_obstacle(const struct commit *
         const struct commit_partition_table *table, const struct shuffle_partition *claim)
 {
     const struct shuffle_partition *first =
-            commit_partition_table_find(table, bytes_text(claim->stage));
+            shuffle_partitions_of(&table->entries, bytes_text(claim->stage));
     uint64_t outdated = commit_participants_find_without_feature(c, compat_knows_partitions);
 
     if (first != NULL && first->count != claim->count) {
@@ -132,7 +132,7 @@ static void plan_releases(const struct commit *c, struct draft *draft)
 static void plan_claim(const struct commit *c, struct draft *draft, struct shuffle_partition claim)
 {
     const struct shuffle_partition *first =
-            commit_partition_table_find(&draft->table, bytes_text(claim.stage));
+            shuffle_partitions_of(&draft->table.entries, bytes_text(claim.stage));
 
     if (!commit_lost_sinks_is_holder_gone(c, &claim) &&
             !commit_participants_is_silent(c, claim.holder.node) &&
@@ -147,7 +147,7 @@ static void plan_claim(const struct commit *c, struct draft *draft, struct shuff
 static void plan_forgetting(struct draft *draft, const struct shuffle_partition *request)
 {
     const struct shuffle_partition *first =
-            commit_partition_table_find(&draft->table, bytes_text(request->stage));
+            shuffle_partitions_of(&draft->table.entries, bytes_text(request->stage));
     struct shuffle_partition change = {.index = request->index, .count = request->count};
 
     if (first == NULL) {

@@ -24,7 +24,7 @@ bool commit_is_placed(
 
 const struct shuffle_partition *commit_find_partitions(const struct commit *c, struct bytes stage)
 {
-    return commit_partition_table_find(&c->decided.partitions, stage);
+    return shuffle_partitions_of(&c->decided.partitions.entries, stage);
 }
 
 bool commit_is_granted(const struct commit *c, const struct shuffle_partition *claim)

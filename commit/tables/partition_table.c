@@ -29,18 +29,10 @@ static size_t find_stage(const struct shuffle_partitions *entries, struct bytes 
     return at;
 }
 
-const struct shuffle_partition *commit_partition_table_find(
-        const struct commit_partition_table *table, struct bytes stage)
-{
-    size_t at = find_stage(&table->entries, stage);
-
-    return at < table->entries.count ? &table->entries.items[at] : NULL;
-}
-
 bool commit_partition_table_has_holder(const struct commit_partition_table *table,
         struct bytes stage, const struct shuffle_sink_id *sink)
 {
-    const struct shuffle_partition *first = commit_partition_table_find(table, stage);
+    const struct shuffle_partition *first = shuffle_partitions_of(&table->entries, stage);
 
     for (uint32_t i = 0; first != NULL && i < first->count; i++) {
         if (commit_partition_is_held(&first[i]) &&

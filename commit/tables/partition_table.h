@@ -35,11 +35,6 @@ static inline bool commit_partition_is_held(const struct shuffle_partition *entr
 
 /* --- the table --- */
 
-/* Returns the first of the stage's entries, or NULL if the stage is not partitioned. The pointer is
- * valid until the table changes. */
-const struct shuffle_partition *commit_partition_table_find(
-        const struct commit_partition_table *table, struct bytes stage);
-
 /* Returns whether the sink holds any partition of the stage. */
 bool commit_partition_table_has_holder(const struct commit_partition_table *table,
         struct bytes stage, const struct shuffle_sink_id *sink);

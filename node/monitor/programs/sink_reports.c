@@ -431,8 +431,7 @@ void node_drop_stale_reports(struct node *n, struct bytes stage, uint64_t partit
 
 uint64_t node_partition_holder(const struct node *n, struct bytes stage, uint64_t partition)
 {
-    const struct shuffle_partition *all =
-            shuffle_partitions_of(&n->commit.decided.partitions.entries, stage);
+    const struct shuffle_partition *all = commit_find_partitions(&n->commit, stage);
 
     if (all == NULL || partition >= all->count || all[partition].holder.number == 0) {
         return 0;
@@ -464,8 +463,7 @@ bool node_stage_has_sink(const struct node *n, const char *stage)
 static bool is_outdated(const struct node *n, const struct node_report *report)
 {
     struct bytes stage = bytes_text(report->stage);
-    const struct shuffle_partition *all =
-            shuffle_partitions_of(&n->commit.decided.partitions.entries, stage);
+    const struct shuffle_partition *all = commit_find_partitions(&n->commit, stage);
     uint64_t holder = node_partition_holder(n, stage, report->progress.partition);
     bool is_partition_free = holder == 0 && all != NULL && report->progress.partition < all->count;
 

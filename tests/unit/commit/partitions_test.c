@@ -579,7 +579,7 @@ static void pass_on(struct commit_partition_table *table, uint32_t partition, ui
 static uint64_t passed_epoch(const struct commit_partition_table *table)
 {
     return commit_partition_table_passed_epoch(
-            table, commit_partition_table_find(table, bytes_text("orders")) + 1);
+            table, shuffle_partitions_of(&table->entries, bytes_text("orders")) + 1);
 }
 
 TEST(position_of_a_pipe_has_golden_bytes)
