@@ -287,12 +287,11 @@ void commit_request_source_name(struct commit *c, uint64_t now_ms,
     }
     /* Whatever holds up the cluster, the source itself is waiting for its name. */
     why->code = SHUFFLE_WAIT_SOURCE_NAME;
-    commit_messenger_ask_leader(
-            c, now_ms, &(struct epoch_message){EPOCH_WANT_NAMES, .want_names = {wanted, 1}});
-    commit_tick(c, now_ms);
+    commit_request_name_change(c, now_ms, wanted);
 }
 
-void commit_report_rerun(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
+void commit_request_name_change(
+        struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted)
 {
     commit_messenger_ask_leader(
             c, now_ms, &(struct epoch_message){EPOCH_WANT_NAMES, .want_names = {wanted, 1}});

@@ -169,9 +169,10 @@ void commit_report_lost_sink(
 void commit_request_source_name(struct commit *c, uint64_t now_ms,
         const struct shuffle_name *wanted, struct shuffle_reason *why);
 
-/* Asks the leader to reopen a finished name, or to finish it again (policy/name_plan.h). Repeat the
- * call until the table shows the result. */
-void commit_report_rerun(struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted);
+/* Asks the leader to grant or remove a name, to reopen a finished name, or to finish it again
+ * (policy/name_plan.h). Repeat the call until the table shows the result. */
+void commit_request_name_change(
+        struct commit *c, uint64_t now_ms, const struct shuffle_name *wanted);
 
 /* Asks the leader to remove the name of a source; only `stage` and `name` are used. `since` is
  * the latest decided epoch at the first call. Repeat the call until COMMIT_NAME_REMOVED, or until

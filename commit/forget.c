@@ -56,9 +56,7 @@ int commit_forget_source_name(struct commit *c, uint64_t now_ms, const struct sh
     }
     wanted = *known;
     wanted.is_removed = true;
-    commit_messenger_ask_leader(
-            c, now_ms, &(struct epoch_message){EPOCH_WANT_NAMES, .want_names = {&wanted, 1}});
-    commit_tick(c, now_ms);
+    commit_request_name_change(c, now_ms, &wanted);
     return 0;
 }
 

@@ -292,7 +292,7 @@ static void report_rerun(struct node *n, uint32_t source)
     struct shuffle_name wanted;
 
     if (shuffle_named_rerun_request(&n->streams, source, &wanted)) {
-        commit_report_rerun(&n->commit, n->now_ms, &wanted);
+        commit_request_name_change(&n->commit, n->now_ms, &wanted);
     }
 }
 

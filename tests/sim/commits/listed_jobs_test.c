@@ -616,7 +616,7 @@ static void send_again(struct world *w, struct shuffle_name request, bool is_reo
     request.position_at = 0;
     request.is_reopened = is_reopened;
     world_set_clock(w, n);
-    commit_report_rerun(&n->core.commit, world_clock_ms(n), &request);
+    commit_request_name_change(&n->core.commit, world_clock_ms(n), &request);
     world_settle(w, n);
     world_run(w, 1500);
 }
