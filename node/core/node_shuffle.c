@@ -229,20 +229,18 @@ static void request_connection(struct node *n, uint64_t peer)
     char address[ADDR_TEXT_BYTES];
     char name[NODE_PEER_BYTES];
     struct shuffle_info row;
-    size_t i = 0;
 
     shuffle_pool_want(&n->pool, n->now_ms, peer);
     if (shuffle_pool_link_to(&n->pool, peer) != 0) {
         return;
     }
-    while (shuffle_info_at(&n->pool, i, &row)) {
+    for (size_t i = 0; shuffle_info_at(&n->pool, i, &row); i++) {
         if (row.id == peer && row.outgoing && row.address.family != ADDR_NONE) {
             (void)snprintf(text, sizeof(text), "%s at %s", node_peer_text(n, peer, name),
                     addr_format(&row.address, address));
             shuffle_streams_on_connecting(&n->streams, n->now_ms, peer, text);
             return;
         }
-        i++;
     }
 }
 

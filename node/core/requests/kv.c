@@ -319,7 +319,6 @@ static bool wait_for_disk(struct node *n, uint32_t client, uint32_t call, const 
 
 void node_kv_set(struct node *n, uint32_t client, uint32_t call, const struct request *r)
 {
-    const struct gossip_member *self = n->gossip.self;
     struct error err;
     int code = check_key(r, &err);
 
@@ -336,7 +335,7 @@ void node_kv_set(struct node *n, uint32_t client, uint32_t call, const struct re
         return;
     }
     if (!wait_for_disk(n, client, call, r)) {
-        answer_entry(n, client, call, n->options.id, kv_state_get(&self->state, r->key));
+        answer_entry(n, client, call, n->options.id, value_of(n, r->key));
     }
 }
 
@@ -372,7 +371,7 @@ static void answer_stored(struct node *n, uint64_t change, const char *why)
             continue;
         }
         c->wait = LOCAL_WAIT_NONE;
-        entry = kv_state_get(&n->gossip.self->state, key.key);
+        entry = value_of(n, key.key);
         if (why != NULL) {
             node_refuse_request(n, i, c->wait_call, 1,
                     "the KV entry was changed, but could not be saved to disk: %s", why);
@@ -447,7 +446,6 @@ void node_notify_kv_changed(struct node *n, const struct gossip_action *event)
  * that gossip has yet to report are skipped here, because they are sent when it reports them. */
 void node_notify_liveness(struct node *n, const struct gossip_member *m)
 {
-    struct bytes all = bytes_of(NULL, 0);
     const struct gossip_member *newest;
     uint64_t id;
 
@@ -455,8 +453,8 @@ void node_notify_liveness(struct node *n, const struct gossip_member *m)
         return;
     }
     newest = node_member(n, id);
-    for (const struct kv_entry *e = kv_state_first(&m->state, all); e != NULL;
-            e = kv_state_next(&m->state, e, all)) {
+    for (const struct kv_entry *e = kv_state_first(&m->state, ALL); e != NULL;
+            e = kv_state_next(&m->state, e, ALL)) {
         struct report_kv_entry key = describe_entry(id, e);
 
         key.has_value = is_listed(n, id, key.key);
