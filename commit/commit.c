@@ -23,7 +23,6 @@
 #include "commit/policy/blocked.h"
 #include "commit/policy/keeper.h"
 #include "commit/policy/name_plan.h"
-#include "commit/policy/quorum.h"
 #include "commit/policy/schedule.h"
 #include "commit/policy/voters.h"
 #include "commit/state/action_queue.h"

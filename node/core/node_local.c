@@ -2,8 +2,6 @@
  * sinks to the streams. */
 #include "node/core/node_internal.h"
 
-#include <assert.h>
-
 #include "node/admission/destinations.h"
 #include "node/admission/diskless.h"
 #include "node/admission/job_turns.h"
