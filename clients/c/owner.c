@@ -8,12 +8,19 @@
 #include "clients/c/packer.h"
 #include "clients/c/weft.h"
 
+static uint64_t little_endian(uint64_t value)
+{
+#if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
+    return __builtin_bswap64(value);
+#else
+    return value;
+#endif
+}
+
 static uint64_t score_of(uint64_t key_hash, uint64_t node)
 {
-    uint8_t pair[2 * sizeof(uint64_t)];
+    const uint64_t pair[] = {little_endian(key_hash), little_endian(node)};
 
-    XXH_writeLE64(pair, key_hash);
-    XXH_writeLE64(pair + sizeof(key_hash), node);
     return XXH3_64bits(pair, sizeof(pair));
 }
 
