@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/array.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
 #include "shuffle/barriers/barriers.h"
@@ -52,12 +53,8 @@ static void add_blocker(struct description *desc, const char *format, ...)
 static void add_node(struct description *desc, uint64_t node)
 {
     uint64_t *nodes = desc->st->barriers->blockers;
-    size_t i = 0;
 
-    while (i < desc->blockers->nodes_count && nodes[i] != node) {
-        i++;
-    }
-    if (i == desc->blockers->nodes_count) {
+    if (!array_has_u64(nodes, desc->blockers->nodes_count, node)) {
         nodes[desc->blockers->nodes_count++] = node;
     }
 }

@@ -2,6 +2,7 @@
  * rotate.h. */
 #include "shuffle/barriers/rotate.h"
 
+#include "base/array.h"
 #include "base/hash.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
@@ -128,10 +129,8 @@ struct search {
 static bool is_checked(
         const struct search *s, struct bytes stage, const struct shuffle_wire_sinks *sinks)
 {
-    for (size_t i = 0; i < s->count; i++) {
-        if (bytes_equal(s->stages[i], stage)) {
-            return true;
-        }
+    if (array_has_bytes(s->stages, s->count, stage)) {
+        return true;
     }
     for (size_t i = 0; i < s->current_count; i++) {
         if (bytes_equal(s->current[i].stage, stage) &&

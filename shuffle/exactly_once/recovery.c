@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/macros.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
@@ -406,16 +407,6 @@ void shuffle_recovery_install_placement(
 
 /* ---- missed epochs ---- */
 
-static bool is_listed(struct bytes stage, const struct bytes *stages, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (bytes_equal(stage, stages[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* An epoch commits only what precedes a source's mark. A source that has marked nothing yet, such
  * as one that started just after its node had joined, has therefore missed no outcome. */
 static bool may_have_missed_outcome(const struct shuffle_source *source)
@@ -466,7 +457,7 @@ void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_m
             s != NULL; s = next_source) {
         next_source = shuffle_source_with_mode(s->next, &shuffle_exactly_once);
         if (may_have_missed_outcome(s) &&
-                !is_listed(bytes_text(s->stage->name), spared, spared_count) &&
+                !array_has_bytes(spared, spared_count, bytes_text(s->stage->name)) &&
                 !can_resend_all(s, placements, count)) {
             shuffle_source_fail(st, s, "the other nodes committed an epoch without this source");
         }
@@ -474,7 +465,7 @@ void shuffle_streams_on_missed_epochs(struct shuffle_streams *st, uint64_t now_m
     for (struct shuffle_sink *sink = st->sinks; sink != NULL; sink = next) {
         next = sink->next;
         if (sink->mode->is_exactly_once && sink->placement.packed != NULL &&
-                !is_listed(bytes_text(sink->stage->name), spared, spared_count)) {
+                !array_has_bytes(spared, spared_count, bytes_text(sink->stage->name))) {
             shuffle_sink_evict(st, sink, "was detached, because an epoch was committed without it");
         }
     }
@@ -516,7 +507,7 @@ void shuffle_streams_evict_stages_except(struct shuffle_streams *st, uint64_t no
     while (*at != NULL) {
         struct shuffle_stored_placement *placement = *at;
 
-        if (is_listed(bytes_text(placement->stage), stages, count)) {
+        if (array_has_bytes(stages, count, bytes_text(placement->stage))) {
             at = &placement->next;
         } else {
             *at = placement->next;

@@ -57,12 +57,9 @@ uint64_t shuffle_placement_id(uint32_t vnodes, const struct shuffle_wire_sinks *
  * vnode. */
 static uint64_t score(uint64_t vnode, uint64_t node)
 {
-    uint8_t text[16];
-    struct writer w = writer_of(text, sizeof(text));
+    const uint64_t words[] = {vnode, node};
 
-    writer_u64le(&w, vnode);
-    writer_u64le(&w, node);
-    return hash_xxh3(writer_bytes(&w));
+    return hash_words(words, COUNT_OF(words));
 }
 
 /* Returns the index of the sink that owns the vnode. The sinks are sorted by node id, so the larger

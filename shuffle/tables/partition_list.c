@@ -8,7 +8,7 @@
 void shuffle_partitions_append(
         struct shuffle_partitions *list, const struct shuffle_partition *partition)
 {
-    list->items = xmalloc_check(realloc(list->items, (list->count + 1) * sizeof(*partition)));
+    list->items = xreallocarray(list->items, list->count + 1, sizeof(*partition));
     list->items[list->count++] = *partition;
 }
 
