@@ -82,15 +82,13 @@ static const struct shuffle_outstream *find_stalled_stream(
 static bool find_lost_sink(const struct shuffle_streams *st, const struct shuffle_source *source,
         struct shuffle_reason *why)
 {
-    for (size_t i = 0; i < source->streams_count; i++) {
-        const struct shuffle_outstream *out = source->streams[i];
+    const struct shuffle_outstream *lost = shuffle_source_find_lost_stream(source);
 
-        if (out->state == SHUFFLE_OUT_LOST) {
-            return shuffle_stage_describe_wait(
-                    st, source->stage, SHUFFLE_WAIT_SINK_LOST, out->sink.node, why);
-        }
+    if (lost == NULL) {
+        return false;
     }
-    return false;
+    return shuffle_stage_describe_wait(
+            st, source->stage, SHUFFLE_WAIT_SINK_LOST, lost->sink.node, why);
 }
 
 /* Finds what an established at-most-once source is waiting for. */

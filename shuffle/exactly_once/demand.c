@@ -13,6 +13,7 @@
 #include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/pace.h"
 #include "shuffle/sources_sinks/sink.h"
+#include "shuffle/sources_sinks/source.h"
 #include "shuffle/sources_sinks/workers.h"
 #include "shuffle/tables/actions.h"
 #include "shuffle/tables/stage_reasons.h"
@@ -58,17 +59,6 @@ static bool is_blocked(const struct shuffle_streams *st, const struct shuffle_st
     return stage_reasons_find(&st->commit->blocked, bytes_text(stage->name)) != NULL;
 }
 
-/* Returns a stream of the source whose sink is lost, or NULL. */
-static const struct shuffle_outstream *find_lost_stream(const struct shuffle_source *source)
-{
-    for (size_t i = 0; i < source->streams_count; i++) {
-        if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
-            return source->streams[i];
-        }
-    }
-    return NULL;
-}
-
 /* Returns how urgently the source needs an epoch. It needs none while its stage cannot be cut. */
 static enum need find_source_need(
         const struct shuffle_streams *st, const struct shuffle_source *source)
@@ -76,7 +66,7 @@ static enum need find_source_need(
     enum need need = NONE;
 
     if (!source->mode->is_exactly_once || shuffle_source_is_lingering(source) ||
-            source->spill.replay.head != NULL || find_lost_stream(source) != NULL ||
+            source->spill.replay.head != NULL || shuffle_source_find_lost_stream(source) != NULL ||
             is_blocked(st, source->stage)) {
         return NONE;
     }
@@ -228,7 +218,7 @@ static bool has_lost_sink(struct shuffle_streams *st)
 {
     const struct shuffle_program *p = shuffle_programs_due(st);
 
-    while (p != NULL && (p->source == NULL || find_lost_stream(p->source) == NULL)) {
+    while (p != NULL && (p->source == NULL || shuffle_source_find_lost_stream(p->source) == NULL)) {
         p = p->next_due;
     }
     return p != NULL;

@@ -33,10 +33,8 @@ void shuffle_named_init(struct shuffle_source *source, struct bytes name)
 /* True if the source has had no sink yet, or has lost one before its final cut was committed. */
 static bool lacks_sink(const struct shuffle_source *source)
 {
-    for (size_t i = 0; i < source->streams_count; i++) {
-        if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
-            return !shuffle_source_is_lingering(source);
-        }
+    if (shuffle_source_find_lost_stream(source) != NULL) {
+        return !shuffle_source_is_lingering(source);
     }
     return source->state == SHUFFLE_SOURCE_WAITING;
 }

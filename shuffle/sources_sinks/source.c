@@ -534,6 +534,16 @@ static void fail_too_large(struct shuffle_streams *st, struct shuffle_source *so
     shuffle_source_fail(st, source, reason);
 }
 
+const struct shuffle_outstream *shuffle_source_find_lost_stream(const struct shuffle_source *source)
+{
+    for (size_t i = 0; i < source->streams_count; i++) {
+        if (source->streams[i]->state == SHUFFLE_OUT_LOST) {
+            return source->streams[i];
+        }
+    }
+    return NULL;
+}
+
 bool shuffle_source_is_spent(const struct shuffle_source *source)
 {
     return source->program.client == 0 &&
@@ -544,16 +554,11 @@ bool shuffle_source_is_spent(const struct shuffle_source *source)
  * end of a complete input may still end a job, so it is kept until the stage is forgotten. */
 static bool waits_in_vain(const struct shuffle_source *source)
 {
-    bool has_lost_sink = false;
-
     if (source->program.client != 0 ||
             (source->input.state != SHUFFLE_INPUT_ABANDONED && !source->stage->is_forgotten)) {
         return false;
     }
-    for (size_t i = 0; i < source->streams_count; i++) {
-        has_lost_sink |= source->streams[i]->state == SHUFFLE_OUT_LOST;
-    }
-    return has_lost_sink && shuffle_source_is_spent(source);
+    return shuffle_source_find_lost_stream(source) != NULL && shuffle_source_is_spent(source);
 }
 
 bool shuffle_source_check_nodes(struct shuffle_streams *st, struct shuffle_source *source)

@@ -38,6 +38,10 @@ bool shuffle_source_failed(struct shuffle_streams *st, struct shuffle_outstream 
 /* Returns how many records are committed or, in an at-most-once stage, acknowledged. */
 uint64_t shuffle_source_confirmed_records(const struct shuffle_source *source);
 
+/* Returns the first of the source's streams whose sink is lost, or NULL. */
+const struct shuffle_outstream *shuffle_source_find_lost_stream(
+        const struct shuffle_source *source);
+
 /* True if the source has outlived its program and has no uncommitted record. Only its end remains
  * to be committed, and nobody is waiting for that. */
 bool shuffle_source_is_spent(const struct shuffle_source *source);
