@@ -211,21 +211,7 @@ struct shuffle_sink_id shuffle_placement_sink(const struct shuffle_placement *p,
 
 size_t shuffle_placement_find(const struct shuffle_placement *p, uint64_t node)
 {
-    size_t low = 0;
-    size_t high = p->sinks_count;
+    struct shuffle_wire_sinks sinks = shuffle_placement_sinks(p);
 
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        uint64_t id = shuffle_placement_sink(p, middle).node;
-
-        if (id == node) {
-            return middle;
-        }
-        if (id < node) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return p->sinks_count;
+    return shuffle_wire_find_node(&sinks, node);
 }

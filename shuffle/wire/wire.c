@@ -100,23 +100,17 @@ size_t shuffle_wire_sinks_count(const struct shuffle_wire_sinks *sinks)
     return sinks->packed.size / SHUFFLE_SINK_BYTES;
 }
 
-static struct shuffle_sink_id get_sink(struct reader *r)
-{
-    struct shuffle_sink_id sink;
-
-    sink.node = reader_u64le(r);
-    sink.generation = reader_u64le(r);
-    sink.number = reader_u64le(r);
-    return sink;
-}
-
 struct shuffle_sink_id shuffle_wire_sink_at(const struct shuffle_wire_sinks *sinks, size_t index)
 {
+    struct shuffle_sink_id sink;
     struct reader r;
 
     assert(index < shuffle_wire_sinks_count(sinks));
     r = reader_of(bytes_skip(sinks->packed, index * SHUFFLE_SINK_BYTES));
-    return get_sink(&r);
+    sink.node = reader_u64le(&r);
+    sink.generation = reader_u64le(&r);
+    sink.number = reader_u64le(&r);
+    return sink;
 }
 
 bool shuffle_wire_is_same_sink(const struct shuffle_sink_id *a, const struct shuffle_sink_id *b)
@@ -124,26 +118,38 @@ bool shuffle_wire_is_same_sink(const struct shuffle_sink_id *a, const struct shu
     return a->node == b->node && a->generation == b->generation && a->number == b->number;
 }
 
-bool shuffle_wire_has_sink(
-        const struct shuffle_wire_sinks *sinks, const struct shuffle_sink_id *sink)
+size_t shuffle_wire_find_node(const struct shuffle_wire_sinks *sinks, uint64_t node)
 {
     size_t first = 0;
     size_t end = shuffle_wire_sinks_count(sinks);
 
     while (first < end) {
         size_t middle = first + (end - first) / 2;
-        struct shuffle_sink_id id = shuffle_wire_sink_at(sinks, middle);
+        uint64_t id = shuffle_wire_sink_at(sinks, middle).node;
 
-        if (id.node == sink->node) {
-            return shuffle_wire_is_same_sink(&id, sink);
+        if (id == node) {
+            return middle;
         }
-        if (id.node < sink->node) {
+        if (id < node) {
             first = middle + 1;
         } else {
             end = middle;
         }
     }
-    return false;
+    return shuffle_wire_sinks_count(sinks);
+}
+
+bool shuffle_wire_has_sink(
+        const struct shuffle_wire_sinks *sinks, const struct shuffle_sink_id *sink)
+{
+    size_t at = shuffle_wire_find_node(sinks, sink->node);
+    struct shuffle_sink_id found;
+
+    if (at == shuffle_wire_sinks_count(sinks)) {
+        return false;
+    }
+    found = shuffle_wire_sink_at(sinks, at);
+    return shuffle_wire_is_same_sink(&found, sink);
 }
 
 bool shuffle_wire_has_all_sinks(

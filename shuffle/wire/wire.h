@@ -224,6 +224,8 @@ struct shuffle_wire_sinks {
 size_t shuffle_wire_sinks_count(const struct shuffle_wire_sinks *sinks);
 struct shuffle_sink_id shuffle_wire_sink_at(const struct shuffle_wire_sinks *sinks, size_t index);
 bool shuffle_wire_is_same_sink(const struct shuffle_sink_id *a, const struct shuffle_sink_id *b);
+/* Returns the index of that node's sink, or the number of sinks if the node has none. */
+size_t shuffle_wire_find_node(const struct shuffle_wire_sinks *sinks, uint64_t node);
 bool shuffle_wire_has_sink(
         const struct shuffle_wire_sinks *sinks, const struct shuffle_sink_id *sink);
 bool shuffle_wire_has_all_sinks(
