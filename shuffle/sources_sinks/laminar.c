@@ -73,6 +73,26 @@ void shuffle_laminar_attach(struct shuffle_streams *st, uint32_t client)
     shuffle_notify_read(st, client, true);
 }
 
+/* Returns a block that contains only `part` of a frame, or NULL if there is no memory. If the frame
+ * has its own block and ends with that part, the result is that block, and `*own` becomes NULL.
+ * Otherwise the result is a copy. */
+static struct block *block_of_part(
+        struct shuffle_streams *st, struct bytes part, struct block **own)
+{
+    struct block *block = *own;
+
+    if (block != NULL && part.data + part.size == block_end(block)) {
+        block_skip(block, (size_t)(part.data - block_bytes(block).data));
+        *own = NULL;
+        return block;
+    }
+    block = block_new(st->options.blocks, part.size);
+    if (block != NULL) {
+        block_append(block, part);
+    }
+    return block;
+}
+
 /* ---- receiving: from LaminarDB peers to the sink ---- */
 
 struct shuffle_laminar_link *shuffle_laminar_find_link(
@@ -141,32 +161,15 @@ static void set_paused(struct shuffle_streams *st, struct shuffle_laminar *lamin
     }
 }
 
-/* Returns a block that contains only the body: either `own` without its head, or a copy. Returns
- * NULL if there is no memory. */
-static struct block *body_block(struct shuffle_streams *st, struct bytes body, struct block *own)
-{
-    struct block *copy;
-
-    if (own != NULL) {
-        block_skip(own, (size_t)(body.data - block_bytes(own).data));
-        assert(own->size == body.size);
-        return own;
-    }
-    copy = block_new(st->options.blocks, body.size);
-    if (copy != NULL) {
-        block_append(copy, body);
-    }
-    return copy;
-}
-
 bool shuffle_streams_on_laminar_data(struct shuffle_streams *st, uint64_t now_ms, uint32_t link,
         uint64_t peer, const struct shuffle_wire_vnode_data *data, struct block *own)
 {
     struct shuffle_laminar *laminar = st->laminar;
-    struct block *block = body_block(st, data->body, own);
+    struct block *block = block_of_part(st, data->body, &own);
     uint8_t head[SHUFFLE_LAMINAR_HEAD_BYTES];
     struct writer w = writer_of(head, sizeof(head));
 
+    assert(own == NULL); /* The body is the last part of its frame. */
     st->now_ms = now_ms;
     if (laminar->stage.sink != NULL) {
         shuffle_programs_wake_sink(st, laminar->stage.sink);
@@ -408,25 +411,6 @@ void shuffle_streams_on_laminar_sent(
     (void)advance_source(st, source);
 }
 
-/* Returns a block that contains only the record: the frame's own block if the record is its last,
- * and otherwise a copy. Returns NULL if there is no memory. */
-static struct block *record_block(
-        struct shuffle_streams *st, struct bytes record, struct block **own)
-{
-    struct block *block = *own;
-
-    if (block != NULL && record.data + record.size == block_end(block)) {
-        block_skip(block, (size_t)(record.data - block_bytes(block).data));
-        *own = NULL;
-        return block;
-    }
-    block = block_new(st->options.blocks, record.size);
-    if (block != NULL) {
-        block_append(block, record);
-    }
-    return block;
-}
-
 /* Returns the size of the largest body that fits into a VnodeData frame. */
 static size_t body_max(const struct shuffle_streams *st)
 {
@@ -477,7 +461,7 @@ static int keep_records(struct shuffle_streams *st, struct shuffle_laminar_sourc
         if (is_weft(st, record.peer)) {
             return refuse_weft(record.peer, err);
         }
-        block = record_block(st, record.whole, own);
+        block = block_of_part(st, record.whole, own);
         if (block == NULL) {
             return error_set(err, ERR_FULL, "the node's memory budget has no room for a record");
         }
