@@ -228,11 +228,7 @@ static bool has_lost_sink(struct shuffle_streams *st)
  * lack its sinks for hours, and must not affect when the others get their epochs. */
 static void report_lost_sinks(struct shuffle_streams *st)
 {
-    if (!has_lost_sink(st)) {
-        return;
-    }
-    if (st->now_ms < st->commit->report_lost_ms) {
-        shuffle_streams_arm_turn(st, st->commit->report_lost_ms);
+    if (!has_lost_sink(st) || !has_come(st, st->commit->report_lost_ms)) {
         return;
     }
     st->commit->report_lost_ms = st->now_ms + SHUFFLE_DEFAULT_INTERVAL_MS;
