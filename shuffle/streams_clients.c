@@ -222,13 +222,6 @@ static bool from_sink(struct shuffle_streams *st, struct shuffle_sink *sink, uin
     }
 }
 
-static bool from_program(struct shuffle_streams *st, const struct shuffle_program *program,
-        uint8_t tag, const union shuffle_wire_frame *frame, struct block **own)
-{
-    return program->source != NULL ? from_source(st, program->source, tag, frame, own)
-                                   : from_sink(st, program->sink, tag, frame);
-}
-
 bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms, uint32_t client,
         uint8_t tag, struct bytes payload, struct block *own)
 {
@@ -251,9 +244,12 @@ bool shuffle_streams_on_client_frame(struct shuffle_streams *st, uint64_t now_ms
     } else if (program != NULL && program->sink != NULL && tag == SHUFFLE_TAG_PROGRESS) {
         shuffle_program_make_due(st, program);
         is_ok = shuffle_progress_receive(st, program->sink, payload);
+    } else if (program != NULL && program->source != NULL) {
+        shuffle_program_make_due(st, program);
+        is_ok = is_ok && from_source(st, program->source, tag, &frame, &own);
     } else if (program != NULL) {
         shuffle_program_make_due(st, program);
-        is_ok = is_ok && from_program(st, program, tag, &frame, &own);
+        is_ok = is_ok && from_sink(st, program->sink, tag, &frame);
     } else if (laminar != NULL) {
         is_ok = is_ok && shuffle_laminar_client(st, laminar, tag, &frame, &own);
     } else {
