@@ -4,6 +4,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "clients/c/batches/batch_sink_internal_posix.h"
 
 enum {
@@ -196,7 +197,7 @@ uint64_t batch_sink_probe_due_ms(struct batch_sink *s, uint64_t until_ms)
                               ? client_now_ms() + lease_probe_pause_ms(&s->probe)
                               : UINT64_MAX;
 
-    return due_ms < until_ms ? due_ms : until_ms;
+    return MIN(due_ms, until_ms);
 }
 
 /* --- after an error --- */

@@ -8,6 +8,7 @@
 
 #include "api/fields.h"
 #include "base/files/descriptor_posix.h"
+#include "base/macros.h"
 #include "base/text/format.h"
 #include "clients/c/batches/batch_sink_internal_posix.h"
 #include "clients/c/exactly_once/status_posix.h"
@@ -44,8 +45,7 @@ static uint32_t wanted_interval_ms(const struct batch_sink *s)
     bool is_behind = s->previous_ready > taken && s->previous_ready > s->after;
     uint32_t interval_ms = settle_interval_ms(&s->committer.lifecycle.settle, s->interval_ms);
 
-    return is_behind && interval_ms < SHUFFLE_DEFAULT_INTERVAL_MS ? SHUFFLE_DEFAULT_INTERVAL_MS
-                                                                  : interval_ms;
+    return is_behind ? MAX(interval_ms, SHUFFLE_DEFAULT_INTERVAL_MS) : interval_ms;
 }
 
 /* --- records --- */
@@ -301,9 +301,8 @@ static uint64_t next_attempt_ms(struct batch_sink *s)
     if (s->is_at_limit) {
         return UINT64_MAX;
     }
-    s->full_disk_pause_ms = s->full_disk_pause_ms == 0                ? FULL_MS
-                            : 2 * s->full_disk_pause_ms < FULL_MAX_MS ? 2 * s->full_disk_pause_ms
-                                                                      : FULL_MAX_MS;
+    s->full_disk_pause_ms =
+            s->full_disk_pause_ms == 0 ? FULL_MS : MIN(2 * s->full_disk_pause_ms, FULL_MAX_MS);
     return client_now_ms() + s->full_disk_pause_ms;
 }
 

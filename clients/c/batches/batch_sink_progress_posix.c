@@ -45,16 +45,13 @@ void batch_sink_add_loss(struct batch_sink *s, const char *text)
 
 void batch_sink_update_ready(struct batch_sink *s)
 {
-    const uint64_t published[] = {
-            s->files.files.published, s->committer.earlier_files.files.published};
+    uint64_t published = MAX(s->files.files.published, s->committer.earlier_files.files.published);
     uint64_t before = s->files.files.earliest - 1;
     uint64_t ready;
 
-    for (size_t i = 0; i < 2; i++) {
-        s->highest_epoch = published[i] > s->highest_epoch ? published[i] : s->highest_epoch;
-    }
+    s->highest_epoch = MAX(s->highest_epoch, published);
     status_add_batches(&s->reporter, s->highest_epoch);
-    ready = s->highest_epoch < before ? s->highest_epoch : before;
+    ready = MIN(s->highest_epoch, before);
     if (ready > s->committer.lifecycle.settle.readable) {
         s->previous_ready = s->committer.lifecycle.settle.readable;
         s->committer.lifecycle.settle.readable = ready;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/macros.h"
 #include "clients/c/batches/batch_sink_posix.h"
 #include "clients/c/stream_posix.h"
 
@@ -229,7 +230,7 @@ static int read_number(struct weft_batches *b)
                 "the program could not read the number of the last batch that it has processed");
     }
     b->gaps = gaps;
-    b->current_number = after > b->current_number ? after : b->current_number;
+    b->current_number = MAX(after, b->current_number);
     batch_files_close(&b->files);
     return WEFT_OK;
 }
@@ -446,10 +447,8 @@ int weft_batches_remove(struct weft_batches *b, uint64_t number)
     if (rc != WEFT_OK || b->files.fd < 0) {
         return rc;
     }
-    return batch_files_remove(&b->files, number < b->current_number ? number : b->current_number,
-                   &b->error) == 0
-                   ? WEFT_OK
-                   : WEFT_ERROR;
+    rc = batch_files_remove(&b->files, MIN(number, b->current_number), &b->error);
+    return rc == 0 ? WEFT_OK : WEFT_ERROR;
 }
 
 /* --- records --- */

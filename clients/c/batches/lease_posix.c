@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "api/fields.h"
+#include "base/macros.h"
 #include "clients/c/stream_posix.h"
 
 enum {
@@ -77,9 +78,7 @@ void lease_finish_batch(struct lease *l)
 void lease_extend(struct lease *l, uint64_t held_ms)
 {
     (void)pthread_mutex_lock(&l->mutex);
-    if (held_ms + LEASE_MS > l->until_ms) {
-        l->until_ms = held_ms + LEASE_MS;
-    }
+    l->until_ms = MAX(l->until_ms, held_ms + LEASE_MS);
     (void)pthread_mutex_unlock(&l->mutex);
 }
 
@@ -224,5 +223,5 @@ uint64_t lease_probe_pause_ms(const struct lease_probe *p)
 {
     uint64_t pause_ms = 1 + (lease_now_ms() - p->began_ms) / 8;
 
-    return pause_ms < POLL_MAX_MS ? pause_ms : POLL_MAX_MS;
+    return MIN(pause_ms, POLL_MAX_MS);
 }

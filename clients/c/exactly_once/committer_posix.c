@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "base/macros.h"
 #include "clients/c/stream_posix.h"
 
 enum {
@@ -336,8 +337,8 @@ int committer_check_partition(struct committer *c, uint64_t epoch, struct error 
         rc = sink_dir_read_latest(dir, &marker, err);
     }
     if (rc == 0) {
-        lifecycle_partition_checked(&c->lifecycle, client_now_ms(),
-                dir->latest.epoch > dir->highest_epoch ? dir->latest.epoch : dir->highest_epoch);
+        lifecycle_partition_checked(
+                &c->lifecycle, client_now_ms(), MAX(dir->latest.epoch, dir->highest_epoch));
     }
     if (c->lifecycle.has_held_partition) {
         status_reporter_start(c->reporter);

@@ -117,7 +117,7 @@ static int scan_entry(void *context, const char *name)
     struct commit_file file;
 
     if (commit_files_parse_final(&file, scan->stage, name)) {
-        scan->highest = file.epoch > scan->highest ? file.epoch : scan->highest;
+        scan->highest = MAX(scan->highest, file.epoch);
     } else if (commit_files_parse(&file, scan->stage, name) && file.epoch != 0 &&
                file.epoch < scan->lowest) {
         scan->lowest = file.epoch;

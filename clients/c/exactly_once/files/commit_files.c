@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/macros.h"
 #include "shuffle/wire/csv_columns.h"
 
 /* --- names --- */
@@ -193,7 +194,7 @@ static void publish(struct commit_files *f, const struct commit_file *file)
     if (!f->defers_sync) {
         (void)add_step(f, FILE_STEP_SYNC_DIRECTORY);
     }
-    f->published = file->epoch > f->published ? file->epoch : f->published;
+    f->published = MAX(f->published, file->epoch);
 }
 
 bool commit_files_next(struct commit_files *f, struct commit_step *step)

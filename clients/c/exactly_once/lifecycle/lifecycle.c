@@ -3,6 +3,8 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/macros.h"
+
 /* `recv` has run markers even with --follow, because it moves the markers of earlier releases. */
 struct lifecycle_options lifecycle_recv_options(void)
 {
@@ -209,10 +211,10 @@ void lifecycle_node_answered(struct lifecycle *l, const struct outcome_node *nod
 void lifecycle_directory_read(
         struct lifecycle *l, uint64_t now_ms, const struct commit_file *marker, uint64_t highest)
 {
-    uint64_t latest = l->settle.readable > highest ? l->settle.readable : highest;
+    uint64_t latest = MAX(l->settle.readable, highest);
 
     assert(l->step == LIFECYCLE_READ_DIRECTORY);
-    latest = marker->epoch > latest ? marker->epoch : latest;
+    latest = MAX(latest, marker->epoch);
     if (l->node.decided < latest) {
         probe(l, now_ms, latest);
         return;
