@@ -38,11 +38,11 @@ int stream_connect(struct client *c, const char *path, struct error *err)
                              : rc;
 }
 
-int stream_ask(struct client *c, const struct request *request, uint64_t deadline_ms,
-        struct client_answer *answer, struct error *err)
+bool stream_ask(struct client *c, const struct request *request, uint64_t deadline_ms,
+        struct client_answer *answer)
 {
     client_call(c, request);
-    return client_wait_answer(c, deadline_ms, answer, err);
+    return client_wait_answer(c, deadline_ms, answer, NULL) == 0;
 }
 
 void stream_disconnect(struct client *c, pid_t owner)

@@ -47,9 +47,9 @@ void stream_open(struct stream *st, const char *path, int fd, const char *stage,
 /* Connects to the node at `path`, or at the default path if that is NULL. */
 int stream_connect(struct client *c, const char *path, struct error *err);
 
-/* Sends a request, and waits for its answer. Returns the same as client_wait_answer. */
-int stream_ask(struct client *c, const struct request *request, uint64_t deadline_ms,
-        struct client_answer *answer, struct error *err);
+/* Sends a request, and waits for its answer. Returns false if none has arrived in time. */
+bool stream_ask(struct client *c, const struct request *request, uint64_t deadline_ms,
+        struct client_answer *answer);
 
 /* Closes a connection. The socket is also shut down, because it would otherwise stay open if a child
  * process had inherited it. A process other than `owner` only closes its own descriptor. */

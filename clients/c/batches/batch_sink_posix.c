@@ -471,8 +471,8 @@ static int ask_node(void *context, struct client *client)
         client_close(client);
         return batch_sink_regain_directory(s);
     }
-    if (stream_ask(client, &(struct request){.command = REQUEST_OUTCOME},
-                client_now_ms() + ANSWER_MS, &answer, NULL) != 0) {
+    if (!stream_ask(client, &(struct request){.command = REQUEST_OUTCOME},
+                client_now_ms() + ANSWER_MS, &answer)) {
         lifecycle_refused(l, client_now_ms(), "the node is not responding");
     } else if (!committer_accept_node(&s->committer, &answer)) {
         lifecycle_refused(

@@ -131,7 +131,7 @@ bool lease_needs_probe(struct lease *l)
 
 static bool call(struct client *client, const struct request *request, struct client_answer *answer)
 {
-    return stream_ask(client, request, client_now_ms() + ANSWER_MS, answer, NULL) == 0;
+    return stream_ask(client, request, client_now_ms() + ANSWER_MS, answer);
 }
 
 /* Reads the node's latest epoch. An `epoch` that is not decided yet is requested as well. */

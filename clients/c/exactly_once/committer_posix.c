@@ -50,7 +50,7 @@ static enum outcome ask_outcome(
     if (stream_connect(&client, socket, NULL) != 0) {
         return outcome;
     }
-    if (stream_ask(&client, &request, client_now_ms() + timeout_ms, &answer, NULL) == 0) {
+    if (stream_ask(&client, &request, client_now_ms() + timeout_ms, &answer)) {
         outcome = outcome_read(answer.json, file->epoch);
     }
     client_close(&client);

@@ -121,7 +121,7 @@ static bool knows_latest(struct run_file *r, struct client *client, uint64_t *de
         r->deadline_ms = client_now_ms() + RUN_LATEST_MS;
     }
     return stream_ask(client, &(struct request){.command = REQUEST_OUTCOME, .epoch = r->next},
-                   client_now_ms() + ANSWER_MS, &answer, NULL) == 0 &&
+                   client_now_ms() + ANSWER_MS, &answer) &&
            fields_digits(answer.json, "decided", decided) && *decided >= r->next;
 }
 

@@ -43,7 +43,7 @@ void abort_send(const char *path, const char *name, int member_fd, const char *r
         request.reason.size--;
     }
     if (is_connected(member_fd) && stream_connect(&client, path, NULL) == 0) {
-        (void)stream_ask(&client, &request, deadline_ms, &answer, NULL);
+        (void)stream_ask(&client, &request, deadline_ms, &answer);
         client_close(&client);
     }
 }
