@@ -848,7 +848,7 @@ static int check_arguments(struct weft_group *g, const char *name)
     if (g->size == 0 && read_size_from_environment(g) != WEFT_OK) {
         return WEFT_ERROR;
     }
-    if (g->size < 1 || g->size > SHUFFLE_GROUP_SIZE_MAX) {
+    if (g->size > SHUFFLE_GROUP_SIZE_MAX) {
         return stream_fail(&g->stream,
                 "the size of a group is %" PRIu32 ", and must be between 1 and %d", g->size,
                 SHUFFLE_GROUP_SIZE_MAX);

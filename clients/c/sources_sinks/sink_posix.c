@@ -545,10 +545,7 @@ int weft_sink_advance(struct weft_sink *s)
 {
     struct client *c;
 
-    if (s == NULL) {
-        return WEFT_ERROR;
-    }
-    if (stream_check_process(&s->stream) != WEFT_OK) {
+    if (s == NULL || stream_check_process(&s->stream) != WEFT_OK) {
         return WEFT_ERROR;
     }
     c = &s->stream.client;
