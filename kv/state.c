@@ -15,7 +15,7 @@ void kv_state_init(struct kv_state *s, struct budget *budget, uint64_t seed)
 
 static struct kv_entry *entry_of(struct kv_tree_node *node)
 {
-    /* The node is the first field of its entry. */
+    /* The cast is valid because the tree node is the first field of the entry. */
     return (struct kv_entry *)(void *)node;
 }
 
@@ -31,9 +31,9 @@ static size_t entry_bytes(const struct kv_entry *entry)
 
 /* --- order by version --------------------------------------------------
  *
- * The entries are linked in version order, and also form a treap like that of kv/tree.h in which
- * each node stores the size of its subtree. The treap is needed because a peer that is copying a
- * large state asks for the entries above its version once per datagram. */
+ * The entries form a linked list in version order. They also form a treap (kv/tree.h) by version,
+ * in which each node stores the size of its subtree. Every datagram of a large transfer must find
+ * and count the entries above some version, which would be too slow with the list alone. */
 
 static uint32_t count_of(const struct kv_entry *root)
 {
@@ -73,7 +73,8 @@ static struct kv_entry *last_below(struct kv_entry *root, uint64_t version)
     return last;
 }
 
-/* Splits a subtree by the version of `entry`, and makes the two halves its children. */
+/* Splits the subtree at `root` into the versions below and above that of `entry`, and makes the two
+ * halves the children of `entry`. */
 static void split(struct kv_entry *root, struct kv_entry *entry)
 {
     struct kv_entry **lower = &entry->lower;
@@ -168,7 +169,8 @@ static struct kv_entry *first_collectable(struct kv_entry *entry)
     return entry;
 }
 
-/* Adds the entry to the list and the counts, as an unreported change. */
+/* Links the entry into the version order, queues it as a change to report, and updates the
+ * counts. */
 static void attach_entry(struct kv_state *s, struct kv_entry *entry)
 {
     link_entry(s, entry);
@@ -214,9 +216,8 @@ static void destroy(struct kv_state *s, struct kv_entry *entry)
 
 /* --- dropped entries --------------------------------------------------- */
 
-/* Disposes of an entry that has been removed from both treaps. If `is_news` is set, readers have
- * yet to be told of the removal, so the entry is kept in `dropped` without its value. If `is_news`
- * is not set, the entry is freed. */
+/* Frees an entry that has been removed from both treaps. If readers must still be told of the
+ * removal (`is_news`), frees only the value and moves the entry to `dropped`. */
 static void drop(struct kv_state *s, struct kv_entry *entry, bool is_news)
 {
     struct kv_entry *shrunk;
@@ -274,7 +275,7 @@ static struct kv_entry *find_entry(const struct kv_state *s, struct bytes key)
     return entry_of(kv_tree_find(s->by_key, key));
 }
 
-/* Initializes an entry in `memory` with a copy of the update. The entry is not attached yet. */
+/* Initializes an entry in `memory`, and copies the update's key and value directly after it. */
 static struct kv_entry *create_entry(void *memory, const struct kv_update *update, uint64_t now_ms)
 {
     struct kv_entry *entry = memory;
@@ -432,8 +433,8 @@ const struct kv_entry *kv_state_next_change(struct kv_state *s)
 
 /* --- copies ------------------------------------------------------------ */
 
-/* True if the delta comes from a copy that is older than this copy's last_gc_version. Such a delta
- * may still contain entries that have since been deleted. */
+/* True if the delta's sender has not yet seen all the tombstones that this copy has
+ * garbage-collected. Applying the delta could then bring deleted entries back. */
 static bool may_hold_deleted(const struct kv_state *s, const struct kv_delta *delta)
 {
     return delta->last_gc_version < s->last_gc_version && delta->max_version < s->last_gc_version;
@@ -457,7 +458,7 @@ static void remove_entry(struct kv_state *s, struct kv_entry *entry)
     drop(s, entry, kv_entry_is_visible(entry));
 }
 
-/* Drops all entries without rebalancing the treaps for each. */
+/* The treaps are discarded as a whole, which is faster than removing each entry from them. */
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version)
 {
     struct kv_entry *entry = s->first;

@@ -8,18 +8,20 @@
  * older but consistent state.
  *
  * A deletion is stored as an entry too, a *tombstone*, because a copy that missed the deletion
- * would otherwise bring the entry back. Tombstones and entries with a TTL are garbage-collected one
- * grace period after *this* copy learned of them. `last_gc_version` is the highest version that has
- * been collected. A copy that has not reached that version may hold deleted entries, and must be
- * reset (see kv_state_decide).
+ * would otherwise bring the entry back. Tombstones and entries with a TTL are garbage-collected
+ * after a grace period, which each copy measures from the time at which it received the entry.
+ * `last_gc_version` is the highest version that has been collected. A copy whose max_version is
+ * below a peer's `last_gc_version` may hold deleted entries, and must be reset (see
+ * kv_state_decide).
  *
  * The owner changes its state with kv_state_set and kv_state_delete. A copy is changed with
  * kv_state_reset, kv_state_receive and kv_state_raise_max_version, as kv_state_decide directs. Both
  * the owner's state and the copies are garbage-collected with kv_state_collect. Keys and values are
  * copied into the state. A returned entry is valid until the state changes.
  *
- * Garbage collection and resets *drop* entries without a tombstone. The state keeps the key of a
- * dropped entry until kv_state_next_dropped has reported it, or until the key is stored again.
+ * An entry is *dropped* if garbage collection or a reset removes it without leaving a tombstone.
+ * Its key is kept until kv_state_next_dropped has reported the removal, or until the key is stored
+ * again.
  *
  * Each entry charges KV_ENTRY_BYTES plus the size of its key and value to a budget, which several
  * states may share. A dropped entry is charged like a tombstone. A write that would exceed the
@@ -36,16 +38,16 @@ enum kv_status {
     KV_SET = 0, /* An ordinary entry. */
     /* A tombstone, which readers do not see. It is kept until it is garbage-collected. */
     KV_DELETE = 1,
-    KV_DELETE_AFTER_TTL = 2, /* An entry that readers see until it is garbage-collected. */
+    KV_DELETE_AFTER_TTL = 2, /* An entry with a TTL: visible until it is garbage-collected. */
 };
 
 struct kv_entry {
     struct kv_tree_node node; /* The node in the treap ordered by key. It holds the entry's key. */
     struct kv_entry *after; /* The entry with the next higher version, or NULL. */
-    /* The children in the treap ordered by version, which shares `node.priority`. */
+    /* The children in the treap ordered by version. Both treaps use `node.priority`. */
     struct kv_entry *lower;
     struct kv_entry *higher;
-    struct bytes value; /* Empty in a tombstone that this node wrote. */
+    struct bytes value;
     uint64_t version;
     uint64_t status_ms; /* When this copy learned of the deletion or the TTL. */
     enum kv_status status;
@@ -62,8 +64,7 @@ struct kv_state {
     struct kv_tree_node *by_key;
     struct kv_entry *by_version;
     struct kv_entry *first; /* The entry with the lowest version. */
-    /* The next entry to be garbage-collected: the lowest version whose status is not KV_SET. It
-     * expires first, because a copy learns of entries in version order. */
+    /* The oldest tombstone or entry with a TTL, which is the next to be garbage-collected. */
     struct kv_entry *next_to_collect;
     struct kv_entry *unreported; /* The entry that kv_state_next_change returns next. */
     uint64_t max_version;
@@ -71,7 +72,7 @@ struct kv_state {
     size_t entries; /* The number of entries, including tombstones. */
     size_t visible; /* The number of entries, excluding tombstones. */
     size_t tombstone_bytes; /* The part of the budget that tombstones use. */
-    /* The dropped entries that have not been reported yet. They have no values. */
+    /* A tree of the removed entries that kv_state_next_dropped has yet to report. */
     struct kv_tree_node *dropped;
     /* The entry that kv_state_next_dropped returned last. The next call frees it. */
     struct kv_entry *last_dropped;
@@ -80,10 +81,11 @@ struct kv_state {
     struct prng prng;
 };
 
-/* The header of a node delta, which is the part of a gossip message that updates one copy. */
+/* The header of a node delta, which is the part of a gossip message that carries the entries of one
+ * node. */
 struct kv_delta {
     uint64_t last_gc_version;
-    /* The delta applies only to a copy that is complete up to this version. */
+    /* The delta contains only the entries above this version. */
     uint64_t from_version;
     uint64_t max_version;
 };
@@ -103,8 +105,9 @@ void kv_state_init(struct kv_state *s, struct budget *budget, uint64_t seed);
 /* Frees the entries and returns their bytes to the budget. */
 void kv_state_close(struct kv_state *s);
 
-/* Only the owner calls these two functions. A successful write assigns the next version to the
- * entry and returns 0. If the budget is exhausted, the write changes nothing and returns ERR_FULL.
+/* These two functions write to this node's own state. A successful write assigns the next version
+ * to the entry and returns 0. If the budget is exhausted, the write changes nothing and returns
+ * ERR_FULL.
  *
  * kv_state_set accepts the status KV_SET or KV_DELETE_AFTER_TTL. If the entry already has this
  * value and status, it does nothing, and does not renew a TTL. kv_state_delete does nothing if
@@ -114,9 +117,9 @@ int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value, enum 
 int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms);
 
 /* Replaces each entry that was given a TTL at least `grace_ms` ago with a tombstone, and returns
- * true if any entry was replaced. Only the owner calls this. A copy measures a TTL from the time at
- * which it learned of the entry, so without the tombstone each new copy would prolong the entry's
- * life. */
+ * true if there was any. Call this only on this node's own state. The tombstone is needed because
+ * each replica starts the TTL when it receives the entry, so a stream of joining nodes could keep
+ * the entry alive forever. */
 bool kv_state_expire(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms);
 
 /* Returns the entry with this key, or NULL if it is absent or deleted. */
@@ -140,13 +143,13 @@ size_t kv_state_count_newer(const struct kv_state *s, uint64_t floor);
  * twice between two calls is returned once. */
 const struct kv_entry *kv_state_next_change(struct kv_state *s);
 
-/* Returns the next dropped entry that has not been reported yet, as a tombstone, or NULL. While the
- * copy catches up after a reset, this returns NULL, because most of the dropped entries will be
- * received again. */
+/* Returns a tombstone for the next entry that garbage collection or a reset has removed, or NULL if
+ * all have been reported. Between kv_state_reset and kv_state_end_reset it returns NULL, because
+ * most of the removed entries are about to be received again. */
 const struct kv_entry *kv_state_next_dropped(struct kv_state *s);
 
-/* Iterates over the dropped entries that have not been reported yet, also during a reset. Pass NULL
- * to get the first entry. Returns NULL at the end. */
+/* Iterates over the removed entries that kv_state_next_dropped has yet to report, without consuming
+ * them. Pass NULL to get the first entry. Returns NULL at the end. */
 const struct kv_entry *kv_state_peek_dropped(
         const struct kv_state *s, const struct kv_entry *previous);
 
@@ -156,8 +159,8 @@ bool kv_state_is_reported(const struct kv_state *s, const struct kv_entry *entry
 /* True unless the entry is a tombstone. */
 bool kv_entry_is_visible(const struct kv_entry *entry);
 
-/* How a copy treats a node delta (docs/internals/wire.md, "Applying"). The first matching rule
- * applies:
+/* Whether a copy applies or rejects a delta from a peer (docs/internals/wire.md, "Applying"). The
+ * first matching rule applies:
  *
  * 1. If the delta starts above the copy's max_version, reject it, because the entries in between
  *    are missing.
@@ -178,13 +181,13 @@ enum kv_decision kv_state_decide(const struct kv_state *s, const struct kv_delta
 /* Drops all entries, sets max_version to 0, and adopts the given last_gc_version. */
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version);
 
-/* Marks the end of catching up after a reset. kv_state_next_dropped then reports the entries that
- * the reset dropped and that have not been received again. */
+/* Call this when the copy has been refilled after a reset. kv_state_next_dropped then reports the
+ * entries that the reset removed and that were not received again. */
 void kv_state_end_reset(struct kv_state *s);
 
-/* Stores one entry of a delta. `known` is the copy's max_version before the delta was applied. The
- * entry is skipped if its version is at most `known`, if it has already been garbage-collected, or
- * if the copy has a newer version of it. Each stored entry raises max_version, so a delta that
+/* Stores one entry of a delta. `known` is the copy's max_version before the delta's first entry.
+ * The entry is skipped if its version is at most `known`, if it has already been garbage-collected,
+ * or if the copy has a newer version of it. Each stored entry raises max_version, so a delta that
  * stops with ERR_FULL leaves an older but consistent state. */
 int kv_state_receive(
         struct kv_state *s, uint64_t known, const struct kv_update *update, uint64_t now_ms);

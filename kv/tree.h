@@ -11,8 +11,8 @@
 struct kv_tree_node {
     struct kv_tree_node *left;
     struct kv_tree_node *right;
-    uint64_t priority; /* A random number that the owner sets before insertion. */
-    /* Points to the owner's memory, which must not change while the node is in the tree. */
+    uint64_t priority; /* A random number that the caller sets before insertion. */
+    /* The key's bytes are borrowed, and must not change while the node is in the tree. */
     struct bytes key;
 };
 
