@@ -97,9 +97,9 @@ enum gossip_drop gossip_blocks_read(
     }
 }
 
-/* The zstd context is placed in memory that this writer owns. If zstd managed the memory itself,
- * the memory would be freed after 128 consecutive small blocks and allocated again for the next
- * large block. That would happen constantly, because small digests alternate with full deltas. */
+/* The zstd context uses memory that this writer allocates once. Left to itself, zstd frees its
+ * workspace after 128 consecutive small blocks and allocates it again for the next large block,
+ * which would happen constantly with gossip's mix of small and large messages. */
 int gossip_blocks_writer_init(struct gossip_blocks_writer *b)
 {
     size_t zstd_bytes = ZSTD_estimateCCtxSize_usingCParams(
@@ -121,7 +121,7 @@ int gossip_blocks_writer_init(struct gossip_blocks_writer *b)
 
 void gossip_blocks_writer_close(struct gossip_blocks_writer *b)
 {
-    free(b->zstd_memory); /* The context lives in this memory. */
+    free(b->zstd_memory); /* This frees the zstd context too. */
     free(b->pending);
     *b = (struct gossip_blocks_writer){.zstd = NULL};
 }

@@ -10,9 +10,9 @@
  * docs/internals/wire.md, "Gossip: blocks".
  *
  * When reading, a block may decompress to at most 65,535 bytes, and a stream to at most
- * `plain_max_bytes`. The writer never exceeds its budget, because it accepts an item only if the
- * stream would fit even if the pending bytes did not compress at all. Unlike chitchat, it counts
- * the header of every block that a long item needs.
+ * `plain_max_bytes`. The writer never exceeds its size limit, because it accepts an item only if
+ * the stream would fit even if the remaining bytes did not compress. Unlike chitchat, it allows for
+ * an item that spans several blocks and so needs several block headers.
  *
  * All memory is allocated at init. */
 #pragma once
@@ -47,8 +47,7 @@ struct gossip_blocks_reader {
     size_t plain_max_bytes;
 };
 
-/* Allocates the buffer and a zstd context of about 160 KiB. Returns 0, or ERR_FULL if memory runs
- * out. */
+/* Allocates the buffer and a zstd context of about 160 KiB. Returns 0 or ERR_FULL. */
 int gossip_blocks_reader_init(struct gossip_blocks_reader *b, size_t plain_max_bytes);
 
 void gossip_blocks_reader_close(struct gossip_blocks_reader *b);
@@ -68,14 +67,13 @@ struct gossip_blocks_writer {
     uint8_t *pending; /* Uncompressed bytes that have not been written to a block yet. */
     size_t pending_size;
     size_t threshold_bytes;
-    /* Use faster compression. This halves the time and makes a digest 6% larger, but triples the
-     * size of a delta with many entries. Set it after gossip_blocks_begin. */
+    /* Selects a faster compression level, which halves the time. It suits digests, which grow by
+     * only 6%, but not deltas, which can triple in size. Set it after gossip_blocks_begin. */
     bool is_fast;
-    struct writer out; /* Receives the finished blocks. Its capacity is the stream's budget. */
+    struct writer out; /* The finished blocks. Its capacity is the size limit of the stream. */
 };
 
-/* Allocates an 80 KiB buffer and a zstd context of about 280 KiB. Returns 0, or ERR_FULL if memory
- * runs out. */
+/* Allocates an 80 KiB buffer and a zstd context of about 280 KiB. Returns 0 or ERR_FULL. */
 int gossip_blocks_writer_init(struct gossip_blocks_writer *b);
 
 void gossip_blocks_writer_close(struct gossip_blocks_writer *b);

@@ -32,8 +32,8 @@ enum gossip_drop {
     GOSSIP_DROP_OP_TWICE, /* One member has two Node operations. */
     GOSSIP_DROP_OP_VERSION, /* An entry's version is not higher than the previous version. */
     GOSSIP_DROP_OP_STATUS, /* An entry has an unknown status. */
-    GOSSIP_DROP_OP_LOWERED, /* SetMaxVersion is below the version of an entry. */
-    GOSSIP_DROP_PART, /* A fragment is inconsistent in itself or with other fragments. */
+    GOSSIP_DROP_OP_LOWERED, /* SetMaxVersion is lower than a preceding entry's version. */
+    GOSSIP_DROP_PART, /* A fragment is invalid, or the reassembled message has the wrong hash. */
     GOSSIP_DROP_COUNT, /* The number of reasons. */
 };
 
@@ -43,8 +43,10 @@ enum gossip_refusal {
     GOSSIP_REFUSED_BAD_CLUSTER, /* A peer replied that it belongs to another cluster. */
     GOSSIP_REFUSED_STRAY, /* A reply was meant for the node that had this address before. */
     GOSSIP_REFUSED_MEMBERS_FULL, /* A member was not added because the table is full. */
-    GOSSIP_REFUSED_REMOTE_FULL, /* The rest of a node delta did not fit into `remote_max_bytes`. */
-    GOSSIP_REFUSED_ABOUT_SELF, /* A node delta concerned this node's own state. */
+    /* Entries were rejected because they exceeded `remote_max_bytes`. */
+    GOSSIP_REFUSED_REMOTE_FULL,
+    /* A peer sent entries of this node, which only this node may write. */
+    GOSSIP_REFUSED_ABOUT_SELF,
     GOSSIP_REFUSED_GHOST, /* A digest listed a removed member without a newer heartbeat. */
     /* A reply was discarded before the caller fetched it, or the queue of Syns was full. */
     GOSSIP_REFUSED_UNSENT,
@@ -54,7 +56,8 @@ enum gossip_refusal {
 struct gossip_counters {
     uint64_t rounds;
     uint64_t latest_round_ms; /* The longest time by which a round has been late. */
-    uint64_t exchanges; /* The SynAcks received since this node took its current identity. */
+    /* The number of SynAcks received since this node's identity last changed. */
+    uint64_t exchanges;
     uint64_t sent_packets;
     uint64_t sent_bytes;
     uint64_t received_packets;
@@ -62,7 +65,7 @@ struct gossip_counters {
     uint64_t sent_syns[GOSSIP_VERSIONS];
     uint64_t received_syns[GOSSIP_VERSIONS]; /* Includes Syns from other clusters. */
     uint64_t truncated; /* Received deltas that were truncated at GOSSIP_PLAIN_MAX_BYTES. */
-    uint64_t resets; /* How often the copy of a member's state was cleared to be sent again. */
+    uint64_t resets; /* How often a member's entries were cleared in order to receive them again. */
     uint64_t deaths; /* How often a live member was declared dead. */
     uint64_t malformed[GOSSIP_DROP_COUNT]; /* The number of malformed datagrams, by reason. */
     uint64_t refused[GOSSIP_REFUSED_COUNT];

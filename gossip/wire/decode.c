@@ -13,8 +13,8 @@ static_assert((size_t)GOSSIP_BLOCKS_MAX_BYTES == GOSSIP_DATAGRAM_BYTES,
 static_assert((size_t)GOSSIP_DATAGRAM_BYTES / GOSSIP_DIGEST_ENTRY_MIN_BYTES <= GOSSIP_DIGEST_MAX,
         "every V0 digest fits into the array");
 
-/* Each array has room for one more item than the maximum, because an item is stored before the
- * decoder can detect that it is truncated. */
+/* Three of the arrays have a spare element, because the decoder writes an item into its array
+ * before it can tell that the item is truncated. */
 int gossip_decoder_init(struct gossip_decoder *d)
 {
     *d = (struct gossip_decoder){
@@ -76,8 +76,8 @@ static bool is_ascending(const struct gossip_digest_entry *digest, size_t count)
     return true;
 }
 
-/* Orders digest entries by identity. Entries with the same identity keep their order in the
- * message, so that make_ascending can keep the last of them. */
+/* Orders digest entries by identity. Duplicates are ordered by their position in the message, which
+ * their name pointers reflect, so that make_ascending can keep the last duplicate. */
 static int compare_entries(const void *a, const void *b)
 {
     const struct gossip_id *x = &((const struct gossip_digest_entry *)a)->id;
@@ -109,7 +109,6 @@ static size_t make_ascending(struct gossip_digest_entry *digest, size_t count)
     return kept + 1;
 }
 
-/* Decodes a V0 digest, and returns the number of its entries. */
 static size_t decode_digest_v0(struct gossip_decoder *d, struct reader *r)
 {
     size_t count = reader_u16le(r);
@@ -271,8 +270,8 @@ static void decode_ops(struct gossip_decoder *d, struct bytes plain, struct goss
     }
 }
 
-/* Detects two node deltas for the same member by comparing hashes. A peer that constructs a
- * collision only gets its own message dropped. */
+/* True if two node deltas describe the same member. Only the hashes of the identities are compared,
+ * which is safe because a collision merely causes this message to be dropped. */
 static bool has_duplicate(struct gossip_decoder *d, size_t node_count)
 {
     for (size_t i = 0; i < node_count; i++) {
@@ -301,7 +300,8 @@ static void decode_delta(struct gossip_decoder *d, struct reader *r, struct goss
     }
     last = current_node(d, m);
     if (m->is_truncated && last != NULL && last->max_version == 0) {
-        m->node_count--; /* Drop a Node operation whose entries were truncated. */
+        /* Discard the last Node operation, because all its entries were cut off. */
+        m->node_count--;
     }
 }
 
@@ -364,7 +364,7 @@ int gossip_decode(struct gossip_decoder *d, struct bytes datagram, struct gossip
         *m = (struct gossip_message){.digest = NULL};
         return ERR_INVALID;
     }
-    /* Bytes after the last field that are not a trailer are ignored. */
+    /* Any remaining bytes are ignored unless they form a Weft trailer. */
     m->has_trailer = !m->is_truncated && gossip_trailer_decode(&r, &m->trailer);
     return 0;
 }

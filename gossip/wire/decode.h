@@ -9,9 +9,9 @@
  * - A V1 digest that decompresses to more than GOSSIP_PLAIN_MAX_BYTES is malformed.
  * - A delta that decompresses to more than GOSSIP_PLAIN_MAX_BYTES is truncated after the last
  *   complete operation, as if the sender had stopped there. It is not malformed, because correct
- *   peers limit only the compressed size. If a Node operation is left at the end, it is removed
- *   too, because as a reset it would clear a copy without refilling it. An error before the point
- *   of truncation still drops the whole message.
+ *   peers limit only the compressed size. A trailing Node operation without entries is discarded,
+ *   because it could reset a member's state without refilling it. An error before the point of
+ *   truncation makes the message malformed as usual.
  *
  * The decoder allocates about 11 MiB when it is initialized. The kernel provides each page only
  * when it is first used, so a typical cluster needs less than 1 MiB. */
@@ -25,8 +25,7 @@ enum {
     GOSSIP_NODE_OP_MIN_BYTES = 1 + GOSSIP_ID_MIN_BYTES + 16,
     GOSSIP_KEY_VALUE_OP_MIN_BYTES = 14,
 
-    /* The largest numbers of items that fit into GOSSIP_PLAIN_MAX_BYTES. The arrays below have room
-     * for one more item, because a truncated item is written before it is detected. */
+    /* The largest numbers of items that fit into GOSSIP_PLAIN_MAX_BYTES. */
     GOSSIP_DIGEST_MAX = GOSSIP_PLAIN_MAX_BYTES / GOSSIP_DIGEST_ENTRY_MIN_BYTES,
     GOSSIP_NODES_MAX = GOSSIP_PLAIN_MAX_BYTES / GOSSIP_NODE_OP_MIN_BYTES,
     GOSSIP_ENTRIES_MAX = GOSSIP_PLAIN_MAX_BYTES / GOSSIP_KEY_VALUE_OP_MIN_BYTES,
@@ -35,10 +34,10 @@ enum {
 struct gossip_decoder {
     struct gossip_blocks_reader digest_blocks;
     struct gossip_blocks_reader delta_blocks;
-    struct gossip_digest_entry *digest; /* Has room for GOSSIP_DIGEST_MAX entries. */
-    struct gossip_node_delta *nodes; /* Has room for GOSSIP_NODES_MAX node deltas. */
+    struct gossip_digest_entry *digest;
+    struct gossip_node_delta *nodes;
     uint64_t *node_hashes; /* The identity hash of each node delta, used to detect duplicates. */
-    struct gossip_entry *entries; /* Has room for GOSSIP_ENTRIES_MAX entries. */
+    struct gossip_entry *entries;
     enum gossip_drop why; /* The first error in the current datagram. */
 };
 

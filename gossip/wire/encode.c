@@ -34,7 +34,8 @@ static void close_blocks(struct gossip_encoder *e)
 
 /* --- digest --- */
 
-/* Begins the digest, and reserves room after it for the cluster's name or for an empty delta. */
+/* Begins the digest, and reserves room for what must follow it: the cluster's name in a Syn, or at
+ * least an empty delta in a SynAck. */
 static void begin_digest(struct gossip_encoder *e)
 {
     e->state = GOSSIP_ENCODER_DIGEST;
@@ -139,9 +140,9 @@ bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id, ui
     return e->is_node_held ? !item.failed : gossip_blocks_append(&e->blocks, &item);
 }
 
-/* Begins an operation of the current node delta. If the Node operation was held back (see
- * gossip/wire/encode.h), it is written together with this operation, so that the message gets
- * either both or neither. */
+/* Begins an operation of the current node delta. If the delta's Node operation has not been written
+ * yet (`is_node_held`), it becomes part of the same item, so that either both operations fit into
+ * the message or neither does. */
 static struct writer begin_op(struct gossip_encoder *e, enum gossip_op op)
 {
     struct writer item = gossip_blocks_item(&e->blocks);

@@ -15,10 +15,10 @@
  * exceed its limit, which is at most GOSSIP_DATAGRAM_BYTES (docs/internals/wire.md,
  * "Gossip: budgets").
  *
- * A Node operation that starts at version 0 and has a last_gc may reset the receiver's copy. It is
- * therefore held back until an entry or a SetMaxVersion of the same node also fits into the
- * message. If the Node operation were sent alone, the receiver would clear its copy and receive
- * nothing to refill it with. */
+ * A Node operation that starts at version 0 and has a nonzero last_gc may make the receiver clear
+ * its copy of that node's state. The encoder therefore writes such an operation only together with
+ * the node's first entry or SetMaxVersion, so that the receiver never clears a copy without
+ * starting to refill it. */
 #pragma once
 
 #include "gossip/wire/blocks.h"
@@ -40,8 +40,7 @@ enum gossip_encoder_state {
 };
 
 struct gossip_encoder {
-    /* The size limit for the following messages. Initially GOSSIP_DATAGRAM_BYTES; the caller may
-     * lower it. */
+    /* The size limit of each message. The caller may lower it from GOSSIP_DATAGRAM_BYTES. */
     size_t limit_bytes;
     struct gossip_blocks_writer blocks; /* Writes a V1 digest, and is then reused for the delta. */
     enum gossip_encoder_state state;
@@ -52,15 +51,16 @@ struct gossip_encoder {
     size_t entry_count; /* The number of entries in the digest. */
     size_t plain_bytes; /* The uncompressed size of the digest. */
     struct gossip_node_delta node; /* The node delta that is being written. */
-    bool is_node_held; /* The Node operation of `node` has not been written yet. */
+    bool is_node_held; /* The Node operation of `node` will be written with the next operation. */
 };
 
 /* Allocates one block writer. Returns 0, or ERR_FULL if memory runs out. */
 int gossip_encoder_init(struct gossip_encoder *e);
 void gossip_encoder_close(struct gossip_encoder *e);
 
-/* Begins a message, discarding any unfinished one. `cluster` is used only in a Syn, and has at most
- * GOSSIP_CLUSTER_MAX_BYTES. `cluster` and `datagram` are borrowed until gossip_encode_finish. */
+/* Begins a message, and discards any unfinished message. `cluster` is used only in a Syn, and has
+ * at most GOSSIP_CLUSTER_MAX_BYTES. `cluster` and `datagram` are borrowed until
+ * gossip_encode_finish. */
 void gossip_encode_begin(struct gossip_encoder *e, enum gossip_version version,
         enum gossip_type type, struct bytes cluster,
         uint8_t datagram[static GOSSIP_DATAGRAM_BYTES]);
@@ -72,8 +72,7 @@ bool gossip_encode_digest_entry(struct gossip_encoder *e, const struct gossip_di
 /* Returns the uncompressed size of this member's digest entry. */
 size_t gossip_digest_entry_bytes(const struct gossip_id *id);
 
-/* Returns how many bytes of digest entries fit without compression. The digest must still be
- * empty. */
+/* Returns how many bytes of uncompressed entries fit into the digest, which must be empty. */
 size_t gossip_encode_digest_room(const struct gossip_encoder *e);
 
 /* Finishes the digest of a SynAck, if any, and begins the delta. Returns the delta's budget, which
@@ -82,15 +81,14 @@ size_t gossip_encode_digest_room(const struct gossip_encoder *e);
 size_t gossip_encode_delta(struct gossip_encoder *e);
 
 /* Each of these functions adds one operation to the delta, or returns false and changes nothing.
- * `id` is borrowed until the node's first entry, the next node or the end of the message. Entries
+ * `id` must stay valid until the next operation has been added or the message is finished. Entries
  * must have ascending versions. Use SetMaxVersion only for a node without entries. */
 bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id, uint64_t last_gc,
         uint64_t from_excluded);
 bool gossip_encode_entry(struct gossip_encoder *e, const struct gossip_entry *entry);
 bool gossip_encode_max_version(struct gossip_encoder *e, uint64_t max_version);
 
-/* True if the Node operation and `entry`, which may be NULL, would not fit even if the delta were
- * empty. */
+/* True if the Node operation plus `entry` (which may be NULL) exceeds even an empty delta. */
 bool gossip_encode_is_too_large(const struct gossip_encoder *e, const struct gossip_id *id,
         const struct gossip_entry *entry);
 

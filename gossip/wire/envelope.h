@@ -23,18 +23,18 @@ struct gossip_envelope {
     uint64_t to_token; /* 0 if the sender does not know the receiver's token yet. */
     uint64_t from_token;
     uint64_t counter;
-    struct bytes message; /* may be empty */
+    struct bytes message; /* The gossip message, which may be empty. */
     uint64_t key; /* The fingerprint of the key. gossip_envelope_open sets it. */
 };
 
-/* Why a datagram was dropped. The last four reasons are detected by gossip/sealing.h. */
+/* Why a datagram was dropped. gossip/sealing.c detects the reasons from TOKEN to TOO_LARGE. */
 enum gossip_envelope_drop {
     GOSSIP_ENVELOPE_PLAIN, /* The datagram is not encrypted. */
     GOSSIP_ENVELOPE_SHORT, /* The datagram is truncated. */
     GOSSIP_ENVELOPE_UNKNOWN_KEY,
     GOSSIP_ENVELOPE_OTHER_CLUSTER,
     GOSSIP_ENVELOPE_FORGED, /* Authentication failed: the datagram is forged or corrupt. */
-    GOSSIP_ENVELOPE_TOKEN, /* The receiver's token is outdated, or missing as on first contact. */
+    GOSSIP_ENVELOPE_TOKEN, /* The datagram does not carry this node's current token. */
     GOSSIP_ENVELOPE_REPLAYED,
     GOSSIP_ENVELOPE_REFLECTED, /* This node sent the datagram itself. */
     GOSSIP_ENVELOPE_TOO_LARGE, /* An outgoing message is too large to encrypt. */
@@ -50,8 +50,8 @@ struct bytes gossip_envelope_seal(const struct keyring *ring, const struct keyri
 /* Returns the fingerprint of the key that encrypted a datagram, or 0 if it is not encrypted. */
 uint64_t gossip_envelope_key(struct bytes datagram);
 
-/* Decrypts a datagram into `plain`, a buffer of GOSSIP_DATAGRAM_BYTES into which
- * `envelope->message` then points. Sets `*key` to the datagram's key, or to NULL if the ring does
- * not contain that key. */
+/* Decrypts a datagram into `plain`, a buffer of GOSSIP_DATAGRAM_BYTES, and points
+ * `envelope->message` into that buffer. Sets `*key` to the key that encrypted the datagram, or to
+ * NULL if `ring` does not contain that key. */
 enum gossip_envelope_drop gossip_envelope_open(const struct keyring *ring, struct bytes datagram,
         uint8_t *plain, struct gossip_envelope *envelope, const struct keyring_key **key);

@@ -63,7 +63,6 @@ struct bytes gossip_envelope_seal(const struct keyring *ring, const struct keyri
     return bytes_of(datagram, w.size + TAG_BYTES);
 }
 
-/* Reads the unencrypted header of a datagram. */
 static enum gossip_envelope_drop read_header(const struct keyring *ring, struct reader *r,
         struct gossip_envelope *envelope, const struct keyring_key **key)
 {

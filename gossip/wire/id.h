@@ -9,7 +9,8 @@
  * members".
  *
  * Weft names its nodes `node-<id>`, where the id is a decimal number from 1 to 2^64-1 without a
- * sign or leading zeros. A member with any other name takes part in gossip, but in nothing else. */
+ * sign or leading zeros. A member with any other name takes part only in gossip, and has no node
+ * id. */
 #pragma once
 
 #include "base/addr.h"
@@ -40,20 +41,18 @@ bool gossip_id_equal(const struct gossip_id *a, const struct gossip_id *b);
 /* True if `a` is a lower generation of the same node as `b`. */
 bool gossip_id_precedes(const struct gossip_id *a, const struct gossip_id *b);
 
-/* Hashes the name, the generation and the address. The hash does not resist deliberate
- * collisions. */
+/* Hashes the name, generation and address. The hash does not resist deliberate collisions. */
 uint64_t gossip_id_hash(const struct gossip_id *id);
 
-/* Returns the encoded size of the identity. */
 size_t gossip_id_bytes(const struct gossip_id *id);
 
 /* Encodes an identity, whose address must be IPv4 or IPv6. The writer fails if the name is longer
  * than 65,535 bytes. */
 void gossip_id_encode(struct writer *w, const struct gossip_id *id);
 
-/* Decodes an identity, whose name points into the reader's input. Sets `r->failed` if the input is
- * truncated. For complete input, returns GOSSIP_DROP_TEXT, GOSSIP_DROP_FAMILY or, on success,
- * GOSSIP_DROP_NONE. */
+/* Decodes an identity, whose name points into the reader's input. Returns GOSSIP_DROP_TEXT for an
+ * invalid name, GOSSIP_DROP_FAMILY for an invalid address, and otherwise GOSSIP_DROP_NONE.
+ * Truncated input is reported through `r->failed` instead. */
 enum gossip_drop gossip_id_decode(struct reader *r, struct gossip_id *id);
 
 /* Writes `node-<id>` as a NUL-terminated string, and returns `name`. The id must be at least 1. */

@@ -15,10 +15,10 @@
  * and bytes.
  *
  * Weft nodes append a trailer after the last field, where chitchat and older Weft nodes ignore it.
- * The trailer shows that the sender supports *spans* (gossip/send.h), and says which range of the
- * sorted members the digest covers. The range starts after the digest's first entry and includes
- * its last entry. The first entry only marks the boundary, unless the span starts at the first
- * member. See docs/internals/wire.md, "Gossip: spans". */
+ * The trailer shows that the sender supports *spans* (gossip/send.h), which are digests that cover
+ * only a range of the sorted members. A span ends with the digest's last entry. It starts after the
+ * digest's first entry, which repeats the end of the previous span, unless `reaches_start` is set.
+ * See docs/internals/wire.md, "Gossip: spans". */
 #pragma once
 
 #include "gossip/wire/id.h"
@@ -31,13 +31,13 @@ enum {
     GOSSIP_MAGIC = 0xB053,
     /* The limit on the uncompressed size of one digest or delta. */
     GOSSIP_PLAIN_MAX_BYTES = 1048576,
-    GOSSIP_DELTA_MIN_BUDGET_BYTES = 100, /* A delta with a smaller budget is left empty. */
+    /* A delta is left empty if less space than this remains. */
+    GOSSIP_DELTA_MIN_BUDGET_BYTES = 100,
 };
 
-/* The protocol version. A reply uses the same version as the message that it answers. */
+/* The protocol version. A reply uses the version of the request. */
 enum gossip_version {
-    /* The digest is a count followed by the entries. Every release of chitchat reads this
-     * version. */
+    /* The digest is a count followed by the entries. All releases of chitchat read this. */
     GOSSIP_V0 = 0,
     /* The digest is a compressed block stream. chitchat reads this version since 0.12. */
     GOSSIP_V1 = 1,
@@ -74,38 +74,38 @@ struct gossip_digest_entry {
 /* One KV entry in a delta. The value of a tombstone is usually empty. */
 struct gossip_entry {
     struct bytes key; /* Any UTF-8 text, which may be empty. */
-    struct bytes value; /* UTF-8 */
-    uint64_t version; /* at least 1 */
+    struct bytes value; /* Any UTF-8 text. */
+    uint64_t version; /* At least 1. */
     enum kv_status status;
-    struct bytes key_prefix; /* A prefix to write before the key. Empty in a decoded entry. */
+    struct bytes key_prefix; /* The encoder writes this before the key. Empty in a decoded entry. */
 };
 
-/* A node delta: all entries of one member with versions above `from_excluded`, up to `max_version`.
- * If `from_excluded` is 0 and `last_gc` is beyond the receiver's copy, the delta is a reset, and
- * the receiver clears its copy before applying it. */
+/* A node delta: the entries of one member with versions above `from_excluded`, up to `max_version`.
+ * A delta from version 0 can be a *reset*, which makes the receiver clear its copy of the member's
+ * state first (see kv_state_decide). */
 struct gossip_node_delta {
     struct gossip_id id;
     uint64_t last_gc;
     uint64_t from_excluded;
     uint64_t max_version; /* 0 if the delta has neither an entry nor a SetMaxVersion. */
-    size_t first_entry; /* An index into the `entries` of the message. */
-    size_t entry_count; /* may be 0 */
+    size_t first_entry; /* The index of this delta's first entry in the message's `entries`. */
+    size_t entry_count;
 };
 
 /* The fields that Weft appends to a chitchat message. */
 struct gossip_trailer {
     uint64_t cluster_hash; /* The XXH3-64 hash of the cluster's name. */
-    bool reaches_start; /* The span includes all members before the first entry. */
-    bool reaches_end; /* The span includes all members after the last entry. */
+    bool reaches_start; /* The digest's range extends to the start of the member table. */
+    bool reaches_end; /* The digest's range extends to the end of the member table. */
     uint32_t start_index; /* The index of the span's first member in the sender's table. */
     uint32_t request_start_index; /* In a reply, the `start_index` of the request. */
     bool request_reaches_end; /* In a reply, the `reaches_end` of the request. */
     bool has_more; /* The reply reached its size limit before everything was sent. */
     bool is_misaddressed; /* This Syn was sent to an address that no member advertises. */
-    /* In a SynAck, the sender confirms that it is in sync with the receiver
-     * (gossip/early_rounds.h). */
+    /* In a SynAck, confirms that the two nodes have exchanged all entries and that the responder
+     * considers the initiator live (gossip/early_rounds.h). */
     bool is_in_sync;
-    /* If this is not empty, the reply must list the members that have this name. */
+    /* A node name, or empty. The reply's digest must list the members that have this name. */
     struct bytes wanted;
 };
 
@@ -119,26 +119,26 @@ enum {
 enum gossip_digest_form {
     GOSSIP_DIGEST_FULL,
     GOSSIP_DIGEST_COMPACT,
-    GOSSIP_DIGEST_MISMATCHED, /* The digest was compact, and could not be expanded. */
+    GOSSIP_DIGEST_MISMATCHED, /* The digest was compact, and did not match this node's members. */
 };
 
 struct gossip_message {
     enum gossip_version version;
     enum gossip_type type;
     struct bytes cluster; /* The name of the cluster. Only in a Syn. */
-    /* Only in a Syn or SynAck. Sorted by identity, with one entry per member. */
+    /* The digest of a Syn or SynAck, sorted by identity, with one entry per member. */
     const struct gossip_digest_entry *digest;
     size_t digest_count;
     enum gossip_digest_form digest_form;
-    /* Only in a SynAck or Ack. In the order sent, with one node delta per member. */
+    /* The delta of a SynAck or Ack, with one element per member, in the order sent. */
     const struct gossip_node_delta *nodes;
     size_t node_count;
-    /* The entries of all node deltas, which refer to them by `first_entry`. */
+    /* The KV entries of all node deltas. Each node delta refers to a range of this array. */
     const struct gossip_entry *entries;
     size_t entry_count;
     /* The delta was truncated at GOSSIP_PLAIN_MAX_BYTES. The next exchange fetches the rest. */
     bool is_truncated;
-    bool has_trailer; /* True if the sender supports spans. */
+    bool has_trailer; /* The message ends with a trailer, so its sender is a Weft node. */
     struct gossip_trailer trailer;
 };
 

@@ -78,8 +78,8 @@ bool gossip_is_part(struct bytes datagram)
            reader_u8(&r) == TYPE_PART && !r.failed;
 }
 
-/* Returns the slot in which this message is being reassembled. A new message takes an unused slot,
- * or else the least recently used one. */
+/* Returns the slot in which this message is being reassembled. A new message gets a free slot, or
+ * evicts the least recently used message. */
 static struct gossip_reassembly *find_or_claim_slot(
         struct gossip_reassembler *j, uint64_t hash, size_t count)
 {

@@ -1,10 +1,9 @@
 /* Fragmentation and reassembly of messages that are larger than a *small datagram*, which holds at
  * most GOSSIP_SMALL_BYTES.
  *
- * A message that carries a large value does not fit into a small datagram. It
- * is sent in parts, each in a datagram of its own. Parts are identified by the
- * hash of the whole message, so when some are lost and the same message is sent
- * again, by any peer, its parts fill the gaps.
+ * A message that carries a large value does not fit into a small datagram. It is sent in parts,
+ * each in a datagram of its own. Parts are identified by the hash of the whole message. If some
+ * parts are lost, a retransmission of the same message by any peer can therefore supply them.
  *
  * A part starts with chitchat's header, with the message type 4, which only Weft reads. It
  * continues with the XXH3-64 hash of the message (u64 LE), the part's index (u8), the number of
@@ -29,7 +28,7 @@ enum {
 
 /* A message that is being sent in parts. */
 struct gossip_split {
-    struct bytes message; /* Borrowed from the caller. Empty once all parts have been sent. */
+    struct bytes message; /* The whole message, which is borrowed from the caller. */
     uint64_t hash;
     size_t next; /* The index of the next part to send. */
     uint8_t datagram[GOSSIP_SMALL_BYTES];
@@ -56,12 +55,13 @@ struct gossip_reassembly {
 
 struct gossip_reassembler {
     struct gossip_reassembly slots[GOSSIP_REASSEMBLIES_MAX];
-    uint64_t parts_added; /* Counts all parts, and serves as the clock for `last_used`. */
+    /* The number of parts received so far, which is the clock for `last_used`. */
+    uint64_t parts_added;
 };
 
 void gossip_reassembler_close(struct gossip_reassembler *j);
 
-/* True if the datagram is a part. */
+/* True if the datagram is a fragment of a larger message. */
 bool gossip_is_part(struct bytes datagram);
 
 /* Adds a part. If that completes a message, returns true and sets `*message`, which is valid until
