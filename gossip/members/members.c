@@ -11,8 +11,8 @@
 #include "base/sort.h"
 
 enum {
-    /* How long a dead member that was never seen alive is still advertised, in multiples of
-     * `max_interval_ms`. */
+    /* A member that was never seen alive is omitted from digests once it has been dead for this
+     * many times `max_interval_ms`. */
     UNSEEN_INTERVALS = 3,
     PREFETCH_AHEAD = 4, /* How many members ahead to prefetch. */
 };
@@ -28,10 +28,9 @@ bool gossip_member_is_scheduled_for_removal(
     return m->is_dead && t->now_ms - m->dead_since_ms > t->dead_grace_ms / 2;
 }
 
-/* True for a member that this node has never seen alive, and that has been dead for a while. Each
- * node considers such a member dead from the time it first sees the member in a digest. If the
- * member were advertised for the usual period, every joining node would start that period anew, and
- * the member would never be forgotten. */
+/* True if this node has never seen the member alive, and has considered it dead for some time.
+ * Digests omit such a member early. Otherwise each joining node would learn of the dead member and
+ * advertise it for another half grace period, so the cluster might never forget it. */
 static bool is_unseen_and_dead(const struct gossip_members *t, const struct gossip_member *m)
 {
     return m->is_dead && !m->was_declared_dead &&
@@ -94,7 +93,7 @@ static void free_removed(struct gossip_members *t)
     }
 }
 
-/* Frees the removed members that still have pending events, which only the queue refers to. */
+/* Frees the members that have been removed from the table but are still in the event queue. */
 static void destroy_queued(struct gossip_members *t)
 {
     while (t->first_event != NULL) {
@@ -150,7 +149,6 @@ struct gossip_member *gossip_members_find(
     return member_at(t, id, gossip_members_index(t, id));
 }
 
-/* Prefetches a member that will be needed soon into the CPU cache. */
 static void prefetch(const struct gossip_members *t, size_t index)
 {
     const struct gossip_member *m;

@@ -36,17 +36,18 @@
  * are reported in the order listed here. */
 enum gossip_event {
     GOSSIP_ADDED, /* `member` has been added to the table, but is not live yet. */
-    /* The heartbeat of `member` has started or stopped rising, so gossip_members_newest may now
-     * return another generation for its name. */
+    /* The heartbeat of `member` has started or stopped rising. This can change which generation of
+     * the node gossip_members_newest returns. */
     GOSSIP_BEATING,
     GOSSIP_LIVE,
     GOSSIP_DEAD,
     /* `entry` of `member` has a new version. This node's own writes are reported too. */
     GOSSIP_KEY,
-    /* `entry` of `member` is gone without a tombstone: it has expired in this copy, or was not
-     * received again after the copy was reset (kv/state.h). */
+    /* `entry` of `member` was removed without a tombstone. Either its TTL has ended, or the
+     * member's state was reset and sent again without it (kv/state.h). */
     GOSSIP_KEY_DROPPED,
-    /* A peer has reported a version or heartbeat for this node that this node never produced. */
+    /* Another node seems to use this node's identity: a peer has reported a version or heartbeat
+     * for this node that this node never produced. */
     GOSSIP_IDENTITY_CLONED,
     /* `member` is suspected of having been killed, and does not reply (gossip/suspects.h). The
      * caller should try to connect to it, and call gossip_port_closed if the connection is
@@ -56,9 +57,8 @@ enum gossip_event {
 
     GOSSIP_PAUSED, /* This node, which is `member`, was paused for `pause_ms`. */
     GOSSIP_SEND, /* Send `datagram` to the address `to`. */
-    /* The peer at `to` does not reply to V1, so V0 is used for the next GOSSIP_FALLBACK_MS. The
-     * event is reported at most once in that period. In this event and the next two, `member` is
-     * this node. */
+    /* The peer at `to` does not reply to protocol V1, so this node uses V0 for the next
+     * GOSSIP_FALLBACK_MS. The event is reported at most once in that period. */
     GOSSIP_UNANSWERED,
     GOSSIP_FOREIGN, /* The seed `to` belongs to another cluster. */
     GOSSIP_TOO_LARGE, /* `to` is live, but does not reply to large datagrams. */
@@ -67,7 +67,8 @@ enum gossip_event {
 struct gossip_member;
 struct gossip_members;
 
-/* An event, or a datagram to send. The pointers are valid until the next call on the core. */
+/* An event, or a datagram to send. The pointers are valid until the next call into gossip. In
+ * events that concern an address, `member` is this node. */
 struct gossip_action {
     enum gossip_event kind;
     struct addr to;
@@ -79,14 +80,15 @@ struct gossip_action {
     uint64_t pause_ms;
 };
 
-/* The fields that a digest needs come first, so that they share cache lines. An exchange reads
- * these fields for every member, so its speed is limited by cache misses. */
+/* One generation of a node. The fields that go into a digest come first and share cache lines,
+ * because each exchange reads them for every member. */
 struct gossip_member {
     struct gossip_id id; /* The name is stored in the same allocation as the member. */
     uint64_t heartbeat; /* The member's latest heartbeat counter, or 0 if none is known. */
-    uint64_t latest_version; /* The highest max_version that a digest has stated for the member. */
+    uint64_t latest_version; /* The member's highest KV version that any digest has reported. */
     bool is_self;
-    bool is_hidden; /* Set for this node while it is in passive mode, until gossip_announce. */
+    /* Set on this node's own member during passive mode, so that digests omit it. */
+    bool is_hidden;
     bool is_beating; /* The heartbeat has risen recently (gossip/members/failure_detector.h). */
     /* The failure detector's verdict. These two flags are not opposites; they encode three states:
      *
@@ -98,7 +100,8 @@ struct gossip_member {
      * Use gossip_member_is_live to treat this node as live too. */
     bool is_live;
     bool is_dead;
-    bool was_declared_dead; /* This process has declared the member dead after it had been live. */
+    /* This node has seen the member change from live to dead, or has removed it before. */
+    bool was_declared_dead;
     bool is_selected; /* The member belongs in the digest that is being written. */
     bool is_queued; /* The member is in the event queue. */
     struct gossip_phi phi;
@@ -118,22 +121,23 @@ bool gossip_member_is_scheduled_for_removal(
         const struct gossip_members *t, const struct gossip_member *m);
 
 /* True if this node's digests and deltas include the member. They omit this node while it is in
- * passive mode, and any member that is scheduled for removal. They also omit a member that this
- * node has never seen alive, once it has been dead for three times `max_interval_ms`. */
+ * passive mode, members that are scheduled for removal, and members that were never seen alive and
+ * have been dead for three times `max_interval_ms`. */
 bool gossip_member_is_advertised(const struct gossip_members *t, const struct gossip_member *m);
 
 /* True if nothing but the member's identity is known: it has no entries, and its heartbeat has
  * never risen. Such a member may not exist at all, because any datagram can list an identity. */
 bool gossip_member_is_unconfirmed(const struct gossip_member *m);
 
-/* Stores the time since the member's heartbeat last rose. Returns false if it never has. */
+/* Sets `*silence_ms` to the time since the member's heartbeat last rose. Returns false if the
+ * heartbeat has never risen. */
 bool gossip_member_silence_ms(const struct gossip_member *m, uint64_t now_ms, uint64_t *silence_ms);
 
 /* Extracts the node id from a member named `node-<id>`. Returns false for any other name. */
 bool gossip_member_node_id(const struct gossip_member *m, uint64_t *node_id);
 
 struct gossip_members {
-    uint64_t now_ms; /* The time passed to the latest call on the core. */
+    uint64_t now_ms; /* The current time, as last passed in by the caller. */
     uint64_t dead_grace_ms;
     struct gossip_counters *counters;
     struct gossip_member **list; /* Sorted by identity. */
@@ -144,8 +148,8 @@ struct gossip_members {
     struct gossip_member **newest;
     const struct gossip_phi_options *phi_options;
     struct prng prng; /* Generates the seed of each member's kv_state. */
-    /* When the failure detector must next run. No later than the earliest deadline of a live
-     * member. */
+    /* When the failure detector must next run, which is no later than the first moment at which a
+     * live member's phi can exceed the threshold. */
     uint64_t next_check_ms;
     /* After a pause of this node, the failure detector is suspended until this time. */
     uint64_t suspended_until_ms;
@@ -153,12 +157,11 @@ struct gossip_members {
     struct gossip_member *last_event;
     /* The member whose removal was reported last. The next gossip_members_next_event frees it. */
     struct gossip_member *removed;
-    /* The table position at which the latest compact digest began. gossip/digest.c caches it to
-     * avoid counting from the start of the table. */
+    /* A cache for gossip/digest.c: the table position at which the latest compact digest began. */
     struct gossip_cursor {
         size_t index;
-        size_t listed; /* The number of members before `index` that a digest lists. */
-        /* The cursor is valid only at this time and for a table of this size. */
+        size_t listed; /* How many of the members before `index` appear in digests. */
+        /* The cursor is valid only while the table's `now_ms` and `count` have these values. */
         uint64_t now_ms;
         size_t count;
     } cursor;
@@ -175,9 +178,9 @@ void gossip_members_close(struct gossip_members *t);
 struct gossip_member *gossip_members_find(
         const struct gossip_members *t, const struct gossip_id *id);
 
-/* Like gossip_members_find, but faster for a series of identities in ascending order. All members
- * before `*index` must be less than `id`. Advances `*index` to the first member that is not less
- * than `id`, in time logarithmic in the distance moved. */
+/* Like gossip_members_find, but faster when identities are looked up in ascending order. The search
+ * starts at `*index`, so all members before that index must sort before `id`. On return, `*index`
+ * is the position at which `id` is, or would be inserted. */
 struct gossip_member *gossip_members_find_next(
         const struct gossip_members *t, const struct gossip_id *id, size_t *index);
 
@@ -188,11 +191,10 @@ size_t gossip_members_index(const struct gossip_members *t, const struct gossip_
 size_t gossip_members_index_after(const struct gossip_members *t, const struct gossip_id *id);
 
 /* Returns the generation that represents the node with this name, or NULL if the name is unknown.
- * That is the newest generation with `is_beating` set. A high generation number alone proves
- * nothing, because a datagram can claim any number. If no generation is beating, the newest
- * confirmed generation is preferred (see gossip_member_is_unconfirmed). Generations scheduled for
- * removal rank below other confirmed ones, because their higher generation number may come from a
- * clock that was set too far ahead.
+ * The highest generation is not always the right choice, because it may come from a bogus datagram
+ * or a wrong clock. The result is the highest generation in the first of these groups that is not
+ * empty: generations whose heartbeat is rising, silent generations, generations scheduled for
+ * removal, and unconfirmed generations (gossip_member_is_unconfirmed).
  *
  * The latest result is cached until gossip_members_clear_cache. */
 const struct gossip_member *gossip_members_newest(
@@ -201,7 +203,8 @@ const struct gossip_member *gossip_members_newest(
 /* True if a higher generation of the same node is live. */
 bool gossip_member_is_superseded(const struct gossip_members *t, const struct gossip_member *m);
 
-/* Call this whenever time has passed, and before changing any member. */
+/* Clears the cache of gossip_members_newest. Call this whenever time has passed, and before
+ * changing any member. */
 void gossip_members_clear_cache(struct gossip_members *t);
 
 bool gossip_members_is_full(const struct gossip_members *t);
@@ -219,13 +222,11 @@ void gossip_members_remove(struct gossip_members *t, struct gossip_member *membe
 void gossip_members_rename(struct gossip_members *t, struct gossip_member *member,
         uint64_t generation, const struct addr *addr);
 
-/* Queues an event. GOSSIP_LIVE replaces a pending GOSSIP_DEAD of the same member, and vice
- * versa. */
+/* Queues an event. GOSSIP_LIVE and GOSSIP_DEAD replace each other while they are pending. */
 void gossip_members_add_event(
         struct gossip_members *t, struct gossip_member *member, enum gossip_event event);
 
 /* Fetches the next event. Returns false if the queue is empty. */
 bool gossip_members_next_event(struct gossip_members *t, struct gossip_action *action);
 
-/* Asserts the invariants of the table, such as its order. */
 void gossip_members_check(const struct gossip_members *t);

@@ -4,7 +4,7 @@
 
 #include "base/macros.h"
 
-/* The prior has the same weight in the mean as this many measured intervals. */
+/* In the mean, the assumed interval `prior_ms` counts as this many measured intervals. */
 static const double PRIOR_WEIGHT = 5.0;
 
 static void push_interval(struct gossip_phi *phi, uint32_t interval_ms)

@@ -32,7 +32,6 @@ struct gossip_phi {
     uint32_t *intervals_ms; /* A ring buffer with room for `options->window` intervals. */
     size_t interval_count;
     size_t next_interval; /* The index at which the next interval is stored. */
-    /* The sum of the intervals in the ring. */
     uint64_t sum_ms;
     uint64_t last_heartbeat_ms;
     bool has_heartbeat;
@@ -41,8 +40,8 @@ struct gossip_phi {
 /* Records that the member's heartbeat has risen. */
 void gossip_phi_heartbeat(struct gossip_phi *phi, uint64_t now_ms);
 
-/* Forgets the intervals of a member that was declared dead, so that it takes two new heartbeats to
- * revive it. The time of the last heartbeat is kept. */
+/* Forgets the measured intervals, but not the time of the last heartbeat. Called when the member is
+ * declared dead, so that it needs new heartbeats to count as alive again. */
 void gossip_phi_clear_intervals(struct gossip_phi *phi);
 
 /* Reduces the time since the member's last heartbeat by `pause_ms`, a period in which this node was
@@ -54,13 +53,13 @@ bool gossip_phi_is_defined(const struct gossip_phi *phi);
 
 double gossip_phi_mean_ms(const struct gossip_phi *phi);
 
-/* Returns phi at `now_ms`. Phi must be defined. */
+/* Returns phi at `now_ms`. gossip_phi_is_defined must be true. */
 double gossip_phi_at(const struct gossip_phi *phi, uint64_t now_ms);
 
 /* True if phi is defined and does not exceed the threshold. */
 bool gossip_phi_is_alive(const struct gossip_phi *phi, uint64_t now_ms);
 
-/* Returns the first millisecond at which the member stops being alive unless another heartbeat
- * arrives. There must have been at least one heartbeat. After only one, the prior is used as the
- * mean. */
+/* Returns the time at which phi will exceed the threshold unless another heartbeat arrives. At
+ * least one heartbeat must have arrived. If no interval has been measured yet, `prior_ms` serves as
+ * the mean. */
 uint64_t gossip_phi_deadline_ms(const struct gossip_phi *phi);

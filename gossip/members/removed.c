@@ -25,7 +25,7 @@ struct gossip_removed_entry *gossip_removed_find(
 {
     uint64_t id_hash = r->count == 0 ? 0 : gossip_id_hash(id);
 
-    /* The node is the first field of its entry. */
+    /* The cast is valid because the tree node is the first field of the entry. */
     return (struct gossip_removed_entry *)(void *)kv_tree_find(
             r->by_hash, bytes_of(&id_hash, sizeof(id_hash)));
 }

@@ -34,8 +34,7 @@ struct gossip_removed {
     struct prng prng; /* Generates the treap's priorities. */
 };
 
-/* Allocates room for `capacity` entries, which must be at least 1. Returns 0, or ERR_FULL if memory
- * runs out. */
+/* Allocates room for `capacity` entries, which must be at least 1. Returns 0 or ERR_FULL. */
 int gossip_removed_init(struct gossip_removed *r, size_t capacity, uint64_t seed);
 void gossip_removed_close(struct gossip_removed *r);
 
@@ -50,7 +49,7 @@ struct gossip_removed_entry *gossip_removed_find(
 /* Forgets an entry because its member has been added again. `entry` may be NULL. */
 void gossip_removed_drop(struct gossip_removed *r, struct gossip_removed_entry *entry);
 
-/* Returns the entry of a recent removal, where an `age` of 0 is the latest. The entry may be
- * unused. */
+/* Returns the entry of a recent removal: `age` 0 is the latest removal, 1 the one before it, and so
+ * on. The entry may be empty, or belong to a member that has since been added again. */
 const struct gossip_removed_entry *gossip_removed_latest(
         const struct gossip_removed *r, size_t age);
