@@ -90,16 +90,16 @@ static bool needs_reset(const struct gossip_digest_entry *entry, const struct kv
     return entry->last_gc < state->last_gc_version && entry->max_version < state->last_gc_version;
 }
 
-/* True if the peer is catching up after a reset, and this node's copy is too old to help. A copy
- * that has not reached the peer's last_gc may still hold entries that have since been deleted. */
+/* True if this node has not yet seen all the tombstones that the peer has garbage-collected. This
+ * node's copy may then contain deleted entries, and must not be sent to the peer. */
 static bool may_hold_deleted(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
     return entry->last_gc > state->last_gc_version && entry->last_gc > state->max_version;
 }
 
-/* Returns the last_gc_version to state in the delta. If the peer is catching up after a reset and
- * has a higher last_gc_version, the peer's value is used. That value is valid for this node's copy
- * too, because the copy is complete up to that version. */
+/* Returns the last_gc_version to send in the delta. A peer that is catching up after a reset would
+ * reject partial deltas with a value below its own, so its value is used if that is higher. This is
+ * safe because the caller has checked that this node's copy has reached that version. */
 static uint64_t last_gc_for(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
     bool is_catching_up = entry->max_version < entry->last_gc;
@@ -149,8 +149,8 @@ static bool is_new_to_peer(
            member->state.last_gc_version != entry->last_gc;
 }
 
-/* Compares only the members that the digest lists. This is enough for a SynAck with a Weft trailer,
- * because its sender omits the members on which the two nodes agree (gossip/send.h). */
+/* Compares only the members that the digest lists. This suffices for a SynAck from a Weft node,
+ * which omits the members on which the two nodes already agree (gossip/send.h). */
 static void compare_listed(struct gossip_ranking *r, const struct gossip_members *members,
         const struct gossip_message *m, struct prng *prng)
 {
@@ -166,8 +166,7 @@ static void compare_listed(struct gossip_ranking *r, const struct gossip_members
     }
 }
 
-/* Compares every member in the range. One pass is enough, because the table and the digest have the
- * same order. */
+/* Compares every member in the range, in a single merge of the sorted table and digest. */
 static void compare_all(struct gossip_ranking *r, const struct gossip_members *members,
         const struct gossip_message *m, struct prng *prng)
 {
@@ -237,7 +236,7 @@ struct bytes gossip_delta_original_key(struct bytes key)
 }
 
 enum outcome {
-    OUTCOME_SENT, /* All entries that the peer can read were written. */
+    OUTCOME_SENT, /* All entries were written, except any that are withheld from this peer. */
     OUTCOME_FULL, /* The next entry does not fit into the remaining space. */
     OUTCOME_TOO_LARGE, /* The next entry would not fit even into an empty delta. */
 };
@@ -248,8 +247,8 @@ static enum outcome outcome_of_refusal(const struct gossip_encoder *e, const str
     return gossip_encode_is_too_large(e, id, entry) ? OUTCOME_TOO_LARGE : OUTCOME_FULL;
 }
 
-/* Writes up to `count_max` of a candidate's entries, and raises its floor to the version of the
- * last entry written. */
+/* Writes up to `count_max` of a candidate's entries, and advances `candidate->floor` to the version
+ * of the last entry written. */
 static enum outcome write_candidate(const struct gossip_ranking *r, struct gossip_encoder *e,
         struct gossip_candidate *candidate, size_t count_max)
 {
@@ -284,9 +283,9 @@ static enum outcome write_candidate(const struct gossip_ranking *r, struct gossi
     return OUTCOME_SENT;
 }
 
-/* Writes candidates in order of priority. With `keeps_unsent`, stops at the first entry that does
- * not fit. Without it, an entry that is too large even for an empty delta is skipped together with
- * its member's later entries, and writing continues with the next member. */
+/* Writes candidates in order of priority, until the delta is full. If an entry is too large even
+ * for an empty delta, `keeps_unsent` decides what happens: if it is set, writing stops so that the
+ * caller can send the entry separately; if not, the rest of that member is skipped. */
 bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
 {
     enum outcome outcome = OUTCOME_SENT;

@@ -9,9 +9,9 @@
  * - A SynAck uses chitchat's order. Members that the peer does not know come first, starting with
  *   the smallest max_version. The other members follow, starting with the most new entries.
  * - An Ack starts with the members that have the fewest new entries, and sends unknown members
- *   after them. The two orders differ to prevent starvation: a peer that has no memory for some
- *   entries, or no room for all members in its digest, seems to lack the same entries in every
- *   exchange. With a single order, those entries would fill every datagram.
+ *   after them. The two orders differ to prevent starvation. A peer that cannot store some entries,
+ *   or cannot list all members in its digest, appears to lack the same entries in every exchange.
+ *   With a single order, those entries could fill every datagram.
  * - Members that this node considers dead and that the peer does not know come last, because they
  *   will probably be removed soon.
  * - Candidates of equal rank are sent in random order.
@@ -22,11 +22,11 @@
  * later entries of the same member.
  *
  * Resets. A peer whose max_version is below its last_gc_version has been reset and is catching up.
- * This node sends entries to such a peer only if this node's max_version or last_gc_version has
- * reached the peer's last_gc_version. An older copy could bring deleted entries back, and chitchat
- * would apply them. The delta states the higher of the two nodes' last_gc_versions. If it stated a
- * value below the peer's, the peer would reject any delta that also ends below the peer's value
- * (kv_state_decide), and could not catch up over several datagrams.
+ * This node sends it entries only if this node's max_version or last_gc_version has reached the
+ * peer's last_gc_version, because an older copy could bring deleted entries back. The delta carries
+ * the higher of the two nodes' last_gc_versions. With a lower value, the peer would reject each
+ * datagram that ends below its own last_gc_version (rule 2 of kv_state_decide), and so could not
+ * catch up in several steps.
  *
  * Spans. A message with a trailer (gossip/wire/message.h) covers only a range of the members, and
  * only that range is compared. Candidates that do not fit into one datagram are kept for the next
@@ -44,7 +44,7 @@
 struct gossip_candidate {
     const struct gossip_member *member;
     uint64_t floor; /* The peer already has all entries up to this version. */
-    uint64_t last_gc; /* The last_gc_version to state in the delta. */
+    uint64_t last_gc; /* The last_gc_version to send in the delta. */
     uint64_t class; /* The primary sort key. A smaller class is sent first. */
     uint64_t rank; /* The secondary sort key. A smaller rank is sent first. */
     uint64_t tie; /* A random number that breaks ties. */
@@ -54,8 +54,8 @@ struct gossip_candidate {
 enum gossip_reader {
     GOSSIP_READER_WEFT,
     GOSSIP_READER_CHITCHAT,
-    /* The implementation is unknown, so each member's entries are sent only as far as the first
-     * non-ASCII key, which is withheld. */
+    /* The peer may be either implementation. A member's first non-ASCII key and all its later
+     * entries are withheld. */
     GOSSIP_READER_UNKNOWN,
 };
 
@@ -78,27 +78,27 @@ struct gossip_ranking {
 int gossip_ranking_init(struct gossip_ranking *r, size_t capacity);
 void gossip_ranking_close(struct gossip_ranking *r);
 
-/* Clears the ranking for a message of this type. */
+/* Clears the ranking, and selects the sort order for a message of this type. */
 void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type);
 
-/* Adds a member as a candidate if it has entries above `floor`. If `floor` is 0, `is_last` ranks it
- * after all other candidates. */
+/* Adds a member as a candidate if it has entries above version `floor`. `is_last` gives the
+ * candidate the lowest priority, but has an effect only if `floor` is 0. */
 void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *member,
         uint64_t floor, uint64_t last_gc, bool is_last, struct prng *prng);
 
 /* Returns the next candidate to send, or NULL. To remove it, decrement `count`. */
 struct gossip_candidate *gossip_ranking_first(struct gossip_ranking *r);
 
-/* Compares the message's digest with the advertised members that it covers, and ranks the
- * candidates. Sets `is_selected` on each member that differs from the digest. */
+/* Compares the digest of `m` with this node's member table, and ranks the members for which the
+ * peer lacks entries. Sets `is_selected` on each member that differs from the digest. */
 void gossip_ranking_compare(struct gossip_ranking *r, enum gossip_type type,
         const struct gossip_members *members, const struct gossip_message *m, struct prng *prng);
 
 /* Writes as many candidates as fit into the delta. Returns true if it wrote anything. */
 bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e);
 
-/* Writes only the next entry of the next candidate. This is used for an entry that does not fit
- * into GOSSIP_SMALL_BYTES. If the entry does not fit into this delta either, its candidate is
+/* Writes a single entry of the first candidate. This is used for an entry that is larger than
+ * GOSSIP_SMALL_BYTES. If the entry is too large even for a full-size datagram, the candidate is
  * dropped. */
 void gossip_delta_write_one(struct gossip_ranking *r, struct gossip_encoder *e);
 

@@ -35,11 +35,10 @@ static size_t next_listed(const struct gossip_members *t, size_t index)
     return index;
 }
 
-/* Moves the cursor to table position `index`, or to the position after the first `listed` members
- * that appear in digests, whichever comes first. The cursor is cached, because counting from the
- * start for each span would take quadratic time. The cursor can be stale if the table changes
- * within one millisecond but keeps its size. That only causes a hash mismatch, after which a full
- * digest is sent. */
+/* Converts between a table index and the number of preceding members that appear in digests. Moves
+ * the cursor until it reaches either `index` or `listed`; pass SIZE_MAX for the unknown value. The
+ * cursor is cached, because counting from the start for each digest would take quadratic time. A
+ * stale cursor is harmless: it causes a hash mismatch, after which a full digest is sent. */
 static struct gossip_cursor seek(struct gossip_members *t, size_t index, size_t listed)
 {
     struct gossip_cursor c = t->cursor;
@@ -98,8 +97,8 @@ void gossip_digest_expand(struct gossip_members *t, const struct gossip_compact 
     if (c->count == 0 || hash != c->hash) {
         return;
     }
-    /* If the span ends the sender's list but this node lists more members after it, the lists
-     * differ. The hash covers only the span, so it cannot detect this. */
+    /* The sender has no members after this span, but this node does, so the two tables differ. The
+     * hash cannot reveal this, because it covers only the span. */
     if (m->type == GOSSIP_SYN && m->trailer.reaches_end && index < t->count) {
         return;
     }

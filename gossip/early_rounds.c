@@ -35,7 +35,7 @@ static size_t find_peer(
     return i;
 }
 
-/* Returns the record of the address, which is empty if the address is not a peer. */
+/* Returns a copy of the peer's state, or a blank state if the address is not in the list. */
 static struct gossip_early_peer peer_at(const struct gossip_early *e, const struct addr *addr)
 {
     size_t i = find_peer(e->peers, e->count, addr);
@@ -73,8 +73,9 @@ static bool is_in_audience(const struct gossip *g, const struct gossip_member *m
     return (is_current || has_own_name) && !gossip_member_is_unconfirmed(m);
 }
 
-/* Appends the address to a new list of peers, with what is known about it. An address that does not
- * fit is left to regular rounds. */
+/* Adds an address to the new list `peers`, and carries over its state from the current list. Skips
+ * duplicates, this node, and peers that run chitchat or an older Weft release. If the list is full,
+ * the address is left to regular rounds. */
 static void list_peer(const struct gossip *g, const struct addr *addr,
         struct gossip_early_peer peers[static GOSSIP_EARLY_PEERS_MAX], size_t *count)
 {
@@ -85,7 +86,7 @@ static void list_peer(const struct gossip *g, const struct addr *addr,
     }
 }
 
-/* Returns true if the series asks only some of the live members. */
+/* Returns true if the cluster is so large that early rounds contact only a random sample. */
 static bool is_sampled(const struct gossip *g)
 {
     switch (g->early.audience) {
@@ -143,8 +144,8 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
     if (g->options.is_plain) {
         return;
     }
-    /* Do not narrow the audience while a series is in progress, because some of its peers may not
-     * have received the previous change yet. */
+    /* If the previous series of early rounds is still running with a wider audience, contact all
+     * live members, because some of them may not have received the previous change yet. */
     if (audience == GOSSIP_AUDIENCE_FEW && e->audience != audience &&
             e->next_round_ms != DEADLINE_NEVER) {
         audience = GOSSIP_AUDIENCE_LIVE;
@@ -159,9 +160,8 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
     }
 }
 
-/* Returns true if the peer needs another early Syn. In passive mode (gossip/gossip.h), this node
- * keeps contacting every peer, because any of them may know of another node with this node's
- * name. */
+/* Returns true if the peer needs another early Syn. While this node is in passive mode
+ * (gossip/gossip.h), every peer does, because any peer may report a duplicate of this node's id. */
 static bool is_pending(const struct gossip *g, const struct gossip_early_peer *peer)
 {
     const struct gossip_member *m = gossip_versions_member(&g->versions, &peer->addr);
@@ -174,9 +174,9 @@ static bool is_pending(const struct gossip *g, const struct gossip_early_peer *p
     return g->self->is_hidden || (!is_done && peer->answers < GOSSIP_EARLY_TRIES);
 }
 
-/* Returns true if the peer may be sent a Syn in this round. A seed that has not answered and is not
- * a known member gets a Syn only in rounds 0, 1, 2, 4, 8 and so on, because it may be overloaded by
- * a large cluster that is starting. */
+/* Returns true if the peer may be sent a Syn in this round. Syns to an unknown seed that has not
+ * answered back off exponentially (rounds 0, 1, 2, 4, 8, ...), because the seed may be overloaded
+ * by a large cluster that is starting. */
 static bool is_due(const struct gossip *g, const struct gossip_early_peer *peer)
 {
     unsigned round = g->early.round;
@@ -233,7 +233,7 @@ static bool run_round(struct gossip *g)
     return any;
 }
 
-/* Returns how long the node waits for the answers that are still missing from the latest round. */
+/* Returns the minimum delay after the latest early round, which grows with each unanswered Syn. */
 static uint64_t patience_ms(const struct gossip *g)
 {
     size_t awaited = 0;
@@ -300,8 +300,8 @@ void gossip_early_reply_received(
     }
 }
 
-/* Returns the sender's own entry in the digest of a Syn, or NULL. If several entries have the
- * sender's address, the one with the highest generation is chosen. */
+/* Returns the digest entry that describes the sender of a Syn, or NULL. This is the entry with the
+ * sender's address and the highest generation. */
 static const struct gossip_digest_entry *find_sender(
         const struct gossip_message *m, const struct addr *from)
 {
@@ -318,9 +318,9 @@ static const struct gossip_digest_entry *find_sender(
     return found;
 }
 
-/* Confirms only a Syn that covers all members and has an empty `wanted` field. The second condition
- * excludes a sender in passive mode (gossip/gossip.h). Such a sender omits itself from its digest,
- * so find_sender could mistake an earlier generation for the sender. */
+/* The Syn must cover all members. It must also have an empty `wanted` field, which rules out a
+ * sender in passive mode (gossip/gossip.h). A passive sender omits itself from its digest, so
+ * find_sender could return one of its earlier generations instead. */
 bool gossip_early_may_confirm(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {

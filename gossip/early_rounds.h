@@ -1,6 +1,6 @@
 /* Early rounds: exchanges that carry urgent changes without waiting for the next regular round.
  *
- * When this node starts, or writes an entry that other nodes are waiting for, its owner calls
+ * When this node starts, or writes an entry that other nodes are waiting for, the caller invokes
  * gossip_early_start. The node then sends a Syn to a set of peers (enum gossip_audience) at once,
  * and repeats it at short, growing intervals to the peers that have not confirmed:
  *
@@ -15,18 +15,20 @@
  * nodes that have just met consider each other live after three exchanges. A peer confirms by
  * setting `is_in_sync` in its SynAck. This means that the peer considers this node live, that the
  * peer has all of this node's entries, and that this node lacks none of the entries that the peer
- * has. Earlier releases never confirm, and are asked until they have answered GOSSIP_EARLY_TRIES
- * times. Only a joining node needs a confirmation. Any other node is content with an answer that
- * shows that the peer has the urgent entries, and asks each peer at most GOSSIP_EARLY_TRIES times.
- * chitchat gets no early Syns once it is recognized, because its failure detector would come to
- * expect heartbeats at that high rate.
+ * has.
+ *
+ * Only a joining node waits for that confirmation. Because earlier releases never confirm, the node
+ * also stops once a peer has answered GOSSIP_EARLY_TRIES times. A node that has already joined
+ * stops when the reply shows that the peer has the urgent entries, or after GOSSIP_EARLY_TRIES
+ * rounds. Peers that are known to run chitchat get no early Syns, because their failure detector
+ * would adapt to the high rate of heartbeats.
  *
  * Nothing depends on early rounds. Whatever they fail to deliver, regular rounds deliver later.
  *
  * Pacing. When many nodes start together, their own Syns slow them down, and repeating those Syns
- * would make that worse. Each unanswered Syn therefore delays the next round. In addition, every
- * peer that is asked at the same time sends the same missing entries, so a joining node asks only
- * GOSSIP_EARLY_FEW peers in a round that follows the discovery of a member.
+ * would make that worse. Each unanswered Syn therefore delays the next round. In addition, a
+ * joining node that has just discovered new members contacts only GOSSIP_EARLY_FEW peers in the
+ * next round, because every peer would send it the same missing entries.
  *
  * Bounds. Peers relay the changes only in regular rounds. A *series*, which is the sequence of
  * rounds begun by one call of gossip_early_start, contacts at most GOSSIP_EARLY_PEERS_MAX peers. A
@@ -47,34 +49,35 @@ enum {
      * doubles after each round until it reaches the interval divided by LAST_STEPS. */
     GOSSIP_EARLY_FIRST_STEPS = 128,
     GOSSIP_EARLY_LAST_STEPS = 16,
-    /* The size of the token bucket, and the tokens that each regular round adds. */
+    /* A token bucket limits early Syns. These are its capacity and its refill per regular round. */
     GOSSIP_EARLY_BURST_SYNS = 1024,
     GOSSIP_EARLY_REFILL_SYNS = 16,
 };
 
-/* The addresses to which a series sends its Syns. */
+/* The peers to which early rounds send their Syns. */
 enum gossip_audience {
-    /* The `leader` passed to gossip_early_start and random live members, GOSSIP_EARLY_FEW in all.
-     * This is meant for changes that many nodes can make at once. */
+    /* Up to GOSSIP_EARLY_FEW peers: the `leader` passed to gossip_early_start, and random live
+     * members. Use this for changes that many nodes may make at the same time. */
     GOSSIP_AUDIENCE_FEW,
-    /* All live members, or only a few if there are more than GOSSIP_EARLY_PEERS_MAX. */
+    /* All live members. If there are more than GOSSIP_EARLY_PEERS_MAX, this acts like FEW. */
     GOSSIP_AUDIENCE_LIVE,
     /* The seeds, and every member that has KV entries or whose heartbeat has risen. This is meant
      * for a node that is joining, and so cannot tell yet which members are live. */
     GOSSIP_AUDIENCE_ALL,
 };
 
-/* What early rounds have found out about one address. */
+/* The progress of early rounds with one peer. */
 struct gossip_early_peer {
     struct addr addr;
     bool has_answered;
     bool is_awaited; /* No answer has arrived since the latest early Syn. */
     bool is_behind; /* A reply to the latest early Syn showed that the peer lacks urgent entries. */
-    unsigned answers; /* How many rounds of the current series the peer has answered. */
-    uint64_t asked_version; /* This node's max_version when it last sent an early Syn there. */
-    uint64_t confirmed_version; /* The `asked_version` at the latest confirmation, or 0. */
-    uint64_t heartbeats; /* The sum of the heartbeats of the members at this address. */
-    uint64_t silent_ms; /* See gossip_early_silence_ms. */
+    unsigned answers; /* The number of early Syns that the peer has answered in this series. */
+    uint64_t asked_version; /* This node's max_version when it last sent the peer an early Syn. */
+    /* The value of `asked_version` when the peer last confirmed that it is in sync, or 0. */
+    uint64_t confirmed_version;
+    uint64_t heartbeats; /* The sum of all heartbeats at this address, to detect when any rises. */
+    uint64_t silent_ms; /* How long `heartbeats` has not risen (see gossip_early_silence_ms). */
 };
 
 struct gossip_early {
@@ -82,12 +85,12 @@ struct gossip_early {
     size_t count;
     enum gossip_audience audience;
     struct addr leader;
-    size_t members_count; /* The size of the member table in the latest round. */
+    size_t members_count; /* The size of the member table at the latest early round. */
     uint64_t urgent_version; /* The version of this node's state that peers have to confirm. */
-    unsigned round; /* The number of rounds that the current series has run. */
+    unsigned round; /* The number of early rounds run since gossip_early_start. */
     uint64_t last_round_ms;
     uint64_t pause_ms; /* The scheduled delay between the latest round and the next. */
-    uint64_t next_round_ms; /* DEADLINE_NEVER if no series is running. */
+    uint64_t next_round_ms; /* DEADLINE_NEVER if no early round is scheduled. */
     bool has_answer; /* Some peer has answered since the latest early round. */
     size_t tokens;
 };
@@ -105,28 +108,28 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
 /* Runs the next early round if it is due. */
 void gossip_early_tick(struct gossip *g);
 
-/* Refills the token bucket. Call this once per regular round. */
+/* Refills the token bucket that limits early Syns. Call this once per regular round. */
 void gossip_early_refill(struct gossip_early *e);
 
 /* Forgets all replies received so far. Call this when this node's identity changes. */
 void gossip_early_forget_peers(struct gossip_early *e);
 
-/* Records a SynAck. */
+/* Records that a peer has replied with a SynAck, and whether it has the urgent entries. */
 void gossip_early_reply_received(
         struct gossip *g, const struct gossip_message *m, const struct addr *from);
 
-/* True if the reply to this Syn may set `is_in_sync`. The caller must also check that the reply's
- * delta is empty. Call this after applying the Syn's digest. */
+/* True if the reply to this Syn may confirm that the two nodes are in sync, provided that the
+ * reply's delta is empty. Call this after applying the Syn's digest. */
 bool gossip_early_may_confirm(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from);
 
-/* True if the address has answered since early rounds began to ask it. */
+/* True if the peer at this address has sent a SynAck since early rounds began to contact it. */
 bool gossip_early_has_answered(const struct gossip *g, const struct addr *addr);
 
 /* True if the node at this address has confirmed at least once that it is in sync. */
 bool gossip_early_has_confirmed(const struct gossip *g, const struct addr *addr);
 
-/* Returns for how long early rounds have probed this address without learning of a new heartbeat of
- * any member there. The time from one round to the next is counted only if some peer replied during
- * it, so a pause of this node or a failure of its network is not mistaken for silence. */
+/* Returns how long early rounds have contacted this address without seeing the heartbeat of any
+ * member there rise. Rounds in which no peer at all replied are not counted, so that a pause or
+ * network failure of this node is not mistaken for the peer's silence. */
 uint64_t gossip_early_silence_ms(const struct gossip *g, const struct addr *addr);

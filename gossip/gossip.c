@@ -123,9 +123,9 @@ uint64_t gossip_deadline_ms(const struct gossip *g)
     return deadline_earlier(due_ms, g->suspects.next_step_ms);
 }
 
-/* Reports the pause only if other nodes may have declared this node dead. The silence that they
- * observe is longer than the pause: it begins one interval before the delayed round was due, and
- * lasts until this node's next heartbeat has reached them. */
+/* GOSSIP_PAUSED is reported only if other nodes may have declared this node dead. They observe a
+ * longer silence than the pause itself: the last heartbeat was sent up to one interval before the
+ * pause, and the next needs GOSSIP_SPREAD_INTERVALS to reach them. */
 void gossip_paused(struct gossip *g, uint64_t pause_ms)
 {
     const struct gossip_phi_options *phi = &g->options.phi;
@@ -168,8 +168,8 @@ static void send_syn(struct gossip *g, const struct addr *to)
     (void)gossip_send_syn(g, &(struct gossip_pending_syn){.to = *to, .is_compact = true});
 }
 
-/* Sorts each known address into the live or the dead set, according to the member that currently
- * uses it (gossip/versions.h). If that member has been removed, the address counts as dead. */
+/* Collects the addresses that this round may contact, divided into live and dead by the state of
+ * the member that uses each address. An address whose member has been removed counts as dead. */
 static void gather_candidates(struct gossip *g)
 {
     struct gossip_targets *t = &g->targets;
@@ -236,9 +236,9 @@ static void try_removed_addr(struct gossip *g)
     }
 }
 
-/* Garbage-collects tombstones. A collection forces a reset of every copy that has not reached the
- * collected version, so collections are spaced out. Without the spacing, continuous deletions would
- * keep a new node from ever completing its copy of a large state. */
+/* Garbage-collects tombstones, at most GOSSIP_COLLECTIONS_PER_GRACE times per grace period. Each
+ * collection forces any peer that is still copying the affected state to start again. If
+ * collections were frequent, a new node might never finish copying a large state. */
 static void collect_tombstones(struct gossip *g)
 {
     uint64_t grace_ms = g->options.tombstone_grace_ms;
@@ -260,7 +260,8 @@ static void collect_tombstones(struct gossip *g)
     }
 }
 
-/* Deletes this node's entries whose TTL has ended. chitchat leaves them to garbage collection. */
+/* Replaces this node's expired TTL entries with tombstones. chitchat does not do this, so the step
+ * is skipped with `is_plain`. */
 static void expire_entries(struct gossip *g)
 {
     if (!g->options.is_plain &&
@@ -276,7 +277,7 @@ static void run_round(struct gossip *g)
     if (g->resumed_round_ms > g->members.now_ms) {
         next_ms = g->resumed_round_ms;
     }
-    /* Rounds that were missed are skipped, not made up for. */
+    /* Schedule the next round. If this round is over an interval late, skip the missed rounds. */
     g->next_round_ms =
             next_ms > g->members.now_ms ? next_ms : g->members.now_ms + g->options.interval_ms;
     g->counters.rounds++;
@@ -297,7 +298,7 @@ void gossip_tick(struct gossip *g, uint64_t now_ms)
 {
     gossip_update_clock(g, now_ms);
     if (now_ms >= g->next_round_ms) {
-        /* A pending reply may refer to members that this round removes. */
+        /* Discard any unsent reply, because it may refer to members that this round removes. */
         gossip_send_discard(g);
         run_round(g);
     } else {
@@ -374,7 +375,7 @@ bool gossip_change_identity(struct gossip *g, uint64_t generation, const struct 
     gossip_send_discard(g);
     gossip_members_clear_cache(&g->members);
     gossip_members_rename(&g->members, g->self, generation, addr);
-    /* No peer has a copy of the new identity's state, so none can have missed a tombstone. */
+    /* Peers copy the new identity's state from scratch, so they cannot have missed a tombstone. */
     g->self->state.last_gc_version = 0;
     g->options.self = g->self->id;
     g->counters.exchanges = 0;

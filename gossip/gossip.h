@@ -1,5 +1,4 @@
-/* Gossip core: cluster membership, failure detection and replicated key-value
- * state.
+/* Gossip core: cluster membership, failure detection and replicated key-value state.
  *
  * Each node owns a small set of versioned KV entries, and replicates those of every other node.
  * Once per interval, a node sends a Syn with its digest to a few random members (gossip/targets.h).
@@ -22,33 +21,32 @@
  *
  * Fetch all actions after each call. A reply that has not been fetched by the next datagram or
  * round is discarded and counted, which is safe because the protocol tolerates lost datagrams.
- * Events are never lost, but they are coalesced: each member stores only its latest event of each
- * kind, so an entry that changes twice before it is fetched is reported once.
+ * Events are never lost, but they are coalesced: for example, an entry that changes twice before it
+ * is fetched is reported once.
  *
- * Failure detection. Each round checks all members, and between rounds each live member is checked
- * at its own deadline. A member that is not live is also checked when its own message arrives.
+ * Failure detection. Each round checks all members. Between rounds, a live member is checked when
+ * its silence reaches the threshold, and any other member when a message from it arrives.
  *
  * Urgent changes. gossip_early_start sends this node's changes to the peers that need them,
  * without waiting for the next round (gossip/early_rounds.h).
  *
  * Pauses. If a call arrives more than `late_intervals` after gossip_deadline_ms, this node assumes
  * that it was paused. It subtracts the pause from every member's silence, and checks no member for
- * one more interval. Other nodes may have declared this node dead if the pause, plus the interval
- * before it, plus GOSSIP_SPREAD_INTERVALS, exceeds the detector's threshold. GOSSIP_PAUSED reports
- * such a pause once, before all other actions. Conversely, `was_declared_dead` records whether this
- * node ever declared a member dead, so that it can inform a member that returns from a pause.
+ * one more interval. If the pause was so long that other nodes may have declared this node dead,
+ * GOSSIP_PAUSED is reported before all other actions. The other nodes record such a verdict in
+ * `was_declared_dead`, so that they can inform this node when it returns.
  *
- * Killed processes. The owner calls gossip_port_closed when a member's host refuses a connection.
- * If no node receives a heartbeat from that member either, it is declared dead after about one
- * interval (gossip/suspects.h).
+ * Killed processes. gossip_port_closed reports that a member's host has refused a connection. That
+ * member is declared dead unless some node receives its heartbeat within about one interval
+ * (gossip/suspects.h).
  *
  * Removal. A member is removed once it has been dead for `dead_grace_ms`. Every
  * GOSSIP_REMOVED_RETRY_MS, this node sends a Syn to the address of a recently removed member, so
  * that two sides of a partition that have removed each other can reunite without seeds.
  *
  * Passive mode. Until gossip_announce is called, outgoing Syns do not mention this node. Instead
- * they ask for all members that have its name. A joining node uses this mode to detect a duplicate
- * id before other nodes learn of the joining node.
+ * they ask the peer for all members that have the same name as this node. A joining node uses this
+ * mode to detect a duplicate id before other nodes learn of the joining node.
  *
  * Identity. Only this node writes its own state, so deltas about it are ignored. If a peer knows
  * versions that this node never wrote, another node has exactly the same identity, and
@@ -107,10 +105,10 @@ enum {
     /* How many of the most recently removed members are retried. */
     GOSSIP_REMOVED_RETRY_COUNT = 64,
     GOSSIP_REMOVED_RETRY_MS = 30000, /* The time between two such retries. */
-    /* The maximum number of garbage collections per `tombstone_grace_ms`. */
+    /* Garbage collection of tombstones runs at most this often per `tombstone_grace_ms`. */
     GOSSIP_COLLECTIONS_PER_GRACE = 16,
-    /* When the table is full, a member that shows no heartbeat for this many intervals is
-     * removed. */
+    /* If the member table is full, a member whose heartbeat has never risen is removed after this
+     * many intervals. */
     GOSSIP_UNCONFIRMED_INTERVALS = 8,
     /* The number of intervals that a new heartbeat needs to reach every node. */
     GOSSIP_SPREAD_INTERVALS = 2,
@@ -137,11 +135,13 @@ struct gossip_options {
     size_t value_max_bytes; /* The largest value that this node may write. At most 65,000. */
     size_t node_state_max_bytes;
     size_t remote_max_bytes;
-    /* For this long after startup, replies never set `is_in_sync` (gossip/early_rounds.h). */
+    /* For this long after startup, this node does not confirm to peers that it is in sync with them
+     * (gossip/early_rounds.h). */
     uint64_t confirm_after_ms;
-    bool is_passive; /* Start in passive mode, which lasts until gossip_announce. */
-    /* Behave like chitchat: send each message whole and without a trailer (gossip/send.h), run no
-     * early rounds, declare members live only in rounds, and write no tombstone when a TTL ends. */
+    bool is_passive; /* Start in passive mode: digests omit this node until gossip_announce. */
+    /* Disables Weft's extensions, so that the node behaves like chitchat: it does not divide
+     * messages or append trailers, runs no early rounds, declares members live only in rounds, and
+     * writes no tombstone when a TTL ends. */
     bool is_plain;
     uint64_t seed; /* The seed for all random choices. */
 };
@@ -161,7 +161,7 @@ struct gossip {
     struct gossip_encoder encoder;
     struct gossip_ranking ranking;
     struct gossip_targets targets;
-    /* The index of the member at which the next digest starts if it cannot list all members. */
+    /* If a digest cannot list all members, it starts at this index of the member table. */
     size_t digest_rotation;
     struct gossip_receiving receiving;
     struct gossip_sending sending;
@@ -174,7 +174,7 @@ struct gossip {
     struct addr seeds[GOSSIP_SEEDS_MAX];
     size_t seed_count;
 
-    /* Events that have not been fetched yet. 0 or ADDR_NONE means that there is none. */
+    /* Events that gossip_next has yet to report. 0 or ADDR_NONE means that none is pending. */
     uint64_t pause_ms; /* For GOSSIP_PAUSED. */
     struct addr unanswered; /* For GOSSIP_UNANSWERED. */
     struct addr foreign; /* For GOSSIP_FOREIGN. */
@@ -182,8 +182,7 @@ struct gossip {
 
     uint64_t started_ms; /* When this node started to use its current identity. */
     uint64_t next_round_ms;
-    /* The time at which regular rounds resume after the extra round that gossip_announce
-     * inserts. */
+    /* When the next regular round is due after the extra round of gossip_announce. */
     uint64_t resumed_round_ms;
     uint64_t next_removed_addr_ms;
     uint64_t next_collection_ms;
@@ -214,23 +213,22 @@ void gossip_tick(struct gossip *g, uint64_t now_ms);
  * GOSSIP_PAUSED before it handles any other input. It is cheap enough to call often. */
 void gossip_update_clock(struct gossip *g, uint64_t now_ms);
 
-/* Reports a pause that gossip cannot detect itself, because the monotonic clock stood still. */
+/* Reports a pause that the monotonic clock did not measure, such as a suspend of the machine. */
 void gossip_paused(struct gossip *g, uint64_t pause_ms);
 
 /* Returns the time at which gossip_tick must next be called. */
 uint64_t gossip_deadline_ms(const struct gossip *g);
 
-/* Fetches the next action. Returns false if there is none. */
+/* Fetches the next datagram to send or event to handle. Returns false if there is none. */
 bool gossip_next(struct gossip *g, struct gossip_action *action);
 
-/* Reports that the member's host refused a connection to a port that stays open for as long as the
- * member's process runs. */
+/* Reports evidence that the member's process was killed: its host refused a connection to a port
+ * that the process keeps open for as long as it runs. */
 void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_id *id);
 
-/* Ends passive mode, and schedules an extra round immediately. The schedule of the regular rounds
- * is left unchanged, because nodes that join together announce themselves at the same moment. If
- * they all restarted their schedules then, their rounds would coincide, and a write could travel
- * only one hop per interval. */
+/* Ends passive mode, so that digests include this node, and makes an extra round due immediately.
+ * The regular rounds keep their schedule. If nodes that join together all restarted their
+ * schedules, their rounds would coincide, and a write could travel only one hop per interval. */
 void gossip_announce(struct gossip *g, uint64_t now_ms);
 
 /* Changes this node's generation or address, keeps its KV entries, and makes a round due
@@ -247,5 +245,4 @@ size_t gossip_live_count(const struct gossip *g);
  * (gossip/reachability.h). */
 bool gossip_is_unreachable(const struct gossip *g);
 
-/* Asserts the invariants. */
 void gossip_check(const struct gossip *g);

@@ -41,7 +41,8 @@ static int check_pair(struct bytes key, struct bytes value, size_t max_bytes, st
     return 0;
 }
 
-/* Turns the result of a write into an error message, or into a GOSSIP_KEY event. */
+/* Completes a write: sets the error message if `code` is an error, and otherwise queues
+ * GOSSIP_KEY. */
 static int finish_write(struct gossip *g, int code, struct error *err)
 {
     if (code != 0) {
@@ -54,8 +55,8 @@ static int finish_write(struct gossip *g, int code, struct error *err)
     return 0;
 }
 
-/* If a rejected entry would have fit without the tombstones, replaces the error message with one
- * that says so. `free_bytes` is the space that was available for the entry. */
+/* Improves the error message of a rejected write if the entry would have fit without the space that
+ * tombstones occupy. `free_bytes` is the space that was available for the entry. */
 static void blame_tombstones(const struct gossip *g, struct bytes key, struct bytes value,
         size_t free_bytes, struct error *err)
 {
@@ -74,8 +75,8 @@ static void blame_tombstones(const struct gossip *g, struct bytes key, struct by
     }
 }
 
-/* Writes a user's entry. The space reserved for internal entries is charged to the budget for the
- * duration of the write, so that the user's entries cannot consume it. */
+/* Writes a user's entry. To keep it from using the space that is reserved for internal entries,
+ * that space is taken out of the budget during the write. */
 static int set(struct gossip *g, struct bytes key, struct bytes value, enum kv_status status,
         uint64_t now_ms, struct error *err)
 {
@@ -148,8 +149,8 @@ bool gossip_kv_read(const struct gossip *g, uint64_t node_id, struct bytes key, 
     return entry != NULL;
 }
 
-/* Returns the generation that represents the node at `*index`, or NULL if it is not live. Advances
- * `*index` past all generations of that node. */
+/* Returns the current generation of the node at table position `*index`, or NULL if that generation
+ * is not live. Advances `*index` to the next node. */
 static const struct gossip_member *next_node(const struct gossip *g, size_t *index)
 {
     struct bytes name = g->members.list[*index]->id.node_id;

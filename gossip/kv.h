@@ -14,7 +14,7 @@ enum {
     GOSSIP_PUBLISHED_MAX_BYTES = 60 << 10, /* The largest value for gossip_kv_publish. */
 };
 
-/* Write an entry of this node; kv/state.h says when a write has no effect. Both return ERR_INVALID
+/* These two functions write an entry of this node (see kv_state_set). They return ERR_INVALID
  * unless the key is 1 to GOSSIP_KEY_MAX_BYTES bytes of UTF-8 and the value is at most
  * `value_max_bytes` of UTF-8. They return ERR_FULL if the entries would exceed
  * `node_state_max_bytes`. */
@@ -30,7 +30,7 @@ int gossip_kv_publish(struct gossip *g, struct bytes key, struct bytes value, st
 /* Deletes an entry of this node. Returns ERR_NOT_FOUND if there is no such entry. */
 int gossip_kv_delete(struct gossip *g, uint64_t now_ms, struct bytes key, struct error *err);
 
-/* Reads an entry of a node, whether that node is live or dead. Returns false if there is none. */
+/* Reads an entry of a live or dead node. Returns false if there is no such entry. */
 bool gossip_kv_read(
         const struct gossip *g, uint64_t node_id, struct bytes key, struct bytes *value);
 

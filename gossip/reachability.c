@@ -1,10 +1,9 @@
 #include "gossip/reachability.h"
 
 enum {
-    /* When this many Syns have been sent, `sent` and `answered` are halved, so that old losses
-     * fade. */
+    /* After this many Syns, `sent` and `answered` are halved so that old losses fade. */
     DECAY_AT_SYNS = 2 * GOSSIP_REACH_SYNS,
-    /* The network counts as lossy if a smaller share of the Syns gets a reply. */
+    /* The network counts as lossy if fewer than this percentage of the Syns get a reply. */
     ANSWERED_MIN_PERCENT = 90,
 };
 

@@ -64,8 +64,8 @@ static void check_own_entry(struct gossip *g, const struct gossip_digest_entry *
     }
 }
 
-/* True if the digest or the table contains a higher generation of the node at entry `i`. Both are
- * sorted, so such a generation comes next. */
+/* True if the node in digest entry `i` has a higher generation, either in the digest or in the
+ * member table. Both are sorted by identity, so only the next position needs to be checked. */
 static bool has_successor(const struct gossip *g, const struct gossip_message *message, size_t i)
 {
     const struct gossip_id *id = &message->digest[i].id;
@@ -75,8 +75,7 @@ static bool has_successor(const struct gossip *g, const struct gossip_message *m
            (index < g->members.count && gossip_id_precedes(id, &g->members.list[index]->id));
 }
 
-/* Adds a member, evicting an older generation of the same node if necessary. Returns NULL if there
- * is no room. */
+/* Adds a member, evicting an older generation if necessary. Returns NULL if there is no room. */
 static struct gossip_member *place_member(
         struct gossip *g, const struct gossip_message *message, size_t i)
 {
@@ -116,8 +115,8 @@ static struct gossip_member *add_member(
         return NULL;
     }
     m->was_declared_dead = removed != NULL;
-    /* Look the entry up again. If place_member evicted an older generation, it may have overwritten
-     * the slot that `removed` points to. */
+    /* `removed` may be stale, so look it up again. If place_member evicted a member, the record of
+     * that eviction may have overwritten it. */
     gossip_removed_drop(&g->removed, gossip_removed_find(&g->removed, &entry->id));
     if (addr_is_target(&m->id.addr)) {
         gossip_versions_member_added(&g->versions, m);
@@ -126,8 +125,8 @@ static struct gossip_member *add_member(
     return m;
 }
 
-/* Stores a higher heartbeat and reports it to the failure detector. The first heartbeat seen for a
- * member is not reported, because it may be old. */
+/* Stores the member's heartbeat if it has risen, and informs the failure detector. The first value
+ * seen for a member is only stored, because it may be old and so is no sign of life. */
 static void apply_heartbeat(struct gossip *g, struct gossip_member *m, uint64_t heartbeat)
 {
     if (heartbeat <= m->heartbeat) {
@@ -142,8 +141,8 @@ static void apply_heartbeat(struct gossip *g, struct gossip_member *m, uint64_t 
     m->heartbeat = heartbeat;
 }
 
-/* If the message came from `m` itself and `m` is not marked live, checks whether it is alive now
- * instead of waiting for the next round. */
+/* Declares `m` live without waiting for the next round, if `m` sent this message itself and its phi
+ * is within the threshold. */
 static void check_sender(struct gossip *g, struct gossip_member *m, const struct addr *from)
 {
     if (!m->is_live && !g->options.is_plain && addr_equal(&m->id.addr, from)) {
@@ -182,16 +181,16 @@ static void apply_digest(struct gossip *g, const struct gossip_message *m, const
 
 /* --- deltas ------------------------------------------------------------- */
 
-/* Clears the copy of a member's state. The heartbeat is cleared too, so apply_heartbeat will not
- * count the next heartbeat as a sign of life. */
+/* Clears this node's copy of a member's entries, and the member's heartbeat. apply_heartbeat then
+ * treats the next heartbeat as the first, which does not count as a sign of life. */
 static void reset_copy(struct gossip_member *member, uint64_t last_gc)
 {
     kv_state_reset(&member->state, last_gc);
     member->heartbeat = 0;
 }
 
-/* Reports the entries that a reset has dropped and that are still absent. Called once the copy has
- * caught up, or when it cannot catch up because memory has run out. */
+/* Ends the reset of a member's state, and reports the entries that were not received again. Called
+ * when the copy is complete, or cannot be completed because memory has run out. */
 static void end_reset(struct gossip *g, struct gossip_member *member)
 {
     kv_state_end_reset(&member->state);
@@ -220,8 +219,8 @@ static bool receive_entries(struct gossip *g, struct kv_state *state,
     return true;
 }
 
-/* Applies the delta for one member. If the member is unknown, or the delta starts beyond this
- * node's copy, sets `has_gap` so that the message is deferred. */
+/* Applies the delta for one member. If the member is unknown, or versions before the delta are
+ * missing, sets `has_gap` so that the message is retried later. */
 static void apply_node(struct gossip *g, const struct gossip_message *m,
         const struct gossip_node_delta *delta, const struct addr *from)
 {
@@ -266,9 +265,9 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
     }
 }
 
-/* Requests the rest of an incomplete reply, provided that the part received so far added a member
- * or an entry. The new Syn uses a compact digest (gossip/digest.h) if the original Syn did, because
- * a full digest would fit fewer members into the datagram. */
+/* Sends another Syn to fetch the rest of a reply that stopped at its size limit. To avoid an
+ * endless loop, this happens only if the reply added a member or an entry. The Syn is compact
+ * (gossip/digest.h) if the original was, so that it can cover the same range of members. */
 static void request_rest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     if (m->has_trailer && m->trailer.has_more && addr_equal(from, &g->receiving.progress_from)) {
@@ -294,12 +293,12 @@ static void apply_delta(struct gossip *g, const struct gossip_message *m, const 
 
 /* --- messages ----------------------------------------------------------- */
 
-/* Updates the counters for a SynAck or an Ack. A joining node waits for `exchanges` to rise before
- * it concludes that no other member has its name (node_may_announce). Only a SynAck counts as an
- * exchange, because it answers this node's own Syn, which asked about that name.
+/* Updates the counters for a SynAck or an Ack. A joining node relies on `exchanges` to tell that a
+ * peer has answered its query for duplicates of its id (node_may_announce). Only a SynAck contains
+ * that answer, so Acks are not counted.
  *
- * A SynAck is not counted if this node is still the only member after the digest has been applied.
- * Such a reply came from this node itself, through a seed address that leads back to it. */
+ * A SynAck is not counted while this node knows no other member, because the reply may have come
+ * from this node itself, through a seed address that leads back to it. */
 static void count_reply(struct gossip *g, const struct gossip_message *m)
 {
     if (m->type == GOSSIP_SYN_ACK && g->members.count > 1) {
@@ -308,11 +307,9 @@ static void count_reply(struct gossip *g, const struct gossip_message *m)
     g->counters.truncated += m->is_truncated ? 1 : 0;
 }
 
-/* Checks that a SynAck was meant for this node. A SynAck without a trailer (gossip/wire/message.h)
- * does not identify its cluster, and could be a late reply to a node of another cluster that used
- * this address before. A genuine reply lists this node, because the peer has read this node's
- * digest. If the peer's digest had no room for that entry, it is enough that the peer's address is
- * known. */
+/* True unless the SynAck is a late reply to a node of another cluster that used this address
+ * before. A Weft trailer (gossip/wire/message.h) identifies the cluster directly. A SynAck without
+ * a trailer is accepted if its digest lists this node, or if it comes from a known address. */
 static bool is_for_this_node(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
@@ -322,9 +319,9 @@ static bool is_for_this_node(
     return gossip_digest_find(m, &g->self->id) != NULL || gossip_versions_has(&g->versions, from);
 }
 
-/* Repeats an exchange with full digests after a compact digest could not be expanded
- * (gossip/digest.h), without waiting for the next round. Several replies may report the mismatch,
- * but the exchange is repeated only once. */
+/* Immediately repeats an exchange with full digests, because the two nodes' member tables differ
+ * and a compact digest (gossip/digest.h) could not be expanded. If several replies report the same
+ * mismatch, only the first causes a repeat. */
 static void repeat_in_full(struct gossip *g, const struct addr *peer)
 {
     uint64_t until_ms = g->members.now_ms + GOSSIP_MISMATCH_INTERVALS * g->options.interval_ms;
@@ -391,8 +388,9 @@ static bool may_follow_compact_digest(const struct gossip_message *m)
            m->digest_count == 0 && m->has_trailer && m->trailer.wanted.size == 0;
 }
 
-/* Decodes a message, and expands its digest if that is compact. A compact digest is removed from
- * `*datagram`, so that a deferred delta can still be decoded after the members have changed. */
+/* Decodes a message, and expands its digest if it is compact. In that case `*datagram` is advanced
+ * past the compact digest. If the message is deferred, it can then be decoded again without
+ * depending on the member table, which may have changed. */
 static enum gossip_drop decode_message(
         struct gossip *g, struct bytes *datagram, struct gossip_message *m)
 {
@@ -431,8 +429,8 @@ static void receive_message(struct gossip *g, const struct addr *from, struct by
     gossip_versions_message_received(&g->versions, from, &message);
 }
 
-/* Retries the deferred messages until none makes progress. Applying one message may close the gap
- * before another. */
+/* Retries the deferred messages for as long as any of them adds an entry, because one message may
+ * supply the versions that another is waiting for. */
 static void apply_deferred(struct gossip *g)
 {
     struct gossip_receiving *r = &g->receiving;

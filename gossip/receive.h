@@ -12,12 +12,12 @@
  * node or an unknown member. For every other node delta, kv_state_decide determines whether to
  * apply it.
  *
- * Deferred messages. A reply may consist of many datagrams (gossip/send.h), each of which continues
- * the previous one. If the network reorders them, or loses the digest that introduces a member, a
- * delta cannot be applied yet because there is a gap before it. Such a message is stored, and
- * retried whenever another message makes progress. At most GOSSIP_DEFERRED_MAX messages and
- * GOSSIP_DEFERRED_BYTES are stored. Beyond that the oldest message is dropped, and a later exchange
- * sends its entries again. */
+ * Deferred messages. A reply may consist of many datagrams (gossip/send.h), whose deltas must be
+ * applied in order. If the network reorders them, or loses the digest that introduces a member,
+ * there is a *gap* before a delta. Its message is then stored, and retried whenever another message
+ * adds a member or an entry. At most GOSSIP_DEFERRED_MAX messages and GOSSIP_DEFERRED_BYTES are
+ * stored. Beyond that the oldest message is dropped, and a later exchange sends its entries
+ * again. */
 #pragma once
 
 #include "gossip/wire/parts.h"
@@ -38,14 +38,13 @@ struct gossip_receiving {
     struct gossip_deferred *deferred[GOSSIP_DEFERRED_MAX]; /* The oldest message comes first. */
     size_t deferred_count;
     size_t deferred_bytes;
-    /* The latest delta could not be applied because of a gap, and must be deferred. */
+    /* The latest message must be deferred, because its delta depends on data not yet received. */
     bool has_gap;
     /* A member or an entry was added since the deferred messages were last retried. */
     bool has_progress;
     struct addr progress_from; /* The peer whose message last set `has_progress`. */
-    /* A Syn has asked for members with this node's name. If this node is in passive mode
-     * (gossip/gossip.h), that Syn came from this node itself or from another node with the same
-     * name. */
+    /* Set once a Syn has asked about this node's name. A joining node asks about its own name, so
+     * it may be receiving its own Syns, or those of another node with the same name. */
     bool was_own_name_wanted;
 };
 

@@ -6,19 +6,20 @@
  * `members_max` or `remote_max_bytes` is reached:
  *
  * - The next round removes all former runs.
- * - A new generation that does not fit replaces a silent, lower generation of its node. Under
- *   `remote_max_bytes`, the new generation is added only when a digest next lists it, because the
- *   old generation's memory is not released immediately.
+ * - A new generation that does not fit evicts a former run of the same node. The evicted member's
+ *   memory is freed later, so if the limit was `remote_max_bytes`, the new generation is added only
+ *   when the next digest lists it.
  * - Former runs that other nodes still advertise are not added.
  *
- * A limit counts as reached for GOSSIP_FULL_INTERVALS after it last caused a refusal. */
+ * A limit counts as reached for GOSSIP_FULL_INTERVALS gossip intervals after it last caused a
+ * member or an entry to be rejected. */
 #pragma once
 
 #include "gossip/members/members.h"
 
 enum {
     GOSSIP_FULL_INTERVALS = 5,
-    /* A generation must be silent for this many intervals before it counts as a former run. */
+    /* An old generation can be evicted early once it has been silent for this many intervals. */
     GOSSIP_FORMER_INTERVALS = 3,
 };
 
@@ -38,7 +39,7 @@ struct gossip;
 /* Records that a member or an entry was refused because of this limit. */
 void gossip_room_note_full(struct gossip *g, enum gossip_limit limit);
 
-/* True if the limit has recently caused a refusal. */
+/* True if this limit has recently caused a member or an entry to be rejected. */
 bool gossip_room_is_full(const struct gossip *g, enum gossip_limit limit);
 
 /* True if `members_max` or `remote_max_bytes` was reached recently, so that old generations of
@@ -50,7 +51,7 @@ bool gossip_room_is_short(const struct gossip *g);
  * called while a reply is pending, because the reply may refer to the removed member. */
 bool gossip_room_replace(struct gossip *g, const struct gossip_id *id);
 
-/* Removes the members whose grace period has ended, and old generations of restarted nodes if
- * gossip_room_is_short is true. If the table is full, also removes dead members whose heartbeat has
- * never risen. Must not be called while a reply is pending. */
+/* Removes the members that have been dead for the grace period. If a limit was reached recently,
+ * also removes old generations of restarted nodes. If the table is full, also removes dead members
+ * whose heartbeat has never risen. Must not be called while a reply is pending. */
 void gossip_room_evict(struct gossip *g);

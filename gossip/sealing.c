@@ -62,8 +62,7 @@ static struct gossip_sealing_slot *find_slot(const struct gossip_sealing_table *
     return &t->slots[at];
 }
 
-/* Returns the slot for `key`, adding it if necessary. If the table is full, clears it and returns
- * NULL. */
+/* Finds or adds the slot for `key`. If the table is full, clears the table and returns NULL. */
 static struct gossip_sealing_slot *find_or_add(struct gossip_sealing_table *t, uint64_t key)
 {
     struct gossip_sealing_slot *slot = find_slot(t, key);
@@ -114,9 +113,9 @@ static bool is_new(struct gossip_sealing *s, const struct gossip_envelope *envel
     return mark_seen(window, envelope->counter);
 }
 
-/* True if this node sent the datagram itself. A datagram with this node's token but a counter that
- * it has not used yet comes from a clone, such as a copied virtual machine. In that case this node
- * chooses a new token. */
+/* True if the datagram is one that this node sent. A datagram with this node's token and a counter
+ * that this node has not reached must come from a clone, such as a copied virtual machine. This
+ * node then chooses a new token, so that the two can be told apart. */
 static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope *envelope)
 {
     if (envelope->from_token != s->token) {
@@ -129,8 +128,8 @@ static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope 
     return true;
 }
 
-/* Stores the token of the peer at `from`. Returns false if the same token was first stored less
- * than a second ago. The `receivers` table keeps that timestamp in the `seen` field. */
+/* Stores the token of the peer at `from`. Returns false if the token is a recent duplicate, which
+ * means that the same token was stored less than a second ago. */
 static bool learn_token(
         struct gossip_sealing *s, uint64_t now_ms, const struct addr *from, uint64_t token)
 {
@@ -180,17 +179,17 @@ static bool may_reply(struct gossip_sealing *s, uint64_t now_ms)
     return s->reply_count++ < GOSSIP_SEALING_REPLIES_MAX;
 }
 
-/* Replies with the current token. The message is empty, so the reply is no larger than any valid
- * datagram. */
+/* Builds a reply that tells a peer this node's current token, unless the rate limit is reached. The
+ * reply has an empty message, so it cannot be larger than the request. */
 static struct bytes token_reply(
         struct gossip_sealing *s, uint64_t now_ms, const struct keyring_key *key, uint64_t to_token)
 {
     return may_reply(s, now_ms) ? seal(s, key, to_token, bytes_of(NULL, 0)) : bytes_of(NULL, 0);
 }
 
-/* Decides whether a rejected datagram gets a reply. An empty message is itself a token reply, and
- * is not answered. An unencrypted datagram is answered only if it is a Syn, because an unrelated
- * program might respond to the reply and start a loop. */
+/* True if a datagram that could not be decrypted should be answered with this node's token. An
+ * empty message is such an answer itself, so replying could start a loop. Unencrypted datagrams
+ * other than Syns may come from an unrelated program, which could also start a loop. */
 static bool deserves_reply(enum gossip_envelope_drop why, struct bytes datagram)
 {
     struct reader r = reader_of(datagram);
@@ -239,10 +238,10 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
         s->drops[why]++;
         return opened;
     }
-    /* An empty message is a token reply (gossip/sealing.h), which asks this node to repeat its
-     * exchange. The peer sends such a reply for every datagram that it rejects, so duplicates are
-     * ignored for a second. Later duplicates are honoured, because a peer whose primary key this
-     * node lacks has no other way to start an exchange. */
+    /* An empty message means that the peer rejected a datagram and is sending its token, so the
+     * caller must repeat the exchange. The peer sends one such reply per rejected datagram, so
+     * duplicates are ignored for a second. They are not ignored forever: if this node lacks the
+     * peer's primary key, these replies are the peer's only way to trigger an exchange. */
     opened.must_repeat =
             learn_token(s, now_ms, from, envelope.from_token) && envelope.message.size == 0;
     opened.message = envelope.message;

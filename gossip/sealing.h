@@ -1,7 +1,7 @@
 /* Replay protection for encrypted gossip.
  *
- * The scheme needs no clock. Each run of a node chooses a random token. Every datagram carries the
- * receiver's token, the sender's token and the sender's sequence counter:
+ * The scheme needs no clock. Each node chooses a random token when it starts. Every datagram
+ * carries the receiver's token, the sender's token and the sender's sequence counter:
  *
  *   A                                          B
  *   Syn, to token 0          ──►               not accepted: answers with its token
@@ -18,8 +18,8 @@
  * A datagram with the wrong token is not applied. The receiver replies with its current token, like
  * the cookie exchange of RFC 6347. To prevent amplification attacks, it sends at most
  * GOSSIP_SEALING_REPLIES_MAX such replies per second, and a reply is never larger than the request.
- * A Syn that uses an unknown key, belongs to another cluster or is unencrypted gets the same reply
- * under the primary key, so that its sender can tell why it was rejected. */
+ * The same reply, encrypted with the primary key, answers an unencrypted Syn and a message with an
+ * unknown key or from another cluster, so that the sender can tell why it was rejected. */
 #pragma once
 
 #include "base/addr.h"
@@ -32,12 +32,12 @@ enum {
     GOSSIP_SEALING_WINDOW = 64, /* The size of the replay window, in counters. */
 };
 
-/* A slot of a hash table with open addressing. The table is cleared when it is three quarters
- * full. */
+/* A slot of an open-addressing hash table, which is cleared when three quarters full. */
 struct gossip_sealing_slot {
     uint64_t key; /* 0 if the slot is free. */
-    uint64_t value; /* A counter or a token, depending on the table. 0 if the slot is free. */
-    /* In a replay window, a bitmap of the counters seen. Bit 0 stands for the highest counter. */
+    uint64_t value; /* The highest counter in `windows`, or the peer's token in `receivers`. */
+    /* In `windows`, a bitmap of the counters received, in which bit 0 stands for `value`. In
+     * `receivers`, the time at which the token was stored. */
     uint64_t seen;
 };
 
@@ -55,7 +55,7 @@ struct gossip_sealing {
     struct gossip_sealing_table receivers; /* Maps each peer's address to that peer's token. */
     /* The start of the one-second period in which `reply_count` is counted. */
     uint64_t period_start_ms;
-    uint32_t reply_count; /* The number of token replies sent since `period_start_ms`. */
+    uint32_t reply_count; /* The replies to rejected datagrams since `period_start_ms`. */
     /* The number of dropped datagrams, by reason. */
     uint64_t drops[GOSSIP_ENVELOPE_DROPS];
     uint64_t unknown_key; /* The fingerprint of the latest unknown key that a peer used, or 0. */
@@ -78,7 +78,7 @@ struct gossip_opened {
     struct bytes message; /* Valid until the next call. Empty if the datagram was dropped. */
     /* A datagram that the caller must send back to the sender. May be empty. */
     struct bytes answer;
-    /* NULL if the key is unknown or the datagram was not encrypted. */
+    /* The key that encrypted the datagram. NULL if the key is unknown or there was none. */
     const struct keyring_key *key;
     /* The key fingerprint in the datagram, even if the key is unknown. */
     uint64_t key_id;

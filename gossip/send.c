@@ -8,7 +8,7 @@
 #include "gossip/gossip.h"
 
 enum {
-    WANTED_MAX = 8, /* How many generations of a requested name a reply lists. */
+    WANTED_MAX = 8, /* The most generations that a reply lists when a peer asks about a name. */
     LARGE_BYTES = 1400, /* IP may fragment a datagram that is larger than this. */
     /* The maximum size of a V1 message whose digest, delta and cluster name are all empty. */
     EMPTY_MESSAGE_BYTES = GOSSIP_HEADER_BYTES + 1 + 2 + GOSSIP_TRAILER_MAX_BYTES,
@@ -56,8 +56,7 @@ static struct bytes finish_message(struct gossip *g, struct gossip_trailer *trai
     return writer_bytes(&w);
 }
 
-/* Returns the message if it fits into a small datagram. Otherwise splits it and returns the first
- * part. */
+/* Returns the message if it fits into a small datagram, and otherwise its first fragment. */
 static struct bytes split_if_large(struct gossip *g, struct bytes message, const struct addr *to)
 {
     struct bytes datagram = message;
@@ -75,11 +74,11 @@ static struct bytes split_if_large(struct gossip *g, struct bytes message, const
 /* A digest normally lists all advertised members. If they do not all fit into the message, they are
  * selected by priority: this node, the receiver, other live members, and finally dead members. Each
  * digest starts where the previous digest stopped, so that every member is listed within a few
- * rounds. The receiver assumes that this node does not know an omitted member, and offers all of
- * that member's entries, which is inefficient but correct.
+ * rounds. If a member is omitted, the receiver assumes that this node lacks all of that member's
+ * entries and sends them, which is wasteful but correct.
  *
- * A V1 digest is compressed, so it may hold more members. If the members do not all fit even then,
- * the digest is written again with only as many as would fit uncompressed. */
+ * A V1 digest is compressed, so its size is not known in advance. It is first written with all
+ * members. If that overflows, it is written again with only as many as would fit uncompressed. */
 
 static bool write_entry(struct gossip *g, const struct gossip_member *m)
 {
@@ -107,8 +106,9 @@ static enum priority priority_of(const struct gossip_member *m, const struct add
     return addr_equal(&m->id.addr, to) ? PRIORITY_RECEIVER : PRIORITY_LIVE;
 }
 
-/* Selects members of one priority, starting at `digest_rotation`, until one does not fit. Returns
- * the number of members before the one that did not fit, or the total if all did. */
+/* Marks the members of one priority for the digest, starting at index `digest_rotation`, until
+ * `room_bytes` is used up. Returns how many table positions it advanced, which is the size of the
+ * table if all members fit. */
 static size_t select_priority(struct gossip *g, const struct addr *to, enum priority priority,
         size_t room_bytes, size_t *bytes)
 {
@@ -129,8 +129,8 @@ static size_t select_priority(struct gossip *g, const struct addr *to, enum prio
     return count;
 }
 
-/* Selects the members for a digest, and arranges for the next digest to start where this one
- * stopped. */
+/* Selects the members for a digest. If not all fit, the next digest starts with the first member
+ * that was left out. */
 static void select_members(struct gossip *g, const struct addr *to, size_t room_bytes)
 {
     size_t count = g->members.count;
@@ -244,10 +244,9 @@ static struct bytes write_whole_syn(
 
 /* --- room in a small datagram -------------------------------------------- */
 
-/* Updates the estimate of how many uncompressed bytes fit into a small datagram. The compression
- * ratio is known only after encoding, so the estimate is scaled from the last full datagram, with a
- * margin of 1/32. If a datagram turns out too large, the caller encodes it again with the new
- * estimate. */
+/* Updates the estimate of how many uncompressed digest bytes fit into a small datagram. The current
+ * estimate has just produced a message of `message_bytes`, so it is scaled to make the next message
+ * fill 31/32 of a datagram. */
 static void estimate_room(struct gossip *g, enum gossip_version version, size_t message_bytes)
 {
     const size_t full_bytes = GOSSIP_SMALL_BYTES - GOSSIP_SMALL_BYTES / 32;
@@ -258,8 +257,8 @@ static void estimate_room(struct gossip *g, enum gossip_version version, size_t 
 
 /* --- replies in spans --------------------------------------------------- */
 
-/* Advances to the next member that differs from the peer's digest. Returns false if there is
- * none. */
+/* Advances `r->next` to the next member that belongs in the reply's digest, because it differs from
+ * the peer's digest. Returns false if there is none. */
 static bool seek_digest_entry(const struct gossip *g, struct gossip_reply *r)
 {
     while (r->next < r->end &&
@@ -270,8 +269,8 @@ static bool seek_digest_entry(const struct gossip *g, struct gossip_reply *r)
     return r->next < r->end;
 }
 
-/* Writes the digest entries of the members that the peer asked about by name, which precede all
- * other entries. Returns true if it wrote any. */
+/* Writes the digest entries of the members that the peer asked about by name. Returns true if it
+ * wrote any. */
 static bool write_wanted(struct gossip *g, struct gossip_reply *r)
 {
     bool any = false;
@@ -288,8 +287,8 @@ static bool write_wanted(struct gossip *g, struct gossip_reply *r)
     return any;
 }
 
-/* Writes digest entries up to an uncompressed size of `room_bytes`, and returns their number. The
- * first entry may exceed `room_bytes`. */
+/* Writes digest entries up to an uncompressed size of `room_bytes`, and returns how many it wrote.
+ * The first entry is written even if it exceeds `room_bytes`. */
 static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t room_bytes)
 {
     size_t count = 0;
@@ -308,8 +307,8 @@ static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t roo
     return count;
 }
 
-/* Begins the next datagram of a reply, and returns true if it has a digest. A reply to a Syn starts
- * with a SynAck. Later datagrams are Acks once no digest entries remain. */
+/* Begins the next datagram of a reply, and returns true if that datagram includes a digest. A reply
+ * to a Syn uses SynAcks until its digest is complete, and Acks for the rest of its delta. */
 static bool begin_reply(struct gossip *g, struct gossip_reply *r, size_t limit_bytes)
 {
     bool has_digest = r->type == GOSSIP_SYN_ACK && (!r->has_started || seek_digest_entry(g, r));
@@ -318,8 +317,8 @@ static bool begin_reply(struct gossip *g, struct gossip_reply *r, size_t limit_b
     return has_digest;
 }
 
-/* Fills a small datagram with as many digest entries as fit after compression. A single large entry
- * may exceed the size of a small datagram. */
+/* Fills a small datagram with as many digest entries as fit after compression. If the result is too
+ * large, it is encoded again with fewer entries, down to a single entry. */
 static void write_full_digest(struct gossip *g, struct gossip_reply *r)
 {
     const struct gossip_reply start = *r;
@@ -338,7 +337,8 @@ static void write_full_digest(struct gossip *g, struct gossip_reply *r)
     } while (count > 1 && bytes > GOSSIP_SMALL_BYTES);
 }
 
-/* Fills a small datagram. Returns false if the next KV entry is too large for it. */
+/* Writes the next small datagram of a reply: digest entries first, and then KV entries. Returns
+ * false if nothing was written because the next KV entry is too large. */
 static bool write_small_reply(struct gossip *g, struct gossip_reply *r)
 {
     const struct gossip_reply start = *r;
@@ -386,8 +386,8 @@ static struct bytes write_reply(struct gossip *g)
     return split_if_large(g, message, &r->to);
 }
 
-/* Writes the first datagram of the reply to a compact Syn. Whatever does not fit follows in
- * ordinary datagrams. */
+/* Writes the first datagram of the reply to a compact Syn. Only this datagram has a compact digest;
+ * any digest entries that do not fit follow in the full format. */
 static struct bytes write_compact_reply(struct gossip *g)
 {
     struct gossip_reply *r = &g->sending.reply;
@@ -405,9 +405,9 @@ static struct bytes write_compact_reply(struct gossip *g)
 
 /* --- Syns --------------------------------------------------------------- */
 
-/* Writes the digest entries of a span, up to an uncompressed size of `room_bytes` but at least
- * `count_min` of them. Advances `syn->index` to the last entry written, and returns their
- * number. */
+/* Writes the digest of the next Syn, starting at member `syn->index`. Stops at an uncompressed size
+ * of `room_bytes`, but not before `count_min` entries. Sets `syn->index` to the last member
+ * written, and returns the number of entries. */
 static size_t write_span_entries(struct gossip *g, struct gossip_pending_syn *syn,
         size_t room_bytes, size_t count_min, struct gossip_trailer *trailer)
 {
@@ -452,8 +452,8 @@ static struct bytes write_fitting_span(
     return message;
 }
 
-/* Writes a Syn with a compact digest (gossip/digest.h) of as many members as fit, and advances
- * `syn->index` to the last of them if more follow. */
+/* Writes a Syn with a compact digest (gossip/digest.h) of as many members as fit. If members
+ * remain, sets `syn->index` to the last member written, where the next Syn starts. */
 static struct bytes write_compact_span(
         struct gossip *g, struct gossip_pending_syn *syn, struct gossip_trailer *trailer)
 {
@@ -502,9 +502,9 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
     return message;
 }
 
-/* True unless the Syn asks about a suspected member (gossip/suspects.h) or belongs to an early
- * round (gossip/early_rounds.h). Those two kinds are repeated rapidly and often go to a dead node,
- * so they count neither toward the estimate of packet loss nor toward the fallback to V0. */
+/* True for a Syn that is neither a probe about a suspected member (gossip/suspects.h) nor part of
+ * an early round (gossip/early_rounds.h). Only regular Syns count toward the estimate of packet
+ * loss and the fallback to V0, because the other kinds are frequent and often go to dead nodes. */
 static bool is_regular(const struct gossip_pending_syn *syn)
 {
     return syn->wanted.size == 0 && !syn->is_early;
@@ -541,8 +541,9 @@ static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
     return split_if_large(g, s->span, &syn->to);
 }
 
-/* Chooses the member at which the exchange starts. A peer that may not support spans
- * (gossip/send.h) gets only the span that starts with this node's own entry. */
+/* Chooses the member at which the first Syn's digest starts. If the peer might not support digests
+ * that cover a range of members (gossip/send.h), only one Syn is sent, and its digest starts with
+ * this node so that the peer learns of it. */
 static void choose_first_span(
         const struct gossip *g, struct gossip_pending_syn *syn, enum gossip_form form)
 {
@@ -580,8 +581,8 @@ static struct bytes open_exchange(struct gossip *g, struct gossip_pending_syn *s
     enum gossip_version version = choose_version(g, syn);
 
     if (is_regular(syn)) {
-        /* A node in passive mode (gossip/gossip.h) cannot use compact digests. It asks about
-         * members that it does not know yet, so the reply must include their identities. */
+        /* A node in passive mode (gossip/gossip.h) is looking for members that it does not know
+         * yet. It needs full digests, because compact digests do not carry identities. */
         bool is_wanted = syn->is_compact && form == GOSSIP_FORM_SPANS && version == GOSSIP_V1 &&
                          !g->self->is_hidden;
 
@@ -654,7 +655,8 @@ void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum go
         return;
     }
     if (m->digest_form == GOSSIP_DIGEST_MISMATCHED) {
-        gossip_ranking_begin(&g->ranking, type); /* The reply has an empty span and no delta. */
+        /* An empty reply tells the peer of the mismatch. */
+        gossip_ranking_begin(&g->ranking, type);
         return;
     }
     gossip_ranking_compare(&g->ranking, type, &g->members, m, &g->prng);

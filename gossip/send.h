@@ -21,15 +21,15 @@
  * to all of the round's peers.
  *
  * A reply uses spans if the request had a trailer (gossip/wire/message.h). A Syn uses spans if its
- * destination is known to support them (gossip/versions.h). If that is not known yet, the first Syn
- * is a single span. Every implementation replies to it, and the reply shows whether spans are
- * supported. */
+ * destination is known to support them (gossip/versions.h). If that is not known yet, this node
+ * sends only one Syn, for one span. Every implementation replies to that Syn, and the reply shows
+ * whether spans are supported. */
 #pragma once
 
 #include "gossip/wire/parts.h"
 
 enum {
-    /* The limit on one reply. A socket's receive buffer holds several bursts. */
+    /* The most bytes sent in one reply. A socket's receive buffer holds several such bursts. */
     GOSSIP_BURST_BYTES = 32 * 1024,
     GOSSIP_EXCHANGE_BYTES = 64 * 1024, /* The maximum total size of the Syns in one exchange. */
     GOSSIP_PENDING_MAX = 64, /* The limit on exchanges that are waiting to send a Syn. */
@@ -37,26 +37,25 @@ enum {
 
 struct gossip;
 
-/* An exchange that this node initiates, with one Syn or with one Syn per span. The caller sets the
- * first six fields. */
+/* An exchange that this node has started and that has Syns left to send. The caller of
+ * gossip_send_syn sets the fields from `to` to `is_compact`. */
 struct gossip_pending_syn {
     struct addr to;
-    uint32_t index; /* The index of the first member of the next span. */
-    bool is_single; /* Send only one span. */
-    /* The name of the suspect to ask about (gossip/suspects.h), or empty. Borrowed from the
-     * member. */
+    uint32_t index; /* The table index at which the digest of the next Syn starts. */
+    bool is_single; /* Send only one Syn, even if its digest cannot cover all members. */
+    /* The name of a suspected member (gossip/suspects.h) that the peer should probe, or empty. The
+     * bytes are borrowed from the member. */
     struct bytes wanted;
     bool is_early; /* The Syn belongs to an early round (gossip/early_rounds.h). */
     bool is_compact; /* Send compact digests, if the peer can expand them (gossip/digest.h). */
-    bool is_open; /* The first span has been sent, and more are to follow. */
+    bool is_open; /* The first Syn has been sent, and more are to follow. */
     bool is_misaddressed; /* No member advertises the address `to`. */
     enum gossip_version version;
     /* How much of GOSSIP_EXCHANGE_BYTES this exchange may still send. */
     size_t remaining_bytes;
 };
 
-/* A reply that is being written. `g->ranking` lists the members whose entries remain to be sent in
- * its delta. */
+/* A reply that is being sent. Its remaining KV entries are tracked in `g->ranking`. */
 struct gossip_reply {
     /* The reply has a datagram left to send. */
     bool is_due;
@@ -78,19 +77,19 @@ struct gossip_reply {
 };
 
 struct gossip_sending {
-    /* A FIFO queue. An exchange that has more spans to send goes back to the end. */
+    /* A round-robin queue: an exchange moves to the end after each Syn until it is finished. */
     struct gossip_pending_syn pending[GOSSIP_PENDING_MAX];
     size_t pending_count;
-    /* The most recently encoded span, cached for the next peer until `datagram` is overwritten. */
+    /* The Syn that was encoded last, which is reused for other peers until `datagram` changes. */
     struct bytes span;
-    /* The state of the exchange before and after the cached span was encoded. */
+    /* The state of the exchange before and after `span` was encoded. */
     struct gossip_pending_syn span_start;
     struct gossip_pending_syn span_end;
     struct gossip_reply reply;
     struct gossip_split split; /* The fragments of `datagram`, if it is too large to send whole. */
     struct addr split_to;
-    /* For each version, an estimate of the uncompressed digest bytes that fit into a small
-     * datagram. */
+    /* For each protocol version, an estimate of how many bytes of digest entries fit into a small
+     * datagram, measured before compression. */
     size_t span_bytes[GOSSIP_VERSIONS];
     size_t rotation; /* The index of the member at which the next exchange starts. */
     uint8_t *datagram; /* The buffer in which messages are encoded, of GOSSIP_DATAGRAM_BYTES. */
@@ -107,7 +106,7 @@ int gossip_send_syn(struct gossip *g, const struct gossip_pending_syn *syn);
 void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum gossip_type type,
         const struct addr *to);
 
-/* Discards and counts a reply that was not fetched. */
+/* Discards any unsent reply, and counts it as unsent. Also invalidates the cached Syn. */
 void gossip_send_discard(struct gossip *g);
 
 /* Encodes the next datagram from the current state. Returns false if there is none. The datagram is

@@ -174,8 +174,8 @@ void gossip_suspects_asked(struct gossip *g, struct bytes name, const struct add
 
 /* --- evidence ------------------------------------------------------------- */
 
-/* True if the suspect itself has replied. The first step does not count, because a heartbeat that
- * arrives then may have been sent before the process was killed. */
+/* True if a message from the suspect itself shows that it is alive. Messages during the first probe
+ * step are ignored, because they may have been sent before the process was killed. */
 static bool has_answered(const struct gossip_suspect *suspect, const struct addr *from)
 {
     return suspect->has_new_heartbeat && suspect->steps > 0 &&

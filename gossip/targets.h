@@ -7,8 +7,8 @@
  * - One seed is added if no member is live, and otherwise with a low probability. This lets
  *   separate clusters that share a seed merge.
  *
- * The selection works on addresses rather than members, so all generations of a node that restarted
- * at the same address form one target. */
+ * The selection works on addresses rather than members, so a node that has restarted at the same
+ * address is a single target. */
 #pragma once
 
 #include "base/addr.h"
@@ -20,7 +20,7 @@ enum {
 };
 
 struct gossip_addr_set {
-    struct addr *addrs; /* No duplicates. gossip_targets_pick reorders them. */
+    struct addr *addrs; /* Distinct addresses, which gossip_targets_pick reorders. */
     size_t count;
 };
 
@@ -32,8 +32,7 @@ struct gossip_targets {
     struct gossip_addr_set known;
 };
 
-/* Allocates room for `members_max` addresses in each set. Returns 0, or ERR_FULL if memory runs
- * out. */
+/* Allocates room for `members_max` addresses in each set. Returns 0 or ERR_FULL. */
 int gossip_targets_init(struct gossip_targets *t, size_t members_max);
 void gossip_targets_close(struct gossip_targets *t);
 

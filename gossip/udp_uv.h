@@ -44,7 +44,7 @@ struct gossip_udp_uv {
 
     uv_udp_t socket;
     struct addr bound; /* The bound address, or ADDR_NONE until the socket is open. */
-    /* When the current run of reads began, or 0 if nothing has been read in it yet. */
+    /* When the socket began to read the current batch of datagrams, or 0 between batches. */
     uint64_t turn_began_ns;
     uint8_t datagram[64 * 1024];
 };

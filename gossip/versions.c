@@ -28,7 +28,7 @@ void gossip_versions_close(struct gossip_versions *v)
 static struct gossip_version_record *find_address(
         const struct gossip_versions *v, const struct addr *addr)
 {
-    /* The node is the first field of its record. */
+    /* The cast is valid because the tree node is the first field of the record. */
     return (struct gossip_version_record *)(void *)kv_tree_find(v->by_addr, addr_bytes(addr));
 }
 
@@ -151,8 +151,7 @@ static bool is_running(const struct gossip_members *members, const struct gossip
     return m != NULL && m->is_beating && gossip_members_newest(members, m->id.node_id) == m;
 }
 
-/* True if the record's current member is not running, and another member at the same address could
- * take over. */
+/* True if the address could be reassigned: its member is not running, and it has another member. */
 static bool is_vacant(
         const struct gossip_version_record *record, const struct gossip_members *members)
 {
@@ -207,8 +206,8 @@ static bool publishes(const struct gossip_version_record *record, const char *ke
     return record->latest != NULL && kv_state_get(&record->latest->state, bytes_text(key)) != NULL;
 }
 
-/* True if the member at this address is a Weft node that has recently shown a sign of life. After a
- * longer silence, a program that reads only V0 may have taken the address. */
+/* True if the member at this address is a Weft node whose heartbeat has risen recently. After a
+ * longer silence, the address may belong to another program, which might support only V0. */
 static bool runs_weft(const struct gossip_version_record *record, uint64_t now_ms)
 {
     const struct gossip_member *m = record->latest;
@@ -361,8 +360,8 @@ bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to)
     return record->large_misses++ == GOSSIP_MISSES_MAX;
 }
 
-/* True if this node has none of the peer's entries yet, although the peer's digest shows that it
- * has some. */
+/* True if the peer's digest shows that the peer has published entries, but none of them has reached
+ * this node yet. */
 static bool is_state_incomplete(
         const struct gossip_version_record *record, const struct gossip_message *m)
 {
@@ -374,8 +373,9 @@ static bool is_state_incomplete(
     return entry != NULL && entry->max_version > 0;
 }
 
-/* Without other evidence, the sender of an empty digest is classified as unknown, not as chitchat.
- * chitchat always lists itself, whereas a Weft node in passive mode (gossip/gossip.h) does not. */
+/* A message without a trailer may come from chitchat or from an older Weft node. The sender remains
+ * unknown if its entries have not arrived yet, or if its digest is empty. chitchat always lists
+ * itself, so an empty digest suggests a Weft node in passive mode (gossip/gossip.h). */
 enum gossip_reader gossip_versions_reader(
         const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m)
 {
