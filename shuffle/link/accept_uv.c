@@ -34,7 +34,7 @@ static bool is_harmless(int error)
     return error == EAGAIN || error == EWOULDBLOCK || error == EINTR || error == ECONNABORTED;
 }
 
-/* Accepts one connection at a time, so that the owner can make room in between. */
+/* Accepts only one connection per call, so that `has_room` is checked before each accept. */
 static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct shuffle_accept *self = poll->data;

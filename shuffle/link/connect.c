@@ -95,7 +95,7 @@ static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *pe
 static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *peer, int code);
 
 /* Resumes a connection attempt that was waiting for the peer's address, if the address is now
- * known. The attempt fails if that same address has just failed. */
+ * known. If it is the address that has just failed, the attempt fails instead. */
 static void continue_resolving(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
     if (peer->state != SHUFFLE_REMOTE_RESOLVING || peer->discovered.family == ADDR_NONE) {
@@ -213,7 +213,7 @@ static bool has_keys(const struct shuffle_pool *pool)
     return pool->options.keys != NULL && pool->options.keys->count > 0;
 }
 
-/* For a member, uses the shared key that gossip has reported. A peer that is known only by its
+/* For a member, gossip has reported a key that both nodes have. A peer that is known only by its
  * registered address is assumed to have the primary key, which is the first in the keyring. */
 const struct keyring_key *shuffle_connect_key(
         const struct shuffle_pool *pool, const struct shuffle_remote *peer)

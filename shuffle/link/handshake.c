@@ -27,7 +27,7 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
     shuffle_link_update_reading(pool, link);
 }
 
-/* Returns the peer's generation from its greeting on this link or, failing that, from gossip. */
+/* Returns the generation that the peer has sent on this link, or else the one known from gossip. */
 static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     const struct shuffle_remote *peer = shuffle_link_peer(pool, link);
@@ -247,9 +247,9 @@ void shuffle_handshake_hello(
     shuffle_connect_peer_alive(pool, peer);
 }
 
-/* Makes `newer` replace the peer's other accepted Weft links. A link that still awaits WELCOME
- * (state HELD) is closed immediately. An established link is first drained of its remaining input.
- * Returns true if a link remains to be drained. */
+/* Supersedes the older Weft links that were accepted from the same peer as `newer`. Links in state
+ * HELD are closed immediately, but established links stay open until their remaining input has been
+ * read. Returns true if any link stays open. */
 static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
 {
     bool must_drain = false;
@@ -354,11 +354,10 @@ static int check_identity(const struct shuffle_wire_greet *ours,
     return SHUFFLE_CLOSE_NONE;
 }
 
-/* Checks a peer's greeting against `ours`, the greeting that this node sends to the peer.
- * `ours->peer_id` is the expected node: the id from Hello on an accepted connection, or the wanted
- * peer on an outgoing one. The peer's generation may be newer than expected, but not older. Returns
- * SHUFFLE_CLOSE_NONE if the peer is compatible. Otherwise the message in `err` begins with the
- * keyword of the close reason. */
+/* Compares the peer's greeting with the greeting that this node sends. `ours->peer_id` is the
+ * expected node, and its generation may be newer than expected, but not older. Returns
+ * SHUFFLE_CLOSE_NONE if the peer is compatible. Otherwise returns the close reason, and writes a
+ * message to `err` that begins with the reason's keyword. */
 static enum shuffle_close_reason check_compatible(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {

@@ -20,8 +20,8 @@ struct shuffle_info {
     uint64_t bytes;
     uint64_t reconnects;
     const char *last_error; /* a message, or ""; borrowed from the pool */
-    /* If `last_error` reports that the two nodes differ in shuffle.vnodes, the part of it that
-     * states both values. Otherwise NULL. */
+    /* If `last_error` reports a shuffle.vnodes mismatch, this points to the part of that message
+     * that states the two values. Otherwise it is NULL. */
     const char *vnodes_mismatch;
 };
 

@@ -1,9 +1,9 @@
 /* Input of a connection: checks and handles each frame, and queues links whose long frames wait for
  * memory. A *long frame* is one that needs a memory reservation of its own (base/frames/inbox.h).
  *
- * Which frames are allowed depends on which side connected, on the dialect, and on the
- * state of the link; their format is checked by shuffle/wire/wire.h. This covers F1 to
- * F9 of docs/internals/wire.md, "Frames", except the length limits that the inbox checks. */
+ * The link's direction, dialect and state determine which frames are allowed. This file handles the
+ * errors F1 to F9 of docs/internals/wire.md, "Frames". It relies on shuffle/wire/wire.h to check
+ * formats, and on the inbox to check lengths. */
 #include "shuffle/link/internal.h"
 
 #include <assert.h>
@@ -136,9 +136,9 @@ static void handle_pong(
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
 }
 
-/* Sends an unsolicited PONG on an accepted link while an incomplete frame keeps arriving. On a slow
- * link, the peer's PING can be stuck behind that frame for longer than `peer_timeout`, and without
- * a PONG the peer would close the link. */
+/* Sends an unsolicited PONG on an accepted link while a frame is still arriving. On a slow network,
+ * the peer's PING can be queued behind that frame for longer than `peer_timeout`, and the peer
+ * would close the link if it received no PONG. */
 static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (link->outgoing || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
@@ -208,8 +208,8 @@ static const struct rule *find_rule(enum phase phase, uint8_t tag)
     return NULL;
 }
 
-/* Returns the reason for dropping a frame that matches no rule. SHUFFLE_DROP_COUNT means that
- * the frame is ignored, because the peer should not write on this link at all. */
+/* Returns the drop reason for a frame that matches no entry of `rules`. On an outgoing link to a
+ * LaminarDB peer, such frames are ignored, and the result is SHUFFLE_DROP_COUNT. */
 static enum shuffle_drop unexpected(enum phase phase, uint8_t tag)
 {
     if (phase == PHASE_FIRST) {
@@ -244,9 +244,8 @@ static bool pass_on(struct shuffle_pool_action *action, enum shuffle_pool_action
     return true;
 }
 
-/* Handles a frame. Returns true if it is passed on in `action`. The tag and payload are stored
- * first, while they are still in registers, because loading them again after the check would cost
- * as much as the check itself. */
+/* Handles a frame. Returns true if it is passed on in `action`. The tag and payload are copied to
+ * `action` before they are validated, because they are still in registers at that point. */
 static bool handle_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         const struct frame *frame, struct shuffle_pool_action *action)
 {
@@ -309,8 +308,8 @@ static bool reserve_at_once(struct shuffle_pool *pool, struct shuffle_link *link
            inbox_reserve(&link->in, &pool->pieces);
 }
 
-/* Reserves memory for a long frame, or returns false if that would leave too little of the budget.
- * The margin is needed because the frame may occupy the memory until a slow consumer reads it. */
+/* Reserves memory for a long frame. Returns false if that would nearly exhaust the budget, because
+ * a slow consumer could then keep other allocations waiting. */
 static bool reserve_for_frame(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
     return budget_can_spare(pool->options.blocks->budget, link->in.long_bytes) &&
@@ -536,9 +535,8 @@ void shuffle_pool_unsent(
     }
 }
 
-/* Returns true if the peer may have closed the connection because it lacks our cluster key. That is
- * possible only for a peer known by its address alone. A member has announced through gossip that
- * it has the key, so a close during the handshake means that it is shutting down. */
+/* Returns true if the peer may have closed the connection during the encryption handshake because
+ * it lacks our cluster key. Members are excluded, because gossip shows that they have the key. */
 static bool may_lack_key(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     const struct shuffle_remote *peer = shuffle_link_peer(pool, link);

@@ -8,21 +8,20 @@
 #include "shuffle/link/pool.h"
 
 enum {
-    /* The time allowed for writing Close, and again for the peer to close its side. */
+    /* The timeout for writing Close, and also for the peer's EOF after that. */
     SHUFFLE_CLOSE_MS = 1000,
-    SHUFFLE_RECONNECT_MS = 1000, /* The interval between attempts to reach a peer that is needed. */
+    SHUFFLE_RECONNECT_MS = 1000, /* The retry interval while a link to a peer is needed. */
     SHUFFLE_PING_AFTER_MS = 2000, /* idle time before a keepalive PING */
     SHUFFLE_CONFIRM_MS = 1000, /* The interval between PONGs while a frame is incomplete. */
-    /* In each period of this length, an incomplete frame must grow by at least 16 KiB or 1/64 of
-     * its full size, whichever is larger. */
+    /* The minimum speed of a partly received frame. Every 10 seconds, at least 16 KiB or 1/64 of
+     * the frame must arrive, whichever is more. */
     SHUFFLE_UNFINISHED_MAX_MS = 10000,
     SHUFFLE_UNFINISHED_MIN_BYTES = 16 * 1024,
     SHUFFLE_UNFINISHED_TURNS = 64,
     SHUFFLE_RETRY_MS = 100, /* retry interval after an allocation has failed */
     /* Backpressure: stop reading from a peer once this much output for it is queued. */
     SHUFFLE_UNREAD_OUTPUT_BYTES = 64 * 1024,
-    /* A link that a newer link from the same peer replaces is considered drained after it has been
-     * silent for this long. */
+    /* When a peer reconnects, its old link is closed after being silent for this long. */
     SHUFFLE_SUPERSEDED_QUIET_MS = 20,
 };
 
@@ -31,7 +30,7 @@ struct shuffle_pool_event {
     char text[SHUFFLE_TEXT_BYTES];
 };
 
-/* Why a link is closed. This feeds the drop counters, the DOWN action and the Close frame. */
+/* The reason for closing a link, as reported in the DOWN action and in the Close frame. */
 struct shuffle_ending {
     enum shuffle_close_reason reason;
     enum shuffle_drop drop; /* the counter to increment, or SHUFFLE_DROP_COUNT for none */
@@ -73,14 +72,14 @@ static inline struct shuffle_link *shuffle_link_find(
 struct shuffle_remote *shuffle_link_peer(
         const struct shuffle_pool *pool, const struct shuffle_link *link);
 
-/* Queues and returns an UP or DOWN action for the link. `ending` supplies the reason for DOWN. */
+/* Queues and returns an UP or DOWN action for the link. `ending` is NULL for UP. */
 struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_pool_action_type type, const struct shuffle_ending *ending);
 
 /* Removes the link from the queue of links that wait for memory. */
 void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Requests a write, after a frame was queued in an empty outbox. */
+/* Queues a WRITE action. Call it after adding a frame to an empty outbox. */
 void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *link);
 
 /* Queues a frame. Returns ERR_FULL, and counts the drop, if the outbox rejects it. */
@@ -137,7 +136,6 @@ extern const struct shuffle_ending shuffle_link_superseded;
 /* Starts or stops reading the link, according to its current state. */
 void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* True if there is something to write. */
 bool shuffle_link_has_output(const struct shuffle_link *link);
 
 /* --- shuffle/link/handshake.c --- */
@@ -152,8 +150,8 @@ void shuffle_handshake_welcome(
 /* Completes the handshake once the dialect is known, and reports the link as UP. */
 void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Called when an older link of the peer has ended. Sends WELCOME on the link in state HELD,
- * unless another older link is still being drained. */
+/* Called when a peer's old link has ended. If no other old link remains, sends WELCOME on the
+ * peer's new link, which has been waiting in state HELD. */
 void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t peer);
 
 /* --- shuffle/link/input.c --- */
@@ -165,8 +163,7 @@ bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *a
 /* Returns how many bytes of an incomplete frame or encrypted message the link is holding. */
 size_t shuffle_input_held_bytes(const struct shuffle_link *link);
 
-/* Retries the allocation for the first link that waits for memory. Returns true if that queued
- * an action. */
+/* Retries the allocation for the first link that waits for memory. Returns true on success. */
 bool shuffle_input_retry(struct shuffle_pool *pool);
 
 /* --- shuffle/link/timeouts.c --- */
@@ -174,8 +171,8 @@ bool shuffle_input_retry(struct shuffle_pool *pool);
 /* Checks all of the link's deadlines. The link may be closed and freed as a result. */
 void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Frees a scout connection (see timeouts.c). If the scout shows that an outage is over, also closes
- * the silent link that it was testing, so that the link can be replaced. */
+/* Frees a scout, which is a test connection to the peer of a silent link (see timeouts.c). If the
+ * scout shows that an outage is over, also closes the silent link so that it can be replaced. */
 void shuffle_link_end_scout(
         struct shuffle_pool *pool, struct shuffle_link *scout, bool is_connected);
 
@@ -210,7 +207,7 @@ void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *pee
 void shuffle_connect_drop_pending(
         struct shuffle_pool *pool, struct shuffle_remote *peer, int code, const char *why);
 
-/* Frees a peer that is neither a member, nor registered, nor connected. */
+/* Frees the peer, unless it is a member, is registered, or is connected or connecting. */
 void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_remote *peer);
 
 /* Checks the peer's deadline. The peer may be freed as a result. */

@@ -49,8 +49,8 @@ static uint32_t free_slot(const struct shuffle_pool *pool)
     return slot;
 }
 
-/* Returns a new link number for the slot. It is never 0, and is always below INT32_MAX - 1, because
- * that value and INT32_MAX are reserved for streams from this node to itself. */
+/* Returns a new link number for the slot. It is never 0, and is below INT32_MAX - 1, because the
+ * top two numbers are reserved for streams from this node to itself. */
 static uint32_t next_number(struct shuffle_pool *pool, uint32_t slot)
 {
     pool->serials[slot] = (uint16_t)(pool->serials[slot] % (INT16_MAX - 1) + 1);

@@ -42,8 +42,7 @@ enum shuffle_link_state {
 /* A sample of how much of an incomplete frame has arrived, used to measure its progress. */
 struct shuffle_link_sample {
     uint64_t at_ms;
-    /* The number of frames received before the incomplete one, or UINT64_MAX if no sample was
-     * taken. */
+    /* The link's frame count at `at_ms`, or UINT64_MAX if no sample was taken. */
     uint64_t frames_in;
     size_t held_bytes;
 };
@@ -59,7 +58,7 @@ struct shuffle_link {
     bool is_read_stopped; /* the adaptor was told to stop reading */
     enum shuffle_dialect dialect;
     uint64_t peer; /* the peer's id, or 0 until its Hello has arrived */
-    uint64_t generation; /* from the greeting; 0 for a LaminarDB peer, or if unknown */
+    uint64_t generation; /* The peer's generation, or 0 if it has not sent GREET or WELCOME. */
     struct addr address; /* the peer's address */
 
     struct inbox in;
@@ -67,7 +66,7 @@ struct shuffle_link {
     struct shuffle_secure *secure; /* NULL if the link is not encrypted */
     struct shuffle_sent sent; /* used only on outgoing links to LaminarDB peers */
 
-    /* The link has received VnodeData, so reading may be paused until the sink catches up. */
+    /* The link has carried VnodeData, so shuffle_pool_pause_laminar applies to it. */
     bool has_vnode_data;
     uint32_t streams_open;
     uint64_t deadline_ms; /* when the current state times out, or DEADLINE_NEVER */
@@ -75,11 +74,11 @@ struct shuffle_link {
     struct shuffle_link_sample sample;
     uint64_t progress_ms; /* when output was last written or queued */
     uint64_t ping_ms; /* when the unanswered PING was sent, or 0 if there is none */
-    /* If this link is a scout, a test connection that checks whether an unresponsive link's peer is
-     * reachable (timeouts.c), the number of the unresponsive link. 0 for all other links. */
+    /* Nonzero if this link is a scout: a test connection to the peer of an unresponsive link
+     * (timeouts.c). The value is the number of the unresponsive link. */
     uint32_t scouted;
     uint64_t next_scout_ms;
-    uint64_t outage_ms; /* The latest time at which a scout or retransmission got no answer. */
+    uint64_t outage_ms; /* When a scout or a TCP retransmission last went unanswered. */
     struct shuffle_link *next_waiting; /* the next link that waits for memory */
     bool waits_for_memory;
 

@@ -7,9 +7,9 @@
  *     split                                     split
  *
  * Both ends prove that they know the pre-shared key. Each connection has its own keys, which are
- * destroyed when it ends (forward secrecy). The responder accepts a replayed first message, so that
- * message must not carry a payload that matters. An initiator that replays it cannot complete the
- * handshake.
+ * destroyed when it ends (forward secrecy). The responder cannot detect a replay of the first
+ * message, so that message must not carry a meaningful payload. Whoever replays it cannot complete
+ * the handshake.
  *
  * Each direction has its own cipher, which changes its key (REKEY in the specification) after
  * SHUFFLE_NOISE_REKEY_MESSAGES messages, or at most 4 GiB.
@@ -55,8 +55,8 @@ struct shuffle_noise {
 void shuffle_noise_begin(struct shuffle_noise *n, const uint8_t psk[static SHUFFLE_NOISE_KEY_BYTES],
         struct bytes prologue, const uint8_t ephemeral[static SHUFFLE_NOISE_KEY_BYTES]);
 
-/* Writes a handshake message, which takes SHUFFLE_NOISE_HANDSHAKE_BYTES plus the payload. Only
- * the second message can fail: the result is false if the other side's public key is invalid. */
+/* Writes a handshake message of SHUFFLE_NOISE_HANDSHAKE_BYTES plus the payload's size. The first
+ * message cannot fail. The second fails if the initiator's public key is invalid. */
 bool shuffle_noise_write(struct shuffle_noise *n, struct bytes payload, uint8_t *message);
 
 /* Reads a handshake message and extracts its payload, which is SHUFFLE_NOISE_HANDSHAKE_BYTES

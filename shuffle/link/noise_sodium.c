@@ -68,10 +68,9 @@ static void change_aegis_key(struct shuffle_noise_cipher *c)
     sodium_memzero(next, sizeof(next));
 }
 
-/* Returns true if libsodium uses the arm64 AES instructions. Testing for AES-GCM is not enough: gcc
- * builds of libsodium 1.0.19 to 1.0.21 omit AES-GCM on arm64, although their AEGIS does use the
- * instructions. 32-bit and big-endian ARM are excluded, because there libsodium detects the
- * instructions but does not use them. */
+/* Returns true if libsodium's AEGIS uses the arm64 AES instructions. The availability of AES-GCM
+ * does not show this, because gcc builds of libsodium 1.0.19 to 1.0.21 omit AES-GCM on arm64. On
+ * 32-bit and big-endian ARM, libsodium detects the instructions but does not use them. */
 static bool has_arm64_aes(void)
 {
 #if defined(__LP64__) && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__

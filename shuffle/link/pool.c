@@ -414,7 +414,7 @@ bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t number)
     return link != NULL && link->secure != NULL && link->secure->is_ready;
 }
 
-/* True if the present link to the peer is encrypted or, if there is none, the next link will be. */
+/* True if the link to the peer is encrypted, or will be once it is established. */
 static bool will_encrypt(const struct shuffle_pool *pool, const struct shuffle_remote *peer)
 {
     return peer->state == SHUFFLE_REMOTE_LINKED ? shuffle_pool_is_encrypted(pool, peer->link)

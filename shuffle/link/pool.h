@@ -13,8 +13,8 @@
  * I/O adaptor (shuffle/link/tcp_uv.h), which reports `_connected` or `_connect_failed`. After a
  * failure a discovered address is removed and resolved again; if there is no other, the pool
  * reports UNREACHABLE. The next attempt follows a back-off of `reconnect_min` to `reconnect_max`,
- * doubling, with jitter. While the peer is wanted, the pool retries by itself, and the back-off
- * stops growing at a second. A new connection starts with:
+ * doubling, with jitter. After `shuffle_pool_want`, the pool retries automatically, and the
+ * back-off is capped at one second. A new connection starts with:
  *
  *   laminar peer   Hello ►                        UP
  *   weft peer      Hello GREET ►  ◄ WELCOME       UP   (or ◄ Close: DOWN)
@@ -24,19 +24,19 @@
  * peer, to which nothing is ever written on this link. Each wait has a deadline
  * (docs/internals/wire.md, "Greeting between Weft nodes").
  *
- * Call `shuffle_pool_next` until it returns false to collect what was received. It replaces both
- * `receive` and `drain_available` of LaminarDB 0.21. Unlike that implementation, this pool forgets
- * stale addresses, has deadlines, and does not stop sending barriers at the first failure.
+ * Call `shuffle_pool_next` until it returns false to collect what was received. That function
+ * replaces both `receive` and `drain_available` of LaminarDB 0.21. Unlike LaminarDB, this pool
+ * forgets stale addresses, has deadlines, and does not stop sending barriers at the first failure.
  *
  * The pool is a state machine that makes no system calls. It returns actions for the caller to
  * perform. The bytes passed to `shuffle_pool_received` are borrowed until `shuffle_pool_next`
  * returns false. Until then, only functions that queue frames may be called.
  *
- * The queue for each peer is bounded by `queue_max_bytes`. Blocks, long frames and copies are
- * allocated from `blocks`, whose budget is shared. The pool reserves `reserve_bytes` of that
- * budget at init, half for outgoing control frames and half for incomplete incoming frames, so
- * that neither has to wait for memory. The pool stops reading from a peer that leaves 64 KiB of
- * replies unread. */
+ * The queue for each peer is bounded by `queue_max_bytes`. Frame buffers are allocated from
+ * `blocks`, whose memory budget the whole node shares. The pool reserves `reserve_bytes` of that
+ * budget at init, half for outgoing control frames and half for incomplete incoming frames, so that
+ * neither has to wait for memory. The pool stops reading from a peer that leaves 64 KiB of replies
+ * unread. */
 #pragma once
 
 #include "base/actions.h"
@@ -56,7 +56,7 @@ enum {
 
 struct shuffle_pool_options {
     uint64_t id; /* this node's id, which is not 0 */
-    /* This node's generation. If it is raised, established links keep the old value. */
+    /* Identifies this run of the node. Raising it affects only links that are established later. */
     uint64_t generation;
     const char *cluster; /* outlives the pool */
     uint32_t vnodes;
@@ -68,16 +68,16 @@ struct shuffle_pool_options {
     /* The limit for outgoing and accepted links together. Accepted links may use three quarters
      * of it. */
     uint32_t links_max;
-    uint32_t links_per_host_max; /* accepted from one address */
+    uint32_t links_per_host_max; /* The most links accepted from one IP address. */
     uint32_t peers_max;
     uint64_t connect_timeout_ms;
     uint64_t peer_timeout_ms;
     uint64_t reconnect_min_ms;
     uint64_t reconnect_max_ms;
     struct block_pool *blocks; /* outlives the pool */
-    /* Memory set aside to back the flow-control credit granted to senders. Incomplete frames use
-     * this memory when their half of `reserve_bytes` is exhausted. May be NULL. The block pool must
-     * outlive the links. */
+    /* The memory that was reserved when senders were granted flow-control credit, or NULL. Partly
+     * received frames use it once their half of `reserve_bytes` is exhausted. It must outlive the
+     * links. */
     struct block_pool *granted;
     /* The cluster keys, which must outlive the pool. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
@@ -100,8 +100,8 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_READ, /* Start (`on`) or stop reading from `link`. */
     /* Read the gossip entry shuffle:addr of `peer`, and report it with shuffle_pool_peer. */
     SHUFFLE_POOL_RESOLVE,
-    /* `link` to `peer` is established. `outgoing` and `dialect` describe it. An outgoing link also
-     * sets `address`, `is_first_contact` and `is_registered`. */
+    /* `link` to `peer` is established. `outgoing` and `dialect` describe it. For an outgoing link,
+     * the action also sets `address`, `is_first_contact` and `is_registered`. */
     SHUFFLE_POOL_UP,
     /* `link` to `peer` has ended. The action sets `outgoing`, `dialect`, `reason` and `text`. For
      * an outgoing link to a LaminarDB peer, it also sets `unsent_frames` and `unacked_frames`. */
@@ -127,8 +127,8 @@ enum shuffle_pool_action_type {
 struct shuffle_pool_action {
     enum shuffle_pool_action_type type;
     uint32_t link;
-    /* For CONNECT, the unresponsive link that this connection tests ("Scouts" in timeouts.c), or
-     * 0. */
+    /* If a CONNECT action opens a test connection ("Scouts" in timeouts.c), this is the
+     * unresponsive link whose peer is tested. Otherwise it is 0. */
     uint32_t scouted;
     uint64_t peer;
     struct bytes payload;
@@ -176,8 +176,8 @@ int shuffle_pool_peer(
 /* Reports that a member was removed. A registered peer and established links are kept. */
 void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 
-/* Registers a fixed address for a peer, or replaces it. A link to the old address stays in use.
- * Returns ERR_INVALID if the address is invalid, or if the id is 0 or this node's own. */
+/* Sets or replaces the fixed address of a peer. A link to the old address stays in use. Returns
+ * ERR_INVALID if the address is invalid, or if the id is 0 or this node's own. */
 int shuffle_pool_register(
         struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer, const struct addr *address);
 
@@ -185,8 +185,8 @@ int shuffle_pool_register(
 
 /* Requests a link to the peer. Unless a link is already up, the pool reports UNREACHABLE for every
  * failed attempt and UP on success. It keeps trying for four times `connect_timeout`. Another call
- * extends that time. A back-off in progress is cut to at most one second, or to `reconnect_min` if
- * that is longer. */
+ * extends that time. A back-off in progress is shortened to at most one second, or to
+ * `reconnect_min` if that is longer. */
 void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 
 /* Returns the outgoing link to the peer if it is up, and otherwise 0. */
@@ -204,10 +204,9 @@ uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t peer);
 int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint8_t tag,
         struct bytes head, struct bytes body);
 
-/* Queues a block that holds one whole frame (`block_frame`) after the frames already queued, and
- * takes ownership of it. Returns ERR_NOT_FOUND if the link has ended, in which case the caller
- * keeps the block. There is no other error, because the block's memory was accounted for when it
- * was allocated. */
+/* Appends a block that holds one whole frame (`block_frame`) to the link's queue, and takes
+ * ownership of the block. Returns ERR_NOT_FOUND if the link has ended, in which case the caller
+ * keeps the block. The queue is never full, because the block's memory is already accounted for. */
 int shuffle_pool_block(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, struct block *block);
 
@@ -245,7 +244,6 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t p
 int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         enum shuffle_control_kind kind, struct bytes text, struct error *err);
 
-/* True if the link's traffic is encrypted. */
 bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t link);
 
 /* Pauses or resumes reading from one link. Frames from the most recent read may still be delivered
@@ -256,24 +254,24 @@ void shuffle_pool_pause(struct shuffle_pool *pool, uint64_t now_ms, uint32_t lin
  * delivered after the links are paused. */
 void shuffle_pool_pause_laminar(struct shuffle_pool *pool, uint64_t now_ms, bool paused);
 
-/* Takes ownership of the block that holds the whole frame of the latest FRAME or LAMINAR action.
- * Returns NULL if the frame is in a shared buffer and must be copied, which is never the case for a
- * long frame (base/frames/inbox.h). */
+/* Returns the block that holds the frame of the latest FRAME or LAMINAR action. The caller becomes
+ * its owner. Returns NULL if the frame is in a shared buffer, and so must be copied. A long frame
+ * (base/frames/inbox.h) always has its own block. */
 struct block *shuffle_pool_take(struct shuffle_pool *pool);
 
 /* Reports that the latest frame contained a secret. The buffer of decrypted input is wiped as
  * soon as it is no longer in use. */
 void shuffle_pool_wipe(struct shuffle_pool *pool);
 
-/* Counts a frame of this link that no component used. */
+/* Increments the drop counter for frames that were received but not used. */
 void shuffle_pool_count_unused(struct shuffle_pool *pool, uint32_t link);
 
-/* Closes the link because there was no memory for one of its frames, so that the loss is
- * reported. */
+/* Closes the link because a received frame was dropped for lack of memory. Closing makes the loss
+ * visible to the sender. */
 void shuffle_pool_no_memory(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
-/* Closes the link with a protocol error, because it carried a frame that its stream does not
- * allow. May be called while the link's frames are being returned. */
+/* Closes the link with a protocol error, because a frame was invalid for its stream's state. May be
+ * called between the calls of shuffle_pool_next that return the link's frames. */
 void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
 /* Reports that this host's address has changed. Ends all connections, because their packets would
@@ -291,9 +289,9 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms);
 int shuffle_pool_accepted(
         struct shuffle_pool *pool, uint64_t now_ms, const struct addr *from, uint32_t *link);
 
-/* Reports how many times in a row the kernel has retransmitted on the link without an answer. When
- * a test connection is established ("Scouts" in timeouts.c), call this just before
- * shuffle_pool_connected, passing the link named in the `scouted` field of the CONNECT action. */
+/* Reports the number of consecutive unanswered TCP retransmissions on the link. When a test
+ * connection ("Scouts" in timeouts.c) succeeds, call this for the `scouted` link of its CONNECT
+ * action, and then call shuffle_pool_connected. */
 void shuffle_pool_retransmitted(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint32_t count);
 
@@ -312,8 +310,8 @@ uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t link, size_
 void shuffle_pool_received(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, struct bytes bytes);
 
-/* Reports how many written bytes the kernel has not sent, and how many the peer has not
- * acknowledged, including the unsent ones. Call it right before shuffle_pool_closed. */
+/* Reports the state of the kernel's send queue: the bytes not sent yet, and the bytes not
+ * acknowledged yet, which include the unsent bytes. Call it right before shuffle_pool_closed. */
 void shuffle_pool_unsent(
         struct shuffle_pool *pool, uint32_t link, uint64_t unsent_bytes, uint64_t unacked_bytes);
 
@@ -329,7 +327,6 @@ size_t shuffle_pool_output(struct shuffle_pool *pool, uint32_t link, struct byte
         size_t pieces_max, size_t bytes_max);
 void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, size_t bytes);
 
-/* True if there is output to write. */
 bool shuffle_pool_has_output(const struct shuffle_pool *pool, uint32_t link);
 
 /* --- time, actions, state --- */
@@ -351,7 +348,7 @@ struct shuffle_pool {
     struct block_pool pieces; /* for incomplete frames */
     /* The shared plaintext buffer of SHUFFLE_SECURE_BUFFER_BYTES, or NULL until it is needed. */
     uint8_t *decrypted;
-    bool has_secret; /* `decrypted` is to be wiped */
+    bool has_secret; /* `decrypted` contains a secret, and must be wiped. */
     struct prng prng;
     /* This node's own address, which the owner sets. The pool never connects to it. */
     struct addr listening;
@@ -362,8 +359,8 @@ struct shuffle_pool {
     uint32_t links_count; /* all links, outgoing and accepted */
     uint32_t accepted_count;
     struct shuffle_link *waiting; /* the first link that waits for memory */
-    uint32_t reading; /* the link whose input is being returned, or 0 */
-    struct frame deferred; /* a frame of the link `reading`, to be handled after UP is reported */
+    uint32_t reading; /* The link whose frames shuffle_pool_next is returning, or 0. */
+    struct frame deferred; /* A received frame whose handling waits until UP has been reported. */
     bool has_deferred;
     bool laminar_paused;
     bool leaving;

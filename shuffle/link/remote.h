@@ -63,12 +63,14 @@ struct shuffle_remote {
     uint32_t link; /* the outgoing link; valid in CONNECTING and LINKED */
     struct addr tried; /* the address of the latest attempt */
     struct addr reached; /* the address of the latest successful attempt */
-    struct addr failed; /* The last address that failed in this round of attempts. */
+    /* The address that failed last in this round. A round tries each address of the remote, and
+     * ends with a link or a back-off. */
+    struct addr failed;
     bool registered_failed; /* the registered address has failed in this round of attempts */
-    bool is_port_closed; /* the system at `tried` has refused the connection */
+    bool is_port_closed; /* The host at `tried` has refused the connection. */
     uint64_t up_ms; /* when the remote entered LINKED */
-    bool was_short; /* the latest link was lost within `connect_timeout` */
-    uint64_t wanted_until_ms; /* connection attempts continue until then; 0 if no link is wanted */
+    bool was_short; /* The latest link lasted less than `connect_timeout`. */
+    uint64_t wanted_until_ms; /* Connecting is retried until this time, unless it is 0. */
     uint64_t deadline_ms; /* when RESOLVING or BACKOFF ends */
     uint64_t backoff_ms; /* the next back-off, before jitter */
     uint64_t ups; /* how often the outgoing link came up */
@@ -80,8 +82,8 @@ struct shuffle_remote {
     size_t barriers_count;
     uint32_t accepted_count; /* links that the remote has opened */
     char why[128]; /* why the latest attempt failed */
-    /* Why the link of the failed attempt was closed: the offset of the close message within `why`,
-     * and the close reason. These are 0 and SHUFFLE_CLOSE_NONE if no address was tried. */
+    /* The offset in `why` of the message that follows "node N at ADDRESS: " and the reason's
+     * keyword, and the reason itself. They are 0 and SHUFFLE_CLOSE_NONE if no address was tried. */
     size_t close_message_at;
     enum shuffle_close_reason close_reason;
 

@@ -264,7 +264,7 @@ static void drop_message(struct shuffle_secure *s, struct bytes message)
     }
 }
 
-/* Keeps the incomplete message at the end of the input. */
+/* If the input ends with an incomplete message, copies that message to `partial`. */
 static enum shuffle_secure_status keep_rest(struct shuffle_secure *s, struct block_pool *blocks)
 {
     if (s->rest.size > 0 && s->partial == NULL) {

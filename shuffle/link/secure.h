@@ -5,10 +5,10 @@
  *                              ◄──             second message
  *     then both: transport messages, whose content is the byte stream of frames
  *
- * The preamble is "WEFT", version 1, the key's fingerprint (8 bytes) and the cluster tag (4). Read
- * as the length of a frame, the preamble exceeds every limit, so a node without a key ends the
- * connection at once. Preamble and cluster name are the prologue of the Noise handshake
- * (shuffle/link/noise.h). A message is preceded by its length, u16 BE.
+ * The preamble is "WEFT", version 1, the key's fingerprint (8 bytes) and the cluster tag (4). A
+ * node without a key reads "WEFT" as an excessive frame length, and closes the connection at once.
+ * The preamble and the cluster name form the prologue of the Noise handshake
+ * (shuffle/link/noise.h). Each message is preceded by its length as a big-endian u16.
  *
  * The cipher is negotiated with empty transport messages, which earlier releases ignore. The first
  * empty message that a node sends is an offer to use AEGIS. Once both nodes have made the offer,
@@ -36,7 +36,7 @@ enum {
     SHUFFLE_SECURE_PLAIN_BYTES = 32 * 1024, /* the most plaintext in one message */
     SHUFFLE_SECURE_OUTPUT_BYTES = 256 * 1024, /* the most output encrypted at a time */
     SHUFFLE_SECURE_INPUT_BYTES = 256 * 1024, /* The maximum input accepted in one call. */
-    /* Room for the plaintext of one input, plus a message left incomplete by the previous input. */
+    /* Fits the plaintext of one read, plus a message that the previous read left incomplete. */
     SHUFFLE_SECURE_BUFFER_BYTES = SHUFFLE_SECURE_INPUT_BYTES + SHUFFLE_NOISE_MESSAGE_BYTES,
 };
 
@@ -89,8 +89,9 @@ void shuffle_secure_close(struct shuffle_secure *s);
  * `shuffle_secure_next` returns SHUFFLE_SECURE_MORE. */
 void shuffle_secure_receive(struct shuffle_secure *s, struct bytes bytes);
 
-/* Processes the next part of the input. The inbox must be empty. Messages may be decrypted into
- * `buffer`, so the inbox borrows that buffer, whose size is SHUFFLE_SECURE_BUFFER_BYTES. */
+/* Continues the handshake, or decrypts received messages and feeds them to the inbox, which must be
+ * empty. The inbox may afterwards point into `buffer`, whose size is
+ * SHUFFLE_SECURE_BUFFER_BYTES. */
 enum shuffle_secure_status shuffle_secure_next(
         struct shuffle_secure *s, struct inbox *in, uint8_t *buffer, struct block_pool *blocks);
 

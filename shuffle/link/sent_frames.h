@@ -1,13 +1,12 @@
 /* Loss estimation: how many frames were lost when a connection without application-level
  * acknowledgements broke.
  *
- * A LaminarDB peer acknowledges nothing. When its connection breaks, the system
- * still knows how many written bytes were not sent and how many the peer's system
- * has not acknowledged. To convert bytes into frames, each write stores a mark with
- * the number of bytes and frames so far. The latest SHUFFLE_SENT_MARKS marks are
- * kept, at least SHUFFLE_SENT_STEP_BYTES apart. If a block of several frames was
- * written in part, a mark has a lower and an upper bound. A frame that was sent in
- * part counts as lost. */
+ * A LaminarDB peer acknowledges nothing. When its connection breaks, the kernel still knows how
+ * many written bytes were not sent, and how many TCP has not acknowledged. To convert bytes into
+ * frames, each write stores a sample, called a mark, with the number of bytes and frames so far.
+ * The latest SHUFFLE_SENT_MARKS marks are kept, at least SHUFFLE_SENT_STEP_BYTES apart. A mark
+ * stores its frame count as a range, because a write may end inside a block of several frames. A
+ * frame that was sent in part counts as lost. */
 #pragma once
 
 #include "base/frames/outbox.h"

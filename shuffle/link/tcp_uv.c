@@ -34,7 +34,7 @@ struct shuffle_tcp_conn {
     uv_tcp_t tcp;
     uv_connect_t connecting;
     struct addr to;
-    /* The unresponsive link that this connection tests ("Scouts" in timeouts.c), or 0. */
+    /* For a test connection ("Scouts" in timeouts.c), the unresponsive link. Otherwise 0. */
     uint32_t scouted;
     int connect_error; /* The libuv error with which connecting has failed, or 0. */
     bool is_bound; /* The socket is bound to the listening address. */
@@ -50,7 +50,7 @@ struct shuffle_tcp_conn {
     size_t held_bytes; /* the size of the output that is being held back, or 0 */
     uint64_t held_ms; /* when holding back began */
     uint32_t held_turn; /* the latest turn in which the held-back output grew */
-    bool is_throttled; /* has used up its share of this turn, and is not read until the next */
+    bool is_throttled; /* Reading is paused until the next turn, because of a byte limit. */
     uint32_t turn; /* The loop iteration in which `turn_bytes` was counted. */
     size_t turn_bytes;
     bool is_pending; /* the connection is in the adaptor's `pending` list */
@@ -107,7 +107,7 @@ static void remove_pending(struct shuffle_tcp_conn *conn)
     }
 }
 
-/* Cancels the other attempt to connect the same link, and any plan to start one. */
+/* Cancels the competing attempt to connect the same link, and the timer that would start it. */
 static void end_race(struct shuffle_tcp_conn *conn)
 {
     struct shuffle_tcp_conn *rival = conn->rival;
@@ -175,8 +175,8 @@ static void ask_for_more(struct shuffle_tcp *self)
 
 /* --- the end of a connection --- */
 
-/* Adjusts a byte count from the kernel to exclude the bytes that have been written to the socket
- * but not yet reported to the pool. */
+/* Subtracts the bytes of an unfinished write from the size of the kernel's send queue, because the
+ * pool does not count them as written yet. */
 static uint64_t subtract_unreported(int bytes, size_t unreported_bytes)
 {
     size_t all = bytes < 0 ? 0 : (size_t)bytes;
@@ -364,9 +364,8 @@ static void wait_for_room(struct shuffle_tcp_conn *conn)
     }
 }
 
-/* Returns true if a write error should be left for the reading side to report. A write fails as
- * soon as the peer has closed, but the peer's last frames, such as acknowledgements, may still
- * be unread. */
+/* Returns true if a write error should be ignored until a read reports the closed connection.
+ * Closing at once could discard unread frames from the peer, such as acknowledgements. */
 static bool can_defer_write_error(const struct shuffle_tcp_conn *conn, int why)
 {
     return !conn->is_read_stopped && (why == UV_EPIPE || why == UV_ECONNRESET);
@@ -588,11 +587,12 @@ static void on_race_timer(uv_timer_t *timer)
     conn->self->on_turn(conn->self->owner);
 }
 
-/* Handles the failure of one of a link's two connection attempts (see tcp_uv.h). The pool is
- * normally told only after both attempts have failed. However, if the attempt bound to the
- * listening address is refused, we wait only briefly for the unbound one, because a refusal is the
- * earliest sign that the peer's process has died. A refusal of the unbound attempt does not shorten
- * the wait, since it may come from a firewall that admits only the listening address. */
+/* Handles the failure of one of a link's two connection attempts (see tcp_uv.h). Normally the pool
+ * is told only after both have failed.
+ *
+ * If the attempt from the listening address is refused, the peer's process has probably died, so
+ * the other attempt gets only HEAD_START_MS more. A refusal of the other attempt proves nothing,
+ * because a firewall may admit only the listening address. */
 static void connect_failed(struct shuffle_tcp_conn *conn, int why)
 {
     conn->connect_error = why;

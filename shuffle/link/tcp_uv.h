@@ -1,10 +1,9 @@
 /* TCP transport: the libuv adaptor of the connection pool.
  *
- * Events are reported to the pool as they happen: accepted, connected, received,
- * closed. After each, `on_turn` is called, and the owner fetches the pool's
- * actions: CONNECT, CLOSE, FINISH, WRITE and READ are passed to
- * `shuffle_tcp_perform`, the others are for the owner. All connections share one
- * read buffer, which is free again when `on_turn` returns.
+ * Events are reported to the pool as they happen: accepted, connected, received, closed. After each
+ * event, `on_turn` is called, and the owner fetches the pool's actions. The owner passes CONNECT,
+ * CLOSE, FINISH, WRITE and READ to `shuffle_tcp_perform`, and handles the other actions itself. All
+ * connections share one read buffer, which is free again when `on_turn` returns.
  *
  * WRITE marks a connection as having output. At the end of each *turn*, or iteration of the event
  * loop, each marked connection writes up to 1 MiB with one `uv_try_write`. To coalesce writes,

@@ -30,8 +30,8 @@ enum {
     OUTAGE_RETRANSMISSIONS = 3, /* Fewer unanswered retransmissions count as ordinary loss. */
 };
 
-/* Returns true if an outage was detected after the outstanding PING was sent. The two directions of
- * a connection recover independently, so only a PONG proves that both work again. */
+/* Returns true if an outage was detected after the unanswered PING was sent. Received data does not
+ * end the outage, because only a PONG proves that both directions work again. */
 static bool has_outage(const struct shuffle_link *link)
 {
     return link->ping_ms != 0 && link->outage_ms > link->ping_ms;
@@ -51,7 +51,7 @@ static uint64_t silent_from_ms(const struct shuffle_link *link)
     return link->ping_ms != 0 ? MAX(link->ping_ms, link->received_ms) + PONG_MS : DEADLINE_NEVER;
 }
 
-/* Opens a scout for the link if it is silent. */
+/* Opens a scout, or test connection, to the link's peer if the link is silent. */
 static void tick_scout(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t due_ms = MAX(silent_from_ms(link), link->next_scout_ms);
@@ -139,8 +139,7 @@ static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link
         return;
     }
     if (link->state == SHUFFLE_LINK_CONNECTING) {
-        /* The timeout has already delayed the next attempt, and the network may recover at any
-         * time, so reset the back-off. */
+        /* Reset the back-off, because the connect timeout already spaces the attempts out. */
         shuffle_link_peer(pool, link)->backoff_ms = pool->options.reconnect_min_ms;
     }
     if (late[link->state].what != NULL) {
@@ -254,17 +253,17 @@ static bool tick_after_hello(struct shuffle_pool *pool, struct shuffle_link *lin
     return false;
 }
 
-/* Returns true if the link needs keepalives, because it has open streams or the peer has sent
- * nothing since our last write. Control frames are answered on another connection, so their
- * replies do not prove that this connection is alive. */
+/* Returns true if the link needs keepalives: it has open streams, or it is an outgoing link that
+ * has received nothing since the last write. Replies to control frames arrive on another
+ * connection, so they do not prove that this link works. */
 static bool is_in_use(const struct shuffle_link *link)
 {
     return link->streams_open > 0 || (link->outgoing && link->progress_ms > link->received_ms);
 }
 
-/* Returns the time from which the peer's silence is measured. This is the time of the last input,
- * but at most SHUFFLE_PING_AFTER_MS before the unanswered PING, so that the time for which the
- * connection was unused does not count toward the timeout. */
+/* Returns the start of the keepalive timeout, which is normally the time of the last input. If the
+ * link was unused for a long time before its PING, the timeout starts SHUFFLE_PING_AFTER_MS before
+ * the PING instead, so that the unused time does not count. */
 static uint64_t silent_since_ms(const struct shuffle_link *link)
 {
     return link->ping_ms > link->received_ms + SHUFFLE_PING_AFTER_MS
@@ -272,10 +271,9 @@ static uint64_t silent_since_ms(const struct shuffle_link *link)
                    : link->received_ms;
 }
 
-/* Runs the keepalive check on a connection that is in use. The connecting node sends PING when
- * either direction has been idle, so that the link stays open while a sender that has sent all its
- * data waits for a slow receiver. The accepting node only checks that data keeps arriving, and
- * skips the check while it has paused reading. Returns true if the link was closed. */
+/* Runs the keepalive check, and returns true if it closed the link. The connecting node sends PING
+ * when either direction is idle, and expects a reply. The accepting node never sends PING, and only
+ * checks that input keeps arriving, unless it has paused reading. */
 static bool tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
