@@ -4,9 +4,9 @@
 
 #include "shuffle/data_path/context.h"
 
-/* True if the node runs release 0.1 or 0.2 and that release does not support hashed records in this
- * delivery mode. Such a node rejects hashed records at its sinks, and removes the hashes at its
- * sources. The release of a node is known once there is a link to it. */
+/* True if the node does not support hashed records in this delivery mode, which applies to the
+ * at-most-once stages of releases 0.1 and 0.2. Its sinks reject such records, and its sources
+ * remove the hashes. A node's release is known only once there is a link to it. */
 static inline bool shuffle_compat_lacks_hashes(
         const struct shuffle_streams *st, const struct shuffle_mode *mode, uint64_t node)
 {
@@ -20,8 +20,8 @@ static inline bool shuffle_compat_accepts_header(const struct shuffle_streams *s
     return !shuffle_members_is_old_release(&st->members, node);
 }
 
-/* True if the attaching client can share the sink. An exactly-once client that does not attach with
- * the role of a worker, such as one that predates that role, must be the only one on its node. */
+/* True if the attaching client can share the sink with other clients. In an exactly-once stage, all
+ * of them must attach as workers, which older clients cannot do. */
 static inline bool shuffle_compat_can_share(
         const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
 {
@@ -38,14 +38,14 @@ static inline bool shuffle_compat_lacks_sending_to_peers(const struct shuffle_me
     return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_8;
 }
 
-/* True if the node predates peers (release 0.9), and so would wrongly include their streams in
- * checkpoints. */
+/* True if the node is older than release 0.9, which introduced peer-to-peer messages. Such a node
+ * would wrongly include the streams of peers in checkpoints. */
 static inline bool shuffle_compat_lacks_handles(const struct shuffle_member *node)
 {
     return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_9;
 }
 
-/* True if the node is known to run release 0.9. Such a node does not tell its handles that a
+/* True if the node is known to run release 0.9. Such a node does not tell its local peers that a
  * receiver is leaving, so they would keep sending to it. */
 static inline bool shuffle_compat_ignores_leaving(const struct shuffle_streams *st, uint64_t node)
 {
@@ -54,8 +54,8 @@ static inline bool shuffle_compat_ignores_leaving(const struct shuffle_streams *
     return entry != NULL && entry->is_member && entry->facts.level == SHUFFLE_LEVEL_0_9;
 }
 
-/* True if the node is known to send NEED for a stream that begins with a window smaller than
- * SHUFFLE_FIRST_WINDOW_BYTES. Releases up to 0.10 would wait for credit without asking. */
+/* True if a stream from the node may start with a window below SHUFFLE_FIRST_WINDOW_BYTES. The
+ * sender must then request more credit with NEED, which releases up to 0.10 fail to do. */
 static inline bool shuffle_compat_accepts_quiet_start(
         const struct shuffle_streams *st, uint64_t node)
 {
@@ -67,8 +67,8 @@ static inline bool shuffle_compat_accepts_quiet_start(
     return entry != NULL && entry->is_member && entry->facts.level >= SHUFFLE_LEVEL_0_11;
 }
 
-/* Returns a live node that takes part in commits but cannot reopen a finished source name, or 0.
- * With such a node, the table of names could show a failed source as finished. */
+/* Returns a live exactly-once node that is too old to mark a finished source name as running again,
+ * or 0. With such a node, a source that fails in its second run could appear finished. */
 static inline uint64_t shuffle_compat_find_node_without_reruns(const struct shuffle_streams *st)
 {
     for (size_t i = 0; i < st->members.count; i++) {

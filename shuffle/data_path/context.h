@@ -18,7 +18,7 @@
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
     SHUFFLE_QUIET_WINDOW_BYTES = 8 << 10, /* The window of a stream with little or no traffic. */
-    SHUFFLE_WINDOW_RECORDS = 3, /* A window between fast peers holds this many large records. */
+    SHUFFLE_WINDOW_RECORDS = 3, /* A window between peers may grow to this many large records. */
     SHUFFLE_WINDOW_PERIOD_MS = 1000, /* the period over which the use of a window is measured */
     SHUFFLE_DRAIN_MS = 6000, /* the time from SIGTERM until the remaining clients are failed */
     SHUFFLE_STATUS_MS = 10000, /* the interval between reports of why a client is waiting */
@@ -35,7 +35,9 @@ struct shuffle_streams_options {
     size_t max_frame_bytes;
     uint64_t connect_timeout_ms;
     uint64_t peer_timeout_ms; /* how long a connection may be silent before it is closed */
-    uint64_t align_timeout_ms; /* how long the marks of an unannounced cut are kept */
+    /* How long a cut may take, and how long its marks are kept if they arrive before its
+     * announcement. */
+    uint64_t align_timeout_ms;
     uint32_t streams_max; /* the limit on incoming streams */
     bool can_commit; /* the node takes part in commits */
     bool allows_partial_jobs; /* a job may succeed although one of its sources has not finished */
@@ -55,7 +57,7 @@ struct shuffle_streams_options {
     uint64_t seed;
 };
 
-/* Passes frames for a shared sink on to its workers. */
+/* Callbacks that forward frames to the workers that share a sink. */
 struct shuffle_fanout {
     void (*notify)(
             struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
@@ -74,7 +76,7 @@ struct shuffle_streams {
     struct actions actions;
     struct shuffle_members members;
 
-    /* The only ways in which a lower layer calls a higher one. */
+    /* These tables of callbacks are the only way for a lower layer to call a higher layer. */
     const struct shuffle_mode *at_most_once;
     const struct shuffle_mode *exactly_once;
     struct shuffle_fanout fanout;
@@ -84,14 +86,14 @@ struct shuffle_streams {
      * programs. */
     uint64_t now_ms; /* as passed to the latest call */
     uint64_t deadline_ms; /* when the next tick is due; may be earlier than necessary */
-    uint64_t turn_ms; /* when the programs that are due need another turn */
+    uint64_t turn_ms; /* when the next turn must run */
     uint64_t review_ms; /* when the sources next return the credit that they have not used */
     uint64_t drain_at_ms; /* when the remaining clients are failed; 0 unless the node is leaving */
     bool must_recheck; /* the next turn must check all sources and sinks against the members */
     bool is_unsettled; /* another turn must run before the node waits for input */
     bool is_fenced; /* sinks are sent nothing, because this node may have been declared dead */
-    /* This node is idle and has been left out of cuts, so its sources must not open exactly-once
-     * streams. */
+    /* This node has stopped taking part in commits because it is idle. Its sources must not open
+     * exactly-once streams until it takes part again. */
     bool is_aside;
     bool has_slow_disk; /* set by the node while the writes of its own state are slow */
 
@@ -107,38 +109,38 @@ struct shuffle_streams {
     struct stage_reasons without_epochs; /* exactly-once stages that cannot commit at present */
     struct stage_reasons sink_faults; /* stages with a sink that cannot write, on any node */
     struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */
-    struct shuffle_owner_tables *owner_tables; /* a cache, which queries may also fill */
+    struct shuffle_owner_tables *owner_tables; /* A cache of the tables of key owners. */
 
     /* Streams. */
     uint32_t last_stream_number; /* the number of the newest outgoing stream */
     uint32_t instreams_count;
     struct shuffle_outstream *out_buckets[SHUFFLE_BUCKETS]; /* hashed by stream number */
     struct shuffle_instream *in_buckets[SHUFFLE_BUCKETS]; /* hashed by link and stream number */
-    /* Hashed by source; includes `ended`. */
+    /* All incoming streams, including those in `ended`, hashed by source. */
     struct shuffle_instream *source_buckets[SHUFFLE_BUCKETS];
-    struct shuffle_instream *ended; /* remembered incoming streams, the latest first */
+    struct shuffle_instream *ended; /* Ended incoming streams, the latest first. */
     struct shuffle_deferred_opens deferred;
 
-    /* Blocks that are not charged to the shared budget. They are used for windows, whose memory is
-     * already reserved in that budget, and when a source could not otherwise make progress. */
+    /* Blocks that are not charged to the shared budget. Receive windows use them, because their
+     * memory is reserved in advance. A source uses them if it could not make progress otherwise. */
     struct block_pool windows;
     struct budget window_budget;
     /* Blocks for incomplete incoming frames, whose memory was reserved along with their credit. */
     struct block_pool granted;
     struct budget granted_budget;
-    /* A block for one large outgoing record that has credit. Without it, peers whose budgets are
-     * reserved for each other's records would wait forever. */
+    /* Memory for one large outgoing record of a peer, used once the record has credit. Without it,
+     * two nodes could deadlock, each having reserved its budget for the other's records. */
     struct block_pool credited;
     struct budget credited_budget;
-    /* Blocks for a few large records of ordinary sources. Such a record must be read before its
-     * stream is known, so it has no credit yet. */
+    /* Memory for a few large records of sources that are not peers. Such a record is read without
+     * credit, because its key must be read to find its stream. */
     struct block_pool unrouted;
     struct budget unrouted_budget;
     /* Reserves for when the shared budget is exhausted. See window.h. */
-    /* Provides initial windows that the shared budget has no room for. */
+    /* Backs windows of the initial size, SHUFFLE_FIRST_WINDOW_BYTES. */
     struct budget commit_budget;
     struct budget record_budget; /* for a few large records */
-    /* Provides minimum-size windows, and one frame at a time for each sink. */
+    /* Backs windows of the minimum size, and one extra frame at a time for each sink. */
     struct budget minimum_budget;
     uint64_t last_need_ticket;
     uint32_t record_max; /* the largest record that local sinks accept, including its header */
@@ -155,8 +157,8 @@ struct shuffle_streams {
     struct shuffle_commit *commit;
 };
 
-/* Starts a call from the node that may affect any source or sink: sets the clock, and schedules all
- * programs to be served. */
+/* Sets the clock, and marks all programs as having work to do. Call it first when handling an event
+ * that may affect any source or sink. */
 void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms);
 
 /* Queues an action that has no variable-length data. */
@@ -176,13 +178,13 @@ void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
  * only programs with pending work. Each iteration must renew the request. */
 void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms);
 
-/* Returns the time that a stream is allowed for replacing its connection. */
+/* Returns how long a stream may take to reconnect after its connection has ended. */
 uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st);
 
 /* True if the node is dead and has been silent for shuffle_streams_reconnect_ms(). If it is dead
  * but that timeout has not expired yet, schedules a tick for when it does. */
 bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
 
-/* Tells the node that a stream has started or stopped using the link. Link 0 and the pseudo-links
- * are ignored. */
+/* Tells the node that a stream has started or stopped using the link. Does nothing for link 0, or
+ * for a stream within this node. */
 void shuffle_streams_use_link(struct shuffle_streams *st, uint32_t link, bool is_used);

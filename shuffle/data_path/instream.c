@@ -163,19 +163,19 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
         in->sink->mode->first_records(st, in);
     }
     shuffle_window_store(st, in, data->records, own, &intake);
-    /* The records before a malformed one are accepted. */
+    /* If a record is malformed, `intake` still counts the valid records before it. */
     in->received_records += intake.count;
     in->received_bytes += intake.bytes;
     in->got_data = true;
     if (in->has_end && in->received_records > in->total_records) {
-        in->has_end = false; /* MARK DRAIN had counted fewer records */
+        in->has_end = false; /* More records arrived than MARK DRAIN announced. */
         shuffle_instream_lose(st, in);
         return false;
     }
     settle(in);
     if (in->is_from_handle && intake.bytes > SHUFFLE_RECORD_COMMON_MAX) {
         in->large_record_bytes = intake.bytes;
-        shuffle_instream_report(st, in, in->link); /* The sender can free its copy at once. */
+        shuffle_instream_report(st, in, in->link); /* This lets the sender free its copy now. */
     }
     return !intake.records.failed && !intake.is_out_of_memory &&
            (intake.count == 1 || length <= SHUFFLE_DATA_FRAME_MAX);
@@ -313,9 +313,9 @@ static bool may_delay_grant(const struct shuffle_instream *in)
            in->credit_limit - in->received_bytes >= SHUFFLE_RECORD_COMMON_MAX;
 }
 
-/* Returns the earliest time for a GRANT that is due. The GRANT is delayed, like a TCP ACK, so that
- * each request or reply does not cost an extra packet. It is delayed only if no cut can be waiting
- * for it and it would add little credit. DONE and FAIL always carry the current count. */
+/* Returns the earliest time at which to send a pending GRANT. On the stream of a peer, a GRANT that
+ * adds little credit is delayed like a TCP ACK, so that each message does not cost an extra packet.
+ * Other streams are never delayed, because a cut may be waiting for the acknowledgement. */
 static uint64_t earliest_grant_ms(const struct shuffle_instream *in)
 {
     uint64_t limit = in->acked_bytes + in->window_bytes;
@@ -344,8 +344,8 @@ void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream 
 
 /* ---- the end ---- */
 
-/* Stores the stream's CSV header. An unnamed source also sends its header as a record. Exactly-once
- * workers must not receive that record, so the hashes by which shares.c recognises it are kept. */
+/* An unnamed source also sends its CSV header as a record, which exactly-once workers must not
+ * receive. shares.c recognizes that record by its hash, so the window must keep the hashes. */
 void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header)
 {
     if (in->header.data != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
@@ -402,9 +402,9 @@ void shuffle_instream_abort(
     }
 }
 
-/* True if the source's node is lost. Without a link, the source has until `expires_ms` to
- * reconnect. With a link, the node must be both dead and silent. If gossip has already removed the
- * node, only the end of the link counts. */
+/* True if the source's node is lost. A disconnected stream is lost at `expires_ms`. A connected
+ * stream is lost if its node is dead and silent, unless gossip has already removed that node, in
+ * which case the stream waits for its link to end. */
 static bool is_node_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, in->source.node);
@@ -495,8 +495,7 @@ void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *
     free_instream(st, in);
 }
 
-/* Frees the ended streams that have expired or exceed `max`. The list is ordered from the newest
- * stream to the oldest, so the streams to free form its tail. */
+/* The list is ordered newest first, so the streams to free form its tail. */
 uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max)
 {
     struct shuffle_instream **at = &st->ended;

@@ -5,10 +5,10 @@
  *     │
  *     └── FAIL, source node dead or restarted, timeout ──► LOST ──► FAILED
  *
- * If the link of an OPEN stream ends, the stream waits for four times `connect_timeout` plus
- * one second for the source to repeat its OPEN, and then resumes. DONE and FAILED streams are
- * remembered for that time plus `peer_timeout`, so that a source whose link broke at the wrong
- * moment can still learn the result. At most SHUFFLE_ENDED_MAX streams are remembered. */
+ * If the link of an OPEN stream ends, the source can resume the stream by repeating its OPEN within
+ * four times `connect_timeout` plus one second. DONE and FAILED streams are remembered for that
+ * time plus `peer_timeout`, so that a source that missed the result can learn it after
+ * reconnecting. At most SHUFFLE_ENDED_MAX streams are remembered. */
 #pragma once
 
 #include "base/frames/block.h"
@@ -24,10 +24,10 @@ enum shuffle_instream_state {
     SHUFFLE_IN_FAILED, /* FAIL was sent, and only the result is remembered */
 };
 
-/* The advisory send limit that the receiving handle has set for this stream. See
- * shuffle/peers/credit.h. */
+/* Pacing: a limit on the bytes sent in this stream, which the receiving peer sets and the sending
+ * peer obeys voluntarily. See shuffle/peers/credit.h. */
 struct shuffle_instream_pace {
-    /* The total bytes of this stream that were charged to the sender's account. */
+    /* The total bytes of this stream that were delivered to the receiving peer. */
     uint64_t charged_bytes;
     uint64_t limit;
     uint32_t serial;
@@ -37,7 +37,7 @@ struct shuffle_sink;
 struct shuffle_streams;
 
 struct shuffle_instream {
-    /* Each cut visits the first group of fields in every stream, so they share cache lines. */
+    /* The fields that every cut reads come first, so that they share cache lines. */
     struct shuffle_instream *next; /* in the sink's list, or in the list of remembered streams */
     struct shuffle_sink *sink; /* NULL after the stream has ended */
     enum shuffle_instream_state state;
@@ -45,15 +45,18 @@ struct shuffle_instream {
     uint32_t number; /* assigned by the source's node, and the same on every link */
     struct shuffle_source_id source;
     uint8_t format;
-    bool may_lack_keys; /* an earlier release may have removed the hashes */
+    bool may_lack_keys; /* The source's node is old, and may have removed the keys' hashes. */
     bool is_from_handle; /* The source belongs to the handle of a peer. */
-    bool is_held; /* The sender has used up its window in the handle (shuffle/peers/credit.h). */
+    /* Delivery is suspended, because the receiving peer has too many unread bytes from this sender
+     * (shuffle/peers/credit.h). */
+    bool is_held;
     bool has_end; /* MARK DRAIN has arrived */
     bool got_data; /* records have arrived in this iteration of the event loop */
     bool is_grant_due;
     bool is_grant_delayed; /* the pending GRANT has already been postponed once */
     struct shuffle_mark mark; /* the mark of the latest cut */
-    /* Records from this number onwards follow a cut, and are held back. UINT64_MAX if none are. */
+    /* The number of the first record after a cut's mark, or UINT64_MAX. Delivery stops there until
+     * the sink has been sent the mark. */
     uint64_t park_at;
     uint64_t received_records;
     uint64_t delivered_records; /* records sent to the local sink */
@@ -69,33 +72,36 @@ struct shuffle_instream {
     } lists;
     char stage[SHUFFLE_STAGE_MAX + 1];
     uint64_t placement_id; /* from the latest OPEN */
-    /* The number of the sink's streams that must end before this one is delivered. */
+    /* How many older streams from the same peer must end before delivery can start. */
     uint32_t predecessors;
     struct shuffle_instream_pace pace;
     /* Distinguishes the sending handle from earlier ones on its node. 0 if it is not known. */
     uint64_t incarnation;
-    bool needs_receipt; /* DONE waits until the program has read everything (peers/leave.h). */
+    /* DONE is delayed until the receiving program has read all records (peers/leave.h). */
+    bool needs_receipt;
     uint64_t total_records; /* the total number of records; valid if `has_end` is set */
     struct {
         uint8_t *data; /* the CSV header of the stream's records, or NULL */
         size_t size;
         uint64_t hash; /* 0 without a header */
-        bool has_other_columns; /* The source was stopped because of its header. */
+        /* The stream was aborted because its columns differ from those of an older source. */
+        bool has_other_columns;
     } header;
     struct {
-        /* The epoch of the source's first cut, as announced by the source. Without an announcement,
-         * it is the epoch that was next when the stream was opened. */
+        /* The epoch of the first cut that included the source. If the source has not reported it,
+         * this is the first epoch after the stream was opened. */
         uint64_t first_epoch;
-        bool is_source_absent; /* The sink was evicted because the source's node was absent. */
-        /* The stream was already drained when this node sent the sink a mark of its own
-     * (own_mark.c). */
+        /* The sink was evicted because the source's node was absent from commits. */
+        bool is_source_absent;
+        /* All of the stream's records had arrived when this node last asked the sink to sync its
+         * files outside a cut (own_mark.c). */
         bool is_end_marked;
         bool is_published; /* the client has published the stream's last records */
     } exactly_once;
 
     uint64_t received_bytes;
     uint64_t acked_records; /* records that the local sink has acknowledged */
-    uint64_t acked_bytes; /* counts only fully acknowledged deliveries */
+    uint64_t acked_bytes; /* The size of the deliveries that the sink has fully acknowledged. */
     uint64_t credit_limit; /* how many bytes the source may send in total */
     /* The total credit that the source has returned. It has already been subtracted from
      * `credit_limit`. */
@@ -109,12 +115,12 @@ struct shuffle_instream {
     size_t large_record_bytes; /* The size of the latest large record from a peer. */
     uint64_t period_ms; /* When the current period for measuring window usage began. */
     uint64_t period_bytes; /* the bytes that were acknowledged since then */
-    struct budget *budget; /* backs the window: the shared budget or a reserve */
+    struct budget *budget; /* The budget to which the window's memory is charged. */
     size_t reserved_bytes; /* taken from `budget` */
     uint64_t needed_limit; /* the credit limit that NEED has requested, or 0 */
-    uint64_t need_ticket; /* orders the requests that wait for memory; 0 if none is waiting */
+    uint64_t need_ticket; /* The position in the queue of streams that wait for memory, or 0. */
     size_t extra_bytes; /* reserved beyond the window, for a large record */
-    struct budget *extra_budget; /* backs `extra_bytes`: the shared budget or a reserve */
+    struct budget *extra_budget; /* The budget to which `extra_bytes` is charged. */
 
     struct {
         struct block_list blocks; /* records that have not been delivered yet */
@@ -123,8 +129,7 @@ struct shuffle_instream {
         bool is_tail_full; /* no more records are added to the last block */
         uint64_t bytes;
     } waiting;
-    /* When a stream without a link is given up, or a remembered one is forgotten. Otherwise
-     * UINT64_MAX. */
+    /* When a disconnected stream fails, or an ended stream is forgotten. Otherwise UINT64_MAX. */
     uint64_t expires_ms;
     enum shuffle_fail_code fail_code; /* the code that the source is sent if the stream fails */
 };
@@ -178,7 +183,7 @@ void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes heade
 /* Notes that the stream ends after `records` records. */
 void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records);
 
-/* Handles FAIL from the source. A stream that never started is freed, and any other is lost. */
+/* Handles FAIL. Frees the stream if it never started, and otherwise marks it as lost. */
 void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_fail *fail);
 
@@ -188,7 +193,7 @@ void shuffle_instream_fail(struct shuffle_streams *st, struct shuffle_instream *
 void shuffle_instream_acked(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t records, uint64_t bytes);
 
-/* Sends GRANT with the present counts. */
+/* Sends GRANT with the current credit limit and the number of acknowledged records. */
 void shuffle_instream_report(
         struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link);
 
@@ -196,9 +201,9 @@ void shuffle_instream_report(
 void shuffle_instream_report_end(
         struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link);
 
-/* Sends a pending GRANT at the end of each iteration of the event loop. While data keeps arriving,
- * the GRANT may be delayed by one iteration if the source has credit for any record of ordinary
- * size. Small acknowledgements to or from a peer are combined for a few milliseconds. */
+/* Called at the end of each iteration of the event loop, to send a pending GRANT. To save frames,
+ * the GRANT may be delayed by one iteration while the source has ample credit, or by a few
+ * milliseconds if it is a small acknowledgement on the stream of a peer. */
 void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in);
 
 void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instream *in);
@@ -210,8 +215,7 @@ void shuffle_instream_check_node(struct shuffle_streams *st, struct shuffle_inst
 /* Marks the source as lost. Sends nothing. */
 void shuffle_instream_lose(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* Marks the source as lost and sends it FAIL, because its node may be alive and should not keep
- * waiting. */
+/* Marks the source as lost, and sends FAIL in case its node is alive and still waiting. */
 void shuffle_instream_abort(
         struct shuffle_streams *st, struct shuffle_instream *in, const char *text);
 
@@ -223,8 +227,8 @@ void shuffle_instream_end(struct shuffle_streams *st, struct shuffle_instream *i
 /* Frees the stream. Sends nothing. */
 void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* Frees the remembered streams that have expired, and the oldest ones in excess of `max`. Returns
- * when the next one expires. */
+/* Frees the ended streams that have expired, and keeps at most the newest `max`. Returns the time
+ * at which the next stream expires. */
 uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max);
 
 void shuffle_instream_check(const struct shuffle_instream *in);

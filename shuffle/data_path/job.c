@@ -14,13 +14,13 @@
 #include "shuffle/wire/passed_position.h"
 
 enum {
-    /* The most sources that a sink reports as new in one cut. The others follow in later cuts. */
+    /* The most newly begun sources that a sink records in one cut. Later cuts record the rest. */
     NEW_SOURCES_MAX = 128,
     KEEP_TURN_MS = 3000,
 };
 
-/* True if the sink's job waits for a number of sources rather than a list of names, and may succeed
- * only when every source that began during the job has finished. */
+/* True if the job must track its unfinished sources. That applies to a job that counts its sources,
+ * unless partial jobs are allowed. */
 static bool tracks_sources(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     return shuffle_sink_has_job(sink) && sink->stage->job.listed == NULL &&
@@ -56,7 +56,7 @@ static bool is_incomplete(const struct shuffle_name *name)
 
 /* ---- listed sources ---- */
 
-/* Returns the item of the job's list for an entry of the table of names, or NULL. */
+/* Returns the listed source that has the same stage and name as `entry`, or NULL. */
 static struct shuffle_job_name *find_listed(
         const struct shuffle_stage *stage, const struct shuffle_name *entry)
 {
@@ -89,9 +89,8 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
     }
 }
 
-/* Refreshes the states of the listed sources from the table of names. The table may be stale until
- * the sink has been assigned its keys, so until then the states that the sink remembers are
- * kept. */
+/* Refreshes the states of the listed sources from the table of names. The table is ignored while
+ * `may_lack_sources` is set, because it may be stale until the sink has been assigned its keys. */
 static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
     for (size_t i = 0; !stage->job.may_lack_sources && i < st->options.names->count; i++) {
@@ -204,8 +203,8 @@ void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink
     }
 }
 
-/* Sets the fields that identify a new sink's job when it competes for the stage with jobs that list
- * other sources. */
+/* Sets the job's title and list hash, which distinguish it from other jobs that want the same
+ * stage. If the same job was just evicted, it keeps its first epoch. */
 static void identify_listed(const struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_job *before)
 {
@@ -267,9 +266,9 @@ static void wake(struct shuffle_streams *st, struct shuffle_sink *sink)
     st->is_unsettled = true;
 }
 
-/* True if the source began during an earlier run of the sink and has been part of at most one
- * commit in this run. This happens when a source's program exits while the sink is detached,
- * because its node still delivers the remaining records later. */
+/* True if the source belongs to an earlier run of the sink: it began before this run, and has been
+ * in at most one commit of this run. Such a source's program exited while the sink was detached,
+ * and its node has only delivered the remaining records. */
 static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_instream *in,
         const struct shuffle_name *note)
 {
@@ -280,8 +279,7 @@ static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_
            entry->began < in->sink->stage->job.first_epoch;
 }
 
-/* Records the loss of a stream's source. A named source can be resumed, so its loss does not count
- * as its end. */
+/* A named source can be resumed, so its loss does not count as its end. */
 void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     struct shuffle_stage *stage = in->sink->stage;
@@ -356,7 +354,7 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
 
 /* ---- events of the sink ---- */
 
-/* True if the stage has an unnamed source that has neither finished nor been lost at this node. */
+/* True if the stage has an unfinished unnamed source that this node does not know to be lost. */
 static bool may_have_running_source(
         const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
@@ -383,8 +381,8 @@ void shuffle_job_count_names_since(
     }
 }
 
-/* Initializes the job of a new sink. For the worker of a fixed partition, the options `ended` and
- * `since` are applied later, once it has been granted the partition. */
+/* The worker of a fixed partition has its options `ended` and `since` applied later, once it has
+ * been granted the partition. */
 void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach)
 {
@@ -531,8 +529,8 @@ uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_
 
 /* ---- the decision ---- */
 
-/* A summary of a job's unfinished sources. Each pointer is one example, or NULL: a named source
- * that may still finish, a source whose name was forgotten, and a source without a name. */
+/* A summary of a job's unfinished sources. Each pointer refers to one source of its kind, or is
+ * NULL. An `awaited` source has a name and may still finish. */
 struct survey {
     const struct shuffle_name *awaited;
     const struct shuffle_name *forgotten;
@@ -557,8 +555,8 @@ static void add_to_survey(const struct shuffle_streams *st, const struct shuffle
     }
 }
 
-/* Summarizes the job's unfinished sources. The result is empty while the sink has an open stream,
- * and after it has left the job unfinished. */
+/* Summarizes the job's unfinished sources. The result is empty if the sink has an open stream, or
+ * is shutting down without finishing the job. */
 static struct survey survey_of(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     const struct shuffle_names *lost = &sink->stage->job.lost_sources;
@@ -607,8 +605,8 @@ void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink)
     job->awaits_name = survey.awaited != NULL;
     job->has_forgotten_name = survey.forgotten != NULL;
     job->has_recent_loss = survey.recent_count > 0;
-    /* The sink has already counted the losses that it saw, or that it inherited from an evicted
-     * sink. */
+    /* Count lost unnamed sources as ended. Use the maximum rather than a sum, because `ended_count`
+     * may already include some of these losses. */
     if (job->has_recent_loss && !job->may_lack_sources) {
         job->ended_count = MAX(job->ended_count, survey.recent_count + job->finished_count);
     }
@@ -659,8 +657,8 @@ enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *s
     return SHUFFLE_JOB_NO_OBSTACLE;
 }
 
-/* Records whether the sink leaves its job unfinished. This cannot be decided after the sink has
- * left the placement, because its streams then end even if their sources are still running. */
+/* This must be decided before the sink leaves the placement. Afterwards its streams end even if
+ * their sources are still running, so the job could wrongly appear complete. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     bool must_finish = tracks_sources(st, sink) || sink->stage->job.listed != NULL;

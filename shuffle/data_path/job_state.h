@@ -12,9 +12,9 @@ enum {
     SHUFFLE_JOB_TITLE_BYTES = 96,
 };
 
-/* The unfinished run of a partition's worker whose sink has ended. */
+/* The saved progress of a partition's worker that was detached before its job ended. */
 struct shuffle_suspended_run {
-    uint64_t ended; /* The sources that had ended, except those that are counted by name. */
+    uint64_t ended; /* How many sources had ended, excluding those in `named_count`. */
     uint32_t want;
     uint32_t partitions;
     uint64_t until_ms; /* A worker that attaches before this time continues the run. */
@@ -31,14 +31,14 @@ struct shuffle_job {
     /* The sources that the sink has listed, or NULL if it counts its sources. */
     struct shuffle_job_names *listed;
     size_t missing_count; /* The listed sources that have not ended. */
-    bool is_list_reported; /* The sink's programs know the present states of `listed`. */
+    bool is_list_reported; /* The current states in `listed` have been sent to the sink. */
     uint64_t list_hash;
     char title[SHUFFLE_JOB_TITLE_BYTES]; /* The first listed names, for messages about the job. */
     bool seemed_finished; /* All listed sources appeared to have ended when the sink attached. */
     /* After an eviction, the stage stays reserved for this job until this time. */
     uint64_t turn_until_ms;
 
-    /* The sources that have finished or failed, except those in `named_count`. */
+    /* How many sources have finished or failed, excluding those in `named_count`. */
     uint64_t ended_count;
     /* How many of the sources in `ended_count` the current sink has seen finish. */
     uint64_t finished_count;
@@ -58,7 +58,8 @@ struct shuffle_job {
     /* The sink's node is shutting down, and other sinks continue the unfinished job. */
     bool is_left_unfinished;
 
-    /* The kinds of unfinished sources that shuffle_job_review() last found. */
+    /* Whether shuffle_job_review() last found an unfinished source whose name is still in use, and
+     * one whose name was forgotten. */
     bool awaits_name;
     bool has_forgotten_name;
     bool has_recent_loss; /* An unnamed source that began after `first_epoch` was lost. */

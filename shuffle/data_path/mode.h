@@ -2,8 +2,7 @@
  *
  * Each source and sink points to one of two constant tables, which at_most_once.c and
  * exactly_once.c define. The code that moves records reads the table's properties, and reports
- * events through its operations. That code stores marks and epochs, but the modes decide when a cut
- * begins and what its outcome means.
+ * events through its operations. The mode decides when a cut begins and what its outcome means.
  *
  * No operation is called for each record or for each DATA frame. */
 #pragma once
@@ -27,30 +26,30 @@ struct shuffle_mode {
     /* True for the exactly-once mode, and false for the at-most-once mode. */
     bool is_exactly_once;
 
-    /* A source keeps its records until they are committed, and resends those of a lost sink.
-     * Otherwise it drops them when they are acknowledged, and they are lost with their sink. */
+    /* If true, a source keeps its records until they are committed, and resends those of a lost
+     * sink. If false, it frees them once they are acknowledged, and a failed sink loses them. */
     bool retains_records;
 
-    /* The stage's placement is decided by epochs. Otherwise its sources choose the placement, and
-     * checkpoints replace it. */
+    /* If true, commits decide which sinks the stage uses. If false, the sources choose the sinks,
+     * and checkpoints change that choice. */
     bool is_placed_by_epochs;
 
-    /* A source ends when its last record is committed, which may be after its program has exited.
-     * Otherwise it ends with MARK DRAIN on each stream. */
+    /* If true, a source ends when its last record is committed, which may be after its program has
+     * exited. If false, it ends by sending MARK DRAIN on each stream. */
     bool ends_with_commit;
 
-    /* If true, a cut includes the records in a source's spill. If false, it excludes them, because
-     * they may be waiting for memory that is not freed until the cut is decided. */
+    /* If true, a cut includes the records that a source has read but not routed yet. If false, it
+     * excludes them, because they may be waiting for memory that only the cut's outcome frees. */
     bool cut_includes_spill;
 
-    /* Workers receive a CSV header only in a HEADER frame, and never as a record. */
+    /* If true, workers receive a CSV header only in a HEADER frame, and never as a record. */
     bool sends_header_separately;
 
-    /* Keys move between workers only when all delivered records are committed. Otherwise they move
-     * as soon as all delivered records are acknowledged. */
+    /* If true, keys move between workers only when all delivered records are committed. If false,
+     * they move as soon as all delivered records are acknowledged. */
     bool moves_keys_between_epochs;
 
-    /* The code in the FAIL that a sink's node sends to a source that it has given up. */
+    /* The FAIL code that is sent to a source when the sink's node considers it lost. */
     enum shuffle_fail_code lost_source_code;
 
     /* --- the cut --- */
@@ -58,10 +57,10 @@ struct shuffle_mode {
     /* Returns this node's state of the cut for the stages that use this mode. */
     const struct shuffle_cut *(*cut)(const struct shuffle_streams *st);
 
-    /* True if the running cut marks streams to that node. */
+    /* True if the running cut sends a MARK on the streams to `node`. */
     bool (*marks_node)(const struct shuffle_streams *st, uint64_t node);
 
-    /* True if a stream that has been opened and is not done needs the cut's MARK. */
+    /* True if the running cut must send a MARK on this open stream. */
     bool (*needs_mark)(const struct shuffle_outstream *out);
 
     /* Returns the MARK of the running cut for the stream. */
@@ -103,20 +102,20 @@ struct shuffle_mode {
     /* A source has resent all records of its lost sinks. NULL unless `retains_records` is set. */
     void (*replay_finished)(struct shuffle_streams *st);
 
-    /* A source of the stage `laminar` has failed or exited; `text` says which. NULL for
-     * exactly-once, which that stage does not support. */
+    /* A source of the stage `laminar` has failed or exited, for the reason in `text`. NULL in the
+     * exactly-once mode, which that stage does not support. */
     void (*laminar_source_lost)(struct shuffle_streams *st, const char *text);
 
     /* --- events at a sink --- */
 
-    /* True if the answer to any OPEN from that peer must wait for the outcome of the cut. */
+    /* True if this OPEN must wait for the outcome of the cut, even if it resumes a stream. */
     bool (*defers_open)(
             const struct shuffle_streams *st, uint64_t peer, const struct shuffle_wire_open *open);
 
     /* True if a new stream of the stage must wait for the outcome of the cut. */
     bool (*defers_new_stream)(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-    /* Decides whether the sink accepts the placement that a new stream names. */
+    /* Decides whether the sink accepts a new stream, given the placement in its OPEN frame. */
     enum shuffle_opened_code (*admit)(const struct shuffle_streams *st, struct shuffle_sink *sink,
             const struct shuffle_wire_open *open);
 

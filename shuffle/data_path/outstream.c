@@ -20,7 +20,7 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    COPY_MAX_BYTES = 16 << 10, /* a frame up to this size is copied into a smaller block */
+    COPY_MAX_BYTES = 16 << 10, /* A frame up to this size is moved to a smaller block when sent. */
     SPARE_MAX_BYTES = 4 << 20, /* the memory that kept blocks must leave free */
     /* The bytes of a DATA frame that precede its records. */
     FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES,
@@ -178,9 +178,9 @@ static bool merge_next(struct shuffle_streams *st, struct shuffle_outstream *out
     return true;
 }
 
-/* Packs acknowledged records into fewer blocks. Even the smallest frame occupies 4 KiB, so a slow
- * source would otherwise run short of memory long before a long commit interval has passed. These
- * blocks are never resent as frames, so their outdated frame headers do not matter. */
+/* Packs acknowledged but uncommitted records into fewer blocks. Each block occupies at least 4 KiB,
+ * so many small frames would exhaust the memory during a long commit interval. Merging invalidates
+ * the frame headers, which is safe because acknowledged frames are never resent as they are. */
 static void merge_acked(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     struct block *to = out->kept.merged != NULL ? out->kept.merged : out->kept.first;
@@ -194,9 +194,8 @@ static void merge_acked(struct shuffle_streams *st, struct shuffle_outstream *ou
     out->kept.merged = to;
 }
 
-/* Returns `size` bytes of a kept block, starting at `start`, for another owner. Usually that is the
- * block itself. If its former connection is still writing it, the result is a copy, or NULL if
- * there is no memory. */
+/* Returns a new reference to `size` bytes of a kept block, starting at `start`. If an old
+ * connection is still writing the block, returns a copy instead, or NULL if there is no memory. */
 static struct block *share_kept_block(
         struct shuffle_streams *st, struct block *block, size_t start, size_t size)
 {
@@ -335,7 +334,7 @@ struct shuffle_outstream *shuffle_outstream_find(
     return out;
 }
 
-/* Fixes the format of the stream when its first OPEN is sent. */
+/* Chooses the stream's record format, which cannot change after the first OPEN is sent. */
 static void choose_format(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (!out->is_format_sent && out->format == SHUFFLE_FORMAT_HASHED &&
@@ -357,8 +356,8 @@ static void send_open(struct shuffle_streams *st, struct shuffle_outstream *out)
             .sinks = shuffle_placement_sinks(&source->placement),
     };
 
-    /* A stream that checkpoints ignore does not need the epoch field, so a value of 1 there means
-     * that the stream is being resumed. */
+    /* The streams of peers have no epochs, so they set the epoch field to 1 to indicate that the
+     * stream is being resumed. */
     if (shuffle_source_is_uncut(source) && out->was_open) {
         open.sinks.epoch = 1;
     }
@@ -464,9 +463,10 @@ size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shu
     return most > others ? most - others : 0;
 }
 
-/* True if the stage may keep another sent block for resending. Records before a cut's MARK and
- * records of lost sinks are always allowed, because the commit that frees memory depends on them.
- * So is a block from the `credited` pool, because other sources may be waiting for it. */
+/* True if the stream may send another block, which it must then keep for resending. The memory
+ * limit does not apply to records before a cut's MARK or to records of lost sinks, because the
+ * commit that frees memory needs them. Nor does it apply to the block of the `credited` pool, which
+ * other sources may be waiting for. */
 static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_stage *stage = out->source->stage;
@@ -480,9 +480,9 @@ static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outs
            stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
 }
 
-/* True if the credit covers `bytes` more. The data in flight is also limited to two windows: a
- * correct node grants one window beyond what it has acknowledged, and `known_bytes` lags by less
- * than one more window. */
+/* True if the credit covers `bytes` more, and at most two windows would be in flight, apart from a
+ * large record. The limit is two windows rather than one, because `known_bytes` can lag one window
+ * behind the acknowledgements. */
 static bool has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
 {
@@ -510,9 +510,8 @@ static void send_need(struct shuffle_streams *st, struct shuffle_outstream *out,
             &(struct shuffle_wire_need){out->number, limit, out->returned_bytes});
 }
 
-/* Gives unused credit back to the sink's node. The stream retains credit for four times the bytes
- * that it has sent since the previous call, because its window would grow back to that size at the
- * current rate. */
+/* The stream keeps credit for four times the bytes that it has sent since the previous call. If it
+ * kept less, its window would only grow back at the current rate. */
 void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     uint64_t kept = MAX(4 * (out->sent_bytes - out->period_bytes), SHUFFLE_QUIET_WINDOW_BYTES);
@@ -529,9 +528,8 @@ void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_
     }
 }
 
-/* Sends NEED if the credit does not cover `bytes` and the window may be too small ever to cover
- * them. That is possible for a large record, and for a stream that has returned credit or was
- * opened with the minimum window. */
+/* Sends NEED if the credit does not cover `bytes`, and acknowledgements alone may never provide
+ * enough. That can happen if the record is large, or if the window is smaller than usual. */
 static void ask_for_credit(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
     uint64_t limit = out->sent_bytes + bytes;
@@ -628,7 +626,7 @@ void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream
     send_records(st, out, block);
 }
 
-/* True if the source holds no block, so that it cannot expect an acknowledgement to free memory. */
+/* True if the source holds no block. In that case, no acknowledgement will free memory for it. */
 static bool has_no_block(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -641,8 +639,8 @@ static bool has_no_block(const struct shuffle_source *source)
     return true;
 }
 
-/* Allocates a block. Even if the budget is exhausted, a source gets one block at a time, and as
- * many as it needs to resend the records of lost sinks. */
+/* Allocates a block. It may exceed the budget if the source has no other block, or is resending the
+ * records of lost sinks. */
 static struct block *new_block(
         struct shuffle_streams *st, const struct shuffle_source *source, size_t capacity)
 {
@@ -678,8 +676,8 @@ bool shuffle_outstream_make_room(
         (void)shuffle_outstream_finish_filling(st, out);
     }
     out->filling.block = new_block(st, out->source, capacity);
-    /* An idle stream may always allocate a block of the smallest size. If the source had only one
-     * block and its records alternated between sinks, each frame would carry a single record. */
+    /* An idle stream may exceed the budget by one block of the smallest size. Otherwise all streams
+     * would take turns with the source's single block, and a frame might carry just one record. */
     if (out->filling.block == NULL && out->full == NULL && out->kept.first == NULL &&
             bytes <= BLOCK_CLASS_MIN_BYTES) {
         capacity = BLOCK_CLASS_MIN_BYTES;
@@ -738,12 +736,13 @@ static void flush(struct shuffle_streams *st, struct shuffle_outstream *out)
     send_records(st, out, block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
 }
 
-/* Returns how long a partly filled block may wait for more records.
+/* Returns how long a partly filled block may wait for more records. Waiting helps in two cases.
  *
- * If the sink wants frequent commits, the next cut sends the block soon, and the sink's program
- * could not read the records any earlier. Sending them together with the mark saves several
- * wake-ups for each record. With many sinks, each receives only a few KiB in a turn, and full
- * frames save a copy and most of the per-frame work at both ends. */
+ * If commits are frequent, the records can be sent together with the next cut's mark. That saves
+ * wake-ups, and the sink's program cannot read them before the commit anyway.
+ *
+ * If a busy source has several sinks, each block fills slowly. Waiting for full frames saves a copy
+ * and most of the per-frame work. */
 static uint64_t filling_limit_ms(const struct shuffle_outstream *out)
 {
     const struct shuffle_source *source = out->source;

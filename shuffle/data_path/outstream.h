@@ -4,10 +4,11 @@
  *     ▲                          │                    │
  *     └────── link down ─────────┴────────────────────┘
  *
- * If a link ends before the source is established, the source withdraws its OPENs. If it ends
- * later, the stream requests a new link and repeats OPEN. The sink's node answers with the
- * number of records that it has received, and the stream resends the rest. For this purpose it
- * keeps each block until its records are acknowledged or, in an exactly-once stage, committed.
+ * If a link ends before all sinks have accepted the source, the source cancels all its streams. If
+ * the link ends later, the stream requests a new link and repeats OPEN. The sink's node answers
+ * with the number of records that it has received, and the stream resends the rest. The stream
+ * therefore keeps each block until its records are acknowledged or, in an exactly-once stage,
+ * committed.
  *
  * Credit is a limit on the bytes of records since the start of the stream, granted by the sink's
  * node. The stream requests additional credit for a large record with NEED. Unsent records are
@@ -21,8 +22,7 @@
 struct block_list;
 
 enum {
-    /* The room for records in a block that holds several, so that the whole frame fits into 64
-     * KiB. */
+    /* The most bytes of records that are packed into one DATA frame of 64 KiB. */
     SHUFFLE_PACK_BYTES = SHUFFLE_DATA_FRAME_MAX - SHUFFLE_DATA_HEAD_BYTES - 5,
     SHUFFLE_FILLING_MS = 4,
     /* How long records may be held back in order to be sent with the next cut's MARK. This applies
@@ -30,7 +30,7 @@ enum {
     SHUFFLE_AWAIT_CUT_MS = 20,
 };
 
-/* Pseudo-links to our own node: towards its sinks, and back to its sources. */
+/* Link numbers for streams within this node, from source to sink and in the opposite direction. */
 enum {
     SHUFFLE_LINK_SELF = INT32_MAX,
     SHUFFLE_LINK_SELF_BACK = INT32_MAX - 1,
@@ -46,8 +46,8 @@ enum shuffle_outstream_state {
 
 enum shuffle_cut_mark_state {
     SHUFFLE_CUT_MARK_NONE,
-    SHUFFLE_CUT_MARK_DUE, /* The running cut has placed a MARK in the stream. */
-    SHUFFLE_CUT_MARK_SENT, /* The MARK was sent. It is due again if the link ends. */
+    SHUFFLE_CUT_MARK_DUE, /* The running cut's MARK has yet to be sent. */
+    SHUFFLE_CUT_MARK_SENT, /* The MARK was sent. It is resent if the link ends. */
 };
 
 struct shuffle_source;
@@ -68,7 +68,8 @@ struct shuffle_outstream {
     uint32_t interval_ms; /* the commit interval that the sink wants, or 0 for the default */
     bool is_paused; /* the sink has asked for a pause */
     enum shuffle_cut_mark_state cut_mark;
-    /* At-most-once only: the sink has records, but missed the latest committed checkpoint. */
+    /* At-most-once only: the latest successful checkpoint omitted this stream's sink, although
+     * records had been sent to it. */
     bool is_uncovered;
     bool is_to_handle; /* The sink belongs to the handle of a peer. */
     bool is_format_sent; /* an OPEN has announced `format`, so it cannot change */
@@ -93,10 +94,10 @@ struct shuffle_outstream {
     uint64_t period_bytes; /* `sent_bytes` when the use of the credit was last reviewed */
     uint64_t opened_ms;
     bool may_return_credit;
-    /* The stream opened with a window smaller than SHUFFLE_FIRST_WINDOW_BYTES. */
+    /* The initial window was below SHUFFLE_FIRST_WINDOW_BYTES. */
     bool has_begun_quiet;
-    uint64_t needed_limit; /* requested by the latest NEED on the present link */
-    uint32_t record_max; /* the largest record that the sink accepts; 0 if no large ones */
+    uint64_t needed_limit; /* The credit limit that NEED last requested on the present link. */
+    uint32_t record_max; /* The sink's largest record size, or 0 if it accepts no large records. */
 
     /* Acknowledgements count records, not bytes, so `known_bytes` is only a lower bound on the
      * acknowledged bytes. It advances to `next_known_bytes` once `next_known_records` records are
@@ -116,7 +117,7 @@ struct shuffle_outstream {
     struct {
         struct block *first; /* sent blocks that may have to be resent, the oldest first */
         struct block *last;
-        struct block *merged; /* the block into which later ones are merged next, or NULL */
+        struct block *merged; /* The block into which acknowledged blocks are merged, or NULL. */
     } kept;
     struct stopwatch no_credit; /* Runs while the stream waits for credit. */
     uint64_t connect_deadline_ms;
@@ -167,13 +168,13 @@ bool shuffle_outstream_make_room(
  * waiting for credit. */
 bool shuffle_outstream_finish_filling(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the earlier records, and requests credit for a large record of `bytes`. Returns true if
- * that record has credit. */
+/* Prepares to send a large record of `bytes`: sends the buffered records, and requests credit if
+ * necessary. Returns true if the large record can be sent now. */
 bool shuffle_outstream_prepare_large(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes);
 
-/* Takes over a block that contains the records of one frame, and has their count in `records`.
- * `shuffle_outstream_finish_filling` must have succeeded first. */
+/* Takes ownership of a block of records, and sends it as one frame when credit allows.
+ * `block->records` must be set, and `shuffle_outstream_finish_filling` must have succeeded. */
 void shuffle_outstream_add_block(
         struct shuffle_streams *st, struct shuffle_outstream *out, struct block *block);
 
@@ -194,17 +195,16 @@ void shuffle_outstream_add_credit(struct shuffle_outstream *out, uint64_t limit)
  * call. */
 void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the full block if there is credit for it. However much credit the sink's node grants, at
- * most two of our own windows are in flight. Otherwise a node that grants everything and reads
- * nothing could exhaust our memory. */
+/* Sends the full block if there is credit for it. At most two of our own windows are in flight, so
+ * that a receiver that grants unlimited credit and reads nothing cannot exhaust our memory. */
 void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Flushes all streams of the source that have records to send. A partly filled block may keep
- * filling for up to SHUFFLE_FILLING_MS while a source with several sinks has more input, and for up
- * to SHUFFLE_AWAIT_CUT_MS while a cut is expected. */
+/* Sends the buffered records of all of the source's streams. A partly filled block may wait for
+ * more records: for SHUFFLE_FILLING_MS if the source is busy and has several sinks, or for
+ * SHUFFLE_AWAIT_CUT_MS if a cut is expected soon. */
 void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Sends MARK DRAIN, with the number of all routed records, once on each
+/* Sends MARK DRAIN with the stream's record count, unless it was already sent on the present
  * link. */
 void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outstream *out);
 
@@ -212,23 +212,25 @@ void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outst
  * sink must have accepted the stream on its present link. */
 void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the announced cut's MARK, with `records_before_cut`, once on each link. */
+/* Sends the running cut's MARK, unless it was already sent on the present link. */
 void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* True if a MARK, of the cut or of the end, has not been sent yet. */
+/* True if the stream has yet to send the running cut's MARK, or the MARK DRAIN that ends it. */
 bool shuffle_outstream_owes_mark(const struct shuffle_outstream *out);
 
 /* Sends FAIL, if the sink's node has been sent OPEN on the present link. */
 void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream *out,
         enum shuffle_fail_code code, const char *text);
 
-/* Returns how much memory the other stages leave for the blocks that this stage keeps for
- * resending. The stage uses at most three quarters of that. All stages together may use half of the
- * budget, but leave 4 MiB or two thirds of the unreserved memory free, whichever is less. */
+/* Returns the memory available for the sent blocks that this stage keeps for resending, which is
+ * the node's limit minus what other stages keep. A stage uses at most three quarters of the result.
+ *
+ * The node's limit is half of the budget. It is lowered if necessary to leave 4 MiB free, or two
+ * thirds of the otherwise unused memory if that is less. */
 size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* True if the credit covers the next block. If that block stays unsent, it is waiting for more
- * records, or for its stage to free some of the blocks that are kept for resending. */
+/* True if the credit covers the next block. The block may nevertheless be waiting, either for more
+ * records or because its stage keeps too many blocks for resending. */
 bool shuffle_outstream_has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out);
 

@@ -19,7 +19,8 @@ void shuffle_placements_set(struct shuffle_streams *st, const struct shuffle_cut
 const struct shuffle_stored_placement *shuffle_placements_find(
         const struct shuffle_streams *st, struct bytes stage);
 
-/* True if this exactly-once sink of the stage is attached here or published by a live node. */
+/* True if the exactly-once sink `id` exists in the stage, either on this node or on a live node
+ * that announces it through gossip. */
 bool shuffle_placements_has_sink(
         const struct shuffle_streams *st, struct bytes name, const struct shuffle_sink_id *id);
 

@@ -26,8 +26,7 @@ struct shuffle_program {
     struct shuffle_worker *worker;
     struct shuffle_program *next_in_bucket;
     struct shuffle_program *next_due;
-    struct shuffle_program *
-            *due_at; /* the pointer to this program in the due list; NULL if it is not due */
+    struct shuffle_program **due_at;
 };
 
 struct shuffle_programs {
@@ -37,7 +36,7 @@ struct shuffle_programs {
     bool are_all_due;
 };
 
-/* Registers a program whose `client` and whose source, sink or worker are set. */
+/* Registers a program. Its `client`, and one of `source`, `sink` and `worker`, must be set. */
 void shuffle_program_add(struct shuffle_streams *st, struct shuffle_program *program);
 void shuffle_program_remove(struct shuffle_streams *st, struct shuffle_program *program);
 
@@ -55,22 +54,18 @@ void shuffle_programs_make_all_due(struct shuffle_streams *st);
 /* Returns the first due program. The others are linked by `next_due`. */
 struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st);
 
-/* Registers a source under its client number, and makes it due. */
+/* Registers a source under its client number, and marks it as having work to do. */
 void shuffle_programs_add_source(
         struct shuffle_streams *st, struct shuffle_source *source, uint32_t client);
 
-/* Registers a sink under its client number, and makes it due. */
+/* Registers a sink under its client number, and marks it as having work to do. */
 void shuffle_programs_add_sink(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client);
 
-/* Unregisters the source. */
 void shuffle_programs_remove_source(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Makes the source due. */
 void shuffle_programs_wake_source(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Unregisters the sink. */
 void shuffle_programs_remove_sink(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Makes the sink due. */
 void shuffle_programs_wake_sink(struct shuffle_streams *st, struct shuffle_sink *sink);

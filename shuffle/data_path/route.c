@@ -188,7 +188,7 @@ static struct shuffle_records spilled_records(const struct shuffle_source *sourc
                                       shuffle_route_end(source) - source->spill.routed_bytes));
 }
 
-/* Adds the spill's records to the counts of their streams. */
+/* Adds each routable record in the spill to `records_before_cut` of its stream. */
 static void count_spill(struct shuffle_source *source)
 {
     struct shuffle_records records = spilled_records(source);
@@ -252,10 +252,9 @@ static bool can_route(const struct shuffle_source *source)
            !source->input.is_paused;
 }
 
-/* Starts or stops reading the client's socket, to apply backpressure. The socket is read only while
- * more input is expected, that input could be routed, and no full frame is waiting for credit or
- * memory. A source that reruns a finished name is also read before it has any sinks, because it may
- * end without sending a record. */
+/* Applies backpressure: the client's socket is read only while its records could be routed at once
+ * and no full frame is waiting to be sent. As an exception, a source that reuses a finished name is
+ * read before it has any sinks, because it may end without sending a record. */
 static void update_reading(struct shuffle_streams *st, struct shuffle_source *source)
 {
     bool expects_input =
@@ -278,7 +277,7 @@ static void update_reading(struct shuffle_streams *st, struct shuffle_source *so
 bool shuffle_route_announce(struct shuffle_streams *st, struct shuffle_source *source, size_t bytes)
 {
     if (source->state != SHUFFLE_SOURCE_RUNNING || bytes > source->streams[0]->record_max) {
-        /* No credit would come, so the record is read first and validated afterwards. */
+        /* Credit cannot be requested, so read the record first and validate it afterwards. */
         return source->input.is_reading && !shuffle_route_is_spilled(source);
     }
     shuffle_programs_wake_source(st, source);
@@ -471,8 +470,9 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
     update_reading(st, source);
 }
 
-/* True if the spill may take over a block with that many bytes of records. Small records must not
- * keep a block that is reserved for large records, because they may wait for a paused receiver. */
+/* True if the spill may take ownership of this block, which holds `bytes` of records. A block from
+ * a reserve pool qualifies only for a large record, because small records could tie the reserve up
+ * while their receiver is paused. */
 static bool may_adopt(const struct shuffle_streams *st, const struct block *block, size_t bytes)
 {
     if (block->pool == &st->credited || block->pool == &st->unrouted) {
@@ -513,8 +513,8 @@ static bool spill(struct shuffle_streams *st, struct shuffle_source *source, str
     return true;
 }
 
-/* Forwards the block of a handle's frame without copying it, which is possible because all its
- * records go to one receiver. Returns false if the records must be copied or cannot be routed
+/* Passes the block of a peer's frame to its stream without copying. This works because the source
+ * of a peer has only one stream. Returns false if the records must be copied or cannot be routed
  * yet. */
 static bool forward_block(struct shuffle_streams *st, struct shuffle_source *source,
         struct bytes bytes, struct block *block)

@@ -40,14 +40,14 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
 bool shuffle_route_is_spilled(const struct shuffle_source *source);
 size_t shuffle_route_spilled_bytes(const struct shuffle_source *source);
 
-/* Returns the offset in the spill up to which records may be routed now. Records after a checkpoint
- * that moves the stage to other sinks must wait, and all records must wait until the sinks of a new
- * placement have answered. */
+/* Returns the offset in the spill up to which records may be routed now. Records after a cut that
+ * changes the stage's sinks must wait. All records must wait until every new sink has answered
+ * OPEN. */
 size_t shuffle_route_end(const struct shuffle_source *source);
 
-/* Sets `records_before_cut` of each stream to the number of its records before a cut that is taken
- * now, and returns their sum. The cut includes the routed records and, if the mode says so, those
- * in the spill that are not held back for a new placement. */
+/* Takes a cut at the current position: sets `records_before_cut` in each stream, and returns the
+ * sum. The cut includes all routed records. If the mode has `cut_includes_spill`, it also includes
+ * the spill up to shuffle_route_end(). */
 uint64_t shuffle_route_cut(struct shuffle_source *source);
 
 /* True if a full frame waits for credit, or for memory. */
@@ -65,18 +65,19 @@ void shuffle_route_pause(struct shuffle_source *source);
 /* Ends the input early. `reason` must be a string constant. */
 void shuffle_route_abandon(struct shuffle_source *source, const char *reason);
 
-/* Takes over records of lost sinks, and queues them ahead of any that are waiting to be resent. */
+/* Moves `records`, which were sent to lost sinks, to the front of the queue for resending. */
 void shuffle_route_replay(struct shuffle_source *source, struct block_list *records);
 
 /* Frees the spill, the records to resend, and the CSV header. */
 void shuffle_route_close(struct shuffle_source *source);
 
-/* Returns a pool for an ordinary source's large record that does not fit into the budget. Returns
- * NULL while earlier records are on their way, and requests a tick for the next attempt. */
+/* Returns the reserve pool for a large record that does not fit into the budget, or NULL while
+ * earlier records are still buffered or in flight. Also schedules a retry. Peers use
+ * shuffle_route_announce instead. */
 struct block_pool *shuffle_route_find_reserve(
         struct shuffle_streams *st, const struct shuffle_source *source);
 
-/* Notes that a peer's next record is large. Returns false if it must not be read yet, because it
- * would occupy memory while it waits for a slow receiver's credit. */
+/* Requests credit for a peer's next record, which is large. Returns true if the record may be read
+ * from the socket now. Reading it before it has credit could tie up memory for a long time. */
 bool shuffle_route_announce(
         struct shuffle_streams *st, struct shuffle_source *source, size_t bytes);

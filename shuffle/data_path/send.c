@@ -15,7 +15,7 @@ enum {
     NODES_NAMED_MAX = 6,
 };
 
-/* Queues an action for a client, unless it belongs to a source whose program has exited. */
+/* Queues an action for a client. Does nothing for client 0, which stands for an exited program. */
 static void push_to_client(struct shuffle_streams *st, const struct shuffle_streams_action *action,
         struct bytes copied)
 {

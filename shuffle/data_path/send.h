@@ -8,7 +8,8 @@
 
 enum {
     SHUFFLE_MESSAGE_BYTES = 256,
-    SHUFFLE_CLIENT_SHARED = 1 << 30, /* client numbers from here on address shared sinks */
+    /* A client number at or above this value stands for all workers of a shared sink. */
+    SHUFFLE_CLIENT_SHARED = 1 << 30,
 };
 
 /* Sends a frame to the far end of a stream. `frame` is the tag's struct in
@@ -22,18 +23,18 @@ void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t strea
 void shuffle_notify(
         struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
 
-/* Sends STATE 0, which tells a sink or a source of the stage laminar that it is attached. */
+/* Tells a sink, or a source of the stage `laminar`, that it is attached (STATE 0). */
 void shuffle_notify_ready(struct shuffle_streams *st, uint32_t client, const char *text);
 
 /* Sends REASON and STATE 1, which tell a client why it is waiting. */
 void shuffle_notify_waiting(
         struct shuffle_streams *st, uint32_t client, const struct shuffle_reason *why);
 
-/* Tells a source that it is established. If the source sends hashes, the text lists one vnode of
- * each sink, so that the client can address every sink that owns keys. */
+/* Tells a source's client that all sinks have accepted it. If the client hashes its own keys, the
+ * frame lists one vnode of each sink, so that the client can address a record to any sink. */
 void shuffle_notify_attached(struct shuffle_streams *st, const struct shuffle_source *source);
 
-/* Sends the MARK of a cut, and notes in `pending` that the client is owed its outcome. */
+/* Sends the MARK of a cut, and records in `pending` that the client expects the outcome. */
 void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client, struct shuffle_wire_mark mark,
         struct shuffle_pending_outcomes *pending);
 
@@ -50,8 +51,8 @@ void shuffle_notify_fail(struct shuffle_streams *st, uint32_t client, uint64_t a
 void shuffle_notify_records(struct shuffle_streams *st, uint32_t client, uint64_t first,
         struct block *block, const struct shuffle_wire_sender *sender);
 
-/* `latest` is the sender most recently announced to the client. If the stream's sender differs and
- * must be announced, updates `latest` and returns it. Otherwise returns NULL. */
+/* Returns the SENDER frame that must precede this stream's records, or NULL if none is needed.
+ * `latest` is the previous SENDER that the client was sent, and is updated. */
 const struct shuffle_wire_sender *shuffle_sender_update(
         struct shuffle_wire_sender *latest, const struct shuffle_instream *in);
 

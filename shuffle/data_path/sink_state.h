@@ -19,8 +19,7 @@
 enum {
     /* The most unacknowledged deliveries. Further records wait in the windows. */
     SHUFFLE_DELIVERIES_MAX = 1024,
-    /* While the latest delivery is below this size, the next one of its stream is merged into
-     * it. */
+    /* Consecutive deliveries of one stream share an entry until it reaches this size. */
     SHUFFLE_DELIVERY_BYTES = 32 << 10,
 };
 
@@ -34,7 +33,7 @@ enum shuffle_sink_state {
 enum shuffle_sink_cut_state {
     SHUFFLE_SINK_CUT_NONE, /* there is no cut, or the sink has written its part */
     SHUFFLE_SINK_CUT_PENDING, /* the records before the cut are still being delivered */
-    SHUFFLE_SINK_CUT_MARKED, /* the client has the MARK, and must echo it or send DONE */
+    SHUFFLE_SINK_CUT_MARKED, /* The client was sent the MARK, and must echo it or send DONE. */
 };
 
 /* The phases in which a slow exactly-once sink throttles its sources. See pace.h. */
@@ -51,7 +50,7 @@ struct shuffle_sink_status {
     bool is_waiting; /* the latest STATE frame gave a reason for waiting */
     bool had_source; /* the arrival of the first source has been reported */
     uint64_t next_ms; /* when the reason for waiting is repeated */
-    uint64_t late_ms; /* When the sink began to wait for a reason that may be temporary, or 0. */
+    uint64_t late_ms; /* When the current wait began, or 0. Short waits are not reported. */
 };
 
 /* The placement that the sink's streams must use. */
@@ -60,7 +59,7 @@ struct shuffle_sink_placement {
     uint64_t id;
     uint8_t *packed; /* the sinks in their wire format; NULL before the first placement */
     size_t packed_bytes;
-    uint64_t adopted_epoch; /* the epoch of a placement that a checkpoint installed, or 0 */
+    uint64_t adopted_epoch; /* The placement's epoch if a checkpoint installed it, otherwise 0. */
     bool is_removed; /* a new placement has dropped this sink, so its run is ending */
 };
 
@@ -83,28 +82,30 @@ struct shuffle_sink_deliveries {
 /* Flow control between the node and the client. */
 struct shuffle_sink_output {
     uint64_t delivered_records;
-    uint64_t delivered_bytes; /* the size that is charged to the client's credit */
+    uint64_t delivered_bytes;
     uint64_t acked_records;
-    /* When the client last acknowledged records, or was sent some while none were outstanding. */
+    /* When the client last acknowledged records, or when delivery to an idle client resumed. */
     uint64_t progress_ms;
     uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
-    uint32_t record_max; /* the largest record that the client accepts; 0 if no large ones */
-    uint64_t header_hash; /* identifies the CSV header that the client has; 0 if it has none */
+    /* The client's largest record size, or 0 if it accepts no large records. */
+    uint32_t record_max;
+    uint64_t header_hash; /* The hash of the CSV header sent to the client, or 0. */
     struct shuffle_wire_sender sender; /* The latest SENDER that the client was sent. */
 };
 
-/* The latest PEERS that a handle was sent. */
+/* The latest list of peers that was sent to a handle in a PEERS frame. */
 struct shuffle_sink_peers {
     uint64_t hash; /* The hash of its list, or 0 before the first frame. */
-    uint64_t acked_records; /* What the client had acknowledged at that time. */
+    uint64_t acked_records; /* The records that were acknowledged when the list was sent. */
     size_t count; /* The length of the list. */
 };
 
-/* The delivered bytes of each sender for which a handle has not sent CREDIT yet. */
+/* Per-sender flow control (shuffle/peers/credit.h). Each sender has an account of the bytes that
+ * were delivered to the handle, and that the handle has not yet released with CREDIT. */
 struct shuffle_sink_accounts {
     bool are_kept; /* False for an ordinary sink, and for a handle of release 0.9. */
     bool are_paced;
-    /* These are sorted by node. An account with neither bytes nor a window is not stored. */
+    /* The accounts, sorted by node. Accounts whose `bytes` and `window` are 0 are omitted. */
     struct shuffle_wire_credit *items;
     size_t count;
 };
@@ -112,14 +113,14 @@ struct shuffle_sink_accounts {
 /* What a handle has reported in PROGRESS. */
 struct shuffle_sink_progress {
     bool is_reported; /* False for an ordinary sink, and for a handle before release 0.11. */
-    bool is_exiting; /* The handle has sent SHUFFLE_GRANT_EXITING. */
+    bool is_exiting; /* The handle has announced its exit, so a disconnect is not a crash. */
     struct shuffle_wire_progress latest;
     uint64_t reported_ms;
     uint64_t wait_began_ms;
     uint64_t taken_ms; /* When a report last showed that the program had read something. */
     uint64_t taken_per_minute; /* The program's reading rate as of `taken_ms`. */
-    /* When the program last read a message, had none to read, or was blocked in a call of the
-     * handle. */
+    /* When the program was last responsive: reading a message, idle with nothing to read, or
+     * blocked in a call on the handle. */
     uint64_t responsive_ms;
     uint64_t alignment_ms; /* The mean duration of the latest barrier alignments. */
 };
@@ -193,15 +194,15 @@ struct shuffle_sink {
     struct shuffle_sink_pace pace;
 
     /* Written by own_mark.c. */
-    /* The number of a mark that this node generated itself and that the client has not echoed yet,
-     * or 0. */
+    /* The id of the mark with which this node has asked the client to sync its files outside a cut,
+     * or 0 if no such mark awaits its echo. */
     uint64_t own_mark;
 
     /* Written by sink_streams.c. */
     struct shuffle_instream *streams;
     struct shuffle_instream *due; /* the streams that have pending work */
     struct shuffle_instream *turn; /* the stream in `due` that is served next */
-    size_t keyless_count; /* streams whose records may have lost their keys */
+    size_t keyless_count; /* The number of streams with `may_lack_keys`. */
     struct shuffle_sink_deliveries deliveries;
 };
 
@@ -210,7 +211,7 @@ static inline bool shuffle_sink_is_handle(const struct shuffle_sink *sink)
     return shuffle_is_handle_number(sink->number);
 }
 
-/* True if the stream's source or sink belongs to a handle, so that checkpoints ignore it. */
+/* True if checkpoints ignore the stream, because its source or its sink belongs to a peer. */
 static inline bool shuffle_instream_is_uncut(const struct shuffle_instream *in)
 {
     return in->is_from_handle || shuffle_sink_is_handle(in->sink);
@@ -230,7 +231,7 @@ static inline bool shuffle_sink_is_fully_committed(const struct shuffle_sink *si
            sink->commit.committed_records == sink->output.delivered_records;
 }
 
-/* An exactly-once sink either has a job, which ends, or belongs to a service, which does not. */
+/* An exactly-once sink runs either a job, which has finite input, or an endless service. */
 static inline bool shuffle_sink_has_job(const struct shuffle_sink *sink)
 {
     return sink->mode->is_exactly_once && sink->stage->job.want > 0;

@@ -46,10 +46,10 @@ struct shuffle_source_input {
     bool is_reading; /* the node has been told to read the client's socket */
     bool is_paused; /* a slow sink has asked the source to pause */
     bool has_more; /* the latest frame was full, so more records probably follow */
-    size_t announced_bytes; /* The size of a peer's large record that is not fully read, or 0. */
+    size_t announced_bytes; /* The size of the large record that a peer is sending, or 0. */
     uint8_t *header; /* the CSV header, or NULL */
     size_t header_bytes;
-    /* A stream whose sink cannot accept the next record, which fails the source. Usually NULL. */
+    /* Set to the stream for which the next record is too large. The source then fails. */
     struct shuffle_outstream *too_large;
 };
 
@@ -71,22 +71,23 @@ struct shuffle_source_spill {
 struct shuffle_source_opening {
     size_t unanswered; /* sinks of the placement that have not accepted their stream yet */
     uint64_t retry_ms; /* the earliest time of the next attempt */
-    unsigned quick_retries; /* How many of the retries came after a shortened pause. */
-    /* The node of a sink whose job does not list the source's name, or 0. An established source
-     * with such a sink is *unlisted*, and waits for that job to end (open_send.h). */
+    unsigned quick_retries; /* How many retries have used a shortened back-off. */
+    /* The node of a sink that has refused this source because its job does not list the source's
+     * name, or 0. An established source then waits for that job to end (open_send.h). */
     uint64_t unlisted_at;
     struct stopwatch asked; /* Runs while the source waits for its node to choose a placement. */
-    uint8_t *hint; /* the memory of `hint_sinks` */
+    uint8_t *hint; /* the buffer that `hint_sinks` points into */
     struct shuffle_wire_sinks hint_sinks; /* the placement that the latest refusal suggested */
     char obstacle[192]; /* why the latest attempt failed; may be empty */
     uint64_t obstacle_node; /* the node that `obstacle` concerns, or 0 */
-    uint64_t connecting; /* the node whose pending connection is the obstacle, or 0 */
+    uint64_t connecting; /* The node to which the source is waiting to connect, or 0. */
     struct shuffle_reason waits_for; /* the latest reason for waiting; its text may be empty */
     uint64_t next_status_ms; /* when the client is sent that reason again */
 };
 
-/* Whether a program that reuses the name of a finished source reports the end of its new run
- * (named_source.h). */
+/* A *rerun* is a source that reuses the name of a finished source (named_source.h). The node offers
+ * to reopen the name (OFFERED), and the client accepts by promising to report its end
+ * (REPORTED). */
 enum shuffle_rerun {
     SHUFFLE_RERUN_NONE,
     SHUFFLE_RERUN_OFFERED,
@@ -101,19 +102,19 @@ struct shuffle_source_name {
     uint64_t base_records; /* committed under the name by earlier sources */
     uint64_t base_ended; /* The epoch in which the name had finished before, or 0. */
     enum shuffle_rerun rerun;
-    bool has_requested_end; /* The latest request of the rerun was to finish the name. */
-    /* Input positions that the client has reported. Their counts exclude `base_records`. */
+    bool has_requested_end; /* A rerun last asked to finish the name, not to reopen it. */
+    /* The client's positions in its input, at which it can resume. Their record counts exclude
+     * `base_records`. */
     struct shuffle_positions positions;
     uint64_t reported_positions; /* how many positions the client has reported in total */
     uint64_t request_ms; /* when the name is requested next */
     struct stopwatch waiting; /* Starts when the name is first requested. */
 };
 
-/* How the sinks learn where the latest cut divides a source's streams. The idle sources of a stage
- * share one mark for each sink, so that they add no frames to a commit. */
+/* Which marks a source has sent for the latest cut. To save frames, one idle source of each stage
+ * sends marks on behalf of all idle sources (SHARED), and the others send none (OMITTED). */
 enum shuffle_source_marks {
     SHUFFLE_MARKS_OWN,
-    /* The source is idle, and sends marks on behalf of all idle sources of its stage. */
     SHUFFLE_MARKS_SHARED,
     SHUFFLE_MARKS_OMITTED,
 };
@@ -125,25 +126,26 @@ struct shuffle_source_cut {
     uint64_t records; /* the number of records before the latest cut */
     bool is_final; /* the input has ended, and all of it is before the latest cut */
     uint64_t positions; /* the number of positions that were reported before the latest cut */
-    /* Uncommitted records, an input position or the end of the input precede the latest cut. */
+    /* The latest cut has something to commit: records, a position or the end of the input. */
     bool has_changes;
     enum shuffle_source_marks marks;
-    uint64_t placement_epoch; /* the placement under which the source last sent marks */
-    uint64_t checksum; /* what those marks add to the checksum of an epoch */
-    /* The client wants a MARK only for cuts that include changes of its own. */
+    uint64_t placement_epoch; /* The placement's epoch when the source last sent marks. */
+    uint64_t checksum; /* The sum of the hashes of the source's latest marks. */
+    /* The client wants a MARK only for cuts that commit some of its own input. */
     bool wants_own_marks;
     bool is_hurried; /* the client cannot continue until its changes are committed */
     bool is_unread; /* the client has left earlier frames unread */
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
-    struct shuffle_pending_outcomes held_by; /* undecided checkpoints that have held the source */
+    /* The undecided checkpoints that have paused the source's routing. */
+    struct shuffle_pending_outcomes held_by;
 };
 
 /* A period in which an established source makes no progress. */
 struct shuffle_source_stall {
     uint64_t since_ms; /* 0 if the source is not stalled */
     uint64_t found_ms; /* when the source was last found to be stalled */
-    /* The committed records of an exactly-once source, and the latest time at which that number
-     * rose or no record was waiting. */
+    /* Exactly-once only: the number of committed records, and the last time at which that number
+     * rose or nothing was waiting for a commit. */
     uint64_t committed_records;
     uint64_t progress_ms;
     bool is_reported; /* the client has been told */
@@ -154,14 +156,14 @@ struct shuffle_source_stall {
 enum shuffle_receipt {
     SHUFFLE_RECEIPT_NONE,
     SHUFFLE_RECEIPT_WANTED,
-    SHUFFLE_RECEIPT_DUE, /* The peer's handle has the whole stream. */
+    SHUFFLE_RECEIPT_DUE, /* All records were delivered, but the program may not have read them. */
 };
 
 /* How the stream of a handle ends when its receiver or its node stops (peers/leave.h). */
 struct shuffle_source_leave {
     enum shuffle_departure departure; /* How the peer that receives the records is stopping. */
     enum shuffle_receipt receipt;
-    /* When the node stops waiting for a handle that it has asked to finish. Otherwise 0. */
+    /* The deadline for a handle that was asked to end this stream, or 0 if it was not asked. */
     uint64_t answer_by_ms;
 };
 
@@ -179,8 +181,8 @@ struct shuffle_source {
     uint64_t incarnation; /* Distinguishes the handle from earlier handles on this node, or is 0. */
     uint64_t attached_ms;
     uint8_t format;
-    /* Set when all records are committed: the time at which the source ends even if its sinks
-     * have not confirmed that they published the records. 0 before that. */
+    /* Once all records are committed, the source waits until this time for its sinks to confirm
+     * that they have published them. It is 0 before that. */
     uint64_t linger_until_ms;
 
     /* Written by source_state.c. */
@@ -221,8 +223,8 @@ struct shuffle_source {
     uint64_t missing_node;
 
     /* Written by recovery.c. */
-    /* Since the latest commit, the records of a lost sink were resent or a partition got a new
-     * holder. The next commit is then requested at once. */
+    /* Set if the source has resent a lost sink's records, or a partition has moved, since the
+     * latest commit. The next commit is then requested at once. */
     bool is_recovering;
 
     /* Written by stalled.c. */
@@ -240,8 +242,8 @@ static inline bool shuffle_source_is_unlisted(const struct shuffle_source *sourc
     return source->opening.unlisted_at != 0;
 }
 
-/* True if a cut of its stage can commit a part of the source's input. A source that is not listed
- * by the current job and has records to resend only repeats the marks of its last commit. */
+/* True if a cut can commit more of the source's input. The source must be established, and must
+ * have no records of a lost sink left to resend. */
 static inline bool shuffle_source_can_advance(const struct shuffle_source *source)
 {
     return shuffle_source_is_established(source) && source->spill.replay.head == NULL;
@@ -253,7 +255,7 @@ static inline bool shuffle_source_is_direct(const struct shuffle_source *source)
     return source->to_node != 0;
 }
 
-/* True if the source or its sink belongs to a handle, so that checkpoints ignore its stream. */
+/* True if checkpoints ignore the source, because it or its sink belongs to a peer. */
 static inline bool shuffle_source_is_uncut(const struct shuffle_source *source)
 {
     return source->is_handle || (source->streams_count > 0 && source->streams[0]->is_to_handle);
@@ -278,7 +280,7 @@ static inline bool shuffle_source_is_lingering(const struct shuffle_source *sour
     return source->linger_until_ms != 0;
 }
 
-/* Returns how many of the source's streams may have a mark of the latest cut. */
+/* Returns the number of streams, or 0 if the source sent no marks for the latest cut. */
 static inline size_t shuffle_source_marked_streams(const struct shuffle_source *source)
 {
     return source->cut.marks == SHUFFLE_MARKS_OMITTED ? 0 : source->streams_count;

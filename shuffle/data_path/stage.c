@@ -106,7 +106,7 @@ void shuffle_stage_forget(struct shuffle_streams *st, struct bytes name)
 
 void shuffle_stage_close_all(struct shuffle_streams *st)
 {
-    /* The last stage is `laminar`, which is part of another struct. */
+    /* Skip the last stage, `laminar`, because it is embedded in another struct. */
     while (st->stages->next != NULL) {
         struct shuffle_stage *stage = st->stages;
 
@@ -207,7 +207,7 @@ bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
 
     assert(code < COUNT_OF(texts) && texts[code] != NULL);
     why->code = (uint8_t)code;
-    /* Either end may be the cause of a missing connection. */
+    /* Blame no node for a missing connection, because either end may be the cause. */
     why->node = code == SHUFFLE_WAIT_DISCONNECTED ? 0 : node;
     for (const char *at = texts[code]; *at != '\0' && size < STAGE_REASON_BYTES; at++) {
         size_t room = STAGE_REASON_BYTES - size;

@@ -1,9 +1,8 @@
-/* A stage as this node sees it: its local sink, its counters, and what `weft
- * info` and the gossip KV report of it.
+/* A stage as this node sees it: its local sink, its counters, and the status that `weft info` and
+ * gossip report.
  *
- * A stage is created when the first client attaches to it here. Its counters
- * outlive its clients. At SHUFFLE_STAGES_MAX stages, a new one replaces the
- * oldest that has no client. */
+ * A stage is created when the first client attaches to it here. Its counters outlive its clients.
+ * At SHUFFLE_STAGES_MAX stages, a new stage replaces the oldest stage that has no client. */
 #pragma once
 
 #include "base/stopwatch.h"
@@ -15,8 +14,7 @@
 enum {
     SHUFFLE_STAGES_MAX = 1024,
     SHUFFLE_STAGE_BUCKETS = 256,
-    /* The delay between detecting a stall, which itself takes a second, and telling the programs
-     * about it. */
+    /* Programs are told of a stall this long after its detection, which takes a second. */
     SHUFFLE_STALLED_REPORT_MS = 9000,
 };
 
@@ -27,15 +25,15 @@ struct shuffle_streams;
 /* The timing of this node's requests for commits of the stage. Written by demand.c. */
 struct shuffle_stage_demand {
     uint64_t cut_ms; /* when the stage's latest committed cut began */
-    uint64_t committed_bytes; /* the stage's `bytes_in` at its commit */
-    uint64_t committed_ms; /* when that cut was committed */
+    uint64_t committed_bytes; /* The stage's `bytes_in` at the latest commit. */
+    uint64_t committed_ms; /* When the latest commit was decided. */
     /* The delay before the next commit, based on the size of the latest one. */
     uint64_t load_pause_ms;
-    struct stopwatch pending; /* Starts at the first uncommitted records after that commit. */
+    struct stopwatch pending; /* Starts when the first records after the latest commit arrive. */
     uint64_t requested_ms; /* when a commit of this stage was last requested */
-    uint64_t repeat_ms; /* the delay until that request is repeated; 0 once it has been served */
+    uint64_t repeat_ms; /* The retry delay of the commit request, or 0 once it is served. */
     uint64_t announce_ms; /* when the leader is next told that records are waiting */
-    uint64_t overlapped_cut; /* the cut during which the next one was requested */
+    uint64_t overlapped_cut; /* The id of the latest cut during which another was requested. */
 };
 
 /* This completes the sentence "the peer on node 2 …". */
@@ -67,8 +65,8 @@ struct shuffle_stage {
     /* The latest cut in which one idle source sent marks on behalf of all idle sources. */
     uint64_t shared_cut_id;
     uint64_t source_failed_ms; /* when a local source last failed */
-    /* The number of marks that the local sink, or an earlier sink of this stage, has handled slowly
-     * since the last one that was handled quickly. Written by pace.c. */
+    /* How often the stage's local sinks have been slow to sync their records. A quick commit resets
+     * the count. Written by pace.c. */
     uint64_t slow_marks;
     struct shuffle_job job;
     struct shuffle_pairs pairs;
@@ -81,7 +79,6 @@ struct shuffle_stage {
 /* Returns the stage with that name, or NULL if no local client has used it. */
 struct shuffle_stage *shuffle_stage_find(const struct shuffle_streams *st, struct bytes name);
 
-/* Adds a new stage to the hash table. */
 void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage);
 
 /* Finds or creates the stage for a client that attaches to it. */
@@ -105,13 +102,12 @@ bool shuffle_stage_why_waiting(const struct shuffle_streams *st, const struct sh
 const struct stage_reason *shuffle_stage_storage_fault(
         const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* True if the stage has been stalled for so long that its running programs are told why. */
+/* True if the stage has been stalled long enough that the reason is reported to its programs. */
 bool shuffle_stage_is_long_stalled(
         const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Fills in the reason with the sentence for `code`, which must be one of the codes in
- * stage.c. `node` is the node that is waited for, or 0. Returns true, like
- * shuffle_reason_set. */
+/* Sets `why` to `code` and its message, which must be defined in stage.c. `node` is the node that
+ * the stage is waiting for, or 0. Always returns true. */
 bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, enum shuffle_reason_code code, uint64_t node,
         struct shuffle_reason *why);

@@ -22,8 +22,8 @@ static size_t reservation_bytes(size_t window)
     return 2 * window + MIN(window, SHUFFLE_DATA_FRAME_MAX);
 }
 
-/* Charges `bytes` to the budget, and raises the limit for incomplete incoming frames by twice that
- * amount, because a frame may need a block of twice its size. */
+/* The limit for partly received frames rises by twice `bytes`, because a frame may need a block of
+ * twice its size. */
 bool shuffle_window_reserve(struct shuffle_streams *st, struct budget *budget, size_t bytes)
 {
     if (!budget_take(budget, bytes)) {
@@ -39,8 +39,8 @@ void shuffle_window_unreserve(struct shuffle_streams *st, struct budget *budget,
     st->granted_budget.max_bytes -= 2 * bytes;
 }
 
-/* Reserves the memory for a larger window in that budget, which need not be the window's present
- * one. Returns false if the budget has no room. */
+/* Grows the window to `window` bytes, and charges it to `budget`. Any reservation in another budget
+ * is released. Returns false if `budget` has no room. */
 static bool reserve_window(struct shuffle_streams *st, struct shuffle_instream *in,
         struct budget *budget, size_t window)
 {
@@ -79,7 +79,7 @@ bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in
     return is_urgent && shuffle_window_restore(st, in);
 }
 
-/* Returns by how much a credit up to `limit` exceeds the window. */
+/* Returns how many bytes beyond the window the credit limit `limit` would allow. */
 static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
 {
     uint64_t usual = in->acked_bytes + in->window_bytes;
@@ -105,9 +105,9 @@ uint32_t shuffle_window_record_max(
     return MIN(sink->output.record_max, st->record_max);
 }
 
-/* True if the stream holds memory from `reserve`, and can release it without waiting for another
- * stream or a checkpoint. A stream suspended by per-sender flow control (`is_held`) still delivers
- * a frame that has arrived, but cannot release the memory if its frame needs more credit first. */
+/* True if the stream holds memory from `reserve` and will release it soon. Streams that wait for a
+ * link, another stream or a checkpoint do not count. Neither does a suspended stream (`is_held`)
+ * that needs more credit before its frame can arrive. */
 static bool is_using(const struct shuffle_instream *in, const struct budget *reserve)
 {
     if (in->extra_bytes == 0 || in->extra_budget != reserve) {
@@ -183,8 +183,8 @@ void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *
         in->need_ticket = 0;
         return;
     }
-    /* The previous frame must be acknowledged first. If nothing is unacknowledged, the source is
-     * asking again for the same frame, which has grown since its credit was granted. */
+    /* Extend the window for one frame at a time, so wait until the previous frame is acknowledged.
+     * If everything is acknowledged, this NEED is for the same frame, which has grown meanwhile. */
     if (in->extra_bytes > 0 && in->acked_bytes < in->received_bytes) {
         return;
     }
@@ -237,7 +237,7 @@ static void shrink_to(struct shuffle_streams *st, struct shuffle_instream *in, s
     }
 }
 
-/* Counts acknowledged bytes, and returns the size that the window may have now. */
+/* Adds `bytes` to the recently acknowledged bytes, and returns the current maximum window size. */
 static size_t update_limit(
         const struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes)
 {
@@ -331,9 +331,9 @@ static void add_block(struct shuffle_instream *in, struct block *block)
     in->waiting.is_tail_full = false;
 }
 
-/* Returns a block with room for `bytes` more: the last one, or a new one. The first block of a
- * window is only as large as the rest of the frame. Further blocks have the full size, because
- * records are evidently piling up. */
+/* Returns the window's last block if it has room for `bytes`, and otherwise appends a new block. In
+ * an empty window, the new block is sized for `rest`, the remainder of the frame. Later blocks have
+ * the full size, because a backlog is forming. */
 static struct block *tail_with_room(
         struct shuffle_streams *st, struct shuffle_instream *in, size_t bytes, size_t rest)
 {
@@ -457,8 +457,7 @@ void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *i
     }
 }
 
-/* Appends the block to the undelivered records. A block that fits into the last waiting block is
- * copied into it and freed. */
+/* A block that fits into the last waiting block is copied into it and freed. */
 void shuffle_window_push(struct shuffle_instream *in, struct block *block)
 {
     struct block *tail = in->waiting.blocks.tail;

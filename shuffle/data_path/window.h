@@ -1,10 +1,10 @@
 /* The receive window of a stream: its reserved memory, and the records that wait in it.
  *
- * The window is the number of bytes that the source may send beyond the acknowledged records.
- * Its memory is reserved before the credit is granted, so records within the credit always find
- * room. The reservation is twice the window plus one block, because a record may lie in a block
- * of twice its size. A window grows only if the budget then still has room for a frame of
- * `max_frame_bytes` from a peer without credit, and for three times the increase.
+ * The window is the number of bytes that the source may send beyond the acknowledged records. Its
+ * memory is reserved before the credit is granted, so records within the credit always find room.
+ * The reservation is twice the window plus one block, because a record may lie in a block of twice
+ * its size. A window grows only if the memory that remains free is at least three times the
+ * increase, and at least `max_frame_bytes`, which a node that sends without credit may need.
  *
  * A window grows only while at least half of it is used in a second. A source that uses much less
  * returns its credit, and the window shrinks. When that source lacks credit for a frame, it sends
@@ -23,15 +23,15 @@
  *  - Beyond that, each sink receives one frame and one large record at a time. The large records
  *    of all sinks share a reserve for a few records of the largest size.
  *
- * A source of release 0.10 or earlier must begin with the first window. It may use the second
- * budget if its sink is exactly-once, belongs to a peer, or has no other stream.
+ * A stream from release 0.10 or earlier must begin with the first window. That window may come from
+ * `commit_budget` if the stream's sink is exactly-once, belongs to a peer, or has no other stream.
  *
  * Between peers, a window may grow to three large records, so that several travel in each round
  * trip. This extra growth is limited to the bytes that the receiver has acknowledged in the last 50
  * ms, because a larger window would delay barriers on their way to a slow program.
  *
- * A frame that has a block of its own stays there. Other records are copied once, many at a time,
- * from the buffer that they were read into. For a sink of format 1 the copy drops the keys, unless
+ * A frame that arrives in its own block is stored without copying. Other records are copied once
+ * from the read buffer. If the sink reads SHUFFLE_FORMAT_WHOLE, the copy omits the keys, unless
  * they are needed to divide the records between workers. */
 #pragma once
 
@@ -42,8 +42,8 @@ struct shuffle_instream;
 struct shuffle_sink;
 struct shuffle_streams;
 
-/* Charges the memory that backs some credit to `budget`, and lets the links use that memory for
- * incomplete frames. Returns false if the budget has no room. */
+/* Charges `bytes` to `budget` before credit is granted, and allows connections to use that memory
+ * for partly received frames. Returns false if the budget has no room. */
 bool shuffle_window_reserve(struct shuffle_streams *st, struct budget *budget, size_t bytes);
 void shuffle_window_unreserve(struct shuffle_streams *st, struct budget *budget, size_t bytes);
 
@@ -62,12 +62,12 @@ void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream 
 /* Frees the undelivered records, as if they had never arrived. */
 void shuffle_window_drop(struct shuffle_instream *in);
 
-/* Notes that `bytes` more were acknowledged. Doubles a window that is well used, up to
- * `window_bytes`, if the budget has room. */
+/* Notes that `bytes` more were acknowledged. If at least half of the window was used within a
+ * second, doubles the window, up to the option `window_bytes` and as far as the budget allows. */
 void shuffle_window_note_use(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes);
 
-/* Shrinks the window to the credit that the source has kept. */
+/* Shrinks the window after the source has returned unused credit. */
 void shuffle_window_fit_credit(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Returns the size of the largest record that the sink accepts, including its header. Returns 0 if
@@ -94,7 +94,7 @@ struct shuffle_window_intake {
 void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *in,
         struct bytes records, struct block **own, struct shuffle_window_intake *intake);
 
-/* From now on the window keeps records as the source has sent them, with their keys. */
+/* Stops removing the keys from arriving records. */
 void shuffle_window_keep_keys(struct shuffle_instream *in);
 
 /* Returns the format in which newly arriving records are stored. */
@@ -109,6 +109,6 @@ void shuffle_window_push(struct shuffle_instream *in, struct block *block);
 /* Returns the size of the first `records` waiting records, or of all of them if there are fewer. */
 uint64_t shuffle_window_bytes_before(const struct shuffle_instream *in, uint64_t records);
 
-/* Returns the bytes that were stripped from that many records when they were stored. The stream's
- * credit counts these bytes, but the sink does not receive them. */
+/* Returns how many bytes were saved by removing the keys from `records` waiting records. The
+ * stream's credit counts these bytes, but the sink does not receive them. */
 size_t shuffle_window_extra_bytes(const struct shuffle_instream *in, uint64_t records);
