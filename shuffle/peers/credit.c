@@ -59,9 +59,9 @@ static void store_account(struct shuffle_sink *sink, struct shuffle_wire_credit 
     }
 }
 
-/* Converts the sender's pacing window into a byte offset in this stream. Outstanding bytes of its
- * earlier streams count too, so the sender cannot escape the limit by flushing and opening a new
- * stream. The limit is at least 1, so that every stream can send its first record. */
+/* Converts the sender's pacing window into a byte offset in this stream. Outstanding bytes from the
+ * sender's earlier streams are deducted, so the sender cannot escape the limit by flushing and
+ * opening a new stream. The limit is at least 1, so that every stream can send its first record. */
 static void set_pace(struct shuffle_instream *in, struct shuffle_wire_credit account)
 {
     uint64_t allowed_bytes = in->pace.charged_bytes + account.window;

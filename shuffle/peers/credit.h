@@ -3,15 +3,15 @@
  * A handle acknowledges records as soon as it has read them, and queues them for its program. Each
  * sender has a window of SHUFFLE_SENDER_WINDOW_BYTES in those queues, which the handle replenishes
  * with CREDIT. The streams of a sender that has used up its window are *held*: their records stay
- * in the node, whose own windows then stop the sender. The handle can therefore always read its
+ * in the node, and back-pressure then stops the sender. The handle can therefore always read its
  * socket, and no sender's backlog delays another sender or the list of peers.
  *
- * A window may be exceeded by one frame, or by a large record for which memory is already reserved,
- * together with the records that precede it.
+ * A sender can exceed its window by one frame. A large record for which memory is already reserved
+ * is also delivered regardless of the window, along with the records before it.
  *
  * A handle may also *pace* its senders with much smaller windows (clients/c/peers/peer_pace.h). The
- * nodes do not enforce those. They only translate each one into a position in the sender's stream,
- * and pass that position on to the sending handle. */
+ * nodes do not enforce pacing. They convert each pacing window into a byte offset in the sender's
+ * stream, and forward that offset to the sending handle. */
 #pragma once
 
 #include "shuffle/data_path/sink_state.h"
@@ -28,7 +28,6 @@ void shuffle_credit_on_stream_added(struct shuffle_instream *in);
 /* Counts delivered bytes against their sender's window. */
 void shuffle_credit_charge(struct shuffle_instream *in, size_t bytes);
 
-/* Handles CREDIT. Returns false if the frame is malformed or credits more bytes than are
- * outstanding. */
+/* Handles CREDIT. Returns false if it is malformed or returns more bytes than are outstanding. */
 bool shuffle_credit_receive(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload);

@@ -33,7 +33,7 @@ bool shuffle_direct_why_invalid(
     return false;
 }
 
-/* Returns the facts about another member, or NULL. */
+/* Returns the member with this id, or NULL. The local node is not in the table. */
 static const struct shuffle_member *find_member(const struct shuffle_streams *st, uint64_t id)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, id);

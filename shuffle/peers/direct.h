@@ -1,11 +1,11 @@
 /* Point-to-point delivery: a *direct* source sends all its records to the at-most-once sink on one
  * node, whatever their keys are.
  *
- * Such a source has one stream, which is outside the stage's placement. Its OPEN lists only that
- * sink, under the id SHUFFLE_PLACEMENT_DIRECT, and the sink accepts it beside any placement. The
- * source publishes no placement, and a checkpoint that moves the stage neither holds nor moves it.
- * Checkpoints mark its stream unless either end is a handle (handle.h). The source fails if its
- * sink is lost.
+ * Such a source has one stream, and ignores the stage's placement (its assignment of keys to
+ * sinks). Its OPEN lists the one sink under the placement id SHUFFLE_PLACEMENT_DIRECT, which a sink
+ * accepts whatever its current placement is. The source publishes no placement, and is neither
+ * paused nor redirected when a checkpoint changes the placement. Its stream carries checkpoint
+ * marks unless either end is a handle (handle.h). The source fails if its sink is lost.
  *
  * This file decides whether a waiting direct source can start. open_send.h opens its stream. */
 #pragma once
@@ -16,7 +16,7 @@
 bool shuffle_direct_why_invalid(
         const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
 
-/* If waiting cannot help the source, fills in `why` and returns true. */
+/* If a waiting source must be refused because it cannot start, fills in `why` and returns true. */
 bool shuffle_direct_why_refused(const struct shuffle_streams *st,
         const struct shuffle_source *source, struct shuffle_reason *why);
 

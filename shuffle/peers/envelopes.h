@@ -1,6 +1,7 @@
-/* Unwrapping: converts the messages of a peer (shuffle/wire/peer_frames.h) into plain records for a
- * sink that does not belong to a handle. The node does this, so that the clients of earlier
- * releases receive the right records too. All blocks contain well-formed records of format 1. */
+/* Unwraps a peer's messages for an ordinary sink. A peer sends barriers and loss notices as special
+ * records called *envelopes* (shuffle/wire/peer_frames.h), which only a handle understands. The
+ * node removes them, so that this also works with the clients of earlier releases. All blocks must
+ * contain well-formed records of format 1. */
 #pragma once
 
 #include "base/frames/block.h"
@@ -12,10 +13,10 @@ enum {
 /* A sender's report that some of its messages may be missing. */
 struct shuffle_gap {
     bool is_reported;
-    char reason[SHUFFLE_GAP_REASON_BYTES]; /* It is valid UTF-8, and may be empty. */
+    char reason[SHUFFLE_GAP_REASON_BYTES]; /* The text is valid UTF-8, and may be empty. */
 };
 
-/* Counts the block's records up to and including the first report of a gap. */
+/* Counts the block's records up to and including the first LOST envelope. */
 uint32_t shuffle_envelopes_count_to_gap(const struct block *block);
 
 /* Replaces each RECORD envelope in the block with the record that it contains, and drops all other

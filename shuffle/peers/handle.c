@@ -65,8 +65,8 @@ uint64_t shuffle_handle_find_node(
 
 /* ---- the list of peers ---- */
 
-/* Writes the sinks of the stage in ascending order of their nodes. The handle's own entry has no
- * generation, because a handle survives when its node rejoins the cluster. */
+/* Writes the sinks of the stage, sorted by node id. The handle's own entry has generation 0, so
+ * that it does not look like a restart when the node rejoins the cluster with a new generation. */
 static void put_roster(
         struct writer *w, const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
@@ -91,8 +91,8 @@ static void put_roster(
     }
 }
 
-/* True if the client is reading its socket. A busy client may always have unread output, but its
- * acknowledgements show that it reads. */
+/* True if the client is reading its socket: it has acknowledged records since the last list was
+ * sent, or no output is queued for it. The queue of a busy client may never be empty. */
 static bool is_reading(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     return sink->output.acked_records > sink->peers.acked_records ||
@@ -142,9 +142,9 @@ void shuffle_handle_update_peers(struct shuffle_streams *st, struct shuffle_sink
 
 /* ---- the order of streams ---- */
 
-/* Aborts the open streams that precede `in` and are not on its link. A node repeats the OPENs of
- * all its streams as soon as it has a new link, and sends records only after an answer. A stream
- * that has not moved to that link by now has therefore lost its source. */
+/* Aborts the earlier streams from the same node that are still on an old connection. After
+ * reconnecting, a node repeats OPEN for all its live streams before it sends any records. Records
+ * have now arrived for `in`, so a stream that was not reopened has lost its source. */
 void shuffle_handle_drop_predecessors(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     if (in->predecessors == 0) {

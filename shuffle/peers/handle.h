@@ -3,13 +3,13 @@
  * The *handle* of a peer consists of one at-most-once sink, and of a direct source (direct.h) for
  * each node that it sends to. They differ from other sources and sinks in these ways:
  *
- *  - A stream with a handle at either end is *uncut*. It carries no mark of a checkpoint, and can
- *    neither delay nor fail one. No checkpoint covers its records.
- *  - The sink is alone on its node, is in no placement, and accepts only direct sources.
- *  - The sink stays attached when its node rejoins the cluster, and only loses its streams.
- *  - The streams from the handles of one node are delivered one after another, in the order in
- *    which their sources attached (shuffle/data_path/sink_streams.h).
- *  - Each sender has its own credit (credit.h), and the sink can leave without a loss (leave.h).
+ *  - A stream with a handle at either end is *uncut*: checkpoints ignore it. It carries no marks,
+ *    and can neither delay a checkpoint nor make one fail.
+ *  - The sink is its stage's only sink on the node, owns no keys, and accepts only direct sources.
+ *  - The sink stays attached when its node rejoins the cluster, although its streams break.
+ *  - Streams from the same sending node are delivered one after another, in the order in which
+ *    their sources attached (shuffle/data_path/sink_streams.h).
+ *  - Each sender has its own credit (credit.h), and the sink can leave gracefully (leave.h).
  *
  * Other nodes recognize the sink by its number (SHUFFLE_SINK_HANDLE), and a source by the placement
  * id in its OPEN (SHUFFLE_PLACEMENT_HANDLE). */
@@ -26,8 +26,8 @@ bool shuffle_handle_why_refused(const struct shuffle_streams *st,
 uint64_t shuffle_handle_find_node(
         const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Sends ROSTER and PEERS to a handle's sink if the list has changed. A client that is not reading
- * is sent only the latest list, once it reads again. */
+/* Sends the list of peers (ROSTER and PEERS) to a handle's sink if it has changed. Updates are
+ * skipped while the client is not reading its socket, and it later receives the latest list. */
 void shuffle_handle_update_peers(struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Aborts the earlier streams that block `in` but can never finish, because their sources are gone.

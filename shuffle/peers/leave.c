@@ -9,7 +9,7 @@
 
 enum {
     ANSWER_MS = 10000, /* How long a handle may take to answer the request to finish. */
-    IDLE_MS = 1000, /* How long an older handle may take to write a record that it has buffered. */
+    IDLE_MS = 1000, /* How long an older handle must be idle before the node ends its stream. */
 };
 
 /* Sends REASON without a STATE frame. Clients of releases 0.1 to 0.5 ignore it. */
@@ -89,8 +89,7 @@ bool shuffle_leave_has_all_messages(const struct shuffle_sink *sink)
 
 /* --- at the node of a sender --- */
 
-/* Asks the source's program to end its input. A handle is asked only once, and later calls extend
- * the deadline for its answer. */
+/* A handle is asked only once. Later calls extend the deadline for its answer. */
 void shuffle_leave_ask_to_finish(struct shuffle_streams *st, struct shuffle_source *source)
 {
     if (source->leave.answer_by_ms == 0) {
@@ -101,7 +100,8 @@ void shuffle_leave_ask_to_finish(struct shuffle_streams *st, struct shuffle_sour
         shuffle_streams_arm(st, source->leave.answer_by_ms);
     }
     if (source->leave.receipt == SHUFFLE_RECEIPT_DUE) {
-        st->must_recheck = true; /* If this node is stopping, the source can end now. */
+        /* A stopping node does not wait for the receipt, so the source may be able to end now. */
+        st->must_recheck = true;
     }
 }
 
@@ -145,7 +145,7 @@ bool shuffle_leave_await_answer(struct shuffle_streams *st, struct shuffle_sourc
         shuffle_streams_arm(st, source->leave.answer_by_ms);
         return true;
     }
-    /* Under back-pressure, the answer may be waiting in the socket. */
+    /* Under back-pressure, the answer may be stuck behind records, so extend the deadline. */
     if (source->streams[0]->acked_records < source->input.records || !source->input.is_reading) {
         shuffle_leave_ask_to_finish(st, source);
         return true;

@@ -6,21 +6,21 @@
  *    │◄── MARK DRAIN ───│─── GRANT DELIVERED ─────►│───── REASON 14 ──────►│
  *    │─── PROGRESS ────►│───────── DONE ──────────►│──────── DONE ────────►│
  *
- * DONE is a *receipt*: it is sent only when PROGRESS shows that the peer's program has read
- * everything. If the peer dies earlier, its streams break as after any other crash. A flush of the
- * sender waits only for REASON 14. If one of the four parties is older than release 0.11, DONE is
- * sent as soon as the peer's handle has the messages.
+ * REASON 3 asks the sender to finish its stream. REASON 14 reports that the peer's handle has
+ * received the whole stream, which is all that a flush waits for. DONE is a *receipt*: it is sent
+ * only when PROGRESS shows that the peer's program has read everything. If the peer dies before
+ * that, its streams break as in any crash. If one of the four parties is older than release 0.11,
+ * DONE is sent as soon as the peer's handle has received the messages.
  *
- * A node that shuts down asks the senders in the same way, and so ends as soon as nothing is in
- * flight. A peer that closes with no unread messages does not ask its senders to finish, and only
- * reports that it has read everything. In both cases the sender gets REASON 13 and FAIL instead of
- * DONE, because programs of release 0.9 expect RESET. REASON 13 tells newer libraries that the
- * stream has no gap.
+ * When a peer's node shuts down, it asks the senders to finish in the same way. When a peer closes
+ * with no unread messages, it only reports that it has read everything. In both cases the sender
+ * receives REASON 13 and FAIL instead of DONE, because programs of release 0.9 expect a RESET
+ * message. REASON 13 tells newer libraries that no message was lost.
  *
- * The sender's handle answers REASON 3 from its own thread if necessary. If it stays silent for ten
- * seconds, its stream breaks. An older handle reads REASON only inside a call, so its node ends a
- * stream that is idle for one second. If the handle sends a record just as the node ends the
- * stream, the older handle sees from the final count that the record was lost. */
+ * If the sending program is busy, the handle's background thread answers REASON 3. Without an
+ * answer in ten seconds, the stream breaks. An older handle reads REASON only during a call, so its
+ * node ends the stream for it after one idle second. A record sent at that moment is lost, which
+ * the handle detects from the final record count. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
@@ -35,13 +35,13 @@ void shuffle_leave_announce(
  * sources, and handles on nodes of release 0.9. */
 void shuffle_leave_break_endless(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* Handles the flags of the MARK that ends a stream. */
+/* Handles the MARK that ends a stream, and records whether the sender wants a receipt. */
 void shuffle_leave_on_end(struct shuffle_streams *st, struct shuffle_instream *in, uint64_t flags);
 
 /* True if the stream needs a receipt, and the program may not have read its messages. */
 bool shuffle_leave_withholds_receipt(const struct shuffle_instream *in);
 
-/* Ends the delivered streams that no longer have to wait for the program. */
+/* Ends each fully delivered stream, unless its receipt must wait for the program to read it. */
 void shuffle_leave_send_receipts(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* True if all senders have finished, and the handle has acknowledged their messages. */
@@ -56,7 +56,8 @@ void shuffle_leave_ask_to_finish(struct shuffle_streams *st, struct shuffle_sour
 void shuffle_leave_on_grant(
         struct shuffle_streams *st, struct shuffle_source *source, uint32_t flags);
 
-/* Checks on a handle that was asked to finish. Returns false if its stream must break. */
+/* Enforces the deadline of a handle that was asked to finish its stream. Returns false if the
+ * handle has not answered in time, in which case the caller must fail the source. */
 bool shuffle_leave_await_answer(struct shuffle_streams *st, struct shuffle_source *source);
 
 /* Tells the program that its source has ended with all records confirmed. */

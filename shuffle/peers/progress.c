@@ -5,7 +5,7 @@
 #include "shuffle/peers/leave.h"
 
 enum {
-    USUAL_START_MS = 3000, /* A shorter wait for the other peers is not worth a message. */
+    USUAL_START_MS = 3000, /* Missing peers are reported only after a wait this long. */
     REPORT_INTERVAL_MS = 1000,
     WAIT_EXPIRY_MS = 4000,
 };
@@ -35,9 +35,8 @@ static void note_reading(
     if (frame->wait == SHUFFLE_PEER_WAIT_NONE) {
         return;
     }
-    /* A blocked call still reads messages into the inbox and acknowledges them. A waiting program
-     * therefore counts as responsive only as long as its handle keeps acknowledging what is
-     * delivered. */
+    /* A program that is blocked in a call counts as responsive, but only while its handle keeps
+     * acknowledging delivered records. A healthy handle does so even during a blocked call. */
     if (sink->output.acked_records == sink->output.delivered_records) {
         p->responsive_ms = now_ms;
     } else {

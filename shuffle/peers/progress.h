@@ -1,19 +1,18 @@
 /* Progress reports: what a handle tells its node about its program.
  *
  * A handle acknowledges records when they enter its inbox, so only its PROGRESS frames show how far
- * the program has read. It sends one at most once a second and only after a change, except that a
- * peer which stops reports an empty inbox at once. A handle that is waiting repeats its report
- * every second, and the node lets old reports expire. Otherwise a program that froze during a wait
- * would appear to be waiting forever. */
+ * the program has read. It reports changes at most once a second, but a stopping peer reports at
+ * once when its inbox becomes empty. A handle that is waiting repeats its report every second, and
+ * the node lets old reports expire. Otherwise a program that froze during a wait would appear to be
+ * waiting forever. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
 
-/* Asks a handle that supports progress reports to start sending them. A second call does
- * nothing. */
+/* Asks a handle that supports progress reports to start sending them. This is idempotent. */
 void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Handles PROGRESS. Returns false if it is malformed, or counts more than was acknowledged. */
+/* Handles PROGRESS. Returns false if it is malformed, or reports unacknowledged records as read. */
 bool shuffle_progress_receive(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload);
 
@@ -23,8 +22,7 @@ void shuffle_progress_on_flags(struct shuffle_sink *sink, uint32_t flags);
 /* Counts a crash, unless the end of the sink's connection was planned. */
 void shuffle_progress_on_disconnect(const struct shuffle_sink *sink);
 
-/* Marks the program as responsive if it has no unread messages. Call this at least once a
- * second. */
+/* Marks the program as responsive if it has no unread messages. Call this every second. */
 void shuffle_progress_update(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* Returns how long the program has gone without reading while messages were available. */
