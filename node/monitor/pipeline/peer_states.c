@@ -53,8 +53,9 @@ static bool is_present(const struct node *n, uint64_t node)
     return m != NULL && !node_member_has_left(m);
 }
 
-/* The summaries lack the losses of nodes that have restarted, and the table lacks those of release
- * 0.10, so the larger total is shown. */
+/* Updates the peer's count of lost messages. It already holds the total that the senders' nodes
+ * reported, but a node forgets its losses when it restarts. The incident table survives restarts,
+ * but nodes of release 0.10 do not write to it. Either total may be too low, so use the larger. */
 static void add_loss(
         struct pipeline_peer *peer, const struct node *n, const struct node_incident *loss)
 {
@@ -76,7 +77,8 @@ static void add_loss(
     peer->lost_ms = MIN(peer->lost_ms, node_incident_age_ms(n, loss));
 }
 
-/* The crashes of a container that keeps returning are listed under its latest id. */
+/* Adds a crash or a loss to its peer. A restarted container gets a new node id, so a crash on a
+ * node that is gone is listed under the id of the latest crash with the same node name. */
 static void add_incident(
         struct pipeline_view *view, const struct node *n, const struct node_incident *incident)
 {
@@ -107,8 +109,9 @@ static bool has_waited(const struct pipeline_peer *peer)
     return peer->wait != SHUFFLE_PEER_WAIT_NONE && peer->progress.wait_ms >= LONG_REPORTED_MS;
 }
 
-/* Follows the missing barriers to the peer that lacks none, or only its own. In a cycle, the
- * barrier that the earliest alignment lacks was never sent. Returns NULL for an unknown peer. */
+/* Returns the peer that delays the alignment of `peer`, or NULL if it is unknown. Each step moves
+ * to the peer whose barrier is awaited, until one is not waiting for another peer's barrier. In a
+ * cycle, the blame falls on the peer awaited by the member with the fewest completed alignments. */
 static struct pipeline_peer *find_late_peer(
         const struct pipeline_stage *stage, struct pipeline_peer *peer)
 {
@@ -213,7 +216,8 @@ static void blame(struct pipeline_wait *wait, const struct pipeline_peer *peer)
             peer->node, action);
 }
 
-/* The longest wait may be for a peer that is merely slow, or that waits for another one. */
+/* Corrects the stage's wait with the peers' progress reports. The wait may be for a peer that is
+ * merely slow or is itself waiting, so blame a stuck peer instead, or clear the wait. */
 static void correct_wait(struct pipeline_stage *stage, bool has_back_pressure)
 {
     const struct pipeline_peer *stuck = pipeline_find_stuck_peer(stage);

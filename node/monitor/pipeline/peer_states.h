@@ -1,8 +1,9 @@
 /* The diagnosis of a stage's peers: the state of each, and which of them holds up the others.
  *
- * Waits spread, so a peer is blamed only if it waits for nobody itself. Back-pressure is no fault.
- * A sender gets credit in large steps, and cannot tell a slow receiver from a stuck one, so the
- * receiver's progress reports overrule the sender's wait. */
+ * One stuck peer makes many others wait, so a peer is blamed only if it is not itself waiting for
+ * another peer. Back-pressure is not a fault. A sender receives credit in large steps, so it cannot
+ * tell a slow receiver from a stuck one. The receiver's progress reports therefore take precedence
+ * over the wait that the sender reports. */
 #pragma once
 
 #include "node/core/state/state.h"
@@ -12,8 +13,9 @@
 struct pipeline_peer *pipeline_peer_of(
         struct pipeline_view *view, struct pipeline_stage *stage, uint64_t node);
 
-/* Adds the incidents, sets the states of all peers, and corrects the waits of their stages. */
+/* Adds recent crashes and message losses to the view, and sets the state of every peer. Also
+ * changes each stage's `wait` to blame a stuck peer, or clears it if it is mere back-pressure. */
 void pipeline_peers_complete(struct pipeline_view *view, const struct node *n);
 
-/* Returns a peer that is unresponsive or else one that is blocking, or NULL. */
+/* Returns an unresponsive peer if there is one, or else a blocking peer, or else NULL. */
 const struct pipeline_peer *pipeline_find_stuck_peer(const struct pipeline_stage *stage);
