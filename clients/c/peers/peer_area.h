@@ -1,5 +1,5 @@
-/* The library's side of shared memory (shuffle/wire/area_frames.h). A source packs its frames
- * directly into its area, and a sink returns messages that point into its area. */
+/* An *area* is memory that one connection shares with the node (shuffle/wire/area_frames.h). A
+ * source builds its frames directly in its area, and a sink's messages point into its area. */
 #pragma once
 
 #include "base/frames/extents.h"
@@ -14,7 +14,7 @@ struct peer_area {
     bool is_recalled;
 
     struct extents sent; /* The frames of a source that the node has not freed yet. */
-    uint8_t *open_frame; /* The room that peer_area_reserve has returned, if it is in the area. */
+    uint8_t *open_frame; /* The frame being built, if it is in the area. Otherwise NULL. */
 
     size_t held_frames; /* The frames that a sink has received and not released. */
     uint8_t freed[SHUFFLE_FREE_MAX * sizeof(uint32_t)]; /* The payload of the sink's next FREE. */
@@ -24,11 +24,12 @@ struct peer_area {
 /* Unmaps the area, and prepares the struct for another connection. Sends nothing. */
 void peer_area_close(struct peer_area *a);
 
-/* Notes a DATA frame on the socket, and asks for an area after the first large one. The node must
- * be of release 0.10 or later. */
+/* Requests an area from the node the first time that `frame_bytes`, the size of a DATA frame, is
+ * large enough to benefit. The node must be of release 0.10 or later. */
 void peer_area_request(struct peer_area *a, size_t frame_bytes);
 
-/* Handles AREA and FREE, and ignores other frames. A source must have no open frame. */
+/* Handles AREA and FREE, and ignores other frames. A source must not call this between
+ * peer_area_reserve() and peer_area_commit(). */
 void peer_area_on_frame(struct peer_area *a, const struct frame *frame);
 
 /* Like peer_socket_reserve() and peer_socket_commit(), but these build the DATA frame in shared
@@ -36,8 +37,8 @@ void peer_area_on_frame(struct peer_area *a, const struct frame *frame);
 uint8_t *peer_area_reserve(struct peer_area *a, size_t size);
 void peer_area_commit(struct peer_area *a, size_t size);
 
-/* Returns the payload of the DATA frame to which the payload of SHARED refers, and stores its size.
- * Returns NULL for an invalid range. The memory is valid until peer_area_release. */
+/* Returns the DATA payload to which a SHARED frame's payload (`reference`) points, and stores its
+ * size. Returns NULL for an invalid range. The memory is valid until peer_area_release(). */
 uint8_t *peer_area_hold(struct peer_area *a, struct bytes reference, size_t *size);
 void peer_area_release(struct peer_area *a, const uint8_t *payload);
 

@@ -22,7 +22,8 @@ static bool has_left(struct peer_handle *h, uint64_t node)
         return h->sink.state != PEER_SINK_ATTACHED;
     }
     if (peer_list_has_departed(&h->sink.peers, node)) {
-        peer_handle_catch_up(h); /* A program that only sends must notice the peer's return. */
+        /* The peer may be back, and a program that never receives would not notice otherwise. */
+        peer_handle_catch_up(h);
     }
     return peer_list_has_departed(&h->sink.peers, node);
 }
@@ -86,9 +87,9 @@ static int try_sends(struct peer_handle *h, struct peer_call *call, bool may_ove
     return rc;
 }
 
-/* Tries to complete a flush. The result depends only on how the sources end, so it can succeed
- * while the node is shutting down. If the handle has never opened a source, the handle's own status
- * is checked instead. */
+/* Tries to complete a flush. The result depends only on how the outgoing streams end, so a flush
+ * can succeed while the node is shutting down. If no stream was ever opened, the flush returns the
+ * status of the handle. */
 static int try_flush(struct peer_handle *h, const struct peer_call *call, struct error *err)
 {
     int rc = peer_sources_finish(&h->sources, call->last_number, err);
@@ -165,8 +166,8 @@ static void describe_sends(
     }
 }
 
-/* Records and returns whether another thread receives concurrently with this thread's calls. A
- * thread that receives only between those calls does not count. */
+/* Returns true if another thread receives while this thread is inside a call, and remembers that
+ * for this thread's later sends and flushes. Threads that merely alternate are not concurrent. */
 static bool note_receiver(struct peer_handle *h, const struct peer_call *call)
 {
     bool has_overlapped =
@@ -241,8 +242,8 @@ static struct peer_plan make_plan(struct peer_handle *h, struct peer_call *call,
     return peer_flow_plan(&wait);
 }
 
-/* Grants blocked senders credit for unread messages if such a loan is due. Returns the time of the
- * next loan. */
+/* Grants blocked senders credit for unread messages (a *loan*) if the plan says that it is time.
+ * Returns when the next loan is due. */
 static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
@@ -298,9 +299,8 @@ static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_
     return PEER_CALL_SLEEPS;
 }
 
-/* Serves `h` while its thread is blocked on another handle. The bytes read here are added to
- * `visited_bytes`. The handle's own calls do not count them against the inbox limit, so a visit
- * cannot cause such a call to give up. */
+/* The bytes read here are tracked in `visited_bytes` and exempt from the inbox limit. Otherwise
+ * they could make a later call on `h` give up because its inbox is full. */
 void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
 {
     const struct peer_inbox *in = &h->sink.inbox;
@@ -365,7 +365,8 @@ static int end_call(struct peer_handle *h, struct peer_call *call, int rc)
     return call->outcome.failure != 0 ? call->outcome.failure : rc;
 }
 
-/* Runs the call until it ends or must sleep. It is retried if writing the buffers makes room. */
+/* Runs the call until it ends or must sleep. Before a sleep, writes the buffered output, and tries
+ * again if that has made room. */
 static int step(struct peer_handle *h, struct peer_call *call)
 {
     uint64_t changes;
@@ -414,7 +415,8 @@ int peer_calls_begin(struct peer_handle *h, struct peer_call *call)
     if (call->timeout_ms < 0 || call->timeout_ms > 1) {
         return step(h, call);
     }
-    /* A call that may have no time to sleep still serves the sockets once before it gives up. */
+    /* With a timeout of 0 or 1 ms, the call may expire before it ever sleeps, so serve the sockets
+     * once before giving up. */
     rc = attempt(h, call);
     return rc == WEFT_AGAIN ? peer_calls_resume(h, call) : end_call(h, call, rc);
 }

@@ -6,9 +6,9 @@
  *         rc = peer_calls_resume(h, &call);
  *     }
  *
- * A sleep ends at `outcome.retry_ms`, or with a call of `outcome.wake`. Unless the
- * call is queued, it also ends when a socket is ready or peer_handle_changes rises. Each step
- * serves all sockets, which is why every call that waits also receives. */
+ * The caller sleeps until `outcome.retry_ms`, or until `outcome.wake` is called. Unless `is_queued`
+ * is set, it must also wake up when a socket is ready or peer_handle_changes() increases. Each step
+ * serves all sockets, so messages keep entering the inbox while any call is blocked. */
 #pragma once
 
 #include "clients/c/peers/peer_handle.h"
@@ -22,10 +22,11 @@ enum peer_call_kind {
     PEER_CALL_LIST,
     PEER_CALL_SEND,
     PEER_CALL_FLUSH,
-    PEER_CALL_RECEIVE, /* peer_handle_begin_receive must precede it. */
+    PEER_CALL_RECEIVE, /* Call peer_handle_begin_receive() first. */
 };
 
-/* The caller sets the first group of fields, `wake` and `sleeper`, and zeroes the others. */
+/* The caller sets the fields up to `message`, as well as `outcome.wake` and `outcome.sleeper`. All
+ * other fields must be zero. */
 struct peer_call {
     enum peer_call_kind kind;
     uintptr_t thread;
@@ -36,7 +37,7 @@ struct peer_call {
     struct weft_message *message;
 
     struct peer_outcome outcome;
-    /* Each send of this call is waiting for an earlier send, so the call need not poll. */
+    /* All pending sends are queued behind other calls' sends, so this call need not poll. */
     bool is_queued;
 
     uint64_t deadline_ms;
@@ -49,8 +50,8 @@ struct peer_call {
 int peer_calls_begin(struct peer_handle *h, struct peer_call *call);
 int peer_calls_resume(struct peer_handle *h, struct peer_call *call);
 
-/* Serves the sockets of `h` while its thread is blocked in `call` on another handle, and lends
- * credit to its senders on a timer (peer_flow.h). Without this, two peers could deadlock, each
- * blocked on a stage that the other is not reading. Call this every PEER_VISIT_MS. The messages
- * that the program holds stay valid. */
+/* Serves the sockets of `h` while its thread is blocked in `call` on another handle, and
+ * periodically grants its senders credit for unread messages (peer_flow.h). Without this, two peers
+ * could deadlock, each sending on a stage that the other is not reading. Call this every
+ * PEER_VISIT_MS. Messages already returned to the program stay valid. */
 void peer_calls_visit(struct peer_handle *h, const struct peer_call *call);

@@ -1,4 +1,5 @@
-/* The memory of received messages. A *chunk* holds one DATA frame or one notice. */
+/* Buffers for received messages. A *chunk* holds one DATA frame, or one *notice*, which is a
+ * message of the kind LOST, RESET, JOINED or LEFT. */
 #pragma once
 
 #include "clients/c/peers/peer_area.h"
@@ -13,8 +14,7 @@ enum {
 
 struct peer_chunk {
     struct peer_chunk *next;
-    /* WEFT_MESSAGE_RECORD if `data` is the payload of a DATA frame. For any other kind, `data` is
-     * the text of the notice. */
+    /* WEFT_MESSAGE_RECORD if `data` is a DATA payload. Otherwise `data` is the notice's text. */
     enum weft_message_kind kind;
     struct shuffle_wire_sender sender;
     uint64_t arrival; /* When the chunk was queued, by the inbox's logical clock. */
@@ -25,15 +25,14 @@ struct peer_chunk {
     size_t read_records;
     size_t taken_bytes; /* The bytes that flow control counts as consumed (peer_inbox.h). */
     uint8_t *data;
-    /* The shared memory that contains `data`, or NULL if the data is stored right after this
-     * struct. */
+    /* The shared memory that contains `data`, or NULL if the data follows this struct. */
     struct peer_area *area;
 };
 
 /* Initialize this with zeros. */
 struct peer_chunks {
-    struct peer_chunk *retired; /* These have been read, and messages still point into them. */
-    /* Chunks are reused, because malloc would return their pages to the system every time. */
+    struct peer_chunk *retired; /* Consumed chunks that the program's messages still point into. */
+    /* A cache of free chunks. It avoids malloc returning their pages to the system each time. */
     struct peer_chunk *spares[PEER_CHUNKS_SPARES];
     size_t next_spare;
     size_t spare_bytes;
@@ -44,9 +43,9 @@ void peer_chunks_close(struct peer_chunks *pool);
 /* Returns a chunk of `size` bytes that begins with a copy of `start`, or NULL. */
 struct peer_chunk *peer_chunks_new(struct peer_chunks *pool, size_t size, struct bytes start);
 
-/* Returns a chunk for memory from peer_area_hold, or NULL. */
+/* Returns a chunk that refers to shared memory from peer_area_hold(), or NULL. */
 struct peer_chunk *peer_chunks_wrap(struct peer_area *area, uint8_t *data, size_t size);
 
-/* Takes a chunk back. Its content stays valid until peer_chunks_release. */
+/* A retired chunk stays valid until peer_chunks_release(), which frees or caches it. */
 void peer_chunks_retire(struct peer_chunks *pool, struct peer_chunk *chunk);
 void peer_chunks_release(struct peer_chunks *pool);

@@ -11,9 +11,9 @@ enum {
 };
 
 /* True if a blocked send should ignore its pacing limit. A relay (a program that forwards what it
- * receives) obeys the limit while it is processing input, which slows its own senders in turn. In a
- * cycle that would deadlock. But at least one member of a cycle has a surplus (bytes sent minus
- * bytes consumed) as large as its backlog, and that member ignores the limit. */
+ * receives) obeys the limit while it is processing input, which slows its own senders in turn. A
+ * cycle of relays would deadlock that way, so a relay ignores the limit if its surplus (bytes sent
+ * minus bytes consumed) is at least its unread backlog. Every cycle has such a member. */
 static bool must_ignore_pace(const struct peer_wait *w)
 {
     if (!w->is_send || !w->may_sleep || !w->holds_sender) {
@@ -23,8 +23,8 @@ static bool must_ignore_pace(const struct peer_wait *w)
 }
 
 /* Returns how long a call with a full inbox waits without progress before it gives up. A relay
- * opened without options fills its inbox as soon as its receiver stalls, whereas other relays take
- * over a minute. It gets a longer timeout so that it does not give up sooner than they do. */
+ * normally takes over a minute to fill its inbox once its receiver stalls. Without options it does
+ * so almost at once, so it gets a longer timeout to compensate. */
 static uint64_t patience_ms(const struct peer_wait *w)
 {
     bool only_forwards = w->is_send && !w->is_mutual &&
@@ -50,9 +50,8 @@ static void plan_loans(const struct peer_wait *w, struct peer_plan *plan)
     if (w->burst_bytes >= SHUFFLE_SENDER_WINDOW_BYTES || (w->may_sleep && !w->is_send)) {
         plan->loan_ms = MIN(plan->loan_ms, start_ms + SHORT_MS);
     }
-    /* Every message in a cycle was produced by one of its members. There is therefore room for all
-     * of them if each member accepts as many bytes as it has sent in excess of what it has
-     * consumed. */
+    /* Lend without delay while the inbox holds less than the surplus. Every message in a cycle was
+     * sent by one of its members, so all of them fit if each member buffers its own surplus. */
     if (w->may_sleep && w->surplus_bytes > (int64_t)w->queued_bytes) {
         plan->loan_ms = MIN(plan->loan_ms, start_ms);
     }
@@ -64,9 +63,9 @@ static void plan_loans(const struct peer_wait *w, struct peer_plan *plan)
     plan->mutual_loan_ms = MIN(plan->loan_ms, start_ms + SHORT_MS);
 }
 
-/* Returns when a send may exceed its buffer limit. It may do so at once only if a barrier to the
- * receiver is outstanding. Otherwise the receiver is probably just slow, and busy peers that fill
- * each other's queues would grow their buffers indefinitely. */
+/* Returns when a send may exceed its buffer limit. It may do so at once only if it has sent the
+ * receiver a barrier, which may have made the receiver pause it. Without a barrier, the receiver is
+ * probably just slow, and immediate overdrafts would let the buffers of busy peers keep growing. */
 static uint64_t overdraft_ms(const struct peer_wait *w)
 {
     if (!w->may_sleep || !w->awaits_sender) {
@@ -114,8 +113,7 @@ struct peer_plan peer_flow_plan(const struct peer_wait *wait)
     return plan;
 }
 
-/* Returns when to grant credit for unread messages while the thread is blocked on another handle.
- * If the blocked send is forwarding records from this handle, it is probably under ordinary
+/* If the blocked send is forwarding records from this handle, it is probably under ordinary
  * back-pressure, so the first loan is delayed. */
 uint64_t peer_flow_visit_loan_ms(uint64_t blocked_ms, uint64_t lent_ms, bool is_forwarding)
 {

@@ -4,7 +4,8 @@
 
 enum {
     EVENTS_MAX = 64,
-    CATCH_UP_READS = 64, /* This many reads are enough to empty the sink's window. */
+    /* This many reads cover all the data that the node may send without an acknowledgement. */
+    CATCH_UP_READS = 64,
     SERVE_INTERVAL_MS = 4, /* How often the sockets are served while the inbox has a backlog. */
     CLOCK_STRIDE = 16, /* A fast receiver reads the clock only once in this many calls. */
     SWEEP_INTERVAL_MS = 1000,
@@ -57,9 +58,9 @@ static uint64_t traffic_bytes(const struct peer_handle *h)
     return h->sources.accepted_bytes + h->sink.inbox.received_bytes;
 }
 
-/* Writes the handle's last frames. A close is reported as clean only if nothing was sent or
- * received since the last successful flush. Any other close must look like a broken stream, because
- * that is how other programs detect an abort. */
+/* The node is told that all messages were read (DONE) only if nothing was sent or received since
+ * the last successful flush. After any other close, the other peers must see a broken stream,
+ * because that is how they detect an abort. */
 void peer_handle_prepare_close(struct peer_handle *h)
 {
     peer_sources_prepare_close(&h->sources);
@@ -240,7 +241,7 @@ int64_t peer_handle_surplus_bytes(const struct peer_handle *h)
 
 /* Serves the sockets periodically even while the inbox has a backlog, so that notices and other
  * senders' messages are not stuck behind it. This is skipped if the node has no per-sender flow
- * control, because it would only fill the inbox. */
+ * control, because reading would then just fill the inbox. */
 static void serve_during_backlog(struct peer_handle *h)
 {
     if (++h->quick_receives > CLOCK_STRIDE && h->quick_receives % CLOCK_STRIDE != 0) {
@@ -289,8 +290,8 @@ void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread)
     h->blocked_ms = 0;
     peer_chunks_release(&h->sink.inbox.chunks);
     serve_during_backlog(h);
-    /* The clock is too slow to read for every message, so it is read between turns, and whenever
-     * the sockets were served. */
+    /* Reading the clock for every message is too expensive, so update the processing time only
+     * after a sender's turn has ended (peer_inbox.h) or the sockets were served. */
     if (h->work_began_ms != 0 &&
             (h->sink.inbox.current == NULL || h->served_ms > h->work_began_ms)) {
         count_work(h, peer_handle_now_ms(h));

@@ -7,17 +7,17 @@
 #include "clients/c/peers/peer_sink.h"
 
 enum {
-    /* When the table is full, a new thread takes over another thread's entry. */
+    /* The size of the table of sending threads. When it is full, the oldest entry is reused. */
     PEER_THREADS_MAX = 1024,
 };
 
 /* What the handle knows about a thread that sends or flushes. */
 struct peer_thread {
     uintptr_t id;
-    /* The value of `reported_losses` when this thread first sent after its previous flush, or
-     * UINT64_MAX if it has not sent since. Any loss beyond this count makes its next flush fail. */
+    /* The handle's `reported_losses` at this thread's first send since its last flush, or
+     * UINT64_MAX if it has not sent since. The next flush fails if `sources.losses` is higher. */
     uint64_t known_losses;
-    bool has_receiver; /* Another thread has received during a call of this thread. */
+    bool has_receiver; /* Another thread has received while this one was sending or flushing. */
 };
 
 struct peer_handle {
@@ -27,32 +27,31 @@ struct peer_handle {
     uint64_t swept_ms;
     uint64_t report_ms; /* When the next progress report is due, or 0 if none is. */
 
-    uintptr_t receiver; /* The thread that has received last. */
-    bool is_working; /* The latest call that receives has returned a record (peer_pace.h). */
-    /* When the current stretch of work began, or 0 if the program is not working or pacing is
-     * off. */
+    uintptr_t receiver; /* The thread that made the latest receive call. */
+    bool is_working; /* The latest receive call returned a record (peer_pace.h). */
+    /* When the current stretch of processing began, or 0 if the program is idle or not paced. */
     uint64_t work_began_ms;
     uint64_t worked_ms; /* The time worked in this pacing period before `work_began_ms`. */
     /* Counts the receiving calls since the sockets were last served for a backlog. */
     unsigned quick_receives;
     size_t waiting_receives;
-    size_t other_calls; /* The running calls that do not receive. */
+    size_t other_calls; /* The number of list, send and flush calls in progress. */
     uint64_t alignment_began_ms;
     bool has_reported_end;
 
-    /* An offset that clamps the surplus (bytes sent minus bytes consumed) at the start of each
-     * receive. The surplus is `sources.accepted_bytes - sink.inbox.taken_bytes - ignored_bytes`. */
+    /* The *surplus* is the bytes that the program has sent, minus those that it has consumed, minus
+     * this offset. Each receive adjusts the offset to clamp the surplus to 0..PEER_INBOX_BYTES. */
     int64_t ignored_bytes;
     int64_t earlier_surplus_bytes;
-    uint64_t blocked_ms; /* 0 if no call has waited since the program last received. */
+    uint64_t blocked_ms; /* When a call first blocked since the last receive, or 0. */
     uint64_t lent_ms;
     uint64_t moved_bytes; /* The total bytes written or consumed, as last seen by a blocked call. */
-    uint64_t moved_ms; /* When that number last changed. */
+    uint64_t moved_ms; /* When `moved_bytes` last changed. */
     uint64_t visited_bytes; /* The bytes in the inbox that were read by peer_calls_visit(). */
 
     uint64_t reported_losses;
-    /* The bytes that had been accepted and received when the latest flush succeeded with nothing
-     * unread. Otherwise UINT64_MAX. */
+    /* The total bytes sent and received as of the last successful flush that left nothing unread,
+     * or UINT64_MAX if there has been no such flush. */
     uint64_t flushed_bytes;
     /* The thread that sent last. Its next send can skip updating `threads`. */
     uintptr_t latest_sender;
@@ -69,11 +68,10 @@ void peer_handle_init(
 /* Writes the handle's last frames. A forked child must not call this. */
 void peer_handle_prepare_close(struct peer_handle *h);
 
-/* Sends a final report when the process exits without closing the handle. The handle remains
- * usable. */
+/* Sends a final report when the process exits with the handle open. The handle remains usable. */
 void peer_handle_prepare_exit(struct peer_handle *h);
 
-/* Clears the wait status for PROGRESS, unless a list, send or flush call is still running. */
+/* Stops reporting a wait to the node, unless a list, send or flush call is still running. */
 void peer_handle_end_wait(struct peer_handle *h);
 
 /* Frees the handle, and sends nothing. */
@@ -81,21 +79,21 @@ void peer_handle_close(struct peer_handle *h);
 
 uint64_t peer_handle_now_ms(const struct peer_handle *h);
 
-/* Counts the events after which a call that waits should try again. */
+/* Returns a counter that increases whenever a blocked call should try again. */
 static inline uint64_t peer_handle_changes(const struct peer_handle *h)
 {
     return h->sink.changes + h->sources.changes;
 }
 
-/* Writes the buffers, and serves each socket that is ready once. Returns whether any was ready. */
+/* Writes buffered output, and reads each ready socket once. Returns true if any was ready. */
 bool peer_handle_advance(struct peer_handle *h);
 
 /* Serves the sockets until everything that the node has written so far has been read. */
 void peer_handle_catch_up(struct peer_handle *h);
 
-/* Does the work of the handle's own thread: writes the buffers, answers the node on the sources'
- * connections, and reports progress. It receives no messages. Returns when it must run again, or
- * UINT64_MAX if it has nothing to do until the next call or the next event on a source's socket. */
+/* Does the background thread's work: writes buffered output, serves the sources' connections, and
+ * reports progress. It does not read incoming messages. Returns the time at which it must run
+ * again, or UINT64_MAX if no timer is needed. */
 uint64_t peer_handle_tend(struct peer_handle *h);
 
 /* Returns WEFT_OK once the handle is attached, WEFT_AGAIN before that, or its failure. */
@@ -105,19 +103,19 @@ int64_t peer_handle_surplus_bytes(const struct peer_handle *h);
 
 /* --- sending --- */
 
-/* Notes that the thread sends or flushes, and returns its entry. */
+/* Records that the thread is sending or flushing, and returns its entry in `threads`. */
 struct peer_thread *peer_handle_note_sender(struct peer_handle *h, uintptr_t thread);
 
 /* The fast path of a send. Returns false if the record must be sent with peer_calls_begin(). */
 bool peer_handle_append(
         struct peer_handle *h, uintptr_t thread, uint64_t node, struct bytes record);
 
-/* Returns the result of a flush whose streams have ended. */
+/* Completes a flush after its streams have ended. Returns PEER_LOSS if messages may be lost. */
 int peer_handle_end_flush(struct peer_handle *h, uintptr_t thread, struct error *err);
 
 /* --- receiving --- */
 
-/* Begins a call that receives, which invalidates the messages of the previous one. */
+/* Begins a receive call. The messages returned by the previous one become invalid. */
 void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread);
 
 /* Removes the next message. If there is none, peer_handle_explain_empty returns the reason:

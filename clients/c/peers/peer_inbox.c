@@ -206,8 +206,7 @@ struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct 
     return credit;
 }
 
-/* Returns credit for unread messages. It carries no new pacing limit, which would block the sender
- * again. */
+/* A loan sets no new pacing limit, because that would block the sender again. */
 struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q)
 {
     struct shuffle_wire_credit credit = {.node = q->node};
@@ -233,11 +232,10 @@ static bool is_catching_up(const struct peer_inbox *in)
     return false;
 }
 
-/* Resizes the senders' pacing windows. The pacing limit of a blocked sender is sent again, so that
- * it does not expire. A paused sender's limit is normally left to expire, because the missing
- * barrier may depend on that sender making progress. It is renewed only while the program is
- * working through a backlog, since otherwise each slow alignment would let the buffers fill up and
- * slow down the next one. */
+/* This also renews the pacing limits of blocked senders, so that they do not expire. A paused
+ * sender's limit is left to expire, because the missing barrier may depend on that sender making
+ * progress. During a backlog it is renewed anyway: the alignment is then merely slow, and an
+ * expired limit would fill the buffers and slow down the next alignment too. */
 void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms)
 {
     bool renews_paused = is_catching_up(in);

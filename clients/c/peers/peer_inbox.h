@@ -1,18 +1,19 @@
 /* Fair queuing and barrier alignment: the messages that a peer's program has not read yet.
  *
- * Each sender has a queue of chunks, which also holds the notices LOST and RESET about it. Without
- * options, chunks are read in the order of their arrival. With an option, the queues take turns,
- * and a turn ends with its chunk or after PEER_TURN_MESSAGES. JOINED and LEFT precede everything
- * else.
+ * Each sender has a queue of chunks, which also holds the LOST and RESET notices about that sender.
+ * A handle without options reads chunks in arrival order. With any option, the queues are served
+ * round-robin, and a queue's *turn* ends after one chunk or PEER_TURN_MESSAGES messages. JOINED and
+ * LEFT are returned before all other messages.
  *
  * With WEFT_PEERS_ALIGN, a message that is not a record is called an *event*. An event ends the
  * turn, and a barrier also pauses its queue.
  *
- * Credit bounds the queues (shuffle/peers/credit.h). A chunk counts as taken once the program has
- * its first message. With WEFT_PEERS_PACE, only the messages of the current turn count, and a turn
- * covers about a quarter of its sender's window. It exceeds PEER_TURN_MESSAGES only up to a 64th of
- * that quarter, which is under 2 ms of work, because short turns slow down a fast Python program.
- * _peers/inbox.py is the counterpart in Python. */
+ * Credit bounds the queues (shuffle/peers/credit.h). For flow control, a whole chunk counts as
+ * consumed (*taken*) once the program has read its first message. With WEFT_PEERS_PACE, a chunk is
+ * taken turn by turn, and a turn covers at most about a quarter of the sender's pacing window.
+ * Short turns slow down a fast Python program, so a turn may exceed PEER_TURN_MESSAGES as long as
+ * it stays within 1/256 of the window, which is under 2 ms of work. _peers/inbox.py is the
+ * counterpart in Python. */
 #pragma once
 
 #include "base/macros.h"
@@ -22,7 +23,7 @@
 enum {
     PEER_INBOX_BYTES = 64 << 20,
     PEER_TURN_MESSAGES = 32,
-    /* A smaller amount of credit is not worth a frame. */
+    /* Credit is returned in steps of at least this size, to save frames. */
     PEER_CREDIT_STEP_BYTES = SHUFFLE_SENDER_WINDOW_BYTES / 4,
 };
 
@@ -33,8 +34,8 @@ struct peer_queue {
     uint64_t received_bytes;
     uint64_t taken_bytes;
     uint64_t credited_bytes; /* Exceeds `taken_bytes` if unread messages were credited. */
-    uint64_t turn; /* When its latest turn began, by the logical clock. */
-    uint64_t receive; /* The number of the call in which that turn began. */
+    uint64_t turn; /* The inbox's `clock` when this queue's latest turn began. */
+    uint64_t receive; /* The inbox's `receives` when the latest paced turn began. */
     struct peer_pace pace;
     size_t events;
     bool is_paused;
@@ -46,13 +47,13 @@ struct peer_inbox {
     unsigned options;
     /* The initial pacing window of a sender, or 0 without WEFT_PEERS_PACE. */
     size_t first_window_bytes;
-    struct peer_queue **queues; /* They are sorted by node. */
+    struct peer_queue **queues; /* Sorted by node id. */
     size_t count;
-    struct peer_queue changes; /* JOINED and LEFT. */
+    struct peer_queue changes; /* The queue of JOINED and LEFT notices. */
     struct peer_queue *current; /* The queue whose turn it is, or NULL between turns. */
     size_t turn_messages; /* The number of messages that remain in the turn. */
-    uint64_t receives; /* Counts the calls that receive. */
-    uint64_t clock; /* Counts the arrivals of chunks, and the turns. */
+    uint64_t receives; /* The number of receive calls so far. */
+    uint64_t clock; /* A logical clock that ticks when a chunk arrives or a turn begins. */
     struct peer_chunks chunks;
 
     uint64_t received_records; /* The totals that GRANT acknowledges. */
@@ -74,31 +75,31 @@ struct peer_queue *peer_inbox_find(const struct peer_inbox *in, uint64_t node);
 /* Frees `queues[index]`, which must be empty. */
 void peer_inbox_remove(struct peer_inbox *in, size_t index);
 
-/* Takes over a chunk with the payload of a DATA frame. Returns false if that is malformed. */
+/* Queues a chunk with the payload of a DATA frame, and takes ownership of it. Returns false if the
+ * payload is malformed. */
 bool peer_inbox_push_data(
         struct peer_inbox *in, struct shuffle_wire_sender sender, struct peer_chunk *chunk);
 
 void peer_inbox_push_notice(
         struct peer_inbox *in, enum weft_message_kind kind, uint64_t node, struct bytes reason);
 
-/* Removes the next message, or returns false. It is valid until peer_chunks_release. */
+/* Removes the next message, or returns false. The message is valid until peer_chunks_release(). */
 bool peer_inbox_pop(struct peer_inbox *in, struct weft_message *message);
 
 /* True if a queue that is not paused has a chunk. */
 bool peer_inbox_is_ready(const struct peer_inbox *in);
 
-/* Ends the queue's pause. Returns false if it had none. */
+/* Resumes the queue. Returns false if it was not paused. */
 bool peer_inbox_resume(struct peer_queue *q);
 
-/* Resizes the senders' pacing windows after a period in which the program worked for
- * `worked_ms`. */
+/* Resizes the senders' pacing windows after the program has processed records for `worked_ms`. */
 void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms);
 
 /* Returns the CREDIT that is due for the queue. The caller must send it unless `bytes` and `window`
  * are both 0. */
 struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct peer_queue *q);
 
-/* Returns a *loan*, which is credit for messages that the program has not taken. */
+/* Returns a *loan*, which is credit for messages that the program has not read yet. */
 struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q);
 
 static inline bool peer_inbox_paces(const struct peer_inbox *in)

@@ -1,16 +1,15 @@
 /* The system interface of a peer's handle, and the kinds of its failures.
  *
- * Apart from the *_posix.c adaptors, the modules in this folder are *cores*, which do no I/O
- * themselves. A handle has many connections, and most of its decisions depend on what a read or
- * write has just achieved. The cores therefore call this table instead of returning actions.
- * peer_epoll_posix.c implements it with sockets, and the simulator with its own buffers and clock.
- * No function of the table waits. */
+ * The modules in this folder make no system calls. They call this table of functions instead of
+ * returning actions like the node's cores, because most of their decisions depend on the result of
+ * a read or write. peer_epoll_posix.c implements the table with sockets, and the simulator with its
+ * own buffers and clock. None of the functions blocks. */
 #pragma once
 
 #include "base/bytes.h"
 #include "base/error.h"
 
-/* The cores return an enum weft_result, with one of these codes in place of WEFT_ERROR. */
+/* The functions in this folder return an enum weft_result, but use these codes for WEFT_ERROR. */
 enum peer_failure {
     PEER_ABSENT = -1,
     PEER_INVALID = -2,
@@ -45,13 +44,14 @@ struct peer_io {
     ptrdiff_t (*read)(void *owner, struct peer_connection *c, uint8_t *to, size_t size);
     ptrdiff_t (*write)(
             void *owner, const struct peer_connection *c, struct bytes head, struct bytes body);
-    /* Replaces the connection's set of enum peer_io_event. */
+    /* Sets the events (enum peer_io_event) for which `poll` reports the connection. */
     void (*watch)(void *owner, const struct peer_connection *c, unsigned events);
-    /* Stores the keys of the connections that have such an event, and returns their number. */
+    /* Stores the keys of the connections that are ready, and returns their number. */
     size_t (*poll)(void *owner, uint64_t *keys, size_t capacity);
     /* Maps the shared memory that the node has offered on the connection, or returns NULL. */
     uint8_t *(*map)(void *owner, struct peer_connection *c, size_t bytes);
     void (*unmap)(void *owner, uint8_t *memory, size_t bytes);
-    /* Keeps a range of the sink's area readable in a forked child. A size of 0 undoes that. */
+    /* Pins a range of the sink's shared memory, so that it stays readable in a forked child. A size
+     * of 0 unpins the range. */
     void (*pin)(void *owner, size_t offset, size_t size);
 };

@@ -1,5 +1,5 @@
 /* The state machine of the stream from a handle to one peer. It decides whether a message can be
- * sent, must wait or fails, and which gaps have to be reported.
+ * sent, must wait or fails, and when a possible loss of messages must be reported.
  *
  *   CLOSED ──open──► ATTACHING ──STATE 0──► RUNNING ──finish──► FINISHING ──REASON 14──► DELIVERED
  *     ▲ ▲                │ STATE 2              │ FAIL              │ DONE or FAIL           │
@@ -7,8 +7,9 @@
  *     └─────────────────────────────────────────┴───────────────────┴────────────────────────┘
  *
  * An *outage* begins when the node reports that the peer is absent, and ends when a stream starts.
- * Sends wait only during its first PEER_LINK_ABSENT_MS. The source stays attached while sends
- * keep trying, so it starts as soon as the peer appears.
+ * Sends wait during the first PEER_LINK_ABSENT_MS of an outage, and fail at once after that. The
+ * source stays connected to the node while the program keeps trying to send, so the stream starts
+ * as soon as the peer appears.
  *
  * This core has no socket or clock, and does not allocate. Times are monotonic milliseconds. */
 #pragma once
@@ -28,17 +29,19 @@ enum peer_link_state {
     PEER_LINK_ATTACHING,
     PEER_LINK_RUNNING,
     PEER_LINK_FINISHING,
-    /* The peer is stopping, and counts as absent. It has all messages, so a flush need not wait,
-     * but the stream still breaks if its program dies before it has read them. */
+    /* The peer is stopping, and its handle has received all messages. A flush need not wait, and
+     * new sends treat the peer as absent. The stream can still break if the peer's program dies
+     * before it has read the messages. */
     PEER_LINK_DELIVERED,
-    PEER_LINK_REFUSED, /* Like CLOSED, but no send has reported the reason yet. */
+    /* The node refused the stream. The next send reports why, and moves the link to CLOSED. */
+    PEER_LINK_REFUSED,
 };
 
 /* The sender's view of the pacing limit, with which the receiver throttles it (peer_pace.h). */
 struct peer_link_pace {
     uint64_t sent_bytes; /* The size of the stream so far. */
     uint64_t limit; /* Records wait once the stream has this size. UINT64_MAX means no limit. */
-    uint64_t lapse_ms; /* When the limit lapses or has lapsed, or 0 if no send has waited for it. */
+    uint64_t lapse_ms; /* When the limit expires, or 0 if no send has waited at this limit. */
 };
 
 /* A link that is initialized with zeros is closed. */
@@ -48,10 +51,10 @@ struct peer_link {
     struct error reason; /* Why the stream is waiting or has ended. */
     size_t record_max; /* The limit for a record with its header. Valid while RUNNING. */
     uint64_t connect_until_ms;
-    uint64_t absent_until_ms; /* 0 unless there is an outage. */
+    /* When sends stop waiting for the peer. 0 outside an outage. */
+    uint64_t absent_until_ms;
     struct peer_link_pace pace;
-    /* `absent_until_ms` was already extended once in this outage, because the peer was seen to be
-     * alive. */
+    /* A sign of life from the peer has already extended `absent_until_ms` in this outage. */
     bool is_renewed;
     bool owes_lost; /* A stream has broken, so the next one must begin with LOST. */
 };
@@ -63,7 +66,7 @@ enum peer_link_verdict {
     PEER_LINK_MAY_SEND,
 };
 
-/* What the caller must do after an input. After the last four, it closes the connection. */
+/* What the caller must do after an input. The last four also require closing the connection. */
 enum peer_link_event {
     PEER_LINK_NO_EVENT,
     PEER_LINK_MUST_FINISH, /* The peer is leaving, or one of the two nodes is shutting down. */
@@ -97,13 +100,13 @@ void peer_link_finish(struct peer_link *link);
 void peer_link_give_up(struct peer_link *link);
 
 /* These handle a frame from the node, and the end of the connection. `sent` is the number of
- * records that the stream has been given. */
+ * records added to the stream so far. */
 enum peer_link_event peer_link_on_frame(
         struct peer_link *link, uint64_t now_ms, const struct frame *frame, uint64_t sent);
 enum peer_link_event peer_link_on_disconnect(
         struct peer_link *link, const char *reason, uint64_t sent);
 
-/* Called when a message arrives from the peer, or the peer appears in PEERS. A restarted peer's
- * first request can arrive before gossip has announced its sink. Sends are therefore given one more
- * waiting period, so that the reply does not fail. */
+/* Called when a message arrives from the peer, or the peer appears in PEERS. If sends have stopped
+ * waiting for the peer, they get one more waiting period. A restarted peer's first request can
+ * arrive before gossip has announced its sink, and the reply would otherwise fail. */
 void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms);

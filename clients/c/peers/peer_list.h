@@ -1,11 +1,11 @@
-/* Membership as a handle sees it: the list of peers, its changes, and the owners of keys. */
+/* A handle's view of membership: the current list of peers, and the peers that have left. */
 #pragma once
 
 #include "clients/c/peers/peer_inbox.h"
 
 enum {
-    /* The number of departures that are remembered. A send to a peer whose departure has been
-     * forgotten waits for that peer again. */
+    /* How many departed peers are remembered. A send to one of them fails at once, whereas a send
+     * to any other absent peer first waits for it to appear. */
     PEER_DEPARTED_MAX = 256,
 };
 
@@ -16,7 +16,7 @@ struct peer_list {
     size_t count;
     uint8_t *sinks; /* The latest ROSTER, or NULL if the node runs release 0.9. */
     size_t sinks_bytes;
-    /* The handles that were reported as LEFT, and whose nodes have no known new handle. */
+    /* The peers reported as LEFT. An entry is removed when a new handle appears on its node. */
     struct shuffle_sink_id departed[PEER_DEPARTED_MAX];
     size_t departed_count;
 };
@@ -28,9 +28,9 @@ void peer_list_close(struct peer_list *list);
 bool peer_list_set_sinks(struct peer_list *list, struct peer_inbox *in, struct bytes sinks);
 bool peer_list_set_nodes(struct peer_list *list, const struct shuffle_wire_peers *peers);
 
-/* Called when messages arrive. A message from a new handle on a departed peer's node allows sends
- * to that node again, even before JOINED is reported. A late message from the departed handle
- * itself does not. */
+/* Called when messages arrive. If they come from a new handle on the node of a departed peer, sends
+ * to that node are allowed again, even before JOINED is reported. Late messages from the old handle
+ * change nothing. */
 void peer_list_on_message(struct peer_list *list, const struct shuffle_wire_sender *sender);
 
 bool peer_list_contains(const struct peer_list *list, uint64_t node);

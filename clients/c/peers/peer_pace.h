@@ -1,11 +1,11 @@
 /* Pacing, which Flink calls buffer debloating: limits the data queued ahead of a barrier to about
  * 0.4 seconds of the receiving program's work.
  *
- * The program *works* from a receive that returns a record until a receive that returns none. After
- * each PEER_PACE_PERIOD_MS of work, the senders' *windows* are set to twice what the program has
- * taken in that time. Seven eighths of the total are divided in proportion to each sender's
- * traffic. The rest is divided equally, so that a sender which starts late catches up with the
- * others. Within a period, a window can only grow, as in TCP's slow start.
+ * The program counts as *working* from a receive that returns a record until a receive that returns
+ * none. After each PEER_PACE_PERIOD_MS of work, the senders' *windows* are resized so that they add
+ * up to twice the bytes consumed in that time. Seven eighths of the total are divided in proportion
+ * to each sender's traffic. The rest is divided equally, so that a sender which starts late catches
+ * up with the others. Within a period, a window can only grow, as in TCP's slow start.
  *
  * A sender does not start a new record once it has filled its window. The limit is only advisory,
  * so that it cannot cause a deadlock: it expires unless it is renewed (peer_link.h), and a sender
@@ -23,22 +23,22 @@ enum {
     PEER_PACE_PERIOD_MS = 200,
 };
 
-/* The pacing state of one sender. `limit` and `period_start` are byte offsets in the data from that
- * sender. */
+/* The pacing state of one sender. `limit` and `period_start` are byte offsets in its data. */
 struct peer_pace {
     uint64_t window_bytes; /* 0 in a handle without WEFT_PEERS_PACE. */
     /* The offset at which the sender was told to stop, or 0 if a new limit must be sent. */
     uint64_t limit;
-    uint64_t period_start; /* What the program had taken when the current period began. */
+    uint64_t period_start; /* The bytes that the program had consumed when this period began. */
 };
 
-/* What the program has done in a period that has ended. */
+/* The measurements of a completed period. */
 struct peer_period {
     uint64_t worked_ms;
-    uint64_t mean_bytes; /* The average amount that it has taken from a sender. */
+    uint64_t mean_bytes; /* The bytes consumed in the period, averaged over the senders. */
 };
 
-/* Widens the window when the program has finished its work on everything up to `taken`. */
+/* Grows the window to twice the bytes consumed so far in this period. The program must have
+ * finished processing everything up to the offset `taken`. */
 void peer_pace_grow(struct peer_pace *pace, uint64_t taken);
 
 /* Sets the window at the end of a period. */
@@ -48,5 +48,6 @@ void peer_pace_resize(struct peer_pace *pace, uint64_t taken, struct peer_period
  * window, and so should be renewed. */
 bool peer_pace_is_outdated(const struct peer_pace *pace, uint64_t taken);
 
-/* Renews the limit, and returns the window for CREDIT, which counts from `credited`. */
+/* Moves the limit to one window past `taken`. Returns the limit relative to the offset `credited`,
+ * which is how CREDIT encodes it. */
 uint32_t peer_pace_renew(struct peer_pace *pace, uint64_t taken, uint64_t credited);

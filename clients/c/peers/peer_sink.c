@@ -212,8 +212,8 @@ int peer_sink_leave(struct peer_sink *sink, struct error *err)
     return WEFT_OK;
 }
 
-/* Returns all of a sender's outstanding credit and sets its window to 0, which makes the node
- * delete its account for that sender. */
+/* Returns all of a sender's outstanding credit and sets its window to 0, which makes the node drop
+ * its flow-control state for that sender. */
 static void close_account(struct peer_sink *sink, const struct peer_queue *q)
 {
     const struct shuffle_wire_credit rest = {q->node, q->received_bytes - q->credited_bytes, 0};

@@ -4,10 +4,10 @@
  *   ATTACHING ──PEERS──► ATTACHED ──leave──► LEAVING
  *
  * Independently of these states, the sink *fails* when its node refuses it or ends the connection.
- * The messages in the inbox can still be read then.
+ * Messages already in the inbox remain readable.
  *
- * A node of release 0.9 does not support credit, so the sink then stops reading while the inbox is
- * full. */
+ * A node of release 0.9 has no per-sender credit. With such a node, the sink bounds its memory by
+ * not reading the socket while the inbox is full. */
 #pragma once
 
 #include "clients/c/peers/peer_sources.h"
@@ -20,7 +20,7 @@ enum peer_sink_state {
 
 /* Initialize this with zeros, except for the first three fields and the inbox's options. */
 struct peer_sink {
-    struct peer_sources *sources; /* The pool is told which peers are alive. */
+    struct peer_sources *sources; /* The sink tells the sending side which peers are alive. */
     struct peer_socket socket;
     struct peer_area area;
     struct peer_inbox inbox;
@@ -36,12 +36,11 @@ struct peer_sink {
     bool has_all_messages; /* The peer or its node is stopping, and all senders have finished. */
     bool may_report; /* The node has asked for PROGRESS reports. */
     struct shuffle_wire_progress reported;
-    /* The barrier alignment statistics, and what the latest blocked list, send or flush call was
-     * waiting for. */
+    /* Input for the next PROGRESS: the alignment statistics, and what a blocked call waits for. */
     struct shuffle_wire_progress progress;
     bool is_aligning;
     bool was_starved; /* A receive has found no message since the latest periodic report. */
-    bool is_neglected; /* The inbox is full, and its thread is blocked on another handle. */
+    bool is_neglected; /* The inbox is full, and its reader is blocked on another handle. */
     uint64_t changes; /* Counts the frames that have arrived, and the end of the connection. */
 };
 
@@ -63,7 +62,7 @@ void peer_sink_close(struct peer_sink *sink);
 /* Fails the sink, unless it has failed already. */
 void peer_sink_fail(struct peer_sink *sink, int failure, const char *reason);
 
-/* Reads a few frames, and then works like peer_sink_write. */
+/* Reads a limited amount of input, and then calls peer_sink_write(). */
 void peer_sink_advance(struct peer_sink *sink);
 
 /* Sends the acknowledgement and the credit that are due. */

@@ -93,7 +93,7 @@ size_t peer_socket_write(struct peer_socket *s, struct bytes tail)
         written = io->write(io->owner, &s->connection,
                 bytes_of(s->out.data + s->out.start, size - tail.size), tail);
     }
-    /* If the node no longer reads, the output is dropped. The next read finds out why. */
+    /* If the write failed, drop all output. The next read detects the closed connection. */
     if (written >= 0) {
         size = (size_t)written;
     }

@@ -17,7 +17,7 @@ struct peer_socket {
     const struct peer_sockets *all;
     struct peer_connection connection;
     unsigned events; /* The events that are being watched. */
-    bool has_ended; /* The frames that were read before the end are still valid. */
+    bool has_ended; /* The connection has ended. Frames already in `in` can still be read. */
     bool is_out_of_memory;
     struct byte_queue in;
     struct byte_queue out;
@@ -50,18 +50,18 @@ void peer_socket_commit(struct peer_socket *s, size_t size);
 /* Encodes and queues a frame without records. */
 void peer_socket_queue(struct peer_socket *s, uint8_t tag, const void *frame);
 
-/* Writes as much output as the connection accepts, and returns the number of bytes. If `tail` is
- * not empty, it holds the last bytes of the output, for which buffer space is committed but not yet
- * filled. They are written directly from `tail`, and only the unwritten remainder is copied into
- * the buffer. */
+/* Writes as much output as the connection accepts, and returns the number of bytes. A non-empty
+ * `tail` avoids copying a large record: the caller has committed space for it at the end of the
+ * buffer, but has not filled that space. `tail` is written directly, and only its unwritten part is
+ * copied into the buffer. */
 size_t peer_socket_write(struct peer_socket *s, struct bytes tail);
 
-/* Watches for room while there is output, and for input if `wants_input` is set. */
+/* Watches for writability if output is pending, and for input if `wants_input` is set. */
 void peer_socket_watch(struct peer_socket *s, bool wants_input);
 
-/* These read once, and return the number of bytes. The first reads into the input buffer, with room
- * for at least `size` bytes. The second reads into the caller's memory. It also uses `slack` bytes
- * after that memory, and moves what arrives there to the input buffer. */
+/* These read once, and return the number of bytes. peer_socket_read() reads into the input buffer,
+ * after making room for at least `size` bytes. peer_socket_read_to() reads up to `size + slack`
+ * bytes into `to`, and moves any bytes beyond `size` to the input buffer. */
 size_t peer_socket_read(struct peer_socket *s, size_t size);
 size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size, size_t slack);
 
@@ -69,6 +69,6 @@ size_t peer_socket_read_to(struct peer_socket *s, uint8_t *to, size_t size, size
  * next read. An invalid length ends the connection. */
 bool peer_socket_next(struct peer_socket *s, struct frame *frame);
 
-/* These return and discard the input that is left. */
+/* The first function returns the unparsed input, and the second discards it. */
 struct bytes peer_socket_input(const struct peer_socket *s);
 void peer_socket_clear_input(struct peer_socket *s);

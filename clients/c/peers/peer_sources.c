@@ -12,16 +12,16 @@
 
 enum {
     QUEUE_BYTES = 256 << 10, /* A send waits while a peer's buffer holds this many bytes. */
-    /* The limit for shared memory is higher, because it also replaces the socket's buffer. */
+    /* The limit for shared memory is higher, because no kernel socket buffer adds to it. */
     SHARED_QUEUE_BYTES = 768 << 10,
-    /* A paced stream starts with small frames, which fill the buffers less well. When its pacing
-     * limit expires, its buffer limit is raised by this amount, so that it can hold as much data as
-     * an unpaced stream. */
+    /* The buffer limit rises by this amount once a send has waited at its pacing limit. Pacing
+     * produces small frames, which use buffer space less efficiently, and the stream should still
+     * hold as much data as an unpaced one if the pacing limit expires. */
     LAPSE_EXTRA_BYTES = 512 << 10,
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
     IDLE_MS = 2, /* After this long without a write, a stream's next record is written at once. */
-    /* A source stops waiting for its peer when no send has tried for this long. */
+    /* A source stops waiting for an absent peer after this long without a send. */
     UNUSED_MS = 5000,
     /* How long an unused source remembers that its peer is absent. */
     OUTAGE_MEMORY_MS = 10 * 60 * 1000,
@@ -143,8 +143,7 @@ size_t peer_sources_unsent_bytes(const struct peer_sources *pool)
 
 /* --- to the node --- */
 
-/* Completes the open frame. Setting the packer's capacity to 0 forces the next record onto the slow
- * path. */
+/* Completes the open frame. A packer capacity of 0 forces the next record onto the slow path. */
 static void close_frame(struct peer_source *s)
 {
     size_t size = packer_close(&s->packer);
@@ -154,8 +153,8 @@ static void close_frame(struct peer_source *s)
     s->packer.capacity = 0;
 }
 
-/* Closes the open frame and writes the output. `tail` is the content of a large record that ends
- * the open frame, and has not been copied. */
+/* Closes the open frame and writes the output. `tail` is empty, or is a large record that belongs
+ * at the end of that frame but has not been copied into it. */
 static void write_with_tail(struct peer_sources *pool, struct peer_source *s, struct bytes tail)
 {
     bool was_blocked = is_buffer_full(s) && (s->socket.events & PEER_IO_WRITABLE) != 0;
@@ -269,7 +268,8 @@ static void on_disconnect(struct peer_sources *pool, struct peer_source *s)
     perform(pool, s, peer_link_on_disconnect(&s->link, reason, s->packer.records));
 }
 
-/* Reads until the socket is empty, so that no send is decided by an outdated frame. */
+/* Writes pending output, and then reads until the socket is empty, so that the next send sees the
+ * stream's current state. */
 static void serve_socket(struct peer_sources *pool, struct peer_source *s)
 {
     struct frame frame;
@@ -414,8 +414,8 @@ static int send_in_stream(
     return WEFT_OK;
 }
 
-/* Closes the open frame, and serves the socket if the source was idle or is blocked. An idle stream
- * may have ended long ago, and a message added to it would be lost. */
+/* Closes the open frame, and serves the socket if the source was idle or is blocked. The node may
+ * have ended an idle stream in the meantime, and a message added to that stream would be lost. */
 static void prepare_to_send(struct peer_sources *pool, struct peer_source *s)
 {
     bool may_have_news;

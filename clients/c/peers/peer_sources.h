@@ -1,12 +1,12 @@
-/* The sending side of a handle: a lazy pool with one source for each peer.
+/* The sending side of a handle: a pool with one source for each peer, opened on first use.
  *
  * Each source has its own connection and buffer, so a slow peer holds up no other. peer_link.h
  * makes the decisions, and this file performs them.
  *
- * Each source queues its waiting sends in the order of their calls. That queue is its *line*. The
- * thread that finds room performs all sends that fit, and wakes their callers. If each thread had
- * to perform its own send, busy threads would take turns after every record, and the line would
- * never end. */
+ * Sends that must wait are kept in a FIFO queue for each source, called its *line*. Whichever
+ * thread finds room in the buffer performs all queued sends that fit, and wakes their callers. If
+ * each thread performed only its own send, busy threads would switch after every record, and the
+ * queue would never become empty. */
 #pragma once
 
 #include "clients/c/packer.h"
@@ -25,11 +25,11 @@ struct peer_outcome {
     void (*wake)(void *sleeper); /* Ends the sleep of the call, if it is sleeping. */
     void *sleeper;
     int failure; /* The first enum peer_failure, or 0. */
-    struct error reason; /* The reason for that failure, or else for the latest wait. */
+    struct error reason; /* Describes `failure`, or else why the call last had to wait. */
     uint64_t retry_ms; /* The call must try again at this time even without an event. */
 };
 
-/* The caller sets the first three fields, and initializes the others with zeros. */
+/* One message for one peer. The caller sets the first three fields, and zeroes the others. */
 struct peer_send {
     uint64_t node;
     enum shuffle_envelope_kind kind;
@@ -45,11 +45,12 @@ struct peer_source {
     uint64_t node;
     struct peer_socket socket;
     struct peer_area area;
-    struct packer packer; /* Its open frame is in the area, or at the end of the socket's output. */
+    /* Builds the open frame, in `area` or in the socket's output. */
+    struct packer packer;
     size_t unwritten_bytes; /* The size of the frames that were closed since the latest write. */
     struct peer_send *line;
     uint64_t number; /* The sequence number of this source's connection within the pool. */
-    uint64_t used_ms; /* When a send last took the slow path. */
+    uint64_t used_ms; /* When a send last went through peer_sources_send(). */
     uint64_t written_ms; /* When messages were last written. */
     /* The number of barriers sent to the peer, minus the number of times that the program has
      * resumed that peer. */
@@ -60,21 +61,21 @@ struct peer_source {
 /* Initialize this with zeros, except for the first two fields. */
 struct peer_sources {
     const struct peer_sockets *sockets;
-    struct peer_inbox *inbox; /* Receives the messages of the kind RESET. */
+    struct peer_inbox *inbox; /* The inbox in which RESET notices are queued. */
     size_t count;
     uint64_t last_number;
     uint64_t accepted_bytes; /* The total size of the messages whose sends have succeeded. */
     uint64_t written_bytes;
-    uint64_t polled_ms; /* When every source that had input was last served. */
-    uint64_t changes; /* Counts the events after which a call that waits should try again. */
+    uint64_t polled_ms; /* When a poll last served all sources with pending input. */
+    uint64_t changes; /* Increases whenever a blocked call should try again. */
     bool ignores_pace; /* Sends ignore pacing limits until the program next receives. */
     bool may_share; /* The node supports shared memory. */
     bool has_unsent; /* A source may have bytes in its buffer. */
-    /* A peer was evicted before it could be sent LOST. Its id is no longer known, so the first
-     * stream to every new peer begins with LOST. */
+    /* A source was evicted while its peer still had to be told of a broken stream. That peer's id
+     * is no longer known, so every source created later begins with LOST. */
     bool has_forgotten_break;
     uint64_t losses; /* Counts the streams that have broken with unacknowledged messages. */
-    struct error loss; /* Describes the latest of them. */
+    struct error loss; /* Describes the latest loss. */
     struct peer_source *items[PEER_SOURCES_MAX]; /* Sorted by the peers' ids. */
 };
 
@@ -93,13 +94,13 @@ bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes 
  * increases. */
 void peer_sources_send(struct peer_sources *pool, struct peer_send *send);
 
-/* Ends a send with this result, and removes it from its line. `reason` may be NULL. */
+/* Ends a send with this result, and removes it from its source's queue. `reason` may be NULL. */
 void peer_sources_conclude(struct peer_send *send, int result, const char *reason);
 
 /* Writes as much of all buffers as their sockets accept. */
 void peer_sources_write(struct peer_sources *pool);
 
-/* Reads and writes the socket of one peer, which has an event. */
+/* Serves the socket of one peer's source after a poll has reported it as ready. */
 void peer_sources_advance(struct peer_sources *pool, uint64_t node);
 
 void peer_sources_on_sign_of_life(struct peer_sources *pool, uint64_t node);
@@ -110,8 +111,8 @@ bool peer_sources_is_backed_up(const struct peer_sources *pool, uint64_t node);
 
 size_t peer_sources_unsent_bytes(const struct peer_sources *pool);
 
-/* Finishes the streams that have messages and a number up to `last_number`. Returns WEFT_AGAIN
- * until they have ended. */
+/* Ends the non-empty streams whose `number` is at most `last_number`. Returns WEFT_AGAIN while any
+ * of them is still in flight. */
 int peer_sources_finish(struct peer_sources *pool, uint64_t last_number, struct error *err);
 
 /* Closes and frees the unused sources for nodes that are not in `peers`. */

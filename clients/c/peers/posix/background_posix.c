@@ -7,8 +7,8 @@
 #include "clients/c/linger_posix.h"
 #include "clients/c/thread_posix.h"
 
-/* Adds the sources' sockets to `watched`, and returns its length. Another thread may close one of
- * these sockets during the poll. That only ends the poll, because the socket is shut down first. */
+/* Adds the sources' sockets to `watched`, and returns the number of entries. Another thread may
+ * safely close a socket during the poll, because its shutdown() ends the poll first. */
 static nfds_t list_sockets(struct background *b)
 {
     const struct peer_sources *sources = &b->core->sources;

@@ -1,8 +1,9 @@
 /* The background thread of a peer's handle, which works while the program is busy elsewhere.
  *
  * The thread sleeps until a call wakes it, a source's socket is ready, or a report is due. It then
- * waits for LINGER_MS, so that small records are collected, and calls peer_handle_tend() to write
- * buffers and report progress. An idle handle never wakes it. A forked child has no such thread. */
+ * waits for LINGER_MS, so that small records are batched, and calls peer_handle_tend() to write
+ * buffers and report progress. It never wakes while the handle is idle. A forked child has no such
+ * thread. */
 #pragma once
 
 #include <poll.h>
@@ -13,15 +14,15 @@
 enum background_state {
     BACKGROUND_STOPPED,
     BACKGROUND_IDLE, /* The thread sleeps without a timeout. */
-    BACKGROUND_TIMED, /* It sleeps at most until the next report. */
-    BACKGROUND_DUE, /* It is about to do its work. */
+    BACKGROUND_TIMED, /* The thread sleeps at most until the next report is due. */
+    BACKGROUND_DUE, /* The thread has been woken, and is about to do its work. */
 };
 
 /* Initialize this with zeros, except for the first four fields. */
 struct background {
     pthread_mutex_t *mutex;
     struct peer_handle *core;
-    void (*on_tended)(void *owner); /* The thread calls this with the lock, after its work. */
+    void (*on_tended)(void *owner); /* Called with the lock held, after peer_handle_tend(). */
     void *owner;
     enum background_state state;
     pthread_t thread;

@@ -15,7 +15,7 @@
 #include "clients/c/thread_posix.h"
 
 enum {
-    AT_ONCE_MS = 1, /* A time in the past. A time of 0 would disarm the timer. */
+    AT_ONCE_MS = 1, /* An expiry time that has always passed. 0 would disarm the timer. */
     EXIT_WAIT_MS = 50,
 };
 

@@ -1,9 +1,10 @@
-/* The system's side of a peer's handle: its life cycle, its lock, and how its calls sleep.
+/* The POSIX part of a peer's handle: its life cycle, its lock, and how its calls sleep.
  *
- * All connections are in one epoll set, which sleeping threads share as sharing_posix.h describes.
- * Here, however, any thread may read and write the sockets, so a thread that changes the handle's
- * state wakes the polling thread (the leader) before it releases the lock. An event loop is woken
- * for the same changes by a timer, which a second epoll set combines with the first. */
+ * All connections are in one epoll set. One sleeping thread, the *leader*, polls it for the others
+ * (sharing_posix.h). Any thread may read and write the sockets, so a thread that changes the
+ * handle's state wakes the leader before it releases the lock. A program's event loop is woken for
+ * such changes by a timerfd. The loop polls `loop_fd`, a second epoll set that contains the timerfd
+ * and the first set. */
 #pragma once
 
 #include "clients/c/peers/peer_calls.h"
@@ -13,8 +14,8 @@
 #include "clients/c/sharing_posix.h"
 
 struct weft_peers {
-    /* A flag in a page that the kernel clears in a forked child, or NULL if it cannot. Reading it
-     * is much cheaper than getpid. */
+    /* Points to a flag that the kernel clears in a forked child (MADV_WIPEONFORK), or is NULL if
+     * that is not supported. Reading the flag is much cheaper than calling getpid(). */
     bool *is_own_process;
     pthread_mutex_t mutex;
     struct sharing sharing;
@@ -42,11 +43,11 @@ static inline uintptr_t handle_thread(void)
 /* Takes the lock. Returns false and sets errno if `p` is NULL or the caller is a forked child. */
 bool handle_lock(struct weft_peers *p);
 
-/* Schedules the delayed write of any buffers, and releases the lock. Returns `rc`, except that it
- * converts an enum peer_failure into WEFT_ERROR and errno. */
+/* Wakes the background thread if it has work, and releases the lock. Returns `rc`, except that an
+ * enum peer_failure is converted into WEFT_ERROR and errno. */
 int handle_unlock(struct weft_peers *p, int rc);
 
-/* Acknowledges the timer's event, because the event loop is about to repeat its calls. */
+/* Clears `retry_ms` if it has passed, because the event loop is now retrying its calls. */
 void handle_acknowledge_timer(struct weft_peers *p);
 
 /* Runs a call with the handle's timeout, and releases the lock while it sleeps. Unless the result

@@ -131,7 +131,8 @@ static ptrdiff_t write_socket(
 
     (void)owner;
     if (size < 0) {
-        (void)shutdown(c->fd, SHUT_WR); /* No later bytes may follow the ones that are dropped. */
+        /* The caller drops this output, so prevent later writes from corrupting the stream. */
+        (void)shutdown(c->fd, SHUT_WR);
     }
     return size;
 }

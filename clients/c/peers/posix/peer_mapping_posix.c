@@ -18,7 +18,7 @@ struct mapping {
     uint8_t *memory;
     size_t bytes;
     const struct peer_pins *pins;
-    uint8_t *copy; /* This exists only during a fork. */
+    uint8_t *copy; /* The child's private copy, which exists only during a fork. */
 };
 
 static struct {
@@ -40,7 +40,7 @@ void peer_mapping_pin(struct peer_pins *pins, size_t offset, size_t size)
 
 static void copy_pinned(const struct mapping *m)
 {
-    /* A huge page would take megabytes for each small frame. */
+    /* Disable huge pages, or copying a small frame would allocate megabytes. */
     (void)madvise(m->copy, m->bytes, MADV_NOHUGEPAGE);
     for (size_t start = 0; start < m->bytes; start += SHUFFLE_SHARED_MIN_BYTES) {
         size_t end = atomic_load(&m->pins->ends[start / SHUFFLE_SHARED_MIN_BYTES]);

@@ -1,9 +1,9 @@
 /* Maps the shared memory of a handle.
  *
- * A forked child does not inherit an area, so it cannot damage its parent's messages. It may still
- * read the messages that its parent had received before the fork, as a worker process does. fork()
- * therefore gives the child a private copy of the *pinned* frames, which are those from which the
- * program holds messages. The child sees zeros in the rest of the area, which takes no memory. */
+ * A forked child does not inherit the mapping, so it cannot damage its parent's messages. However,
+ * a child such as a worker process may need the messages that the program received before the fork.
+ * The frames that contain those messages are *pinned*, and a fork handler gives the child a private
+ * copy of them. The rest of the child's copy is zero pages, which use no memory. */
 #pragma once
 
 #include <stdatomic.h>
@@ -12,12 +12,12 @@
 
 #include "shuffle/wire/area_frames.h"
 
-/* The pinned ranges of one area. Any thread may fork while they change. They have no lock, because
- * a receiving thread that waited for a fork could deadlock with the program's own fork handlers.
- * Initialize this with zeros. */
+/* The pinned ranges of one mapping. They are atomic because any thread may fork while they change.
+ * A lock is not an option, because a receiving thread that waited for it during a fork could
+ * deadlock with the program's own fork handlers. Initialize this with zeros. */
 struct peer_pins {
-    /* At most one frame begins in each block of SHUFFLE_SHARED_MIN_BYTES. This is the offset of
-     * its end if it is pinned, and otherwise 0. */
+    /* One entry for each block of SHUFFLE_SHARED_MIN_BYTES, in which at most one frame can begin.
+     * The entry is that frame's end offset if the frame is pinned, and otherwise 0. */
     atomic_uint ends[SHUFFLE_AREA_MAX_BYTES / SHUFFLE_SHARED_MIN_BYTES];
 };
 

@@ -1,4 +1,4 @@
-/* The calls of peers in weft.h. peer_calls.h explains how they wait. */
+/* Implements the weft_peers_* functions of weft.h. peer_calls.h explains how they block. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

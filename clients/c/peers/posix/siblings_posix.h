@@ -1,10 +1,10 @@
-/* The list of a process's handles, in which a sleeping call finds the other handles of its thread.
+/* The registry of a process's handles. A blocked call uses it to serve the other handles of its
+ * thread, which nothing else would read in the meantime.
  *
- * A handle belongs to the thread that has last received from it, or before any receive to the
- * thread that has last called it. A thread that was given several handles may sleep in one before
- * it has touched the others, so it also serves any handle that has never been received from and
- * still belongs to the thread that opened the handle it sleeps in. The list's lock is taken while a
- * handle's lock is held, so other handles are locked only with trylock, to avoid deadlock. */
+ * A handle's *owner* is the thread that last received from it or, before the first receive, the
+ * thread that last called it. One thread may open several handles and pass them to a worker, which
+ * may block on one before it has used the others. A blocked call therefore also serves handles that
+ * have had no receive yet and still belong to the thread that opened the call's handle. */
 #pragma once
 
 #include <stdatomic.h>
@@ -24,7 +24,8 @@ struct sibling {
 void siblings_add(struct sibling *s);
 void siblings_remove(struct sibling *s);
 
-/* Notes a call on the handle, whose lock the caller holds. This runs for every message. */
+/* Updates the handle's owner for a call by `thread`. The caller holds the handle's lock. This runs
+ * for every message. */
 static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool is_receive)
 {
     if (is_receive) {
@@ -35,8 +36,9 @@ static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool 
     }
 }
 
-/* Calls `visit` for the handles that the call's thread has in other stages, unless that thread has
- * done so within PEER_VISIT_MS. Returns when the call should wake up to try again. */
+/* Calls `visit` for the calling thread's handles of other stages, at most once per PEER_VISIT_MS.
+ * Returns when the next visit is due, or UINT64_MAX if none is needed. The caller holds the lock of
+ * `s`, so `visit` must lock the other handle with trylock, to avoid deadlock. */
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
         void (*visit)(struct weft_peers *other, const struct peer_call *call));
 
