@@ -111,7 +111,8 @@ def owner_of(nodes: Iterable[NodeId], key: Union[bytes, str]) -> int:
 
 
 def view_record(record: object) -> Buffer:
-    """Returns the bytes that stand for the record in a frame, if possible without a copy."""
+    """Returns the record's bytes, if possible without a copy. A record that looks like an envelope
+    (a barrier or loss notice) is escaped."""
     body: Buffer
     if type(record) is bytes or type(record) is bytearray:
         body = record
@@ -135,7 +136,7 @@ def decode(records: list[bytes], sender: int, has_envelopes: bool) -> tuple[list
     """Returns the messages in a frame's records, and the index after the last message that is not
     a record. Envelopes of unknown kinds are skipped."""
     if len(records) > 4 and not any(map(bytes.startswith, records, repeat(PREFIX))):
-        # These iterators build all messages without running any bytecode.
+        # Fast path: build all messages with built-in iterators, which avoids a Python loop.
         fields = zip(repeat("record"), repeat(sender), records, repeat(None))
         return [*map(_new_tuple, repeat(Message), fields)], 0
     messages, events_end = [], 0

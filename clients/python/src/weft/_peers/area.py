@@ -1,4 +1,4 @@
-"""The shared memory of one connection to the node, by the rules of shuffle/wire/area_frames.h.
+"""An *area* is memory that one connection shares with the node (shuffle/wire/area_frames.h).
 
 A source writes its frames into a ring, which the node frees in order. A sink copies the records out
 of each frame as it arrives, so no object of the program ever points into an area. Methods that
@@ -17,7 +17,7 @@ from .._base.buffers import Buffer
 from .._protocol import wire
 
 SHARED_MIN_BYTES = 8 << 10
-SHARED_QUEUE_BYTES = 768 << 10  # A send waits while the node has this much left to copy.
+SHARED_QUEUE_BYTES = 768 << 10  # A send waits while the ring holds this many bytes.
 
 
 class Area:
@@ -33,7 +33,7 @@ class Area:
         return [partial(self._output.extend, wire.frame(wire.AREA, wire.AREA_FIELDS.pack(code, 0)))]
 
     def requesting(self, frame_bytes: int) -> Changes:
-        """Asks for an area after the first large frame. The node must not be of release 0.9."""
+        """Requests an area when the first large frame is seen. Needs a node of 0.10 or later."""
         if self.is_requested or frame_bytes < SHARED_MIN_BYTES:
             return []
         return [*self._replying(wire.WANT), assigning(self, "is_requested", True)]

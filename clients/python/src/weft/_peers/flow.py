@@ -1,4 +1,4 @@
-"""Deadlock avoidance for a call that waits. clients/c/peers/peer_flow.h explains the rules and the
+"""Deadlock avoidance for a blocked call. clients/c/peers/peer_flow.h explains the rules and the
 fields, and a test keeps the two versions equal. Times are monotonic seconds."""
 
 from __future__ import annotations

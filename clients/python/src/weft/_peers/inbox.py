@@ -1,8 +1,8 @@
 """Fair queuing and barrier alignment, by the rules of clients/c/peers/peer_inbox.h.
 
-Senders are served in turns. All messages of a turn move to the iterator `rest` at once, from which
-the program takes messages without a lock. An exception from a signal handler may end any method, so
-each change is either harmless to repeat, or made in one step (see atomic.py)."""
+Senders are served round-robin. All messages of a sender's *turn* move to the iterator `rest` at
+once, from which the program reads them without a lock. A signal handler may raise an exception in
+any method, so each change is either idempotent or atomic (see atomic.py)."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _CHANGES = "joined", "left"
 
 
 class Chunk:
-    """The messages of DATA frames, or one notice, whose `size` is 0."""
+    """The messages of one or more DATA frames, or a single notice. A notice has `size` 0."""
 
     def __init__(self, arrival: int, size: int, messages: list[Message], events_end: int) -> None:
         self.arrival = arrival
@@ -39,7 +39,7 @@ class Chunk:
         self.at = 0  # The index of the next message.
         self.records = 0  # The number of records in the frames, including envelopes.
         self.taken_bytes = 0
-        # The payload and its `has_envelopes`, if the messages have been dropped to save memory.
+        # The raw payload and its `has_envelopes` flag, if decoding is postponed to save memory.
         self.encoded: Optional[tuple[bytes, bool]] = None
 
 
@@ -49,7 +49,7 @@ class Queue:
         self.chunks: deque[Chunk] = deque()
         self.received_bytes = self.taken_bytes = self.credited_bytes = 0
         self.turn = 0
-        self.receive = 0  # The number of the call in which its latest turn began.
+        self.receive = 0  # The inbox's `receives` when the latest paced turn began.
         self.pace = Pace(window_bytes)
         # The sender's barrier has been moved to `rest` or returned to the program.
         self.is_stopped = False
@@ -77,8 +77,8 @@ class Inbox:
         self.aligns, self.watches, self.paces = align, watch, pace
         self.has_options = align or watch or pace
         self.first_window_bytes = 0  # The initial pacing window of a sender.
-        self.receives = 0  # Counts the calls that receive, unless they only take from `rest`.
-        self._is_idle = True  # The latest such call has found no message.
+        self.receives = 0  # Counts the receive calls, except those served directly from `rest`.
+        self._is_idle = True  # The latest receive found no message.
         self._work_began_at: Optional[float] = None
         self._worked_s = 0.0
         self.queues: dict[int, Queue] = {}
@@ -129,8 +129,8 @@ class Inbox:
             for queue in self.queues.values() if not queue.is_stopped for chunk in queue.chunks)
 
     def _has_unreturned_event(self) -> bool:
-        """With alignment, only the first and the last messages of `rest` can be barriers or
-        notices, so only those are checked."""
+        """True if `rest` contains a barrier or notice. With alignment, these can only be at its
+        start or end, so only those two messages are checked."""
         left = length_hint(self.rest)
         return left > 0 and not self._batch[-left].kind == self._batch[-1].kind == "record"
 
@@ -143,7 +143,7 @@ class Inbox:
         return not self._is_idle and returned > 0 and self._batch[returned - 1].kind == "record"
 
     def note_result(self, count: int, now: float) -> None:
-        """Notes that a receive is about to return this many messages of `rest`."""
+        """Updates the idle and working state when a receive is about to return `count` messages."""
         self._is_idle = not count
         self.was_starved |= not count
         if self.paces:
@@ -198,7 +198,7 @@ class Inbox:
             size += end - start - wire.DATA_HEAD_BYTES
         chunk = Chunk(next(self._clock), size, *decode(records, sender, has_envelopes))
         chunk.records = len(records)
-        # Small records need many times their size once they are decoded.
+        # Decoded small records use many times their size, so keep them encoded during a backlog.
         if self.queued_bytes > WINDOW_BYTES and len(records) * _OBJECT_BYTES > size:
             parts = [data[start + wire.DATA_HEAD_BYTES:end] for start, end in payloads]
             chunk.encoded = b"".join([bytes(wire.DATA_HEAD_BYTES), *parts]), has_envelopes
@@ -288,7 +288,7 @@ class Inbox:
         return True
 
     def fill(self) -> bool:
-        """Makes `rest` begin with the next message. Returns False if there is none."""
+        """Ensures that `rest` yields the next message. Returns False if there is none."""
         if self.changes:
             batch = sorted(self._unreturned() + self.changes, key=lambda m: m.kind not in _CHANGES)
             at_once(partial(self.changes.clear), *self._replacing_rest(batch))
@@ -298,7 +298,7 @@ class Inbox:
         return True
 
     def fill_for_drain(self) -> int:
-        """Returns how many messages of `rest` the drain takes."""
+        """Moves the available messages to `rest`, and returns how many drain() should return."""
         if not self.fill():
             return 0
         while not (self.aligns and self._has_unreturned_event()) and self._take_turn():
@@ -312,7 +312,7 @@ class Inbox:
                                          and self._batch[-1][:2] == ("barrier", queue.node))
 
     def resume(self, queue: Queue) -> bool:
-        """Ends the queue's pause. Returns False if it had none."""
+        """Resumes the queue. Returns False if it was not paused."""
         if not self.is_paused(queue):
             return False
         queue.was_resumed, queue.is_stopped = True, False

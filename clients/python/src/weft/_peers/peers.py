@@ -28,8 +28,8 @@ from .siblings import owner_for_thread
 from .steps import PeerSteps
 from .waits import Call, Caller, Kind, Waits
 
-# How long a receive waits in `await_briefly` before it uses the general path. It may take this long
-# to notice that a second thread has begun to use the handle.
+# How long a receive waits on the single-threaded fast path, `await_briefly`. Other threads cannot
+# wake it there, so this bounds the delay when a second thread starts using the handle.
 BRIEF_S = 0.05
 
 
@@ -140,7 +140,8 @@ class Peers:
                 self._run(call, steps.send(call, [to], body))
         finally:
             if isinstance(body, memoryview):
-                body.release()  # A traceback must not keep the program from resizing its buffer.
+                # A view kept alive by a traceback would stop the program from resizing its buffer.
+                body.release()
 
     def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,
                         epoch: SupportsIndex = 0, flags: SupportsIndex = 0,

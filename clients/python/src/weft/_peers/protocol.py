@@ -1,8 +1,7 @@
 """The protocol of peers (docs/internals/local.md, "Peers"). This module has no socket or clock.
 
-Its counterparts in C are peer_link.h, peer_sink.h and peer_list.h. An exception from a signal
-handler may end any method, so each change is either harmless to repeat, or made in one step (see
-atomic.py)."""
+Its counterparts in C are peer_link.h, peer_sink.h and peer_list.h. A signal handler may raise an
+exception in any method, so each change is either idempotent or atomic (see atomic.py)."""
 
 from __future__ import annotations
 
@@ -38,10 +37,11 @@ from .pace import START_BYTES
 ABSENT_S = 3  # How long sends wait for an absent peer in each outage.
 CONNECT_S = 30  # How long sends wait for a live peer that does not answer.
 PACE_S = 2  # How long sends wait at a pacing limit before it expires, unless it is renewed.
-LAPSE_EXTRA_BYTES = 512 << 10  # A stream's buffer grows by this much when its pacing limit expires.
-UNUSED_S = 5  # A stream stops waiting for its peer when no send has tried for this long.
+# A stream's buffer limit rises by this much once a send has waited at its pacing limit.
+LAPSE_EXTRA_BYTES = 512 << 10
+UNUSED_S = 5  # A stream stops waiting for an absent peer after this long without a send.
 OUTAGE_MEMORY_S = 600  # How long the outage of an unused stream is remembered.
-STREAMS_MAX = 4096  # A handle that knows this many peers forgets one whose stream has ended.
+STREAMS_MAX = 4096  # At this many streams, an ended stream is evicted for each new peer.
 DEPARTED_MAX = 256  # The number of departures that are remembered.
 NOTICES_MAX = 1 << 17  # Credit does not limit notices, so reading stops when this many are queued.
 
@@ -62,7 +62,8 @@ class PeerStream(SourceStream):
     stream to that peer.
 
     An outage begins when the node reports that the peer is absent, and ends when a stream starts.
-    The source stays attached while sends keep trying, so it starts as soon as the peer appears."""
+    The stream stays connected to the node while the program keeps trying to send, so it starts as
+    soon as the peer appears."""
 
     default_waits_for = "its program has not received the earlier messages yet"
     may_read = True
@@ -79,16 +80,16 @@ class PeerStream(SourceStream):
         self.waits_for = "the connection has not been made yet"
         self.record_bytes = wire.SAFE_RECORD_BYTES - wire.LENGTH_BYTES
         self.follows_gap: bool = previous is not None and previous.leaves_gap
-        self.is_settled = False  # The handle has dealt with the end of this stream.
+        self.is_settled = False  # The stream has ended, and `PeerCore.settle` has processed it.
         self.is_delivered = False  # The peer is stopping, and its handle has all messages.
-        self.refusal = ""  # Why the stream could not start, until a send has reported that.
+        self.refusal = ""  # Why the node refused the stream. Cleared once a send has reported it.
         # The number of barriers sent to the peer, minus the number of times that the program has
         # resumed that peer.
         self.open_barriers: int = 0 if previous is None else previous.open_barriers
-        self.used_at = now  # When a send last took the slow path.
+        self.used_at = now  # When a send last bypassed the fast path, `PeerSteps.append`.
         self.written_at = -math.inf  # When records were last written.
-        # Pairs of (call number, record). Each record is held back until the waiting calls up to
-        # that number have had their turn.
+        # Records that must follow blocked sends, as (call number, record). Each record is held back
+        # until all calls up to that number have left this peer's queue.
         self._deferred: deque[tuple[int, bytes]] = deque()
         self._deferred_bytes = 0
         self._now = now
@@ -100,8 +101,7 @@ class PeerStream(SourceStream):
 
     @property
     def has_receiver(self) -> bool:
-        """True if the stream is attached, unless the peer is stopping and has already received all
-        of it."""
+        """True if the stream is attached, and has not been fully delivered to a stopping peer."""
         return self.is_attached and not self.is_delivered
 
     @property
@@ -161,8 +161,8 @@ class PeerStream(SourceStream):
             self._absent_until = min(self._absent_until, now + ABSENT_S)
 
     def note_sign_of_life(self, now: float) -> None:
-        """Notes that the peer is alive. A restarted peer's first request can arrive before gossip
-        has announced its sink, so sends get one more waiting period. Otherwise the reply would
+        """Gives sends one more waiting period, because the peer is alive. A restarted peer's first
+        request can arrive before gossip has announced its sink, and the reply would otherwise
         fail."""
         # No stream is being opened, so nothing else would end the outage.
         if self.is_over and not self.refusal:
@@ -193,7 +193,7 @@ class PeerStream(SourceStream):
         if size > wire.FRAME_BYTES:
             return False
         self._packed_bytes = size
-        self._packed += pack_u32(length), b"" + body  # This is the fastest way to get bytes.
+        self._packed += pack_u32(length), b"" + body  # `b"" +` copies faster than bytes().
         return True
 
     def _sending(self, start: bytes, rest: Buffer, count: int) -> Changes:
@@ -228,7 +228,7 @@ class PeerStream(SourceStream):
         return True
 
     def release(self, call_number: float = math.inf) -> None:
-        """Adds the deferred records that precede that call to the open frame."""
+        """Moves the records that were deferred before call `call_number` to the open frame."""
         if not self._deferred:
             return
         bodies = [body for number, body in self._deferred if number < call_number]
@@ -249,8 +249,7 @@ class PeerStream(SourceStream):
             self.handle_input()
         if not is_open and not self.is_over:
             self.fail("the local node closed the connection")
-        # Treat an unknown node id as an outage rather than a refusal, because the node may still
-        # join.
+        # An unknown node id is an outage rather than a refusal, because the node may still join.
         if not self.is_attached and self._reason_code != wire.NO_SUCH_NODE:
             self.refusal = self.reason
 
@@ -295,7 +294,7 @@ class PeerCore(Stream):
         super().__init__(wire.SINK, stage, wire.WHOLE, 0, None, None, "peer")
         self.input = bytearray()
         self.inbox = Inbox(align, watch, pace)
-        self.is_neglected = False  # The inbox is full, and its thread sleeps in another handle.
+        self.is_neglected = False  # The inbox is full, and its reader is blocked on another handle.
         self.blocked_call = ""  # The kind of the latest blocked call: "list", "send" or "flush".
         self.wanted_peers = 0
         self.area = Area(self.output)
@@ -307,14 +306,16 @@ class PeerCore(Stream):
         self.streams: dict[int, PeerStream] = {}
         self._settled_bytes = 0  # The size of the streams that have ended.
         self.loss_count = 0
-        self.losses: dict[int, tuple[int, str]] = {}  # The number and reason of a peer's last loss.
+        # Maps a peer to the serial number and the reason of its latest loss.
+        self.losses: dict[int, tuple[int, str]] = {}
         self.is_leaving = False
-        self._has_all_messages = False  # The peer or its node stops, and all senders have finished.
+        # This peer or its node is stopping, and all senders have finished.
+        self._has_all_messages = False
         # The latest PROGRESS payload, or None until the node asks for reports.
         self._progress: Optional[bytes] = None
         self._peer_list: Optional[list[tuple[int, ...]]] = None  # Release 0.9 sends no ROSTER.
         self._sender, self._has_envelopes, self._incarnation = 0, False, 0
-        self._granted = -1, False  # The records and the flag for leaving in the latest GRANT.
+        self._granted = -1, False  # The record count and the LEAVING flag of the latest GRANT.
         self._has_forgotten_gap = False
 
     def acknowledged(self) -> int:
@@ -381,7 +382,7 @@ class PeerCore(Stream):
         return stream
 
     def error_class(self, node: int) -> type[PeerError]:
-        """Returns the kind of error for a send to that node which has failed."""
+        """Returns the exception class for a failed send to `node`."""
         stream = self.streams.get(node)
         if self.is_node_stopping:
             return NodeStoppingError
@@ -423,7 +424,7 @@ class PeerCore(Stream):
             queue = self.inbox.queues[node]
             if not (queue.chunks or queue.is_stopped):
                 if queue.received_bytes:
-                    # This makes the node delete its account for the sender.
+                    # Return all credit, so that the node drops its state for this sender.
                     self._send_credit(queue, queue.received_bytes)
                 del self.inbox.queues[node]
         unused = [self.streams[node] for node in self.streams.keys() - self.peers
@@ -444,8 +445,7 @@ class PeerCore(Stream):
         self._granted = granted
 
     def _send_credit(self, queue: Queue, total: int, limit: int = 0) -> None:
-        """Raises the sender's credit to `total`, and renews its pacing limit unless `limit` is
-        0."""
+        """Raises the sender's credit to `total`. A nonzero `limit` renews its pacing limit."""
         credit = wire.CREDIT_FIELDS.pack(queue.node, total - queue.credited_bytes)
         if limit:
             credit += pack_u32(max(limit - total, 1))
@@ -538,8 +538,7 @@ class PeerCore(Stream):
             self.fail("the local node has stopped; open a new handle when it is back")
 
     def _handle(self, tag: int, payload: bytes, now: float) -> Changes:
-        """Handles a frame. Returns the changes to apply atomically with its removal from
-        `input`."""
+        """Handles a frame. Returns the changes to apply atomically as it leaves `input`."""
         if tag == wire.DATA:
             self._note_sign_of_life(self._sender, now, self._incarnation)
             changes = self.area.requesting(len(payload)) if self.has_credit else []
@@ -575,8 +574,8 @@ class PeerCore(Stream):
         return []
 
     def _handle_shared(self, frame_bytes: int) -> tuple[Changes, int]:
-        """Handles a run of SHARED frames as one, which saves most of the work for each. Returns the
-        changes, and the size of the run in `input`."""
+        """Handles consecutive SHARED frames as one batch, to reduce the overhead per frame. Returns
+        the changes, and the number of bytes that the frames occupy in `input`."""
         data, memory, head = self.input, self.area.memory, self.input[:wire.FRAME_HEAD.size]
         if memory is None:
             self.fail("the node sent a record outside the shared memory")

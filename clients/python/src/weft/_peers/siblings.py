@@ -16,7 +16,7 @@ class Owner:
 
     def __init__(self, has_ended: Callable[[], bool]) -> None:
         self.has_ended = has_ended
-        self.visit_at = 0.0  # When its sleeping calls next serve its other handles.
+        self.visit_at = 0.0  # When a blocked call should next serve this owner's other handles.
 
 
 _owners: weakref.WeakKeyDictionary[Any, Owner] = weakref.WeakKeyDictionary()
@@ -65,7 +65,8 @@ class Sibling:
         owner.visit_at, next_at = now + VISIT_S, math.inf
         for other, visit in _visits.copy().items():
             is_own = other.owner is owner or (not other.is_read and other.owner is self.opener)
-            # asyncio.wait_for() and gather() make each call in a new task, which soon ends.
+            # Also serve handles whose owner has ended. That is common, because asyncio.wait_for()
+            # and gather() run each call in a short-lived task.
             if other.stage != self.stage and (is_own or other.owner.has_ended()):
                 visit(is_send or not is_own)
                 next_at = owner.visit_at

@@ -12,7 +12,8 @@ from .._streams.link import Link, connect
 from .._streams.steps import QUEUE_BYTES
 from .protocol import PeerCore, PeerStream
 
-READS_MAX = 64  # This many reads are enough to empty the sink's window.
+# This many reads cover all the data that the node may send without an acknowledgement.
+READS_MAX = 64
 SWEEP_S = 1
 REPORT_S = 1
 
@@ -29,14 +30,15 @@ class PeerSockets:
         self.is_thread_due = False
         self.report_at = math.inf  # When the next progress report is due.
         self.links: dict[AnyStream, Link] = {}
-        self.written_bytes = 0  # This counts only the streams to peers.
+        self.written_bytes = 0  # The bytes written on the streams to peers, excluding the sink.
         self.served_at = 0.0
         self._path = path
         self._core = core
         self._on_change = on_change
         self._by_descriptor: dict[int, AnyStream] = {}
         self._events: dict[AnyStream, int] = {}
-        # A stream leaves these sets only after its work is done, so an interruption loses nothing.
+        # The streams that need to be served, and those that need a write. A stream is removed only
+        # afterwards, so that interrupted work is repeated.
         self._ready: set[AnyStream] = set()
         self._unsent: set[AnyStream] = set()
         self._swept_at = 0.0
@@ -66,7 +68,8 @@ class PeerSockets:
                     stream.end()
             self.write(stream)
             self._drop(stream)
-        self._on_change = lambda _: None  # A cycle of references would keep the epoll set open.
+        # Break the reference cycle, which would keep the epoll descriptor open.
+        self._on_change = lambda _: None
         self.wakeup.notify()
 
     def _watch(self, stream: AnyStream, events: int) -> None:
@@ -82,7 +85,8 @@ class PeerSockets:
 
     def _drop(self, stream: AnyStream) -> None:
         if stream in self.links:
-            self._watch(stream, 0)  # The socket stays in the set while a child process has a copy.
+            # Disable its events, because epoll keeps a closed socket while a child has a copy.
+            self._watch(stream, 0)
             link = self.links.pop(stream)
             del self._events[stream], self._by_descriptor[link.fileno()]
             link.close()
@@ -107,7 +111,7 @@ class PeerSockets:
         events = select.EPOLLIN if stream.may_read else 0
         if link.can_send:
             if not self._events.get(stream, 0) & select.EPOLLOUT:
-                self.wake_thread()  # The thread must begin to watch for room too.
+                self.wake_thread()  # The background thread must now poll for writability too.
             self._watch(stream, events | select.EPOLLOUT)
         else:
             self._watch(stream, events)
@@ -134,8 +138,8 @@ class PeerSockets:
         now = time.monotonic()
         self.report_at = min(self.report_at, now + REPORT_S)
         if now >= self.report_at:
-            # Taking messages from `inbox.rest` does not wake this thread, so schedule another
-            # report while any remain.
+            # The program reads `inbox.rest` without waking this thread, so schedule another report
+            # while `rest` is not empty.
             self.report_at = now + REPORT_S if self._core.inbox.is_in_turn else math.inf
             self.report_progress()
         self.is_thread_due = False
@@ -150,7 +154,8 @@ class PeerSockets:
         return poll
 
     def report_progress(self) -> None:
-        self._core.flush()  # The report must not count more than is acknowledged.
+        # Acknowledge first, because the node rejects a report of unacknowledged records.
+        self._core.flush()
         if self._core.report_progress(repeats_wait=True) and not self._core.is_over:
             self.report_at = time.monotonic() + REPORT_S
         self._core.inbox.was_starved = False

@@ -1,9 +1,9 @@
 """The calls of a peer that the blocking and the asyncio client share.
 
 A call that may wait is a generator that never blocks, and yields a `Wait` if it cannot finish.
-`step` resumes it under the handle's lock after serving all sockets, which is why every call that
-waits also receives. The client sleeps without the lock, until the epoll set is readable or the call
-is woken.
+`step` resumes it under the handle's lock and serves all sockets, so messages keep entering the
+inbox while any call is blocked. The client sleeps without the lock, until the epoll set is readable
+or the call is woken.
 
 Three shortcuts avoid the cost of such a generator: `append`, `send_at_once` and `await_briefly`.
 Each either does what the general path would do, or returns False."""
@@ -49,7 +49,8 @@ class PeerSteps:
         self.core = core
         self.inbox = core.inbox
         self.is_closed = self.is_inherited = False
-        self.fresh_until = 0.0  # Until this time, the client may take messages from `inbox.rest`.
+        # Until this time, a receive may read `inbox.rest` directly, without serving the sockets.
+        self.fresh_until = 0.0
         self._lock = Lock()
         self._is_own_process = fork_flag()
         self._waits = PeerWaits(path, core)
@@ -80,7 +81,8 @@ class PeerSteps:
         except BaseException:
             if not self._sockets.is_settled:
                 self._sockets.write_at_next_call(self.core)
-                self._sockets.wakeup.notify()  # The thread completes an interrupted write.
+                # The background thread will finish any interrupted write.
+                self._sockets.wakeup.notify()
             raise
         finally:
             if self._sockets.report_at == math.inf and not self._sockets.is_thread_due:
@@ -106,7 +108,7 @@ class PeerSteps:
             self.core.blocked_call = ""
 
     def _tend_often(self) -> None:
-        """Runs in a background thread, and tends the sockets while the program does other work."""
+        """Runs in a background thread, and serves the sockets while the program does other work."""
         sockets = self._sockets
         while not self.is_closed:
             poll = self._lock.call(PeerSteps._tend, self)
@@ -114,7 +116,8 @@ class PeerSteps:
                 sockets.wakeup.wait(poll, sockets.report_at - time.monotonic())
                 sockets.is_thread_due = True
                 time.sleep(LINGER_S)
-        self.close()  # The garbage collector may have closed the handle during the last write.
+        # The garbage collector may have run close() while this thread held the lock, so finish it.
+        self.close()
 
     # --- the end of the handle ---
 
@@ -213,7 +216,7 @@ class PeerSteps:
         call.waits.close()
 
     def serve(self) -> None:
-        """Serves the sockets for the calls that sleep, and wakes those that are concerned."""
+        """Serves the sockets, and wakes the sleeping calls that can now make progress."""
         self._locked(self._sockets.advance, 1)
 
     def step(self, call: Call) -> Optional[float]:
@@ -236,12 +239,12 @@ class PeerSteps:
         if not call.number:
             self._begin(call)
         waits.note_overlap(call)
-        # Read the sockets only if necessary. A node of release 0.9 has no per-sender flow control,
-        # so each read could grow the inbox.
+        # Try the call first, and read the sockets only if it blocks. A node of release 0.9 has no
+        # per-sender flow control, so each needless read could grow the inbox.
         if (wait := next(call.waits, None)) and not call.is_queued:
             self._sockets.advance()
-            # Register first, because the attempt may itself read an event that should wake this
-            # call.
+            # Mark the call as sleeping before the retry, because the retry may itself read an event
+            # that should wake this call.
             waits.sleeping.add(call)
             wait = next(call.waits, None)
         now = time.monotonic()
@@ -312,8 +315,8 @@ class PeerSteps:
     # --- sending ---
 
     def append(self, caller: Caller, node: object, record: object) -> bool:
-        """Adds bytes to an open frame. This runs for every record, so it contains the checks of
-        `_locked` and the body of `Lock.call` instead of calling them."""
+        """The fast path of a send: adds a record to the open frame, or returns False. It runs for
+        every record, so the code of `_locked` and `Lock.call` is inlined here."""
         if type(node) is not int or (type(record) is not bytes and type(record) is not bytearray):
             return False
         stream, lock, waits = self.core.streams.get(node), self._lock.inner, self._waits
@@ -390,16 +393,14 @@ class PeerSteps:
     def _find_obstacle(self, node: int) -> str:
         core = self.core
         if node in core.departed:
-            # Read the latest list, so that a program that only sends notices when the peer comes
-            # back.
+            # The peer may be back, and a program that never receives would not notice otherwise.
             self._sockets.advance(READS_MAX)
         if core.is_node_stopping:
             return "the local node is shutting down"
         if node in core.departed or (node == core.id and core.is_leaving):
             return "that peer has left or was lost"
         if stream := core.streams.get(node):
-            # Check whether the stream ended while it was idle, since a message added to it would be
-            # lost.
+            # The stream may have ended while it was idle, and a message added to it would be lost.
             self._sockets.serve(stream)
             refusal, stream.refusal = stream.refusal, ""
             return refusal
@@ -554,8 +555,8 @@ class PeerSteps:
         return bool(self._take(self.inbox.fill))
 
     def await_briefly(self, caller: Caller, until: float) -> bool:
-        """Works like `receive` after `fill`, but sleeps directly in epoll. Nothing else can wake
-        it, so it suits only a handle with a single thread."""
+        """A faster form of `receive` that sleeps directly in epoll, at most until `until`. Other
+        threads cannot wake it, so use it only while a single thread uses the handle."""
         if not self._sockets.is_settled:
             self.serve()
             if self._locked(self._fill_from, []):

@@ -1,7 +1,8 @@
 """The calls of a peer that are in progress: their order, wake-ups, and deadlock avoidance.
 
-Sends to one peer stand in a line, in the order of their calls. Each call performs its own send,
-because a task that is cancelled must have sent nothing. The caller holds the handle's lock."""
+Sends to one peer wait in a FIFO queue, called its *line*. Unlike in C, no call performs another
+call's send, because a cancelled task must not have sent anything. The caller of these methods holds
+the handle's lock."""
 
 from __future__ import annotations
 
@@ -43,17 +44,18 @@ class Call:
     wake: Callable[[], None]  # The client sets this before the call begins.
     timeout_error: type[TimeoutError] = TimeoutError
     number = 0
-    is_queued = False  # Each send of this call waits for an earlier call, so it need not poll.
+    # True if all pending sends are queued behind other calls, so this call need not poll.
+    is_queued = False
     may_overdraw = False
     earlier_receives = 0
-    blocked_at = math.inf  # When it first had to wait.
+    blocked_at = math.inf  # When the call first had to wait.
 
     def __init__(self, kind: Kind, caller: Caller, timeout: Optional[float]) -> None:
         self.kind = kind
         self.caller = caller
         self.may_sleep = timeout is None or timeout > 0
         self.deadline = deadline_of(timeout)
-        self.nodes: list[int] = []  # The peers for which it waits.
+        self.nodes: list[int] = []  # The peers that the call is still waiting for.
 
 
 class PeerWaits:
@@ -61,14 +63,15 @@ class PeerWaits:
         self.core = core
         self.sockets = PeerSockets(path, core, self._on_change)
         self.lines: dict[int, OrderedDict[Call, None]] = {}
-        self.sleeping: set[Call] = set()  # Queued calls are only in their lines.
+        # The blocked calls, except those queued behind another call in `lines`.
+        self.sleeping: set[Call] = set()
         self.flushing: set[Call] = set()
         self.last_number = 0
         self._receiving: set[Call] = set()
         self._receiver: Optional[Caller] = None
         # If set, sends ignore pacing limits until the program next receives.
         self.ignores_pace = False
-        # The total bytes written to peers or consumed by the program, and when it last changed.
+        # The total bytes written to peers or consumed by the program, and when that last changed.
         self._moved = 0, 0.0
         self._visited_bytes = 0  # The bytes in the inbox that were read by `visit`.
         self._alerts = 0
@@ -84,7 +87,7 @@ class PeerWaits:
         if call.kind == "receive":
             self._receiving.add(call)
         elif call.kind != "list":
-            # A second signal may have prevented the removal of the previous call.
+            # Remove the caller's previous call, in case a signal interrupted its cleanup.
             if call.caller.call is not None:
                 self.remove(call.caller.call)
             call.caller.call = call
@@ -95,7 +98,7 @@ class PeerWaits:
             self.is_first(call, node)
 
     def is_first(self, call: Call, node: int) -> bool:
-        """Puts the call into the line unless it is there, and returns whether it may proceed."""
+        """Adds the call to the peer's queue if necessary, and returns whether it is first."""
         line = self.lines.setdefault(node, OrderedDict())
         line[call] = None
         return next(iter(line)) is call
@@ -161,8 +164,8 @@ class PeerWaits:
         self.core.inbox.count_work(now)
 
     def note_overlap(self, call: Call) -> None:
-        """Records whether another caller receives concurrently with this call. One that receives
-        only between this caller's calls does not count."""
+        """Sets `has_receiver` if another thread or task has received while this call was running.
+        Clears it if the latest receive came from this call's own thread or task."""
         if self._receiver is call.caller:
             call.caller.has_receiver = False
         elif self._receiving or self.core.inbox.receives != call.earlier_receives:
@@ -230,8 +233,8 @@ class PeerWaits:
         return stream is not None and stream.is_in_flight and (stream.is_ending or stream.is_full)
 
     def lend(self, loan_at: float, mutual_loan_at: float, now: float) -> float:
-        """Grants blocked senders credit for unread messages if such a loan is due. Returns the time
-        of the next loan."""
+        """Grants blocked senders credit for unread messages (a *loan*) if it is time to do so.
+        Returns when the next loan is due."""
         next_at = math.inf
         for node, queue in self.core.inbox.queues.items():
             if not queue.is_full or self.core.inbox.is_paused(queue):
