@@ -10,6 +10,7 @@
 
 #include "api/client_posix.h"
 #include "api/socket_path_posix.h"
+#include "base/files/descriptor_posix.h"
 #include "base/macros.h"
 #include "clients/c/find_socket_posix.h"
 #include "clients/c/thread_posix.h"
@@ -329,13 +330,6 @@ __attribute__((destructor)) static void prepare_all_for_exit(void)
     siblings_try_each(prepare_exit);
 }
 
-static void close_descriptor(int fd)
-{
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-}
-
 void weft_peers_close(struct weft_peers *p)
 {
     if (p == NULL) {
@@ -351,9 +345,9 @@ void weft_peers_close(struct weft_peers *p)
     }
     peer_handle_close(&p->core);
     sharing_close(&p->sharing, is_inherited(p));
-    close_descriptor(p->timer_fd);
-    close_descriptor(p->loop_fd);
-    close_descriptor(p->sockets.fd);
+    descriptor_close(&p->timer_fd);
+    descriptor_close(&p->loop_fd);
+    descriptor_close(&p->sockets.fd);
     if (p->is_own_process != NULL) {
         (void)munmap(p->is_own_process, 1);
     }
