@@ -1,10 +1,10 @@
 #include "cli/send/follow/follow_file.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "base/hash.h"
 #include "base/macros.h"
+#include "base/xmalloc.h"
 
 enum {
     READ_BYTES = 16 << 10,
@@ -61,7 +61,7 @@ static void add_bytes(struct head *h, struct bytes next)
 /* Sets the fields `begin` and `head`. */
 static int read_head(const struct follow_log *log, struct follow_file *file, struct error *err)
 {
-    struct head h = {.hash = hash_stream_open(),
+    struct head h = {.hash = xmalloc_check(hash_stream_open()),
             .terminator = log->rows->ends_with_nul ? '\0' : '\n',
             .lines_to_skip = log->rows->lines_to_skip,
             .lines_wanted = record_key_has_header(&log->rows->keys) ? 2 : 1};
@@ -69,9 +69,6 @@ static int read_head(const struct follow_log *log, struct follow_file *file, str
     size_t size = sizeof(buffer);
     int rc = 0;
 
-    if (h.hash == NULL) {
-        abort(); /* as xmalloc does */
-    }
     while (rc == 0 && size == sizeof(buffer) && !is_complete(&h)) {
         rc = log->files->read(file->handle, h.begin + h.size, buffer, sizeof(buffer), &size, err);
         add_bytes(&h, bytes_of(buffer, rc == 0 ? size : 0));

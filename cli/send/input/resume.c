@@ -1,11 +1,11 @@
 #include "cli/send/input/resume.h"
 
 #include <assert.h>
-#include <stdlib.h>
 
 #include "base/reader.h"
 #include "base/text/format.h"
 #include "base/writer.h"
+#include "base/xmalloc.h"
 
 enum {
     /* The flags of an encoded position. */
@@ -17,10 +17,7 @@ static const char MAGIC[] = "ws\1";
 
 void resume_init(struct resume *r)
 {
-    *r = (struct resume){.hash = hash_stream_open()};
-    if (r->hash == NULL) {
-        abort(); /* as xmalloc does */
-    }
+    *r = (struct resume){.hash = xmalloc_check(hash_stream_open())};
 }
 
 void resume_close(struct resume *r)

@@ -132,12 +132,9 @@ char *suggestion(const struct send_input_options *options, size_t index,
     const struct rejection rejection = {compression, magic};
     char *text = NULL;
     size_t size;
-    FILE *out = open_memstream(&text, &size);
+    FILE *out = xmalloc_check(open_memstream(&text, &size));
     long command_at;
 
-    if (out == NULL) {
-        abort();
-    }
     if (rejection.compression != COMPRESSION_NONE) {
         (void)fprintf(out, "is a %s file whose content ", decompress_name(rejection.compression));
     }
