@@ -1,5 +1,5 @@
 /* The names of the KV entries that nodes publish about themselves. docs/internals/wire.md describes
- * their values. Each *_PREFIX is completed with the name of a stage, a group or a node. */
+ * their values. Each *_PREFIX is followed by the name of a stage, a group or a node. */
 #pragma once
 
 /* Entries shared with LaminarDB, a streaming database whose nodes can join a Weft cluster. */
@@ -20,8 +20,8 @@
 #define NODE_PROTOCOL_KEY "weft:protocol" /* Present if the node supports Weft's TCP protocol. */
 #define NODE_LEVEL_KEY "weft:level" /* The node's protocol level, in decimal. */
 #define NODE_ZONE_KEY "weft:zone" /* The value of node.zone, unless that is empty. */
-/* The generation with which the node's current session began. It stays the same when the node
- * raises its generation without restarting (node/core/cluster/session.c). */
+/* The generation that the node had when its current session began. The value does not change when
+ * the node raises its generation without restarting (node/core/cluster/session.c). */
 #define NODE_SESSION_KEY "weft:session"
 #define NODE_PORT_KEY "weft:port" /* Promises that the shuffle port is open until the node exits. */
 #define NODE_CLUSTER_KEYS_KEY "weft:keys"
@@ -31,7 +31,7 @@
 /* Stages, checkpoints, commits and groups. */
 #define NODE_SINKS_KEY "weft:sinks" /* The node's sinks, continued in `weft:sinks:2` and so on. */
 #define NODE_PLACE_PREFIX "weft:place:"
-/* Present if the node takes part in agreeing on the sinks of at-most-once stages. */
+/* Present if the node supports the protocol that chooses the sinks of at-most-once stages. */
 #define NODE_PLACING_KEY "weft:placing"
 #define NODE_EPOCH_FLOOR_KEY "weft:epoch"
 /* Present if the node takes part in commits. The value lists its exactly-once sinks. */
@@ -39,7 +39,7 @@
 /* The stages in which the node's sinks read specific partitions. */
 #define NODE_PARTITIONED_KEY "weft:partitioned"
 #define NODE_EPOCHS_KEY "weft:epochs" /* What the node knows about commit epochs. */
-/* Present while the node runs a sink of an unfinished job whose sources are listed by name. */
+/* Present while the node runs a sink of an unfinished job that lists its sources by name. */
 #define NODE_JOB_PREFIX "weft:job:"
 /* Present while a program on this node is waiting for the named group to start. */
 #define NODE_GROUP_PREFIX "weft:group:"
@@ -51,7 +51,7 @@
 #define NODE_NEEDS_PREFIX "weft:needs:"
 #define NODE_LOCATION_PREFIX "weft:location:"
 #define NODE_CONTESTED_PREFIX "weft:contested:"
-/* Present if the node maintains the destination entries above, which release 0.6 does not. */
+/* Present if the node maintains the entries about destinations. Release 0.6 lacks them. */
 #define NODE_NEEDS_KEY "weft:needs"
 /* All destinations in a single entry, which is the format that release 0.6 reads. */
 #define NODE_DESTINATIONS_KEY "weft:destinations"

@@ -31,9 +31,10 @@ static size_t entry_bytes(const struct kv_entry *entry)
 
 /* --- order by version --------------------------------------------------
  *
- * The entries form a linked list in version order. They also form a treap (kv/tree.h) by version,
- * in which each node stores the size of its subtree. Every datagram of a large transfer must find
- * and count the entries above some version, which would be too slow with the list alone. */
+ * The entries form a linked list in version order. They also form a treap (kv/tree.h) ordered by
+ * version, in which each node stores the size of its subtree. During a large transfer, the entries
+ * above some version must be found and counted for every datagram. The list alone would be too slow
+ * for that. */
 
 static uint32_t count_of(const struct kv_entry *root)
 {
@@ -160,7 +161,7 @@ static void unlink_entry(struct kv_state *s, struct kv_entry *entry)
     remove_version(&s->by_version, entry);
 }
 
-/* Returns the first tombstone or entry with a TTL, starting the search at `entry`. */
+/* Starting at `entry`, returns the first entry that is a tombstone or has a TTL. */
 static struct kv_entry *first_collectable(struct kv_entry *entry)
 {
     while (entry != NULL && entry->status == KV_SET) {
@@ -169,8 +170,7 @@ static struct kv_entry *first_collectable(struct kv_entry *entry)
     return entry;
 }
 
-/* Links the entry into the version order, queues it as a change to report, and updates the
- * counts. */
+/* Inserts the entry in version order, marks it as unreported, and updates the counts. */
 static void attach_entry(struct kv_state *s, struct kv_entry *entry)
 {
     link_entry(s, entry);
@@ -216,8 +216,8 @@ static void destroy(struct kv_state *s, struct kv_entry *entry)
 
 /* --- dropped entries --------------------------------------------------- */
 
-/* Frees an entry that has been removed from both treaps. If readers must still be told of the
- * removal (`is_news`), frees only the value and moves the entry to `dropped`. */
+/* Disposes of an entry that has been removed from both treaps. If `is_news` is set, the removal has
+ * yet to be reported, so only the value is freed and the entry moves to `dropped`. */
 static void drop(struct kv_state *s, struct kv_entry *entry, bool is_news)
 {
     struct kv_entry *shrunk;
@@ -238,7 +238,6 @@ static void drop(struct kv_state *s, struct kv_entry *entry, bool is_news)
     kv_tree_insert(&s->dropped, &entry->node);
 }
 
-/* Removes an entry from `dropped` and frees it. Does nothing if `node` is NULL. */
 static void forget_dropped(struct kv_state *s, struct kv_tree_node *node)
 {
     if (node != NULL) {

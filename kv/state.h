@@ -2,17 +2,16 @@
  * Renesse et al., 2008).
  *
  * Only the owning node writes its state; every other node holds a replica, called a *copy*. Each
- * write takes the next value of a single version counter, and only the latest version of each entry
- * is kept. A copy that is complete up to version v is brought up to date by applying the entries
- * above v in ascending order. The sender may stop after any entry, which leaves the copy in an
- * older but consistent state.
+ * write is assigned the next version from a single counter, and only the latest version of each
+ * entry is kept. To update a copy that is complete up to version v, a peer sends the entries above
+ * v in ascending order. The sender may stop after any entry, which leaves the copy in an older but
+ * consistent state.
  *
  * A deletion is stored as an entry too, a *tombstone*, because a copy that missed the deletion
  * would otherwise bring the entry back. Tombstones and entries with a TTL are garbage-collected
- * after a grace period, which each copy measures from the time at which it received the entry.
- * `last_gc_version` is the highest version that has been collected. A copy whose max_version is
- * below a peer's `last_gc_version` may hold deleted entries, and must be reset (see
- * kv_state_decide).
+ * after a grace period. On each copy, that period starts when the entry arrives. `last_gc_version`
+ * is the highest version that has been collected. If a copy's max_version is below a peer's
+ * `last_gc_version`, the copy may have missed deletions and must be reset (see kv_state_decide).
  *
  * The owner changes its state with kv_state_set and kv_state_delete. A copy is changed with
  * kv_state_reset, kv_state_receive and kv_state_raise_max_version, as kv_state_decide directs. Both
@@ -23,10 +22,10 @@
  * Its key is kept until kv_state_next_dropped has reported the removal, or until the key is stored
  * again.
  *
- * Each entry charges KV_ENTRY_BYTES plus the size of its key and value to a budget, which several
- * states may share. A dropped entry is charged like a tombstone. A write that would exceed the
- * budget returns ERR_FULL and changes nothing. Looking up an entry takes O(log n) time, as does
- * finding or counting the entries above a version. */
+ * Memory is charged to a budget, which several states may share. Each entry costs KV_ENTRY_BYTES
+ * plus the size of its key and value. A dropped entry costs as much as a tombstone. A write that
+ * would exceed the budget returns ERR_FULL and changes nothing. Looking up an entry takes O(log n)
+ * time, as does finding or counting the entries above a version. */
 #pragma once
 
 #include "base/budget.h"
@@ -42,21 +41,21 @@ enum kv_status {
 };
 
 struct kv_entry {
-    struct kv_tree_node node; /* The node in the treap ordered by key. It holds the entry's key. */
+    struct kv_tree_node node; /* Holds the key, and links the entry into the treap `by_key`. */
     struct kv_entry *after; /* The entry with the next higher version, or NULL. */
-    /* The children in the treap ordered by version. Both treaps use `node.priority`. */
+    /* The entry's children in the treap `by_version`. Both treaps use `node.priority`. */
     struct kv_entry *lower;
     struct kv_entry *higher;
     struct bytes value;
     uint64_t version;
     uint64_t status_ms; /* When this copy learned of the deletion or the TTL. */
     enum kv_status status;
-    uint32_t count; /* The number of entries in this subtree of the treap ordered by version. */
+    uint32_t count; /* The size of this entry's subtree in the treap `by_version`. */
 };
 
 enum {
-    /* The overhead charged for each entry. It is a constant rather than a sizeof, so that a state
-     * that fits a limit today still fits after the struct changes. */
+    /* The overhead charged for each entry. It is a constant rather than a sizeof, so that adding a
+     * field to the struct cannot push an existing state over its limit. */
     KV_ENTRY_BYTES = 96,
 };
 
@@ -64,7 +63,7 @@ struct kv_state {
     struct kv_tree_node *by_key;
     struct kv_entry *by_version;
     struct kv_entry *first; /* The entry with the lowest version. */
-    /* The oldest tombstone or entry with a TTL, which is the next to be garbage-collected. */
+    /* The next entry to be garbage-collected: the oldest that is a tombstone or has a TTL. */
     struct kv_entry *next_to_collect;
     struct kv_entry *unreported; /* The entry that kv_state_next_change returns next. */
     uint64_t max_version;
@@ -102,7 +101,7 @@ struct kv_update {
  * random priorities in the treaps. */
 void kv_state_init(struct kv_state *s, struct budget *budget, uint64_t seed);
 
-/* Frees the entries and returns their bytes to the budget. */
+/* Frees the entries and releases their share of the budget. */
 void kv_state_close(struct kv_state *s);
 
 /* These two functions write to this node's own state. A successful write assigns the next version
@@ -116,10 +115,10 @@ int kv_state_set(struct kv_state *s, struct bytes key, struct bytes value, enum 
         uint64_t now_ms);
 int kv_state_delete(struct kv_state *s, struct bytes key, uint64_t now_ms);
 
-/* Replaces each entry that was given a TTL at least `grace_ms` ago with a tombstone, and returns
- * true if there was any. Call this only on this node's own state. The tombstone is needed because
- * each replica starts the TTL when it receives the entry, so a stream of joining nodes could keep
- * the entry alive forever. */
+/* Replaces expired entries with tombstones, and returns true if there were any. An entry expires
+ * `grace_ms` after it was given a TTL. Call this only on this node's own state. Without the
+ * tombstone, a stream of joining nodes could keep the entry alive forever, because each replica
+ * restarts the TTL when it receives the entry. */
 bool kv_state_expire(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms);
 
 /* Returns the entry with this key, or NULL if it is absent or deleted. */
@@ -131,16 +130,16 @@ const struct kv_entry *kv_state_first(const struct kv_state *s, struct bytes pre
 const struct kv_entry *kv_state_next(
         const struct kv_state *s, const struct kv_entry *entry, struct bytes prefix);
 
-/* Returns the entry with the lowest version above `floor`, which may be a tombstone, or NULL.
+/* Returns the entry with the lowest version above `floor`, or NULL. The entry may be a tombstone.
  * Follow `after` to reach the newer entries. */
 const struct kv_entry *kv_state_first_newer(const struct kv_state *s, uint64_t floor);
 
 /* Returns the number of entries whose version is above `floor`. */
 size_t kv_state_count_newer(const struct kv_state *s, uint64_t floor);
 
-/* Returns the next entry that was written or received and has not been reported yet, or NULL if
- * there is none. Entries are reported in version order, including tombstones. An entry that changed
- * twice between two calls is returned once. */
+/* Returns the next new or changed entry, or NULL if all changes have been reported. Entries are
+ * reported in version order, including tombstones. An entry that changed twice between two calls is
+ * returned once. */
 const struct kv_entry *kv_state_next_change(struct kv_state *s);
 
 /* Returns a tombstone for the next entry that garbage collection or a reset has removed, or NULL if
@@ -159,8 +158,8 @@ bool kv_state_is_reported(const struct kv_state *s, const struct kv_entry *entry
 /* True unless the entry is a tombstone. */
 bool kv_entry_is_visible(const struct kv_entry *entry);
 
-/* Whether a copy applies or rejects a delta from a peer (docs/internals/wire.md, "Applying"). The
- * first matching rule applies:
+/* What a copy does with a delta from a peer (docs/internals/wire.md, "Applying"). The first
+ * matching rule decides:
  *
  * 1. If the delta starts above the copy's max_version, reject it, because the entries in between
  *    are missing.
@@ -182,13 +181,13 @@ enum kv_decision kv_state_decide(const struct kv_state *s, const struct kv_delta
 void kv_state_reset(struct kv_state *s, uint64_t last_gc_version);
 
 /* Call this when the copy has been refilled after a reset. kv_state_next_dropped then reports the
- * entries that the reset removed and that were not received again. */
+ * entries that are still missing. */
 void kv_state_end_reset(struct kv_state *s);
 
-/* Stores one entry of a delta. `known` is the copy's max_version before the delta's first entry.
- * The entry is skipped if its version is at most `known`, if it has already been garbage-collected,
- * or if the copy has a newer version of it. Each stored entry raises max_version, so a delta that
- * stops with ERR_FULL leaves an older but consistent state. */
+/* Stores one entry of a delta. `known` is the max_version that the copy had before this delta. The
+ * entry is skipped if its version is at most `known`, if it has already been garbage-collected, or
+ * if the copy has a newer version of it. Each stored entry raises max_version, so the copy stays
+ * consistent if ERR_FULL interrupts the delta. */
 int kv_state_receive(
         struct kv_state *s, uint64_t known, const struct kv_update *update, uint64_t now_ms);
 
@@ -200,5 +199,4 @@ void kv_state_raise_max_version(struct kv_state *s, uint64_t max_version);
  * last_gc_version. Returns true if any were removed. */
 bool kv_state_collect(struct kv_state *s, uint64_t now_ms, uint64_t grace_ms);
 
-/* Asserts that the treaps, the list and the counts agree. */
 void kv_state_check(const struct kv_state *s);

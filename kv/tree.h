@@ -1,9 +1,9 @@
 /* Search tree of keys in byte order: a treap (Seidel and Aragon, 1989).
  *
- * The tree is ordered by key and is a heap by random priority. Its expected
- * depth is logarithmic for any order of insertion, so a remote peer cannot
- * choose keys that make it slow. Nodes are embedded in their owners; the tree
- * does not allocate. A tree is the pointer to its root, NULL when empty. */
+ * The nodes form a binary search tree by key, and a heap by random priority. The expected depth is
+ * logarithmic for any order of insertion, so a remote peer cannot choose keys that make the tree
+ * slow. Nodes are embedded in their owners; the tree does not allocate. A tree is represented by a
+ * pointer to its root, which is NULL if the tree is empty. */
 #pragma once
 
 #include "base/bytes.h"
