@@ -97,9 +97,9 @@ enum gossip_drop gossip_blocks_read(
     }
 }
 
-/* The zstd context uses memory that this writer allocates once. Left to itself, zstd frees its
- * workspace after 128 consecutive small blocks and allocates it again for the next large block,
- * which would happen constantly with gossip's mix of small and large messages. */
+/* The zstd context is placed in memory that is allocated once. By default, zstd frees its workspace
+ * after 128 consecutive small blocks, and allocates it again for the next large block. Gossip mixes
+ * small and large messages, so that would happen constantly. */
 int gossip_blocks_writer_init(struct gossip_blocks_writer *b)
 {
     size_t zstd_bytes = ZSTD_estimateCCtxSize_usingCParams(

@@ -1,18 +1,18 @@
 /* Block stream: chitchat's compressed container for digests and deltas.
  *
  * Items are concatenated into an uncompressed stream, which is then divided into blocks regardless
- * of where the items end. Each block is stored as a zstd frame, unless that would be larger than
- * storing it raw:
+ * of where the items end. Each block is stored as a zstd frame, or uncompressed if compression
+ * would enlarge it:
  *
  *   [1][n u16 LE][n bytes: zstd]  or  [2][n u16 LE][n bytes: raw]  ...  [0]
  *
  * The items of a delta are operations, and the items of a V1 digest are digest entries. See
  * docs/internals/wire.md, "Gossip: blocks".
  *
- * When reading, a block may decompress to at most 65,535 bytes, and a stream to at most
- * `plain_max_bytes`. The writer never exceeds its size limit, because it accepts an item only if
- * the stream would fit even if the remaining bytes did not compress. Unlike chitchat, it allows for
- * an item that spans several blocks and so needs several block headers.
+ * The reader limits a decompressed block to 65,535 bytes, and a decompressed stream to
+ * `plain_max_bytes`. The writer never exceeds its size limit, because it checks each item against
+ * the worst case, in which the pending bytes do not compress at all. Unlike chitchat's check, this
+ * one includes the extra block headers of an item that spans several blocks.
  *
  * All memory is allocated at init. */
 #pragma once
@@ -67,8 +67,8 @@ struct gossip_blocks_writer {
     uint8_t *pending; /* Uncompressed bytes that have not been written to a block yet. */
     size_t pending_size;
     size_t threshold_bytes;
-    /* Selects a faster compression level, which halves the time. It suits digests, which grow by
-     * only 6%, but not deltas, which can triple in size. Set it after gossip_blocks_begin. */
+    /* Selects a compression level that is twice as fast. Use it for digests, which become only 6%
+     * larger. Deltas can become three times as large. Set this after gossip_blocks_begin. */
     bool is_fast;
     struct writer out; /* The finished blocks. Its capacity is the size limit of the stream. */
 };
@@ -88,8 +88,8 @@ void gossip_blocks_begin(
 /* Returns how many bytes fit into an empty stream if they do not compress. */
 size_t gossip_blocks_room(const struct gossip_blocks_writer *b);
 
-/* To add an item, write it to the writer from gossip_blocks_item, and pass that writer to
- * gossip_blocks_append. If the item does not fit, the writer fails, gossip_blocks_append returns
+/* To add an item, get a writer from gossip_blocks_item, write the item to it, and pass the writer
+ * to gossip_blocks_append. If the item does not fit, the writer fails, gossip_blocks_append returns
  * false, and the stream is unchanged. */
 struct writer gossip_blocks_item(struct gossip_blocks_writer *b);
 bool gossip_blocks_append(struct gossip_blocks_writer *b, const struct writer *item);

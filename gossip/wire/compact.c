@@ -76,7 +76,6 @@ bool gossip_compact_add(struct gossip_compact *c, const struct gossip_digest_ent
     return true;
 }
 
-/* Writes the start of a compact digest: the header, the hash, the span's range and the bitmap. */
 static void write_span(struct writer *w, const struct gossip_compact *c)
 {
     writer_put(w, bytes_of(HEADER, sizeof(HEADER)));

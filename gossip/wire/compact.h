@@ -3,9 +3,9 @@
  *
  *   [53 b0 01 05][hash u64][first varint][size varint][bitmap][counters][message]
  *
- * `size` is the number of members in the span shifted left by one bit. Its low bit is set if a
- * bitmap follows that shows which members have an entry. Without a bitmap, every member has an
- * entry. An entry consists of the heartbeat, last_gc, and max_version minus last_gc. Each field is
+ * `size` is twice the number of members in the span, plus 1 if the bitmap is present. The bitmap
+ * shows which members have an entry in `counters`. Without a bitmap, every member has an entry. An
+ * entry has three fields: the heartbeat, last_gc, and max_version minus last_gc. Each field is
  * written as its difference from the same field of the previous entry, modulo 2^64, in a zigzag
  * varint. The message is an ordinary Syn or SynAck with an empty digest.
  *
@@ -47,8 +47,8 @@ bool gossip_compact_add(struct gossip_compact *c, const struct gossip_digest_ent
 /* Returns the encoded size of the compact digest, without the message that follows it. */
 size_t gossip_compact_bytes(const struct gossip_compact *c);
 
-/* `datagram` must start with a message of `message_bytes`, and have room for the digest too.
- * Inserts the digest in front of that message, and returns both together. */
+/* Inserts the digest in front of the message in `datagram`, and returns both together. The message
+ * is `message_bytes` long, and the buffer must have room for the digest as well. */
 struct bytes gossip_compact_encode(
         const struct gossip_compact *c, uint8_t *datagram, size_t message_bytes);
 
@@ -61,7 +61,7 @@ bool gossip_compact_decode(struct gossip_compact *c, struct bytes datagram, stru
 /* True if the member at this position of the span has an entry. */
 bool gossip_compact_has_entry(const struct gossip_compact *c, size_t position);
 
-/* Decodes the next entry from `r`, which reads the `counters` of a compact digest. Entries are
+/* Decodes the next entry from `r`, a reader over the `counters` of a compact digest. Entries are
  * encoded as differences, so `*entry` must hold the previous entry, or zeros at the start.
  * `entry->id` is left unchanged. */
 void gossip_compact_read_entry(struct reader *r, struct gossip_digest_entry *entry);

@@ -41,11 +41,11 @@ enum gossip_drop {
 enum gossip_refusal {
     GOSSIP_REFUSED_FOREIGN_CLUSTER, /* A Syn came from another cluster. */
     GOSSIP_REFUSED_BAD_CLUSTER, /* A peer replied that it belongs to another cluster. */
-    GOSSIP_REFUSED_STRAY, /* A reply was meant for the node that had this address before. */
+    GOSSIP_REFUSED_STRAY, /* A reply was meant for a previous user of this node's address. */
     GOSSIP_REFUSED_MEMBERS_FULL, /* A member was not added because the table is full. */
     /* Entries were rejected because they exceeded `remote_max_bytes`. */
     GOSSIP_REFUSED_REMOTE_FULL,
-    /* A peer sent entries of this node, which only this node may write. */
+    /* A peer sent updates to this node's own entries, which only this node may write. */
     GOSSIP_REFUSED_ABOUT_SELF,
     GOSSIP_REFUSED_GHOST, /* A digest listed a removed member without a newer heartbeat. */
     /* A reply was discarded before the caller fetched it, or the queue of Syns was full. */
@@ -55,7 +55,7 @@ enum gossip_refusal {
 
 struct gossip_counters {
     uint64_t rounds;
-    uint64_t latest_round_ms; /* The longest time by which a round has been late. */
+    uint64_t latest_round_ms; /* The longest delay of any round past its scheduled time. */
     /* The number of SynAcks received since this node's identity last changed. */
     uint64_t exchanges;
     uint64_t sent_packets;
@@ -71,6 +71,6 @@ struct gossip_counters {
     uint64_t refused[GOSSIP_REFUSED_COUNT];
 };
 
-/* These return the static name under which `weft info` reports a reason, such as "members_full". */
+/* These return the name that `weft info` shows for a reason, such as "members_full". */
 const char *gossip_drop_name(enum gossip_drop why);
 const char *gossip_refusal_name(enum gossip_refusal why);

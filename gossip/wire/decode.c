@@ -76,8 +76,9 @@ static bool is_ascending(const struct gossip_digest_entry *digest, size_t count)
     return true;
 }
 
-/* Orders digest entries by identity. Duplicates are ordered by their position in the message, which
- * their name pointers reflect, so that make_ascending can keep the last duplicate. */
+/* Orders digest entries by identity. Duplicates stay in message order, so that make_ascending can
+ * keep the last one. Their names point into the message, so comparing the pointers gives that
+ * order. */
 static int compare_entries(const void *a, const void *b)
 {
     const struct gossip_id *x = &((const struct gossip_digest_entry *)a)->id;
@@ -244,8 +245,8 @@ static void decode_max_version(struct gossip_decoder *d, struct reader *r, struc
     }
 }
 
-/* Decodes all operations in the decompressed stream. An incomplete last operation is an error,
- * unless this decoder truncated the stream at its own size limit. */
+/* An incomplete last operation is an error, unless this decoder truncated the stream at its own
+ * size limit. */
 static void decode_ops(struct gossip_decoder *d, struct bytes plain, struct gossip_message *m)
 {
     static void (*const decode_op[])(
@@ -270,8 +271,8 @@ static void decode_ops(struct gossip_decoder *d, struct bytes plain, struct goss
     }
 }
 
-/* True if two node deltas describe the same member. Only the hashes of the identities are compared,
- * which is safe because a collision merely causes this message to be dropped. */
+/* True if two node deltas describe the same member. Comparing only the hashes of the identities is
+ * safe, because a collision merely causes this message to be dropped. */
 static bool has_duplicate(struct gossip_decoder *d, size_t node_count)
 {
     for (size_t i = 0; i < node_count; i++) {

@@ -4,14 +4,14 @@
  * anywhere has no effect. Only its first error is counted. The decoder accepts the same messages as
  * chitchat, with three exceptions (docs/internals/wire.md, "Gossip: what is malformed"):
  *
- * - A SetMaxVersion below the version of an entry in the same node delta is malformed. chitchat
- *   accepts it and then stops gossiping.
+ * - A SetMaxVersion operation is malformed if its version is below that of an entry in the same
+ *   node delta. chitchat accepts it and then stops gossiping.
  * - A V1 digest that decompresses to more than GOSSIP_PLAIN_MAX_BYTES is malformed.
  * - A delta that decompresses to more than GOSSIP_PLAIN_MAX_BYTES is truncated after the last
- *   complete operation, as if the sender had stopped there. It is not malformed, because correct
- *   peers limit only the compressed size. A trailing Node operation without entries is discarded,
- *   because it could reset a member's state without refilling it. An error before the point of
- *   truncation makes the message malformed as usual.
+ *   complete operation, as if the sender had stopped there. A correct peer can send such a delta,
+ *   because senders limit only the compressed size. A trailing Node operation without entries is
+ *   discarded, because it could reset a member's state without refilling it. An error before the
+ *   point of truncation makes the message malformed as usual.
  *
  * The decoder allocates about 11 MiB when it is initialized. The kernel provides each page only
  * when it is first used, so a typical cluster needs less than 1 MiB. */

@@ -141,8 +141,8 @@ bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id, ui
 }
 
 /* Begins an operation of the current node delta. If the delta's Node operation has not been written
- * yet (`is_node_held`), it becomes part of the same item, so that either both operations fit into
- * the message or neither does. */
+ * yet (`is_node_held`), the two operations form one item, so that either both are written or
+ * neither is. */
 static struct writer begin_op(struct gossip_encoder *e, enum gossip_op op)
 {
     struct writer item = gossip_blocks_item(&e->blocks);

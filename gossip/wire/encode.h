@@ -8,17 +8,16 @@
  *       if (!gossip_encode_node(&e, &id, last_gc, from)) break;
  *       for each of its entries, in version order:
  *           if (!gossip_encode_entry(&e, &entry)) break out of both;
- *       if there was none: gossip_encode_max_version(&e, max_version);
+ *       if it has no entries: gossip_encode_max_version(&e, max_version);
  *   datagram = gossip_encode_finish(&e);
  *
- * Each call writes its item completely, or returns false if the message would
- * exceed its limit, which is at most GOSSIP_DATAGRAM_BYTES (docs/internals/wire.md,
- * "Gossip: budgets").
+ * Each call writes its item completely, or returns false if the message would exceed its limit. The
+ * limit is at most GOSSIP_DATAGRAM_BYTES (docs/internals/wire.md, "Gossip: budgets").
  *
- * A Node operation that starts at version 0 and has a nonzero last_gc may make the receiver clear
- * its copy of that node's state. The encoder therefore writes such an operation only together with
- * the node's first entry or SetMaxVersion, so that the receiver never clears a copy without
- * starting to refill it. */
+ * If a Node operation starts at version 0 and has a nonzero last_gc, the receiver may clear its
+ * copy of that node's state. The receiver should never clear a copy without starting to refill it.
+ * The encoder therefore writes such an operation only together with the node's first entry or
+ * SetMaxVersion. */
 #pragma once
 
 #include "gossip/wire/blocks.h"
@@ -54,12 +53,12 @@ struct gossip_encoder {
     bool is_node_held; /* The Node operation of `node` will be written with the next operation. */
 };
 
-/* Allocates one block writer. Returns 0, or ERR_FULL if memory runs out. */
+/* Returns 0, or ERR_FULL if memory runs out. */
 int gossip_encoder_init(struct gossip_encoder *e);
 void gossip_encoder_close(struct gossip_encoder *e);
 
-/* Begins a message, and discards any unfinished message. `cluster` is used only in a Syn, and has
- * at most GOSSIP_CLUSTER_MAX_BYTES. `cluster` and `datagram` are borrowed until
+/* Begins a message, and discards any unfinished message. `cluster` is used only in a Syn, and must
+ * not exceed GOSSIP_CLUSTER_MAX_BYTES. `cluster` and `datagram` are borrowed until
  * gossip_encode_finish. */
 void gossip_encode_begin(struct gossip_encoder *e, enum gossip_version version,
         enum gossip_type type, struct bytes cluster,
@@ -75,7 +74,7 @@ size_t gossip_digest_entry_bytes(const struct gossip_id *id);
 /* Returns how many bytes of uncompressed entries fit into the digest, which must be empty. */
 size_t gossip_encode_digest_room(const struct gossip_encoder *e);
 
-/* Finishes the digest of a SynAck, if any, and begins the delta. Returns the delta's budget, which
+/* Begins the delta. In a SynAck, this first finishes the digest. Returns the delta's budget, which
  * is the space left in the message. If that is less than GOSSIP_DELTA_MIN_BUDGET_BYTES, the delta
  * must stay empty. */
 size_t gossip_encode_delta(struct gossip_encoder *e);
@@ -88,7 +87,7 @@ bool gossip_encode_node(struct gossip_encoder *e, const struct gossip_id *id, ui
 bool gossip_encode_entry(struct gossip_encoder *e, const struct gossip_entry *entry);
 bool gossip_encode_max_version(struct gossip_encoder *e, uint64_t max_version);
 
-/* True if the Node operation plus `entry` (which may be NULL) exceeds even an empty delta. */
+/* True if even an empty delta has no room for the Node operation and `entry`, which may be NULL. */
 bool gossip_encode_is_too_large(const struct gossip_encoder *e, const struct gossip_id *id,
         const struct gossip_entry *entry);
 

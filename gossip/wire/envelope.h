@@ -6,9 +6,9 @@
  *                  counter (8), message
  *   in the clear   authentication tag (16)
  *
- * The cipher is XChaCha20-Poly1305 with a random nonce. The associated data is the unencrypted
- * header before the nonce, followed by the cluster's name. Numbers are little-endian, except for
- * the fingerprint, which is big-endian. The tokens and the counter protect against replays
+ * The cipher is XChaCha20-Poly1305 with a random nonce. The associated data consists of the bytes
+ * that precede the nonce, and the cluster's name. Numbers are little-endian, except for the
+ * fingerprint, which is big-endian. The tokens and the counter protect against replays
  * (gossip/sealing.h). */
 #pragma once
 
@@ -27,7 +27,7 @@ struct gossip_envelope {
     uint64_t key; /* The fingerprint of the key. gossip_envelope_open sets it. */
 };
 
-/* Why a datagram was dropped. gossip/sealing.c detects the reasons from TOKEN to TOO_LARGE. */
+/* Why a datagram was dropped. TOKEN and the reasons after it are detected in gossip/sealing.c. */
 enum gossip_envelope_drop {
     GOSSIP_ENVELOPE_PLAIN, /* The datagram is not encrypted. */
     GOSSIP_ENVELOPE_SHORT, /* The datagram is truncated. */

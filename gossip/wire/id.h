@@ -1,8 +1,7 @@
 /* Member identities: chitchat's ChitchatId.
  *
- * An identity is a name, a generation that rises with each start of the node,
- * and the address at which the member receives gossip. Two identities that
- * differ in any of these are two members.
+ * An identity consists of a name, a generation and a gossip address. The generation rises each time
+ * the node starts. Identities that differ in any of these fields belong to different members.
  *
  * The wire format is the name (u16 LE length, UTF-8), the generation (u64 LE) and the address
  * (family 4 or 6, octets in network order, port u16 LE). See docs/internals/wire.md, "Gossip:
@@ -25,8 +24,7 @@ enum {
 };
 
 struct gossip_id {
-    /* The member's name, which chitchat calls its node id. It is borrowed, and is at most 65,535
-     * bytes of UTF-8. */
+    /* The member's name (chitchat's node id). It is borrowed UTF-8 of at most 65,535 bytes. */
     struct bytes node_id;
     uint64_t generation;
     struct addr addr; /* Must be IPv4 or IPv6 for the identity to be encoded. */
@@ -52,7 +50,7 @@ void gossip_id_encode(struct writer *w, const struct gossip_id *id);
 
 /* Decodes an identity, whose name points into the reader's input. Returns GOSSIP_DROP_TEXT for an
  * invalid name, GOSSIP_DROP_FAMILY for an invalid address, and otherwise GOSSIP_DROP_NONE.
- * Truncated input is reported through `r->failed` instead. */
+ * Truncated input only sets `r->failed`. */
 enum gossip_drop gossip_id_decode(struct reader *r, struct gossip_id *id);
 
 /* Writes `node-<id>` as a NUL-terminated string, and returns `name`. The id must be at least 1. */

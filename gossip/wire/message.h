@@ -5,20 +5,21 @@
  *                                 <---    SynAck(digest, delta) or BadCluster
  *     Ack(delta)                  --->
  *
- * A digest lists each member with its heartbeat and the highest version of its state that the
- * sender has. A delta contains the KV entries that the peer lacks, in version order. This is
- * scuttlebutt reconciliation (van Renesse et al., 2008) in the UDP format of chitchat 0.10 to 0.13.
- * The two protocol versions differ only in how they encode the digest. See docs/internals/wire.md,
- * "Gossip: messages".
+ * For each member, a digest lists the heartbeat and the highest KV version that the sender has. A
+ * delta contains the KV entries that the peer lacks, in version order. This is scuttlebutt
+ * reconciliation (van Renesse et al., 2008) in the UDP format of chitchat 0.10 to 0.13. The two
+ * protocol versions differ only in how they encode the digest. See docs/internals/wire.md, "Gossip:
+ * messages".
  *
  * gossip/wire/decode.h and gossip/wire/encode.h convert between these values
  * and bytes.
  *
- * Weft nodes append a trailer after the last field, where chitchat and older Weft nodes ignore it.
- * The trailer shows that the sender supports *spans* (gossip/send.h), which are digests that cover
- * only a range of the sorted members. A span ends with the digest's last entry. It starts after the
- * digest's first entry, which repeats the end of the previous span, unless `reaches_start` is set.
- * See docs/internals/wire.md, "Gossip: spans". */
+ * Weft nodes append a *trailer* after the last field. chitchat and older Weft nodes ignore it. The
+ * trailer shows that the sender supports *spans* (gossip/send.h), which are digests that cover only
+ * a range of the sorted members. A span ends with the digest's last entry. If `reaches_start` is
+ * set, the span starts at the beginning of the member table. Otherwise the digest's first entry
+ * repeats the end of the previous span, and the span starts after that entry. See
+ * docs/internals/wire.md, "Gossip: spans". */
 #pragma once
 
 #include "gossip/wire/id.h"
@@ -81,8 +82,8 @@ struct gossip_entry {
 };
 
 /* A node delta: the entries of one member with versions above `from_excluded`, up to `max_version`.
- * A delta from version 0 can be a *reset*, which makes the receiver clear its copy of the member's
- * state first (see kv_state_decide). */
+ * If the delta starts at version 0, the receiver may have to *reset*, or clear, its copy of the
+ * member's state first (see kv_state_decide). */
 struct gossip_node_delta {
     struct gossip_id id;
     uint64_t last_gc;

@@ -2,12 +2,12 @@
  * most GOSSIP_SMALL_BYTES.
  *
  * A message that carries a large value does not fit into a small datagram. It is sent in parts,
- * each in a datagram of its own. Parts are identified by the hash of the whole message. If some
- * parts are lost, a retransmission of the same message by any peer can therefore supply them.
+ * each in a datagram of its own. Parts are identified by the hash of the whole message. Lost parts
+ * can therefore be filled in when any peer sends the same message again.
  *
- * A part starts with chitchat's header, with the message type 4, which only Weft reads. It
- * continues with the XXH3-64 hash of the message (u64 LE), the part's index (u8), the number of
- * parts (u8), and up to GOSSIP_PART_BYTES of data. Every part except the last is full. See
+ * A part starts with chitchat's header. Its message type is 4, which only Weft understands. The
+ * header is followed by the XXH3-64 hash of the message (u64 LE), the part's index (u8), the number
+ * of parts (u8), and up to GOSSIP_PART_BYTES of data. Every part except the last is full. See
  * docs/internals/wire.md, "Gossip: spans".
  *
  * Reassembly uses up to GOSSIP_REASSEMBLIES_MAX buffers of 64 KiB, each allocated when it is first
@@ -41,13 +41,12 @@ void gossip_split_begin(struct gossip_split *s, struct bytes message);
 /* Fetches the next part, which is valid until the next call. Returns false if there is none. */
 bool gossip_split_next(struct gossip_split *s, struct bytes *datagram);
 
-/* A message that is being reassembled. */
 struct gossip_reassembly {
     uint64_t hash;
     uint64_t received; /* A bitmap of the parts that have arrived. */
     size_t count; /* The number of parts, or 0 if this slot is unused. */
     size_t size; /* The size of the message, which is known once its last part has arrived. */
-    /* The value of `parts_added` when a part last arrived, for least-recently-used eviction. */
+    /* The value of `parts_added` when this message last received a part. Used for LRU eviction. */
     uint64_t last_used;
     /* A buffer for the largest possible message, or NULL until it is first needed. */
     uint8_t *memory;
