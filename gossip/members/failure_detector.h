@@ -1,14 +1,13 @@
-/* Failure detector: declares members live or dead by their phi
- * (gossip/members/phi.h).
+/* Failure detector: declares members live or dead according to phi (gossip/members/phi.h).
  *
  * Every round checks all members. Between rounds, each live member is also checked at its own
  * deadline, which is the moment when its phi exceeds the threshold. A death is therefore detected
- * without waiting for the next round. Each check that finds a member dead clears its heartbeat
- * intervals, and the first such check sets `dead_since_ms`.
+ * without waiting for the next round. Whenever a check finds a member dead, the member's heartbeat
+ * intervals are cleared.
  *
- * A member is *beating* if its heartbeat has risen recently. The state begins with the first rise,
- * and ends when the member is declared dead or stays silent beyond the threshold. It identifies the
- * running generation of a node even before enough heartbeats have arrived to compute phi.
+ * A member is *beating* if its heartbeat has risen recently. It starts beating with the first rise,
+ * and stops when it is declared dead or stays silent beyond the threshold. This state identifies
+ * the running generation of a node even before enough heartbeats have arrived to compute phi.
  *
  * After this node has been paused, the length of the pause is subtracted from every member's
  * silence, and checks are suspended until the node has had time to receive heartbeats. */
@@ -23,8 +22,9 @@ uint64_t gossip_failure_detector_deadline_ms(const struct gossip_members *t);
 /* Records that the member's heartbeat has risen. */
 void gossip_failure_detector_heartbeat(struct gossip_members *t, struct gossip_member *m);
 
-/* Declares each other member live or dead according to its phi. With `only_live`, checks only the
- * live members, and does nothing before gossip_failure_detector_deadline_ms. */
+/* Declares every member except this node live or dead, according to its phi. If `only_live` is set,
+ * checks only the live members, and does nothing before the time returned by
+ * gossip_failure_detector_deadline_ms. */
 void gossip_failure_detector_check(struct gossip_members *t, bool only_live);
 
 /* Declares the member live if its phi is within the threshold and checks are not suspended. Never

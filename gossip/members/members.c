@@ -11,8 +11,8 @@
 #include "base/sort.h"
 
 enum {
-    /* A member that was never seen alive is omitted from digests once it has been dead for this
-     * many times `max_interval_ms`. */
+    /* How long digests keep listing a dead member that was never seen alive, in multiples of
+     * `max_interval_ms`. */
     UNSEEN_INTERVALS = 3,
     PREFETCH_AHEAD = 4, /* How many members ahead to prefetch. */
 };
@@ -30,7 +30,7 @@ bool gossip_member_is_scheduled_for_removal(
 
 /* True if this node has never seen the member alive, and has considered it dead for some time.
  * Digests omit such a member early. Otherwise each joining node would learn of the dead member and
- * advertise it for another half grace period, so the cluster might never forget it. */
+ * list it in digests for half of the grace period, so the cluster might never forget it. */
 static bool is_unseen_and_dead(const struct gossip_members *t, const struct gossip_member *m)
 {
     return m->is_dead && !m->was_declared_dead &&
@@ -222,8 +222,8 @@ static struct gossip_member *find_newest(const struct gossip_members *t, struct 
     return newest;
 }
 
-/* The result is cached, because a digest may list thousands of generations of one name, and readers
- * call this function for every KV entry. */
+/* The result is cached, because a digest may list thousands of generations of one name, and this
+ * function is called for every KV entry that is read. */
 const struct gossip_member *gossip_members_newest(const struct gossip_members *t, struct bytes name)
 {
     if (*t->newest == NULL || !bytes_equal((*t->newest)->id.node_id, name)) {
@@ -244,7 +244,6 @@ void gossip_members_clear_cache(struct gossip_members *t)
     *t->newest = NULL;
 }
 
-/* Allocates a member together with its name and its ring of heartbeat intervals. */
 static struct gossip_member *create(const struct gossip_members *t, const struct gossip_id *id,
         struct budget *budget, uint64_t seed)
 {

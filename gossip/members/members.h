@@ -1,15 +1,16 @@
 /* The member table: what this node knows about each node of the cluster, including itself.
  *
- *            first digest entry            phi within the threshold
+ *            listed in a digest                phi <= threshold
  *   unknown ───────────────────► known ───────────────────────────► live
  *      ▲                           │ checked while phi is undefined  │  ▲
- *      │                           ▼                 phi above it    │  │
+ *      │                           ▼               phi > threshold   │  │
  *   removed ◄──────────────────── dead ◄─────────────────────────────┘  │
- *            dead for the grace    └────────────────────────────────────┘
- *            period                          phi within it again
+ *            grace period ends     └────────────────────────────────────┘
+ *                                              phi <= threshold
  *
- * A member that is "known" has been added but not yet checked by the failure detector, so it is
- * neither live nor dead. This node itself is never checked, and always counts as live.
+ * phi measures how long a member has been silent (gossip/members/phi.h). A "known" member has been
+ * added but not yet checked by the failure detector, so it is neither live nor dead. This node
+ * itself is never checked, and always counts as live.
  *
  * Once a member has been dead for half of the grace period, it is *scheduled* for removal. Digests
  * and deltas then no longer include it, so that all nodes can forget it. Each node makes these
@@ -32,8 +33,8 @@
 #include "gossip/wire/id.h"
 #include "kv/state.h"
 
-/* The kinds of struct gossip_action. The events up to GOSSIP_REMOVED concern a single member, and
- * are reported in the order listed here. */
+/* The kinds of struct gossip_action. The kinds up to GOSSIP_REMOVED are events about a member. Each
+ * member's events are reported in the order listed here. */
 enum gossip_event {
     GOSSIP_ADDED, /* `member` has been added to the table, but is not live yet. */
     /* The heartbeat of `member` has started or stopped rising. This can change which generation of
@@ -43,8 +44,8 @@ enum gossip_event {
     GOSSIP_DEAD,
     /* `entry` of `member` has a new version. This node's own writes are reported too. */
     GOSSIP_KEY,
-    /* `entry` of `member` was removed without a tombstone. Either its TTL has ended, or the
-     * member's state was reset and sent again without it (kv/state.h). */
+    /* `entry` of `member` was removed without a tombstone. Either its TTL has ended, or the entry
+     * was missing when the member's state was received again after a reset (kv/state.h). */
     GOSSIP_KEY_DROPPED,
     /* Another node seems to use this node's identity: a peer has reported a version or heartbeat
      * for this node that this node never produced. */
@@ -61,7 +62,7 @@ enum gossip_event {
      * GOSSIP_FALLBACK_MS. The event is reported at most once in that period. */
     GOSSIP_UNANSWERED,
     GOSSIP_FOREIGN, /* The seed `to` belongs to another cluster. */
-    GOSSIP_TOO_LARGE, /* `to` is live, but does not reply to large datagrams. */
+    GOSSIP_TOO_LARGE, /* The member at `to` is live, but does not reply to large datagrams. */
 };
 
 struct gossip_member;
@@ -80,14 +81,14 @@ struct gossip_action {
     uint64_t pause_ms;
 };
 
-/* One generation of a node. The fields that go into a digest come first and share cache lines,
- * because each exchange reads them for every member. */
+/* One generation of a node. Each exchange reads the digest fields of every member, so those fields
+ * come first, where they share cache lines. */
 struct gossip_member {
     struct gossip_id id; /* The name is stored in the same allocation as the member. */
     uint64_t heartbeat; /* The member's latest heartbeat counter, or 0 if none is known. */
-    uint64_t latest_version; /* The member's highest KV version that any digest has reported. */
+    uint64_t latest_version; /* The highest max_version that any digest listed for this member. */
     bool is_self;
-    /* Set on this node's own member during passive mode, so that digests omit it. */
+    /* Digests omit this member. Set only for this node, in passive mode (gossip/gossip.h). */
     bool is_hidden;
     bool is_beating; /* The heartbeat has risen recently (gossip/members/failure_detector.h). */
     /* The failure detector's verdict. These two flags are not opposites; they encode three states:
@@ -100,7 +101,8 @@ struct gossip_member {
      * Use gossip_member_is_live to treat this node as live too. */
     bool is_live;
     bool is_dead;
-    /* This node has seen the member change from live to dead, or has removed it before. */
+    /* The member has changed from live to dead at least once, or was removed and added again. If
+     * the member returns, it can thus be told that it was declared dead. */
     bool was_declared_dead;
     bool is_selected; /* The member belongs in the digest that is being written. */
     bool is_queued; /* The member is in the event queue. */
@@ -120,9 +122,9 @@ bool gossip_member_is_live(const struct gossip_member *m);
 bool gossip_member_is_scheduled_for_removal(
         const struct gossip_members *t, const struct gossip_member *m);
 
-/* True if this node's digests and deltas include the member. They omit this node while it is in
- * passive mode, members that are scheduled for removal, and members that were never seen alive and
- * have been dead for three times `max_interval_ms`. */
+/* True if this node's digests and deltas include the member. This node itself is omitted in passive
+ * mode. Another member is omitted once it is scheduled for removal. A member that was never seen
+ * alive is omitted once it has been dead for three times `max_interval_ms`. */
 bool gossip_member_is_advertised(const struct gossip_members *t, const struct gossip_member *m);
 
 /* True if nothing but the member's identity is known: it has no entries, and its heartbeat has
@@ -148,8 +150,8 @@ struct gossip_members {
     struct gossip_member **newest;
     const struct gossip_phi_options *phi_options;
     struct prng prng; /* Generates the seed of each member's kv_state. */
-    /* When the failure detector must next run, which is no later than the first moment at which a
-     * live member's phi can exceed the threshold. */
+    /* When the failure detector must next run. No live member's phi can exceed the threshold before
+     * this time. */
     uint64_t next_check_ms;
     /* After a pause of this node, the failure detector is suspended until this time. */
     uint64_t suspended_until_ms;
@@ -179,8 +181,8 @@ struct gossip_member *gossip_members_find(
         const struct gossip_members *t, const struct gossip_id *id);
 
 /* Like gossip_members_find, but faster when identities are looked up in ascending order. The search
- * starts at `*index`, so all members before that index must sort before `id`. On return, `*index`
- * is the position at which `id` is, or would be inserted. */
+ * starts at `*index`, so all members before that index must be less than `id`. On return, `*index`
+ * is the member's position, or its insertion point if it was not found. */
 struct gossip_member *gossip_members_find_next(
         const struct gossip_members *t, const struct gossip_id *id, size_t *index);
 
@@ -192,9 +194,9 @@ size_t gossip_members_index_after(const struct gossip_members *t, const struct g
 
 /* Returns the generation that represents the node with this name, or NULL if the name is unknown.
  * The highest generation is not always the right choice, because it may come from a bogus datagram
- * or a wrong clock. The result is the highest generation in the first of these groups that is not
- * empty: generations whose heartbeat is rising, silent generations, generations scheduled for
- * removal, and unconfirmed generations (gossip_member_is_unconfirmed).
+ * or a wrong clock. Generations are therefore preferred in this order: those whose heartbeat is
+ * rising, silent ones, those scheduled for removal, and finally unconfirmed ones
+ * (gossip_member_is_unconfirmed). Within a group, the highest generation wins.
  *
  * The latest result is cached until gossip_members_clear_cache. */
 const struct gossip_member *gossip_members_newest(
@@ -222,7 +224,7 @@ void gossip_members_remove(struct gossip_members *t, struct gossip_member *membe
 void gossip_members_rename(struct gossip_members *t, struct gossip_member *member,
         uint64_t generation, const struct addr *addr);
 
-/* Queues an event. GOSSIP_LIVE and GOSSIP_DEAD replace each other while they are pending. */
+/* Queues an event. GOSSIP_LIVE cancels a pending GOSSIP_DEAD, and vice versa. */
 void gossip_members_add_event(
         struct gossip_members *t, struct gossip_member *member, enum gossip_event event);
 

@@ -8,7 +8,7 @@
  *
  * The first heartbeat only starts the clock, and the second yields the first interval. Until then
  * phi is undefined, and the member does not count as alive. An interval longer than
- * `max_interval_ms` means that the member was absent, and is left out of the mean.
+ * `max_interval_ms` is treated as an outage, and is left out of the mean.
  *
  * Pure arithmetic, no allocation. Times are monotonic milliseconds. */
 #pragma once
@@ -40,8 +40,8 @@ struct gossip_phi {
 /* Records that the member's heartbeat has risen. */
 void gossip_phi_heartbeat(struct gossip_phi *phi, uint64_t now_ms);
 
-/* Forgets the measured intervals, but not the time of the last heartbeat. Called when the member is
- * declared dead, so that it needs new heartbeats to count as alive again. */
+/* Forgets the measured intervals, but not the time of the last heartbeat. This is called when the
+ * member is declared dead, so that only new heartbeats can revive it. */
 void gossip_phi_clear_intervals(struct gossip_phi *phi);
 
 /* Reduces the time since the member's last heartbeat by `pause_ms`, a period in which this node was

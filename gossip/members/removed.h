@@ -49,7 +49,8 @@ struct gossip_removed_entry *gossip_removed_find(
 /* Forgets an entry because its member has been added again. `entry` may be NULL. */
 void gossip_removed_drop(struct gossip_removed *r, struct gossip_removed_entry *entry);
 
-/* Returns the entry of a recent removal: `age` 0 is the latest removal, 1 the one before it, and so
- * on. The entry may be empty, or belong to a member that has since been added again. */
+/* Returns the entry of a recent removal. An `age` of 0 selects the latest removal, 1 selects the
+ * previous removal, and so on. The entry may be empty, or belong to a member that has since been
+ * added again. */
 const struct gossip_removed_entry *gossip_removed_latest(
         const struct gossip_removed *r, size_t age);
