@@ -8,10 +8,10 @@
 
 /* The classes of candidates, in the order in which they are sent. */
 enum {
-    CLASS_SMALL, /* In an Ack, members that the peer knows, starting with the fewest new entries. */
-    /* Members that the peer does not know, starting with the smallest max_version. */
+    CLASS_SMALL, /* In an Ack: members known to the peer, those with fewest new entries first. */
+    /* Members unknown to the peer, in ascending order of max_version. */
     CLASS_UNKNOWN,
-    CLASS_KNOWN, /* In a SynAck, members that the peer knows, starting with the most new entries. */
+    CLASS_KNOWN, /* In a SynAck: members known to the peer, those with most new entries first. */
     CLASS_LAST,
 };
 
@@ -97,9 +97,9 @@ static bool may_hold_deleted(const struct gossip_digest_entry *entry, const stru
     return entry->last_gc > state->last_gc_version && entry->last_gc > state->max_version;
 }
 
-/* Returns the last_gc_version to send in the delta. A peer that is catching up after a reset would
- * reject partial deltas with a value below its own, so its value is used if that is higher. This is
- * safe because the caller has checked that this node's copy has reached that version. */
+/* Returns the last_gc_version to send in the delta. While a peer catches up after a reset, it
+ * rejects partial deltas whose last_gc_version is below its own. For such a peer, the higher of the
+ * two values is therefore sent. This is safe because the caller has ruled out may_hold_deleted. */
 static uint64_t last_gc_for(const struct gossip_digest_entry *entry, const struct kv_state *state)
 {
     bool is_catching_up = entry->max_version < entry->last_gc;
@@ -283,9 +283,9 @@ static enum outcome write_candidate(const struct gossip_ranking *r, struct gossi
     return OUTCOME_SENT;
 }
 
-/* Writes candidates in order of priority, until the delta is full. If an entry is too large even
- * for an empty delta, `keeps_unsent` decides what happens: if it is set, writing stops so that the
- * caller can send the entry separately; if not, the rest of that member is skipped. */
+/* Writes candidates in order of priority, until the delta is full. An entry may be too large even
+ * for an empty delta. If `keeps_unsent` is set, writing then stops, so that the caller can send the
+ * entry separately. Otherwise that member's remaining entries are skipped. */
 bool gossip_delta_write(struct gossip_ranking *r, struct gossip_encoder *e)
 {
     enum outcome outcome = OUTCOME_SENT;

@@ -2,18 +2,18 @@
  * order.
  *
  * Ranking. A member is a *candidate* if this node has newer entries for it than the peer's digest
- * shows. The entries are sent starting after the peer's max_version. If the peer has missed
- * tombstones that this node has already collected, they are sent from version 0, which resets the
- * peer's copy.
+ * shows. The entries are sent starting after the peer's max_version. However, the peer may have
+ * missed tombstones that this node has already garbage-collected. In that case all entries are
+ * sent, starting at version 0, and the peer resets its copy.
  *
- * - A SynAck uses chitchat's order. Members that the peer does not know come first, starting with
- *   the smallest max_version. The other members follow, starting with the most new entries.
- * - An Ack starts with the members that have the fewest new entries, and sends unknown members
- *   after them. The two orders differ to prevent starvation. A peer that cannot store some entries,
- *   or cannot list all members in its digest, appears to lack the same entries in every exchange.
- *   With a single order, those entries could fill every datagram.
- * - Members that this node considers dead and that the peer does not know come last, because they
- *   will probably be removed soon.
+ * - A SynAck uses chitchat's order. Members that the peer does not know come first, in ascending
+ *   order of max_version. The other members follow, in descending order of their number of new
+ *   entries.
+ * - An Ack starts with the members that the peer knows, in ascending order of their number of new
+ *   entries. Unknown members follow. The two orders differ to prevent starvation. A peer may appear
+ *   to lack the same entries in every exchange, for example because it has no memory for them. With
+ *   a single order, those entries could fill every datagram.
+ * - Dead members that the peer does not know come last, because they will probably be removed soon.
  * - Candidates of equal rank are sent in random order.
  *
  * A member's entries are sent in version order, and all of them are sent before the next member's.
@@ -21,12 +21,12 @@
  * the next exchange resumes. If an entry is too large for any datagram, the delta omits it and all
  * later entries of the same member.
  *
- * Resets. A peer whose max_version is below its last_gc_version has been reset and is catching up.
- * This node sends it entries only if this node's max_version or last_gc_version has reached the
- * peer's last_gc_version, because an older copy could bring deleted entries back. The delta carries
- * the higher of the two nodes' last_gc_versions. With a lower value, the peer would reject each
- * datagram that ends below its own last_gc_version (rule 2 of kv_state_decide), and so could not
- * catch up in several steps.
+ * Resets. If a digest entry's max_version is below its last_gc_version, the peer has reset its copy
+ * of that member and is catching up. An outdated copy could bring deleted entries back to that
+ * peer. This node therefore sends entries only if its own max_version or last_gc_version has
+ * reached the peer's last_gc_version. The delta carries the higher of the two nodes'
+ * last_gc_versions. Otherwise the peer would reject a partial delta (rule 2 of kv_state_decide),
+ * and could not catch up in several steps.
  *
  * Spans. A message with a trailer (gossip/wire/message.h) covers only a range of the members, and
  * only that range is compared. Candidates that do not fit into one datagram are kept for the next
@@ -54,8 +54,8 @@ struct gossip_candidate {
 enum gossip_reader {
     GOSSIP_READER_WEFT,
     GOSSIP_READER_CHITCHAT,
-    /* The peer may be either implementation. A member's first non-ASCII key and all its later
-     * entries are withheld. */
+    /* The peer may be either implementation. Each member's entries are sent only up to, and
+     * excluding, the first non-ASCII key. */
     GOSSIP_READER_UNKNOWN,
 };
 
@@ -70,7 +70,7 @@ struct gossip_ranking {
     bool keeps_unsent; /* If set, candidates that do not fit are saved for the next datagram. */
     size_t first; /* The index of the first member that was compared. */
     size_t end; /* The index after the last member that was compared. */
-    /* Rank the members with the fewest new entries first, as an Ack does. */
+    /* Set for an Ack: the members with the fewest new entries are sent first. */
     bool prefers_fewest_entries;
 };
 
@@ -81,8 +81,8 @@ void gossip_ranking_close(struct gossip_ranking *r);
 /* Clears the ranking, and selects the sort order for a message of this type. */
 void gossip_ranking_begin(struct gossip_ranking *r, enum gossip_type type);
 
-/* Adds a member as a candidate if it has entries above version `floor`. `is_last` gives the
- * candidate the lowest priority, but has an effect only if `floor` is 0. */
+/* Adds a member as a candidate if it has entries above version `floor`. If `is_last` is set and
+ * `floor` is 0, the candidate gets the lowest priority. */
 void gossip_ranking_offer(struct gossip_ranking *r, const struct gossip_member *member,
         uint64_t floor, uint64_t last_gc, bool is_last, struct prng *prng);
 

@@ -35,10 +35,11 @@ static size_t next_listed(const struct gossip_members *t, size_t index)
     return index;
 }
 
-/* Converts between a table index and the number of preceding members that appear in digests. Moves
- * the cursor until it reaches either `index` or `listed`; pass SIZE_MAX for the unknown value. The
- * cursor is cached, because counting from the start for each digest would take quadratic time. A
- * stale cursor is harmless: it causes a hash mismatch, after which a full digest is sent. */
+/* Converts between a table index and the number of preceding members that appear in digests. Pass
+ * the known value as `index` or `listed`, and SIZE_MAX as the other argument. The result contains
+ * both values. It is cached in `t->cursor`, because counting from the start for each digest would
+ * take quadratic time. A stale cursor is harmless: it causes a hash mismatch, after which a full
+ * digest is sent. */
 static struct gossip_cursor seek(struct gossip_members *t, size_t index, size_t listed)
 {
     struct gossip_cursor c = t->cursor;

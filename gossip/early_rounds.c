@@ -60,8 +60,8 @@ static bool is_joining(const struct gossip_early *e)
     return e->audience == GOSSIP_AUDIENCE_ALL;
 }
 
-/* Returns true if early Syns should be sent to this member. A joining node includes the members
- * that have the same name as this node, to find out whether they are still running. */
+/* Returns true if early Syns should be sent to this member. While this node is joining, it also
+ * contacts members with its own name, to find out whether they are still running. */
 static bool is_in_audience(const struct gossip *g, const struct gossip_member *m)
 {
     bool has_own_name = bytes_equal(m->id.node_id, g->self->id.node_id);
@@ -144,8 +144,8 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
     if (g->options.is_plain) {
         return;
     }
-    /* If the previous series of early rounds is still running with a wider audience, contact all
-     * live members, because some of them may not have received the previous change yet. */
+    /* This call may replace an unfinished series of early rounds that had a wider audience. Contact
+     * all live members in that case, because some may still lack the previous change. */
     if (audience == GOSSIP_AUDIENCE_FEW && e->audience != audience &&
             e->next_round_ms != DEADLINE_NEVER) {
         audience = GOSSIP_AUDIENCE_LIVE;
@@ -161,7 +161,8 @@ void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience 
 }
 
 /* Returns true if the peer needs another early Syn. While this node is in passive mode
- * (gossip/gossip.h), every peer does, because any peer may report a duplicate of this node's id. */
+ * (gossip/gossip.h), it keeps asking every peer, because any of them may know of another node with
+ * its id. */
 static bool is_pending(const struct gossip *g, const struct gossip_early_peer *peer)
 {
     const struct gossip_member *m = gossip_versions_member(&g->versions, &peer->addr);
@@ -174,9 +175,9 @@ static bool is_pending(const struct gossip *g, const struct gossip_early_peer *p
     return g->self->is_hidden || (!is_done && peer->answers < GOSSIP_EARLY_TRIES);
 }
 
-/* Returns true if the peer may be sent a Syn in this round. Syns to an unknown seed that has not
- * answered back off exponentially (rounds 0, 1, 2, 4, 8, ...), because the seed may be overloaded
- * by a large cluster that is starting. */
+/* Returns true if the peer may be sent a Syn in this round. A seed that has not answered and is not
+ * a known member is retried with exponential backoff, in rounds 0, 1, 2, 4, 8 and so on. Such a
+ * seed may be overloaded because a large cluster is starting. */
 static bool is_due(const struct gossip *g, const struct gossip_early_peer *peer)
 {
     unsigned round = g->early.round;
@@ -233,7 +234,7 @@ static bool run_round(struct gossip *g)
     return any;
 }
 
-/* Returns the minimum delay after the latest early round, which grows with each unanswered Syn. */
+/* Returns the minimum delay between two early rounds. Each unanswered Syn increases it. */
 static uint64_t patience_ms(const struct gossip *g)
 {
     size_t awaited = 0;
@@ -318,9 +319,9 @@ static const struct gossip_digest_entry *find_sender(
     return found;
 }
 
-/* The Syn must cover all members. It must also have an empty `wanted` field, which rules out a
- * sender in passive mode (gossip/gossip.h). A passive sender omits itself from its digest, so
- * find_sender could return one of its earlier generations instead. */
+/* Only a Syn whose digest covers all members can be confirmed. Its `wanted` field must also be
+ * empty, because a sender in passive mode (gossip/gossip.h) sets that field. Such a sender omits
+ * itself from its digest, so find_sender could mistake an earlier generation for the sender. */
 bool gossip_early_may_confirm(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {

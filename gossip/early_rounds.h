@@ -1,8 +1,8 @@
 /* Early rounds: exchanges that carry urgent changes without waiting for the next regular round.
  *
  * When this node starts, or writes an entry that other nodes are waiting for, the caller invokes
- * gossip_early_start. The node then sends a Syn to a set of peers (enum gossip_audience) at once,
- * and repeats it at short, growing intervals to the peers that have not confirmed:
+ * gossip_early_start. The node immediately sends a Syn to a set of peers (enum gossip_audience). It
+ * repeats the Syn at short, growing intervals until each peer has the changes:
  *
  *   this node                               peer
  *     Syn                         --->
@@ -11,30 +11,29 @@
  *     Syn, a few ms later         --->
  *                                 <---    SynAck(is_in_sync)
  *
- * These are ordinary exchanges. Each also carries a higher heartbeat in both directions, so two
- * nodes that have just met consider each other live after three exchanges. A peer confirms by
- * setting `is_in_sync` in its SynAck. This means that the peer considers this node live, that the
- * peer has all of this node's entries, and that this node lacks none of the entries that the peer
- * has.
+ * These are ordinary exchanges. Both nodes raise their heartbeats in each exchange, so two nodes
+ * that have just met consider each other live after three exchanges. A peer *confirms* by setting
+ * `is_in_sync` in its SynAck. This means that the peer considers this node live, has all of this
+ * node's entries, and has no entries left to send.
  *
- * Only a joining node waits for that confirmation. Because earlier releases never confirm, the node
- * also stops once a peer has answered GOSSIP_EARLY_TRIES times. A node that has already joined
- * stops when the reply shows that the peer has the urgent entries, or after GOSSIP_EARLY_TRIES
- * rounds. Peers that are known to run chitchat get no early Syns, because their failure detector
- * would adapt to the high rate of heartbeats.
+ * Only a joining node waits for that confirmation. Earlier releases never confirm, so the node also
+ * stops contacting a peer that has answered GOSSIP_EARLY_TRIES times. A node that has already
+ * joined stops as soon as the peer's reply shows that the urgent entries have arrived, or after
+ * GOSSIP_EARLY_TRIES rounds. Peers that are known to run chitchat get no early Syns, because their
+ * failure detector would adapt to the high rate of heartbeats.
  *
- * Nothing depends on early rounds. Whatever they fail to deliver, regular rounds deliver later.
+ * Early rounds are only an optimization. If they fail, regular rounds deliver the changes later.
  *
- * Pacing. When many nodes start together, their own Syns slow them down, and repeating those Syns
- * would make that worse. Each unanswered Syn therefore delays the next round. In addition, a
- * joining node that has just discovered new members contacts only GOSSIP_EARLY_FEW peers in the
- * next round, because every peer would send it the same missing entries.
+ * Pacing. Many nodes that start together can overload each other with Syns, and fast retries would
+ * add to the load. Each unanswered Syn therefore delays the next round. In addition, after a
+ * joining node discovers new members, its next round contacts only GOSSIP_EARLY_FEW peers. Further
+ * peers would merely send the same entries again.
  *
- * Bounds. Peers relay the changes only in regular rounds. A *series*, which is the sequence of
- * rounds begun by one call of gossip_early_start, contacts at most GOSSIP_EARLY_PEERS_MAX peers. A
- * joining node has to contact every member, so it runs no early rounds if the cluster is larger
- * than that. One series has at most GOSSIP_EARLY_ROUNDS rounds, and a token bucket limits the Syns
- * of all series together. */
+ * Bounds. Early rounds do not cascade: peers pass the changes on only in their regular rounds. Each
+ * call of gossip_early_start begins a *series* of at most GOSSIP_EARLY_ROUNDS rounds, which
+ * contacts at most GOSSIP_EARLY_PEERS_MAX peers. A joining node would have to contact every member,
+ * so in a larger cluster it runs no early rounds. A token bucket limits the Syns of all series
+ * together. */
 #pragma once
 
 #include "gossip/members/members.h"
@@ -45,11 +44,11 @@ enum {
     GOSSIP_EARLY_FEW = 4,
     GOSSIP_EARLY_ROUNDS = 17,
     GOSSIP_EARLY_TRIES = 5,
-    /* The delay between early rounds starts at the gossip interval divided by FIRST_STEPS, and
-     * doubles after each round until it reaches the interval divided by LAST_STEPS. */
+    /* The first delay between early rounds is `interval_ms` / FIRST_STEPS. The delay doubles after
+     * each round, up to `interval_ms` / LAST_STEPS. */
     GOSSIP_EARLY_FIRST_STEPS = 128,
     GOSSIP_EARLY_LAST_STEPS = 16,
-    /* A token bucket limits early Syns. These are its capacity and its refill per regular round. */
+    /* The size of the token bucket for early Syns, and the tokens added in each regular round. */
     GOSSIP_EARLY_BURST_SYNS = 1024,
     GOSSIP_EARLY_REFILL_SYNS = 16,
 };
@@ -57,7 +56,7 @@ enum {
 /* The peers to which early rounds send their Syns. */
 enum gossip_audience {
     /* Up to GOSSIP_EARLY_FEW peers: the `leader` passed to gossip_early_start, and random live
-     * members. Use this for changes that many nodes may make at the same time. */
+     * members. Use this if many nodes may write at the same time. */
     GOSSIP_AUDIENCE_FEW,
     /* All live members. If there are more than GOSSIP_EARLY_PEERS_MAX, this acts like FEW. */
     GOSSIP_AUDIENCE_LIVE,
@@ -74,10 +73,10 @@ struct gossip_early_peer {
     bool is_behind; /* A reply to the latest early Syn showed that the peer lacks urgent entries. */
     unsigned answers; /* The number of early Syns that the peer has answered in this series. */
     uint64_t asked_version; /* This node's max_version when it last sent the peer an early Syn. */
-    /* The value of `asked_version` when the peer last confirmed that it is in sync, or 0. */
+    /* The value of `asked_version` at the peer's latest confirmation, or 0 if there was none. */
     uint64_t confirmed_version;
-    uint64_t heartbeats; /* The sum of all heartbeats at this address, to detect when any rises. */
-    uint64_t silent_ms; /* How long `heartbeats` has not risen (see gossip_early_silence_ms). */
+    uint64_t heartbeats; /* The sum of the heartbeats of all members at this address. */
+    uint64_t silent_ms; /* The time since `heartbeats` changed (see gossip_early_silence_ms). */
 };
 
 struct gossip_early {
@@ -86,7 +85,7 @@ struct gossip_early {
     enum gossip_audience audience;
     struct addr leader;
     size_t members_count; /* The size of the member table at the latest early round. */
-    uint64_t urgent_version; /* The version of this node's state that peers have to confirm. */
+    uint64_t urgent_version; /* Peers need this node's entries up to this version. */
     unsigned round; /* The number of early rounds run since gossip_early_start. */
     uint64_t last_round_ms;
     uint64_t pause_ms; /* The scheduled delay between the latest round and the next. */
@@ -101,7 +100,7 @@ void gossip_early_init(struct gossip_early *e);
 
 /* Starts a series of early rounds, replacing any series in progress. The first round is due at
  * once, unless an early round has just run. `leader` is the member that needs the change most, or
- * NULL. Has no effect with the option `is_plain`. */
+ * NULL. Does nothing if the option `is_plain` is set. */
 void gossip_early_start(struct gossip *g, uint64_t now_ms, enum gossip_audience audience,
         const struct gossip_member *leader);
 
@@ -118,8 +117,8 @@ void gossip_early_forget_peers(struct gossip_early *e);
 void gossip_early_reply_received(
         struct gossip *g, const struct gossip_message *m, const struct addr *from);
 
-/* True if the reply to this Syn may confirm that the two nodes are in sync, provided that the
- * reply's delta is empty. Call this after applying the Syn's digest. */
+/* True if this node may set `is_in_sync` in its reply to the Syn `m`. The caller must also check
+ * that the reply's delta is empty. Call this after applying the Syn's digest. */
 bool gossip_early_may_confirm(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from);
 
@@ -129,7 +128,7 @@ bool gossip_early_has_answered(const struct gossip *g, const struct addr *addr);
 /* True if the node at this address has confirmed at least once that it is in sync. */
 bool gossip_early_has_confirmed(const struct gossip *g, const struct addr *addr);
 
-/* Returns how long early rounds have contacted this address without seeing the heartbeat of any
- * member there rise. Rounds in which no peer at all replied are not counted, so that a pause or
- * network failure of this node is not mistaken for the peer's silence. */
+/* Returns how long the peer at this address has been silent during early rounds. A peer is silent
+ * while no member at its address raises its heartbeat. Rounds without a reply from any peer do not
+ * count, because this node may have been paused or disconnected. */
 uint64_t gossip_early_silence_ms(const struct gossip *g, const struct addr *addr);

@@ -123,9 +123,9 @@ uint64_t gossip_deadline_ms(const struct gossip *g)
     return deadline_earlier(due_ms, g->suspects.next_step_ms);
 }
 
-/* GOSSIP_PAUSED is reported only if other nodes may have declared this node dead. They observe a
- * longer silence than the pause itself: the last heartbeat was sent up to one interval before the
- * pause, and the next needs GOSSIP_SPREAD_INTERVALS to reach them. */
+/* GOSSIP_PAUSED is reported only if other nodes may have declared this node dead. The silence that
+ * they observe is longer than the pause. It starts up to one interval earlier, and ends up to
+ * GOSSIP_SPREAD_INTERVALS later, when the next heartbeat reaches them. */
 void gossip_paused(struct gossip *g, uint64_t pause_ms)
 {
     const struct gossip_phi_options *phi = &g->options.phi;
@@ -168,8 +168,8 @@ static void send_syn(struct gossip *g, const struct addr *to)
     (void)gossip_send_syn(g, &(struct gossip_pending_syn){.to = *to, .is_compact = true});
 }
 
-/* Collects the addresses that this round may contact, divided into live and dead by the state of
- * the member that uses each address. An address whose member has been removed counts as dead. */
+/* Collects the addresses that this round may contact. Each address is classed as live or dead
+ * according to the member that uses it. An address whose member has been removed counts as dead. */
 static void gather_candidates(struct gossip *g)
 {
     struct gossip_targets *t = &g->targets;
@@ -236,8 +236,8 @@ static void try_removed_addr(struct gossip *g)
     }
 }
 
-/* Garbage-collects tombstones, at most GOSSIP_COLLECTIONS_PER_GRACE times per grace period. Each
- * collection forces any peer that is still copying the affected state to start again. If
+/* Garbage-collects tombstones, at most GOSSIP_COLLECTIONS_PER_GRACE times per grace period. If a
+ * peer is in the middle of copying a member's entries, a collection forces it to start again. If
  * collections were frequent, a new node might never finish copying a large state. */
 static void collect_tombstones(struct gossip *g)
 {
@@ -261,7 +261,7 @@ static void collect_tombstones(struct gossip *g)
 }
 
 /* Replaces this node's expired TTL entries with tombstones. chitchat does not do this, so the step
- * is skipped with `is_plain`. */
+ * is skipped if `is_plain` is set. */
 static void expire_entries(struct gossip *g)
 {
     if (!g->options.is_plain &&
@@ -277,7 +277,7 @@ static void run_round(struct gossip *g)
     if (g->resumed_round_ms > g->members.now_ms) {
         next_ms = g->resumed_round_ms;
     }
-    /* Schedule the next round. If this round is over an interval late, skip the missed rounds. */
+    /* Schedule the next round. Rounds that have been missed entirely are skipped. */
     g->next_round_ms =
             next_ms > g->members.now_ms ? next_ms : g->members.now_ms + g->options.interval_ms;
     g->counters.rounds++;

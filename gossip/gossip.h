@@ -1,13 +1,15 @@
 /* Gossip core: cluster membership, failure detection and replicated key-value state.
  *
  * Each node owns a small set of versioned KV entries, and replicates those of every other node.
- * Once per interval, a node sends a Syn with its digest to a few random members (gossip/targets.h).
- * The receiver replies with a SynAck, which contains its own digest and the entries that the
- * initiator lacks. The initiator's Ack contains the entries that the receiver lacks. This is
- * scuttlebutt reconciliation (van Renesse et al., 2008) over UDP, compatible with chitchat 0.10 to
- * 0.13 (docs/internals/wire.md, "Gossip: what the messages mean"). Between Weft nodes, the same
- * exchange is divided into small datagrams (gossip/send.h). Digests also carry heartbeats, from
- * which an accrual failure detector decides which members are live (gossip/members/phi.h).
+ * Once per interval, in a *round*, a node sends a Syn to a few random members (gossip/targets.h).
+ * The Syn contains a *digest*, which lists the highest version that the node has of each member's
+ * entries. The receiver replies with a SynAck, which contains its own digest and the entries that
+ * the initiator lacks. The initiator answers with an Ack, which contains the entries that the
+ * receiver lacks. This is scuttlebutt reconciliation (van Renesse et al., 2008) over UDP,
+ * compatible with chitchat 0.10 to 0.13 (docs/internals/wire.md, "Gossip: what the messages mean").
+ * Weft nodes divide these messages into small datagrams (gossip/send.h). Digests also carry
+ * heartbeats. An accrual failure detector uses them to decide which members are live
+ * (gossip/members/phi.h).
  *
  * Life cycle:
  *
@@ -19,41 +21,37 @@
  *   while (gossip_next(&g, &action)) ...         fetch datagrams to send, and events
  *   gossip_close(&g)                             stop without notifying the peers
  *
- * Fetch all actions after each call. A reply that has not been fetched by the next datagram or
- * round is discarded and counted, which is safe because the protocol tolerates lost datagrams.
- * Events are never lost, but they are coalesced: for example, an entry that changes twice before it
- * is fetched is reported once.
- *
- * Failure detection. Each round checks all members. Between rounds, a live member is checked when
- * its silence reaches the threshold, and any other member when a message from it arrives.
+ * Fetch all actions after each call. If a reply is still waiting to be fetched when the next
+ * datagram arrives or the next round starts, the reply is discarded. This is safe because the
+ * protocol tolerates lost datagrams. Events are never lost, but they are coalesced. For example,
+ * two changes to one entry may be reported as one.
  *
  * Urgent changes. gossip_early_start sends this node's changes to the peers that need them,
  * without waiting for the next round (gossip/early_rounds.h).
  *
  * Pauses. If a call arrives more than `late_intervals` after gossip_deadline_ms, this node assumes
- * that it was paused. It subtracts the pause from every member's silence, and checks no member for
- * one more interval. If the pause was so long that other nodes may have declared this node dead,
- * GOSSIP_PAUSED is reported before all other actions. The other nodes record such a verdict in
- * `was_declared_dead`, so that they can inform this node when it returns.
+ * that it was paused. It subtracts the pause from every member's silence, and suspends failure
+ * detection for one interval. If the pause was long enough for other nodes to declare this node
+ * dead, GOSSIP_PAUSED is reported before all other actions.
  *
- * Killed processes. gossip_port_closed reports that a member's host has refused a connection. That
- * member is declared dead unless some node receives its heartbeat within about one interval
- * (gossip/suspects.h).
+ * Killed processes. The caller invokes gossip_port_closed when a member's host refuses a
+ * connection. That member is declared dead unless some node receives its heartbeat within about one
+ * interval (gossip/suspects.h).
  *
  * Removal. A member is removed once it has been dead for `dead_grace_ms`. Every
- * GOSSIP_REMOVED_RETRY_MS, this node sends a Syn to the address of a recently removed member, so
- * that two sides of a partition that have removed each other can reunite without seeds.
+ * GOSSIP_REMOVED_RETRY_MS, this node sends a Syn to the address of a recently removed member. This
+ * lets a cluster reunite without seeds after a long partition.
  *
  * Passive mode. Until gossip_announce is called, outgoing Syns do not mention this node. Instead
- * they ask the peer for all members that have the same name as this node. A joining node uses this
- * mode to detect a duplicate id before other nodes learn of the joining node.
+ * they ask the peer for all members that have the same name as this node. A joining node can thus
+ * check for a duplicate of its id while the cluster cannot see it yet.
  *
- * Identity. Only this node writes its own state, so deltas about it are ignored. If a peer knows
- * versions that this node never wrote, another node has exactly the same identity, and
- * GOSSIP_IDENTITY_CLONED is reported. After gossip_change_identity, peers see this node as a new
- * member with the same entries.
+ * Identity. Only this node writes its own state, so it ignores any of its own entries that a peer
+ * sends. If a peer knows versions that this node never wrote, another node has exactly the same
+ * identity, and GOSSIP_IDENTITY_CLONED is reported. After gossip_change_identity, peers see this
+ * node as a new member with the same entries.
  *
- * Seeds. GOSSIP_FOREIGN reports, once, that a seed belongs to another cluster. Without this event,
+ * Seeds. If a seed belongs to another cluster, GOSSIP_FOREIGN is reported once. Without this event,
  * a mistyped cluster name would look like a seed that is down.
  *
  * Protocol versions. Syns are sent in V0 or V1 (gossip/versions.h). GOSSIP_UNANSWERED reports an
@@ -61,20 +59,20 @@
  *
  * Memory is bounded by the options:
  *
- * - `members_max` limits the member table. When the table is full, new members are rejected and
- *   counted, and unconfirmed members are removed early.
+ * - `members_max` limits the member table. When the table is full, new members are rejected, and
+ *   members whose heartbeat has never risen are removed early.
  * - `node_state_max_bytes` limits this node's own entries, measured as in kv/state.h. A write that
  *   would exceed it returns ERR_FULL. Another GOSSIP_PUBLISH_RESERVE_BYTES are reserved for
  *   gossip_kv_publish.
- * - `remote_max_bytes` limits the names and entries of all other members. If a delta would exceed
- *   it, the entries that fit are applied, and the rejection of the rest is counted.
+ * - `remote_max_bytes` limits the names and entries of all other members. Received entries that
+ *   would exceed it are rejected.
  *
  * When `members_max` or `remote_max_bytes` is reached, old generations of restarted nodes are
  * evicted to make room for current ones (gossip/room.h).
  *
- * In addition, each member takes about 4.5 KiB, mostly for its heartbeat intervals, and each
- * address takes 0.2 KiB. The decoder reserves 11 MiB but touches little of it. Handling a datagram
- * allocates memory only for new members and entries, for a deferred or fragmented message, and
+ * In addition, each member uses about 4.5 KiB, mostly for its heartbeat intervals, and each address
+ * uses 0.2 KiB. The decoder reserves 11 MiB but touches little of it. While a datagram is handled,
+ * memory is allocated only for new members and entries, for deferred or fragmented messages, and
  * inside qsort.
  *
  * Not thread-safe. Times are monotonic milliseconds. */
@@ -102,10 +100,10 @@ enum {
     GOSSIP_PUBLISH_RESERVE_BYTES = 256 << 10,
     GOSSIP_SEEDS_MAX = 64, /* Additional seeds are ignored. */
     GOSSIP_REMOVED_MAX = 5000, /* How many removed members are remembered. */
-    /* How many of the most recently removed members are retried. */
+    /* This node tries to contact the addresses of this many recently removed members. */
     GOSSIP_REMOVED_RETRY_COUNT = 64,
-    GOSSIP_REMOVED_RETRY_MS = 30000, /* The time between two such retries. */
-    /* Garbage collection of tombstones runs at most this often per `tombstone_grace_ms`. */
+    GOSSIP_REMOVED_RETRY_MS = 30000, /* The time between Syns to removed members. */
+    /* The maximum number of garbage collections within one `tombstone_grace_ms`. */
     GOSSIP_COLLECTIONS_PER_GRACE = 16,
     /* If the member table is full, a member whose heartbeat has never risen is removed after this
      * many intervals. */
@@ -115,10 +113,9 @@ enum {
 };
 
 struct gossip_options {
-    /* The cluster's name, of 1 to GOSSIP_CLUSTER_MAX_BYTES. gossip_init copies it. */
+    /* The cluster's name, 1 to GOSSIP_CLUSTER_MAX_BYTES bytes long. gossip_init copies it. */
     struct bytes cluster;
     struct gossip_id self; /* This node's identity. gossip_init copies it. */
-    /* The time between two rounds. */
     uint64_t interval_ms;
     enum gossip_protocol protocol;
     /* How many live members to contact in each round, from 1 to GOSSIP_FANOUT_MAX. */
@@ -135,13 +132,13 @@ struct gossip_options {
     size_t value_max_bytes; /* The largest value that this node may write. At most 65,000. */
     size_t node_state_max_bytes;
     size_t remote_max_bytes;
-    /* For this long after startup, this node does not confirm to peers that it is in sync with them
-     * (gossip/early_rounds.h). */
+    /* A grace period after startup, during which this node does not tell any peer that the two are
+     * in sync (gossip/early_rounds.h). */
     uint64_t confirm_after_ms;
     bool is_passive; /* Start in passive mode: digests omit this node until gossip_announce. */
-    /* Disables Weft's extensions, so that the node behaves like chitchat: it does not divide
-     * messages or append trailers, runs no early rounds, declares members live only in rounds, and
-     * writes no tombstone when a TTL ends. */
+    /* Disables Weft's extensions, so that the node behaves like chitchat. It then does not divide
+     * messages, append trailers or run early rounds. It declares members live only during a round,
+     * and writes no tombstone when a TTL ends. */
     bool is_plain;
     uint64_t seed; /* The seed for all random choices. */
 };
@@ -182,7 +179,7 @@ struct gossip {
 
     uint64_t started_ms; /* When this node started to use its current identity. */
     uint64_t next_round_ms;
-    /* When the next regular round is due after the extra round of gossip_announce. */
+    /* The time at which regular rounds resume after gossip_announce has inserted an extra round. */
     uint64_t resumed_round_ms;
     uint64_t next_removed_addr_ms;
     uint64_t next_collection_ms;
@@ -192,9 +189,9 @@ struct gossip {
  * and `seed`. */
 struct gossip_options gossip_options_default(uint64_t interval_ms);
 
-/* Returns 0, ERR_FULL if memory runs out, or ERR_INVALID if peers could not send to this node's
- * address. The options must be within their bounds. The first round is due immediately. The struct
- * must not be moved until gossip_close. */
+/* Returns 0 on success, ERR_FULL if memory runs out, or ERR_INVALID if this node's address is not a
+ * valid destination for datagrams. The options must be within their bounds. The first round is due
+ * immediately. The struct must not be moved until gossip_close. */
 int gossip_init(
         struct gossip *g, const struct gossip_options *options, uint64_t now_ms, struct error *err);
 
@@ -205,8 +202,8 @@ void gossip_close(struct gossip *g);
 void gossip_receive(
         struct gossip *g, uint64_t now_ms, const struct addr *from, struct bytes datagram);
 
-/* Runs the rounds, the failure checks and the probes of suspected members (gossip/suspects.h) that
- * are due at `now_ms`. */
+/* Does the work that is due at `now_ms`: gossip rounds, failure detection, and probes of suspected
+ * members (gossip/suspects.h). */
 void gossip_tick(struct gossip *g, uint64_t now_ms);
 
 /* Advances the clock and detects a pause, without doing other work. This lets the caller fetch
@@ -226,13 +223,13 @@ bool gossip_next(struct gossip *g, struct gossip_action *action);
  * that the process keeps open for as long as it runs. */
 void gossip_port_closed(struct gossip *g, uint64_t now_ms, const struct gossip_id *id);
 
-/* Ends passive mode, so that digests include this node, and makes an extra round due immediately.
- * The regular rounds keep their schedule. If nodes that join together all restarted their
- * schedules, their rounds would coincide, and a write could travel only one hop per interval. */
+/* Ends passive mode, so that digests include this node, and schedules an extra round immediately.
+ * The regular rounds keep their schedule. If the schedule restarted here, nodes that join together
+ * would run their rounds in lockstep, and a write could travel only one hop per interval. */
 void gossip_announce(struct gossip *g, uint64_t now_ms);
 
-/* Changes this node's generation or address, keeps its KV entries, and makes a round due
- * immediately. Returns false and changes nothing if a member already has that identity. */
+/* Changes this node's generation or address, and schedules a round immediately. The KV entries are
+ * preserved. Returns false and changes nothing if a member already has that identity. */
 bool gossip_change_identity(struct gossip *g, uint64_t generation, const struct addr *addr);
 
 /* Replaces the list of seeds. This node's own address is ignored if it is in the list. */

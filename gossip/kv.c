@@ -41,8 +41,7 @@ static int check_pair(struct bytes key, struct bytes value, size_t max_bytes, st
     return 0;
 }
 
-/* Completes a write: sets the error message if `code` is an error, and otherwise queues
- * GOSSIP_KEY. */
+/* Sets the error message if the write has failed, and otherwise queues GOSSIP_KEY. */
 static int finish_write(struct gossip *g, int code, struct error *err)
 {
     if (code != 0) {
@@ -55,8 +54,8 @@ static int finish_write(struct gossip *g, int code, struct error *err)
     return 0;
 }
 
-/* Improves the error message of a rejected write if the entry would have fit without the space that
- * tombstones occupy. `free_bytes` is the space that was available for the entry. */
+/* If a write failed only because tombstones use up the space, explains this in the error message.
+ * `free_bytes` is the space that was available for the entry. */
 static void blame_tombstones(const struct gossip *g, struct bytes key, struct bytes value,
         size_t free_bytes, struct error *err)
 {
@@ -75,8 +74,8 @@ static void blame_tombstones(const struct gossip *g, struct bytes key, struct by
     }
 }
 
-/* Writes a user's entry. To keep it from using the space that is reserved for internal entries,
- * that space is taken out of the budget during the write. */
+/* Writes a user's entry. The space reserved for internal entries is withheld from the budget during
+ * the write, so that the user's entry cannot occupy it. */
 static int set(struct gossip *g, struct bytes key, struct bytes value, enum kv_status status,
         uint64_t now_ms, struct error *err)
 {

@@ -22,9 +22,9 @@ int gossip_kv_set(struct gossip *g, struct bytes key, struct bytes value, struct
 int gossip_kv_set_with_ttl(
         struct gossip *g, uint64_t now_ms, struct bytes key, struct bytes value, struct error *err);
 
-/* Writes one of Weft's internal entries, such as a checkpoint's list of members. The value may have
- * up to GOSSIP_PUBLISHED_MAX_BYTES, and may use the GOSSIP_PUBLISH_RESERVE_BYTES that are set aside
- * for such entries. */
+/* Writes one of Weft's internal entries, such as a checkpoint's list of members. The value may be
+ * up to GOSSIP_PUBLISHED_MAX_BYTES long. Unlike other writes, this write may use the reserve of
+ * GOSSIP_PUBLISH_RESERVE_BYTES. */
 int gossip_kv_publish(struct gossip *g, struct bytes key, struct bytes value, struct error *err);
 
 /* Deletes an entry of this node. Returns ERR_NOT_FOUND if there is no such entry. */
@@ -38,7 +38,7 @@ struct gossip_kv_cursor {
     size_t index; /* The index of the next member to examine. Start at 0. */
 };
 
-/* Finds the next live node, including this node, that has an entry with this key. Nodes are visited
- * in the order of their names. Returns false at the end. */
+/* Finds the next live node that has an entry with this key. Nodes are visited in the order of their
+ * names, and this node is included. Returns false at the end. */
 bool gossip_kv_scan(const struct gossip *g, struct bytes key, struct gossip_kv_cursor *cursor,
         uint64_t *node_id);

@@ -1,21 +1,21 @@
 /* Reachability check: detects that other nodes cannot reach this node at its advertised address.
  *
  * Every node sends Syns to live members with the same fanout, so a node normally receives about as
- * many Syns as replies. If a node receives replies but no Syns, its peers consider it live but are
- * sending to an address that does not reach it. The check ignores Syns that were sent to any other
- * address of this node, such as an address in a seed list. The sender marks those Syns as
- * misaddressed (gossip/wire/message.h).
+ * many Syns as it receives replies to its own Syns. If a node receives replies but no Syns, its
+ * peers consider it live but are sending to an address that does not reach it. The check ignores
+ * Syns that were sent to any other address of this node, such as an address in a seed list. The
+ * sender marks those Syns as misaddressed (gossip/wire/message.h).
  *
- * This node is considered unreachable after GOSSIP_UNREACHABLE_ROUNDS rounds that brought a reply
- * but no Syn. With two nodes and 30% packet loss, the chance of a false alarm is about one in
- * 10^15. At least GOSSIP_UNREACHABLE_MS must also have passed, because peers may use longer
- * intervals.
+ * This node is considered unreachable if it receives replies in GOSSIP_UNREACHABLE_ROUNDS rounds
+ * without receiving a single Syn. With two nodes and 30% packet loss, the chance of a false alarm
+ * is about one in 10^15. At least GOSSIP_UNREACHABLE_MS must also have passed, because peers may
+ * use longer intervals.
  *
- * The check also records the addresses from which replies have recently come. The node uses these
- * working peers to find a better address to advertise.
+ * The check also records the addresses from which replies have recently come. The node uses those
+ * addresses to work out which address of its own to advertise instead.
  *
- * The fraction of Syns that get a reply estimates packet loss. In a quiet cluster each Syn gets
- * exactly one reply, regardless of the number of members.
+ * Packet loss is estimated from the fraction of Syns that get a reply. In a quiet cluster each Syn
+ * gets exactly one reply, regardless of the number of members.
  *
  * Pure arithmetic. Times are monotonic milliseconds. */
 #pragma once
@@ -25,7 +25,7 @@
 enum {
     GOSSIP_UNREACHABLE_ROUNDS = 20,
     GOSSIP_UNREACHABLE_MS = 10000,
-    GOSSIP_REACH_PEERS = 16, /* How many recently responding peers are remembered. */
+    GOSSIP_REACH_PEERS = 16, /* The number of recent responders that are remembered. */
     GOSSIP_REACH_SYNS = 64, /* Packet loss is estimated from about this many recent Syns. */
 };
 
@@ -62,7 +62,7 @@ void gossip_reach_record_peer(struct gossip_reach *r, uint64_t now_ms, const str
 /* Call this at the start of each round. */
 void gossip_reach_begin_round(struct gossip_reach *r);
 
-/* True if this node has received replies but no Syns for too long to blame packet loss. */
+/* True if replies arrive, but Syns have been absent for longer than packet loss can explain. */
 bool gossip_reach_is_unreachable(const struct gossip_reach *r, uint64_t now_ms);
 
 /* True if more than a tenth of the recent Syns got no reply. */

@@ -64,8 +64,8 @@ static void check_own_entry(struct gossip *g, const struct gossip_digest_entry *
     }
 }
 
-/* True if the node in digest entry `i` has a higher generation, either in the digest or in the
- * member table. Both are sorted by identity, so only the next position needs to be checked. */
+/* True if the digest or the member table contains a newer generation of the node in digest entry
+ * `i`. Both are sorted by identity, so only the next position needs to be checked. */
 static bool has_successor(const struct gossip *g, const struct gossip_message *message, size_t i)
 {
     const struct gossip_id *id = &message->digest[i].id;
@@ -115,8 +115,8 @@ static struct gossip_member *add_member(
         return NULL;
     }
     m->was_declared_dead = removed != NULL;
-    /* `removed` may be stale, so look it up again. If place_member evicted a member, the record of
-     * that eviction may have overwritten it. */
+    /* Look up the entry again instead of using `removed`. If place_member evicted a member, it may
+     * have reused the slot that `removed` points to. */
     gossip_removed_drop(&g->removed, gossip_removed_find(&g->removed, &entry->id));
     if (addr_is_target(&m->id.addr)) {
         gossip_versions_member_added(&g->versions, m);
@@ -125,8 +125,8 @@ static struct gossip_member *add_member(
     return m;
 }
 
-/* Stores the member's heartbeat if it has risen, and informs the failure detector. The first value
- * seen for a member is only stored, because it may be old and so is no sign of life. */
+/* Stores the member's heartbeat if it has risen, and informs the failure detector. The detector is
+ * not told of a member's first heartbeat, because that value may be old and proves nothing. */
 static void apply_heartbeat(struct gossip *g, struct gossip_member *m, uint64_t heartbeat)
 {
     if (heartbeat <= m->heartbeat) {
@@ -189,8 +189,8 @@ static void reset_copy(struct gossip_member *member, uint64_t last_gc)
     member->heartbeat = 0;
 }
 
-/* Ends the reset of a member's state, and reports the entries that were not received again. Called
- * when the copy is complete, or cannot be completed because memory has run out. */
+/* Ends the reset of a member's state, and reports the entries that are still missing as dropped.
+ * This is called when the copy is complete, and also when memory runs out. */
 static void end_reset(struct gossip *g, struct gossip_member *member)
 {
     kv_state_end_reset(&member->state);
@@ -219,8 +219,8 @@ static bool receive_entries(struct gossip *g, struct kv_state *state,
     return true;
 }
 
-/* Applies the delta for one member. If the member is unknown, or versions before the delta are
- * missing, sets `has_gap` so that the message is retried later. */
+/* Applies the delta for one member. If the member is unknown, or if earlier versions are missing,
+ * sets `has_gap` so that the message is retried later. */
 static void apply_node(struct gossip *g, const struct gossip_message *m,
         const struct gossip_node_delta *delta, const struct addr *from)
 {
@@ -266,8 +266,8 @@ static void apply_node(struct gossip *g, const struct gossip_message *m,
 }
 
 /* Sends another Syn to fetch the rest of a reply that stopped at its size limit. To avoid an
- * endless loop, this happens only if the reply added a member or an entry. The Syn is compact
- * (gossip/digest.h) if the original was, so that it can cover the same range of members. */
+ * endless loop, this happens only if the reply added a member or an entry. If the original Syn was
+ * compact (gossip/digest.h), the new Syn is compact too, so that the same members fit. */
 static void request_rest(struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
     if (m->has_trailer && m->trailer.has_more && addr_equal(from, &g->receiving.progress_from)) {
@@ -293,12 +293,12 @@ static void apply_delta(struct gossip *g, const struct gossip_message *m, const 
 
 /* --- messages ----------------------------------------------------------- */
 
-/* Updates the counters for a SynAck or an Ack. A joining node relies on `exchanges` to tell that a
- * peer has answered its query for duplicates of its id (node_may_announce). Only a SynAck contains
- * that answer, so Acks are not counted.
+/* Updates the counters for a SynAck or an Ack. A joining node asks its peers whether its id is
+ * already in use, and reads `exchanges` to see whether any peer has answered (node_may_announce).
+ * Only a SynAck contains that answer, so Acks do not increment `exchanges`.
  *
- * A SynAck is not counted while this node knows no other member, because the reply may have come
- * from this node itself, through a seed address that leads back to it. */
+ * A SynAck is not counted while this node knows no other member. A seed address may lead back to
+ * this node, in which case the node has answered its own Syn. */
 static void count_reply(struct gossip *g, const struct gossip_message *m)
 {
     if (m->type == GOSSIP_SYN_ACK && g->members.count > 1) {
@@ -307,9 +307,10 @@ static void count_reply(struct gossip *g, const struct gossip_message *m)
     g->counters.truncated += m->is_truncated ? 1 : 0;
 }
 
-/* True unless the SynAck is a late reply to a node of another cluster that used this address
- * before. A Weft trailer (gossip/wire/message.h) identifies the cluster directly. A SynAck without
- * a trailer is accepted if its digest lists this node, or if it comes from a known address. */
+/* True if the SynAck is meant for this node. A node of another cluster may have used this address
+ * before, and late replies to that node must be ignored. A Weft trailer (gossip/wire/message.h)
+ * identifies the cluster directly. A SynAck without a trailer is accepted if its digest lists this
+ * node, or if it comes from a known address. */
 static bool is_for_this_node(
         const struct gossip *g, const struct gossip_message *m, const struct addr *from)
 {
@@ -319,9 +320,9 @@ static bool is_for_this_node(
     return gossip_digest_find(m, &g->self->id) != NULL || gossip_versions_has(&g->versions, from);
 }
 
-/* Immediately repeats an exchange with full digests, because the two nodes' member tables differ
- * and a compact digest (gossip/digest.h) could not be expanded. If several replies report the same
- * mismatch, only the first causes a repeat. */
+/* Sends a Syn with a full digest. This is needed when a compact digest (gossip/digest.h) could not
+ * be expanded because the two nodes' member tables differ. If several replies report the same
+ * mismatch, only the first triggers a Syn. */
 static void repeat_in_full(struct gossip *g, const struct addr *peer)
 {
     uint64_t until_ms = g->members.now_ms + GOSSIP_MISMATCH_INTERVALS * g->options.interval_ms;
@@ -388,9 +389,9 @@ static bool may_follow_compact_digest(const struct gossip_message *m)
            m->digest_count == 0 && m->has_trailer && m->trailer.wanted.size == 0;
 }
 
-/* Decodes a message, and expands its digest if it is compact. In that case `*datagram` is advanced
- * past the compact digest. If the message is deferred, it can then be decoded again without
- * depending on the member table, which may have changed. */
+/* Decodes a message, and expands its digest if it is compact. Advances `*datagram` past any compact
+ * digest, so that a deferred message is stored without it. The digest might no longer match the
+ * member table when the message is retried. */
 static enum gossip_drop decode_message(
         struct gossip *g, struct bytes *datagram, struct gossip_message *m)
 {

@@ -5,7 +5,7 @@
  *   SynAck   apply the digest, then the delta; reply with an Ack
  *   Ack      apply the delta
  *
- * The only reply to a Syn of another cluster is a BadCluster.
+ * A Syn from another cluster is not applied, and is answered with a BadCluster message.
  *
  * The digest is applied first, because it adds the members that this node does not know yet. A
  * *node delta* is the part of a delta that concerns one member. It is skipped if it concerns this
@@ -13,11 +13,11 @@
  * apply it.
  *
  * Deferred messages. A reply may consist of many datagrams (gossip/send.h), whose deltas must be
- * applied in order. If the network reorders them, or loses the digest that introduces a member,
- * there is a *gap* before a delta. Its message is then stored, and retried whenever another message
- * adds a member or an entry. At most GOSSIP_DEFERRED_MAX messages and GOSSIP_DEFERRED_BYTES are
- * stored. Beyond that the oldest message is dropped, and a later exchange sends its entries
- * again. */
+ * applied in order. A delta has a *gap* if it depends on a datagram that has not arrived, such as
+ * an earlier delta or the digest that introduces its member. A message with a gap is stored, and is
+ * retried whenever another message adds a member or an entry. The store holds at most
+ * GOSSIP_DEFERRED_MAX messages and GOSSIP_DEFERRED_BYTES. When it is full, the oldest message is
+ * dropped, and a later exchange sends its entries again. */
 #pragma once
 
 #include "gossip/wire/parts.h"
@@ -43,8 +43,8 @@ struct gossip_receiving {
     /* A member or an entry was added since the deferred messages were last retried. */
     bool has_progress;
     struct addr progress_from; /* The peer whose message last set `has_progress`. */
-    /* Set once a Syn has asked about this node's name. A joining node asks about its own name, so
-     * it may be receiving its own Syns, or those of another node with the same name. */
+    /* A received Syn has asked about this node's name. Joining nodes ask about their own names, so
+     * that Syn may have come from this node itself, or from another node with the same name. */
     bool was_own_name_wanted;
 };
 

@@ -19,8 +19,7 @@ bool gossip_room_is_short(const struct gossip *g)
            gossip_room_is_full(g, GOSSIP_LIMIT_REMOTE);
 }
 
-/* Removes a member. An old generation of a restarted node may still be marked live, in which case
- * it is declared dead first. */
+/* An evicted old generation may still be marked live, in which case it is declared dead first. */
 static void remove_member(struct gossip *g, struct gossip_member *m)
 {
     if (m->is_live) {

@@ -2,17 +2,17 @@
  *
  * A dead member is removed after `dead_grace_ms`. Until then, each restart of a node leaves a
  * *former run* in the table: an old generation of the node that no longer sends heartbeats. Former
- * runs must not prevent current generations from being added, so they are evicted when
+ * runs must not crowd out current generations. The following rules therefore apply when
  * `members_max` or `remote_max_bytes` is reached:
  *
  * - The next round removes all former runs.
- * - A new generation that does not fit evicts a former run of the same node. The evicted member's
- *   memory is freed later, so if the limit was `remote_max_bytes`, the new generation is added only
- *   when the next digest lists it.
- * - Former runs that other nodes still advertise are not added.
+ * - A new generation that does not fit evicts a former run of the same node. However, the evicted
+ *   member's memory is not freed immediately. If the limit was `remote_max_bytes`, the new
+ *   generation must therefore wait for the next digest that lists it.
+ * - Former runs that appear in a received digest are not added to the table.
  *
- * A limit counts as reached for GOSSIP_FULL_INTERVALS gossip intervals after it last caused a
- * member or an entry to be rejected. */
+ * When a limit causes a member or an entry to be rejected, that limit counts as reached for the
+ * next GOSSIP_FULL_INTERVALS gossip intervals. */
 #pragma once
 
 #include "gossip/members/members.h"
@@ -47,7 +47,7 @@ bool gossip_room_is_full(const struct gossip *g, enum gossip_limit limit);
 bool gossip_room_is_short(const struct gossip *g);
 
 /* Makes room for the new member `id` by removing the previous generation of the same node, provided
- * that it has stopped sending heartbeats. Returns false if there is no such generation. Must not be
+ * that the previous generation is silent. Returns false if there is no such generation. Must not be
  * called while a reply is pending, because the reply may refer to the removed member. */
 bool gossip_room_replace(struct gossip *g, const struct gossip_id *id);
 

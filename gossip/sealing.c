@@ -113,9 +113,9 @@ static bool is_new(struct gossip_sealing *s, const struct gossip_envelope *envel
     return mark_seen(window, envelope->counter);
 }
 
-/* True if the datagram is one that this node sent. A datagram with this node's token and a counter
- * that this node has not reached must come from a clone, such as a copied virtual machine. This
- * node then chooses a new token, so that the two can be told apart. */
+/* True if the datagram is one that this node sent. A datagram may carry this node's token with a
+ * counter that this node has not used yet. It must then come from a clone, such as a copied virtual
+ * machine, so this node chooses a new token to distinguish itself. */
 static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope *envelope)
 {
     if (envelope->from_token != s->token) {
@@ -128,8 +128,8 @@ static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope 
     return true;
 }
 
-/* Stores the token of the peer at `from`. Returns false if the token is a recent duplicate, which
- * means that the same token was stored less than a second ago. */
+/* Stores the token of the peer at `from`. Returns false if the same token was already stored less
+ * than a second ago. */
 static bool learn_token(
         struct gossip_sealing *s, uint64_t now_ms, const struct addr *from, uint64_t token)
 {
@@ -187,9 +187,9 @@ static struct bytes token_reply(
     return may_reply(s, now_ms) ? seal(s, key, to_token, bytes_of(NULL, 0)) : bytes_of(NULL, 0);
 }
 
-/* True if a datagram that could not be decrypted should be answered with this node's token. An
- * empty message is such an answer itself, so replying could start a loop. Unencrypted datagrams
- * other than Syns may come from an unrelated program, which could also start a loop. */
+/* True if a datagram that could not be decrypted should be answered with this node's token. Two
+ * kinds get no answer, because the two sides could answer each other forever: empty messages, which
+ * are themselves token replies, and unencrypted datagrams other than Syns. */
 static bool deserves_reply(enum gossip_envelope_drop why, struct bytes datagram)
 {
     struct reader r = reader_of(datagram);
@@ -238,10 +238,10 @@ struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, cons
         s->drops[why]++;
         return opened;
     }
-    /* An empty message means that the peer rejected a datagram and is sending its token, so the
-     * caller must repeat the exchange. The peer sends one such reply per rejected datagram, so
-     * duplicates are ignored for a second. They are not ignored forever: if this node lacks the
-     * peer's primary key, these replies are the peer's only way to trigger an exchange. */
+    /* An empty message is a token reply: the peer has rejected a datagram, so the caller must
+     * repeat the exchange. The peer sends one reply per rejected datagram, so replies with the same
+     * token are ignored for a second. Ignoring them forever would be wrong: if this node lacks the
+     * peer's primary key, the peer has no other way to trigger an exchange. */
     opened.must_repeat =
             learn_token(s, now_ms, from, envelope.from_token) && envelope.message.size == 0;
     opened.message = envelope.message;

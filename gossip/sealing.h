@@ -4,9 +4,9 @@
  * carries the receiver's token, the sender's token and the sender's sequence counter:
  *
  *   A                                          B
- *   Syn, to token 0          ──►               not accepted: answers with its token
- *                            ◄──               empty, to A's token
- *   Syn, to B's token        ──►               accepted
+ *   Syn without B's token    ──►               B rejects the Syn
+ *                            ◄──               empty message that carries both tokens
+ *   Syn with B's token       ──►               B accepts the Syn
  *
  * A datagram is accepted only if it carries the receiver's current token and a counter that has not
  * been seen before. The receiver keeps a sliding window of 64 counters per sender, as in RFC 4303.
@@ -18,8 +18,9 @@
  * A datagram with the wrong token is not applied. The receiver replies with its current token, like
  * the cookie exchange of RFC 6347. To prevent amplification attacks, it sends at most
  * GOSSIP_SEALING_REPLIES_MAX such replies per second, and a reply is never larger than the request.
- * The same reply, encrypted with the primary key, answers an unencrypted Syn and a message with an
- * unknown key or from another cluster, so that the sender can tell why it was rejected. */
+ * The receiver also sends this reply to an unencrypted Syn, to a message with an unknown key, and
+ * to a message from another cluster. In these cases the reply is encrypted with the primary key,
+ * and lets the sender work out why it was rejected. */
 #pragma once
 
 #include "base/addr.h"
@@ -35,8 +36,8 @@ enum {
 /* A slot of an open-addressing hash table, which is cleared when three quarters full. */
 struct gossip_sealing_slot {
     uint64_t key; /* 0 if the slot is free. */
-    uint64_t value; /* The highest counter in `windows`, or the peer's token in `receivers`. */
-    /* In `windows`, a bitmap of the counters received, in which bit 0 stands for `value`. In
+    uint64_t value; /* In `windows`, the highest counter. In `receivers`, the peer's token. */
+    /* In `windows`, a bitmap of the counters received, in which bit i stands for `value` - i. In
      * `receivers`, the time at which the token was stored. */
     uint64_t seen;
 };
@@ -53,7 +54,7 @@ struct gossip_sealing {
     /* Maps each sender's token to the highest counter received from it. */
     struct gossip_sealing_table windows;
     struct gossip_sealing_table receivers; /* Maps each peer's address to that peer's token. */
-    /* The start of the one-second period in which `reply_count` is counted. */
+    /* The start of the current one-second period of the rate limit on replies. */
     uint64_t period_start_ms;
     uint32_t reply_count; /* The replies to rejected datagrams since `period_start_ms`. */
     /* The number of dropped datagrams, by reason. */
@@ -78,14 +79,14 @@ struct gossip_opened {
     struct bytes message; /* Valid until the next call. Empty if the datagram was dropped. */
     /* A datagram that the caller must send back to the sender. May be empty. */
     struct bytes answer;
-    /* The key that encrypted the datagram. NULL if the key is unknown or there was none. */
+    /* The datagram's encryption key, or NULL if the key is unknown or no key was used. */
     const struct keyring_key *key;
     /* The key fingerprint in the datagram, even if the key is unknown. */
     uint64_t key_id;
     /* Why the datagram was dropped, or GOSSIP_ENVELOPE_OPENED if it was not. */
     enum gossip_envelope_drop why;
-    /* The peer rejected this node's last message because it did not carry the peer's current token.
-     * That token is now known, so the caller should send the message again. */
+    /* This node's last message was rejected for lacking the peer's current token. That token is now
+     * known, so the caller should send the message again. */
     bool must_repeat;
 };
 
@@ -94,5 +95,5 @@ struct gossip_opened {
 struct gossip_opened gossip_open(struct gossip_sealing *s, uint64_t now_ms, const struct addr *from,
         struct bytes datagram, bool accepts_unencrypted);
 
-/* Returns the static name under which `weft info` reports a reason. */
+/* Returns the name that `weft info` shows for this reason, as a static string. */
 const char *gossip_sealing_drop_name(enum gossip_envelope_drop drop);

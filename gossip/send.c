@@ -8,7 +8,7 @@
 #include "gossip/gossip.h"
 
 enum {
-    WANTED_MAX = 8, /* The most generations that a reply lists when a peer asks about a name. */
+    WANTED_MAX = 8, /* A reply to a query about a name lists at most this many generations. */
     LARGE_BYTES = 1400, /* IP may fragment a datagram that is larger than this. */
     /* The maximum size of a V1 message whose digest, delta and cluster name are all empty. */
     EMPTY_MESSAGE_BYTES = GOSSIP_HEADER_BYTES + 1 + 2 + GOSSIP_TRAILER_MAX_BYTES,
@@ -29,7 +29,7 @@ void gossip_sending_close(struct gossip_sending *s)
 
 /* --- messages ----------------------------------------------------------- */
 
-/* Begins a message that may take up to `limit_bytes`, including its trailer. */
+/* Begins a message whose size, including the trailer, is at most `limit_bytes`. */
 static void begin_message(
         struct gossip *g, enum gossip_version version, enum gossip_type type, size_t limit_bytes)
 {
@@ -71,11 +71,11 @@ static struct bytes split_if_large(struct gossip *g, struct bytes message, const
 
 /* --- digests ------------------------------------------------------------ */
 
-/* A digest normally lists all advertised members. If they do not all fit into the message, they are
- * selected by priority: this node, the receiver, other live members, and finally dead members. Each
- * digest starts where the previous digest stopped, so that every member is listed within a few
- * rounds. If a member is omitted, the receiver assumes that this node lacks all of that member's
- * entries and sends them, which is wasteful but correct.
+/* A digest normally lists every member that gossip_digest_lists accepts. If they do not all fit
+ * into the message, they are selected by priority: this node, the receiver, other live members, and
+ * finally dead members. Each digest starts where the previous digest stopped, so that every member
+ * is listed within a few rounds. If a member is omitted, the receiver assumes that this node lacks
+ * all of that member's entries and sends them, which is wasteful but correct.
  *
  * A V1 digest is compressed, so its size is not known in advance. It is first written with all
  * members. If that overflows, it is written again with only as many as would fit uncompressed. */
@@ -107,8 +107,8 @@ static enum priority priority_of(const struct gossip_member *m, const struct add
 }
 
 /* Marks the members of one priority for the digest, starting at index `digest_rotation`, until
- * `room_bytes` is used up. Returns how many table positions it advanced, which is the size of the
- * table if all members fit. */
+ * `room_bytes` is used up. Returns the number of table positions visited before the room ran out,
+ * or the size of the table if all members fit. */
 static size_t select_priority(struct gossip *g, const struct addr *to, enum priority priority,
         size_t room_bytes, size_t *bytes)
 {
@@ -162,7 +162,6 @@ static bool write_selected(struct gossip *g)
     return true;
 }
 
-/* Writes the digest of a Syn or SynAck that the encoder has begun. */
 static void write_digest(struct gossip *g, const struct addr *to)
 {
     struct gossip_encoder *e = &g->encoder;
@@ -206,7 +205,7 @@ static struct bytes write_whole_reply(struct gossip *g)
     return finish_message(g, &r->trailer);
 }
 
-/* True if the member at this address is the current generation of its node. */
+/* True if this address belongs to the current generation of some node. */
 static bool is_current_address(const struct gossip *g, const struct addr *addr)
 {
     const struct gossip_member *m = gossip_versions_member(&g->versions, addr);
@@ -244,9 +243,9 @@ static struct bytes write_whole_syn(
 
 /* --- room in a small datagram -------------------------------------------- */
 
-/* Updates the estimate of how many uncompressed digest bytes fit into a small datagram. The current
- * estimate has just produced a message of `message_bytes`, so it is scaled to make the next message
- * fill 31/32 of a datagram. */
+/* Updates the estimate of how many uncompressed digest bytes fit into a small datagram.
+ * `message_bytes` is the size of a message that was built with the current estimate. The estimate
+ * is scaled so that the next message fills 31/32 of a datagram. */
 static void estimate_room(struct gossip *g, enum gossip_version version, size_t message_bytes)
 {
     const size_t full_bytes = GOSSIP_SMALL_BYTES - GOSSIP_SMALL_BYTES / 32;
@@ -257,8 +256,8 @@ static void estimate_room(struct gossip *g, enum gossip_version version, size_t 
 
 /* --- replies in spans --------------------------------------------------- */
 
-/* Advances `r->next` to the next member that belongs in the reply's digest, because it differs from
- * the peer's digest. Returns false if there is none. */
+/* Advances `r->next` to the next member that belongs in the reply's digest. These are the members
+ * on which the two nodes disagree. Returns false if there is none. */
 static bool seek_digest_entry(const struct gossip *g, struct gossip_reply *r)
 {
     while (r->next < r->end &&
@@ -308,7 +307,8 @@ static size_t write_entries(struct gossip *g, struct gossip_reply *r, size_t roo
 }
 
 /* Begins the next datagram of a reply, and returns true if that datagram includes a digest. A reply
- * to a Syn uses SynAcks until its digest is complete, and Acks for the rest of its delta. */
+ * to a Syn consists of SynAcks until the whole digest has been sent. Any remaining KV entries
+ * follow in Acks. */
 static bool begin_reply(struct gossip *g, struct gossip_reply *r, size_t limit_bytes)
 {
     bool has_digest = r->type == GOSSIP_SYN_ACK && (!r->has_started || seek_digest_entry(g, r));
@@ -405,9 +405,9 @@ static struct bytes write_compact_reply(struct gossip *g)
 
 /* --- Syns --------------------------------------------------------------- */
 
-/* Writes the digest of the next Syn, starting at member `syn->index`. Stops at an uncompressed size
- * of `room_bytes`, but not before `count_min` entries. Sets `syn->index` to the last member
- * written, and returns the number of entries. */
+/* Writes the digest of the next Syn, starting at member `syn->index`. Writes at least `count_min`
+ * entries, and more while their uncompressed size fits into `room_bytes`. Sets `syn->index` to the
+ * last member written, and returns the number of entries. */
 static size_t write_span_entries(struct gossip *g, struct gossip_pending_syn *syn,
         size_t room_bytes, size_t count_min, struct gossip_trailer *trailer)
 {
@@ -473,8 +473,8 @@ static struct bytes write_compact_span(
     return gossip_compact_encode(&digest, g->sending.datagram, finish_message(g, trailer).size);
 }
 
-/* Writes the Syn for the next span, or range of members (gossip/send.h). Its first entry repeats
- * the last entry of the previous span, to mark the boundary. */
+/* Writes the Syn for the next span, which is a range of members (gossip/send.h). The first entry
+ * repeats the last entry of the previous span, to mark the boundary. */
 static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
 {
     struct gossip_trailer trailer = {.start_index = syn->index,
@@ -503,8 +503,8 @@ static struct bytes write_span(struct gossip *g, struct gossip_pending_syn *syn)
 }
 
 /* True for a Syn that is neither a probe about a suspected member (gossip/suspects.h) nor part of
- * an early round (gossip/early_rounds.h). Only regular Syns count toward the estimate of packet
- * loss and the fallback to V0, because the other kinds are frequent and often go to dead nodes. */
+ * an early round (gossip/early_rounds.h). Those two kinds are frequent and often sent to dead
+ * nodes, so they must not affect the estimate of packet loss or trigger the fallback to V0. */
 static bool is_regular(const struct gossip_pending_syn *syn)
 {
     return syn->wanted.size == 0 && !syn->is_early;
@@ -541,9 +541,9 @@ static struct bytes next_span(struct gossip *g, struct gossip_pending_syn *syn)
     return split_if_large(g, s->span, &syn->to);
 }
 
-/* Chooses the member at which the first Syn's digest starts. If the peer might not support digests
- * that cover a range of members (gossip/send.h), only one Syn is sent, and its digest starts with
- * this node so that the peer learns of it. */
+/* Chooses the member at which the first Syn's digest starts. If it is unknown whether the peer
+ * supports spans (gossip/send.h), only one Syn is sent. That Syn's digest starts with this node, to
+ * make sure that the peer learns of this node. */
 static void choose_first_span(
         const struct gossip *g, struct gossip_pending_syn *syn, enum gossip_form form)
 {

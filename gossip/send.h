@@ -1,29 +1,29 @@
 /* Sending Syns and replies, either as whole messages or divided into small datagrams.
  *
- * chitchat and older Weft nodes receive each message as one datagram of up to 65,507 bytes.
- * However, a network that drops IP fragments loses every datagram above about 1,472 bytes. Weft
- * nodes therefore send each other datagrams of at most GOSSIP_SMALL_BYTES:
+ * chitchat and older Weft nodes expect each message in one datagram of up to 65,507 bytes. However,
+ * a network that drops IP fragments loses every datagram above about 1,472 bytes. Weft nodes
+ * therefore send each other datagrams of at most GOSSIP_SMALL_BYTES:
  *
  *   initiator                               responder
  *     Syn(members 1 to 40)     --->
- *                              <---    SynAck(entries that differ, delta)
+ *                              <---    SynAck(digest of the members that differ, delta)
  *     Ack(delta), unless empty --->
- *     Syn(members 40 to 79)    --->    ... each span is an exchange of its own
+ *     Syn(members 40 to 79)    --->    ... and so on for each range of members
  *
  * A Syn covers a *span*, a contiguous range of the sorted members (gossip/wire/message.h), and only
  * those members are compared. A reply uses as many datagrams as it needs, up to GOSSIP_BURST_BYTES.
- * If more remains, its last datagram sets `has_more`, and a receiver that has made progress
- * immediately sends another Syn for the same span. A large state is thus transferred at network
- * speed, one burst at a time, without overrunning the receiver. A message that cannot be made small
- * is fragmented (gossip/wire/parts.h).
+ * If data remains after that, the reply's last datagram sets `has_more`. The receiver then
+ * immediately sends another Syn for the same span, provided that the reply contained something new.
+ * A large state is thus transferred at network speed, one burst at a time, without overrunning the
+ * receiver. A message that cannot be made small is fragmented (gossip/wire/parts.h).
  *
- * The exchanges of a round are interleaved span by span, so that each span is encoded once and sent
- * to all of the round's peers.
+ * A round sends the first span to all of its peers, then the second span, and so on. Each span
+ * therefore has to be encoded only once.
  *
  * A reply uses spans if the request had a trailer (gossip/wire/message.h). A Syn uses spans if its
- * destination is known to support them (gossip/versions.h). If that is not known yet, this node
- * sends only one Syn, for one span. Every implementation replies to that Syn, and the reply shows
- * whether spans are supported. */
+ * destination is known to support them (gossip/versions.h). If the destination's support is
+ * unknown, this node sends only one Syn, for one span. Every implementation replies to that Syn,
+ * and the reply shows whether spans are supported. */
 #pragma once
 
 #include "gossip/wire/parts.h"
@@ -32,13 +32,13 @@ enum {
     /* The most bytes sent in one reply. A socket's receive buffer holds several such bursts. */
     GOSSIP_BURST_BYTES = 32 * 1024,
     GOSSIP_EXCHANGE_BYTES = 64 * 1024, /* The maximum total size of the Syns in one exchange. */
-    GOSSIP_PENDING_MAX = 64, /* The limit on exchanges that are waiting to send a Syn. */
+    GOSSIP_PENDING_MAX = 64, /* The capacity of the queue of exchanges with Syns to send. */
 };
 
 struct gossip;
 
 /* An exchange that this node has started and that has Syns left to send. The caller of
- * gossip_send_syn sets the fields from `to` to `is_compact`. */
+ * gossip_send_syn sets the fields up to and including `is_compact`. */
 struct gossip_pending_syn {
     struct addr to;
     uint32_t index; /* The table index at which the digest of the next Syn starts. */
@@ -57,7 +57,7 @@ struct gossip_pending_syn {
 
 /* A reply that is being sent. Its remaining KV entries are tracked in `g->ranking`. */
 struct gossip_reply {
-    /* The reply has a datagram left to send. */
+    /* A datagram of the reply is still to be sent. */
     bool is_due;
     bool is_small; /* The reply is divided into small datagrams. */
     bool has_started; /* The first datagram of the reply has been sent. */
@@ -77,10 +77,10 @@ struct gossip_reply {
 };
 
 struct gossip_sending {
-    /* A round-robin queue: an exchange moves to the end after each Syn until it is finished. */
+    /* A round-robin queue. After sending a Syn, an unfinished exchange moves to the back. */
     struct gossip_pending_syn pending[GOSSIP_PENDING_MAX];
     size_t pending_count;
-    /* The Syn that was encoded last, which is reused for other peers until `datagram` changes. */
+    /* The most recently encoded Syn. It is reused for other peers until `datagram` changes. */
     struct bytes span;
     /* The state of the exchange before and after `span` was encoded. */
     struct gossip_pending_syn span_start;
@@ -88,8 +88,8 @@ struct gossip_sending {
     struct gossip_reply reply;
     struct gossip_split split; /* The fragments of `datagram`, if it is too large to send whole. */
     struct addr split_to;
-    /* For each protocol version, an estimate of how many bytes of digest entries fit into a small
-     * datagram, measured before compression. */
+    /* An estimate of how many uncompressed bytes of digest entries fit into a small datagram, for
+     * each protocol version. */
     size_t span_bytes[GOSSIP_VERSIONS];
     size_t rotation; /* The index of the member at which the next exchange starts. */
     uint8_t *datagram; /* The buffer in which messages are encoded, of GOSSIP_DATAGRAM_BYTES. */
@@ -106,7 +106,7 @@ int gossip_send_syn(struct gossip *g, const struct gossip_pending_syn *syn);
 void gossip_send_reply(struct gossip *g, const struct gossip_message *m, enum gossip_type type,
         const struct addr *to);
 
-/* Discards any unsent reply, and counts it as unsent. Also invalidates the cached Syn. */
+/* Discards any pending reply, counting it as GOSSIP_REFUSED_UNSENT, and clears the cached Syn. */
 void gossip_send_discard(struct gossip *g);
 
 /* Encodes the next datagram from the current state. Returns false if there is none. The datagram is

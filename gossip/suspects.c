@@ -47,8 +47,7 @@ void gossip_suspects_remove(struct gossip *g, const struct gossip_member *member
     }
 }
 
-/* True if the member can become a suspect, which requires it to be live and the newest generation
- * of its node. All other members are left to the failure detector. */
+/* Only the newest generation of a live node can become a suspect. */
 static bool is_eligible(const struct gossip *g, const struct gossip_member *m)
 {
     return m != NULL && m->is_live && addr_is_target(&m->id.addr) &&
@@ -68,8 +67,7 @@ static void send_probe(struct gossip *g, const struct gossip_member *about, cons
     (void)gossip_send_syn(g, &syn);
 }
 
-/* True if `m` can be asked about the suspect: `m` is live, has a different address, and is not a
- * suspect itself. */
+/* True if `m` may be asked to probe the suspect on this node's behalf. */
 static bool is_witness(
         struct gossip *g, const struct gossip_suspect *suspect, const struct gossip_member *m)
 {

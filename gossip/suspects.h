@@ -1,10 +1,10 @@
 /* Fast detection of killed processes.
  *
- * When a process is killed, its kernel closes its connections and refuses new ones immediately,
- * long before the failure detector's threshold is reached. A refused connection alone proves
- * nothing: a firewall or proxy may have refused it, or the node may have closed only that port. The
- * member therefore becomes a *suspect*. It is probed both directly and through other members, and
- * is declared dead only if no node receives a heartbeat from it:
+ * When a process is killed, the kernel immediately closes its connections and refuses new ones.
+ * This happens long before the failure detector's threshold is reached. A refused connection alone
+ * proves nothing: a firewall or proxy may have refused it, or the node may have closed only that
+ * port. The member therefore becomes a *suspect*. It is probed both directly and through other
+ * members, and is declared dead only if no node receives a heartbeat from it:
  *
  *   node 1                      node 2                    suspect 3
  *   connection refused
@@ -14,25 +14,25 @@
  *   ... repeated GOSSIP_SUSPECT_STEPS times per interval ...
  *   declared dead after one interval and one step without a new heartbeat
  *
- * A running node raises its heartbeat and replies as soon as it receives a Syn, so each repetition,
- * called a *step*, is an independent probe. A step counts as silence only if this node ran it on
- * time. If other members are live, one of them must have replied within the last two steps, so that
- * a node that has lost its own network does not declare others dead. The wait is one step longer
- * than an interval to protect a suspect that can send but not receive: its heartbeat arrives only
- * once per interval, and may be slightly late.
+ * A running node raises its heartbeat and replies as soon as it receives a Syn. Each repetition,
+ * called a *step*, is therefore an independent probe. A step that this node runs late is not
+ * counted against the suspect. A node that has lost its own network must not declare others dead.
+ * So if other members are live, a verdict requires a reply from one of them within the last two
+ * steps. The verdict waits one step longer than an interval, to protect a suspect that can send but
+ * not receive. Such a suspect's heartbeat arrives only once per interval, and may be slightly late.
  *
- * The connection must have been refused after the suspect's latest heartbeat. Without this rule, a
- * node that was once blocked by a firewall would be declared dead when it later pauses.
+ * The connection must have been refused after the suspect's latest heartbeat. Otherwise, an old
+ * refusal by a firewall and a later short pause could combine into a false verdict.
  *
- * A node that is asked about a member probes that member too. If no reply arrives within
- * GOSSIP_SUSPECT_ASK_STEPS, the gossip core reports GOSSIP_SUSPECTED, and its caller tries to
- * connect to the member. If that connection is also refused, the node asks other members in turn.
+ * When a peer asks this node about a suspect, this node starts to probe the suspect too. After
+ * GOSSIP_SUSPECT_ASK_STEPS silent steps, it reports GOSSIP_SUSPECTED, and the caller tries to
+ * connect to the suspect. If that connection is also refused, this node asks other members in turn.
  * Nodes that had no connection to the killed process thus detect its death just as quickly, each
  * from its own evidence.
  *
- * A suspect that replies to this node is cleared. Probing also stops, and the ordinary failure
- * detector takes over, if a newer generation of the suspect appears, or if there is no verdict
- * after GOSSIP_SUSPECT_STEPS_MAX steps.
+ * A member stops being a suspect when it replies to this node, when a newer generation of it
+ * appears, or after GOSSIP_SUSPECT_STEPS_MAX steps without a verdict. The ordinary failure detector
+ * then takes over.
  *
  * At most GOSSIP_SUSPECTS_MAX members can be suspects at a time. Any further members are left to
  * the failure detector. */
@@ -46,8 +46,8 @@ enum {
     GOSSIP_SUSPECT_STEPS = 5, /* The number of probe steps per gossip interval. */
     /* The minimum time between probes, so that replies can arrive even if the interval is short. */
     GOSSIP_SUSPECT_STEP_MIN_MS = 50,
-    /* After this many probes without a new heartbeat, GOSSIP_SUSPECTED asks the caller to try a
-     * connection, unless the suspect has already refused one since its latest heartbeat. */
+    /* After this many steps without a new heartbeat, GOSSIP_SUSPECTED asks the caller to connect to
+     * the suspect. The event is not reported in the state GOSSIP_SUSPECT_REFUSED. */
     GOSSIP_SUSPECT_ASK_STEPS = 2,
     GOSSIP_SUSPECT_STEPS_MAX = 40,
     GOSSIP_SUSPECT_WITNESSES = 2, /* How many other members are asked to probe in each step. */
@@ -75,7 +75,7 @@ struct gossip_suspect {
     bool has_witness_reply;
     unsigned steps;
     unsigned silent_steps; /* The number of consecutive steps without a new heartbeat. */
-    /* The number of consecutive steps in which no other member replied about the suspect. */
+    /* The number of consecutive steps that ended without `has_witness_reply`. */
     unsigned unanswered_steps;
 };
 

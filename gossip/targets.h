@@ -5,7 +5,7 @@
  * - One dead member is added, with a probability that rises with the share of dead members. This
  *   lets the two sides of a healed partition find each other.
  * - One seed is added if no member is live, and otherwise with a low probability. This lets
- *   separate clusters that share a seed merge.
+ *   separate clusters merge if they share a seed.
  *
  * The selection works on addresses rather than members, so a node that has restarted at the same
  * address is a single target. */
@@ -38,7 +38,7 @@ void gossip_targets_close(struct gossip_targets *t);
 
 bool gossip_addrs_contain(const struct addr *addrs, size_t count, const struct addr *addr);
 
-/* Chooses up to `fanout` + 2 targets, in the order of sending, and returns their number. An address
- * may appear twice, once as a dead member and once as a seed. */
+/* Fills `targets` with up to `fanout` + 2 addresses, and returns their number. An address may
+ * appear twice, once as a dead member and once as a seed. */
 size_t gossip_targets_pick(struct gossip_targets *t, const struct addr *seeds, size_t seed_count,
         size_t fanout, struct prng *prng, struct addr targets[static GOSSIP_TARGETS_MAX]);

@@ -21,9 +21,9 @@ void gossip_udp_uv_init(struct gossip_udp_uv *self, uv_loop_t *loop)
     self->turn_began_ns = 0;
 }
 
-/* libuv calls this before it reads each datagram. Once the time limit is reached, no buffer is
- * provided, so libuv stops reading and returns to the event loop. The socket stays readable, so
- * reading resumes in the next iteration. */
+/* libuv calls this before it reads each datagram. After GOSSIP_UDP_UV_TURN_MS of reading, this
+ * function provides no buffer, which makes libuv return to the event loop. The socket stays
+ * readable, so reading resumes in the next iteration. */
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer)
 {
     struct gossip_udp_uv *self = handle->data;
@@ -65,8 +65,8 @@ static void on_received(uv_udp_t *socket, ssize_t size, const uv_buf_t *buffer,
     self->counters.receive_errors += size < 0 && buffer->base != NULL ? 1 : 0;
 }
 
-/* Hands the socket to libuv and starts receiving. SO_REUSEADDR, which uv_udp_open enables, is
- * disabled again so that no other socket can share the port. */
+/* Hands the socket to libuv and starts receiving. uv_udp_open enables SO_REUSEADDR, which is turned
+ * off again here so that no other socket can share the port. */
 static int use_socket(struct gossip_udp_uv *self, int fd)
 {
     int code = uv_udp_open(&self->socket, fd);

@@ -8,8 +8,8 @@
  * counted and dropped, because the next round repeats its content. Sending to an address where
  * nothing listens is not an error.
  *
- * A socket bound to [::] also receives IPv4. IPv4 peers' addresses are then reported and accepted
- * as IPv4, not as mapped IPv6. */
+ * A socket bound to [::] also receives IPv4. The functions below represent such peers by IPv4
+ * addresses, and never by IPv4-mapped IPv6 addresses. */
 #pragma once
 
 #include <uv.h>
@@ -62,5 +62,5 @@ const struct addr *gossip_udp_uv_bound(const struct gossip_udp_uv *self);
 /* Sends the datagram immediately, or drops it if that is not possible. The socket must be open. */
 void gossip_udp_uv_send(struct gossip_udp_uv *self, const struct addr *to, struct bytes datagram);
 
-/* Closes the socket. `on_closed` is called later, from the event loop. May be called twice. */
+/* Closes the socket, unless it is already closing. The event loop calls `on_closed` later. */
 void gossip_udp_uv_close(struct gossip_udp_uv *self);

@@ -151,7 +151,7 @@ static bool is_running(const struct gossip_members *members, const struct gossip
     return m != NULL && m->is_beating && gossip_members_newest(members, m->id.node_id) == m;
 }
 
-/* True if the address could be reassigned: its member is not running, and it has another member. */
+/* True if the owner of the address is not running, and another member shares the address. */
 static bool is_vacant(
         const struct gossip_version_record *record, const struct gossip_members *members)
 {
@@ -360,8 +360,7 @@ bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to)
     return record->large_misses++ == GOSSIP_MISSES_MAX;
 }
 
-/* True if the peer's digest shows that the peer has published entries, but none of them has reached
- * this node yet. */
+/* True if the peer's digest shows that it has entries, but this node has received none yet. */
 static bool is_state_incomplete(
         const struct gossip_version_record *record, const struct gossip_message *m)
 {
@@ -373,9 +372,9 @@ static bool is_state_incomplete(
     return entry != NULL && entry->max_version > 0;
 }
 
-/* A message without a trailer may come from chitchat or from an older Weft node. The sender remains
- * unknown if its entries have not arrived yet, or if its digest is empty. chitchat always lists
- * itself, so an empty digest suggests a Weft node in passive mode (gossip/gossip.h). */
+/* A message without a trailer may come from chitchat or from an older Weft node. The two cannot be
+ * told apart until the sender's entries have arrived. An empty digest is inconclusive too: chitchat
+ * always lists itself, so the sender may be a Weft node in passive mode. */
 enum gossip_reader gossip_versions_reader(
         const struct gossip_versions *v, const struct addr *from, const struct gossip_message *m)
 {

@@ -3,42 +3,43 @@
  *
  * This node always decodes both versions, and replies in the version of the request, so only a Syn
  * involves a choice. Every implementation supports V0. A peer that supports only V0 silently drops
- * a V1 Syn, and receiving V0 from a peer does not reveal whether it also supports V1. The setting
- * therefore offers three policies:
+ * a V1 Syn, and receiving V0 from a peer does not reveal whether it also supports V1. There are
+ * therefore three policies:
  *
- *   PROTOCOL_V0    V0 only
- *   PROTOCOL_V1    V1; V0 for a while after three V1 Syns without a reply
- *   PROTOCOL_AUTO  as PROTOCOL_V1 if the address is known to read V1, else V0
+ *   PROTOCOL_V0    Always send V0.
+ *   PROTOCOL_V1    Send V1, but fall back to V0 if the peer does not reply.
+ *   PROTOCOL_AUTO  Act like PROTOCOL_V1 if the address is known to support V1. Otherwise send V0.
  *
- * An address is known to support V1 if it has sent a V1 message, or if the member that runs there
- * has published the entry weft:protocol, which marks a Weft node.
+ * An address is known to support V1 if it has sent a V1 message, or if the member there has
+ * published the entry weft:protocol. Only Weft nodes publish that entry.
  *
- * Several members can share an address, for example after a restart. One of them is considered to
- * *run* there. A new member gets that role at once if the previous member's heartbeat has stopped
- * rising, and otherwise when its own heartbeat rises. If the running member falls silent or is
- * superseded, the next round passes the role to a member at that address whose heartbeat is rising.
+ * Several members can share an address, for example after a restart. Only one of them *owns* the
+ * address. A new member becomes the owner immediately if the previous owner is silent. Otherwise it
+ * takes over when its own heartbeat rises. If the owner falls silent or is superseded, the next
+ * round reassigns the address to a member whose heartbeat is rising.
  *
  * After GOSSIP_MISSES_MAX V1 Syns without a V1 message in return, this node falls back to V0 for
- * that address for GOSSIP_FALLBACK_MS. This does not apply to a Weft node whose heartbeat keeps
- * rising, because its replies can only have been delayed or lost.
+ * that address for GOSSIP_FALLBACK_MS. There is no fallback for a Weft node whose heartbeat keeps
+ * rising. Such a node supports V1, so its replies must have been delayed or lost.
  *
  * Form. Weft nodes send each other small datagrams (gossip/send.h), which chitchat and older Weft
- * nodes would misinterpret. An address supports them if its latest message had a trailer, or if the
- * member that runs there has published the entry weft:gossip. A Weft node writes that entry before
- * all others, so its absence is conclusive once any entry has arrived.
+ * nodes would misinterpret. An address supports small datagrams if its latest message had a trailer
+ * (gossip/wire/message.h), or if its owner has published the entry weft:gossip. A Weft node writes
+ * that entry first. So if other entries have arrived without it, the member does not support small
+ * datagrams.
  *
  * Compact digests (gossip/digest.h). A member supports them if its weft:gossip entry has the value
- * GOSSIP_COMPACT_LEVEL. Full digests are sent nevertheless if the member is not live, has a newer
- * generation, or has not answered the previous Syn, because an older program may have taken over
- * its address. After a *mismatch*, when a compact digest could not be expanded, all members get
- * full digests for a few rounds.
+ * GOSSIP_COMPACT_LEVEL. Even so, the member is sent full digests if it is not live, has a newer
+ * generation, or has not answered the previous Syn. In those cases, older software may have taken
+ * over its address. A *mismatch* occurs when the receiver cannot expand a compact digest. After a
+ * mismatch, all members are sent full digests for a few rounds.
  *
- * The records are indexed by address, because a datagram identifies its sender in no other way.
- * There is one record for each seed and for each address of a known member. Any other address gets
- * V0, because a fallback from V1 would need a record. When another member takes over an address,
- * the record is reset, since an older program may have replaced a newer one.
+ * What this node learns is stored in one record per address, because a datagram identifies its
+ * sender in no other way. Only seeds and known members have records. Any other address is sent V0,
+ * because there is nowhere to count its unanswered Syns. When another member takes over an address,
+ * the record is reset, since the new member may run older software.
  *
- * Memory: a fixed table, allocated at init. Lookups are logarithmic. */
+ * The table has a fixed size and is allocated at init. Lookups take logarithmic time. */
 #pragma once
 
 #include "gossip/delta.h"
@@ -51,7 +52,7 @@
 enum {
     /* The number of gossip intervals for which full digests are sent after a mismatch. */
     GOSSIP_MISMATCH_INTERVALS = 4,
-    GOSSIP_MISSES_MAX = 3, /* Consecutive unanswered V1 Syns that trigger the fallback. */
+    GOSSIP_MISSES_MAX = 3, /* After this many unanswered V1 Syns in a row, V0 is used. */
     GOSSIP_FALLBACK_MS = 10 * 60 * 1000, /* How long the fallback to V0 lasts. */
 };
 
@@ -119,14 +120,14 @@ void gossip_versions_seeds(struct gossip_versions *v, const struct addr *addrs, 
  * must have room. The member is borrowed until gossip_versions_member_removed. */
 void gossip_versions_member_added(struct gossip_versions *v, const struct gossip_member *member);
 
-/* Records that the member's heartbeat has started to rise, which shows that this member is the
- * current user of its address. */
+/* Records that the member's heartbeat has started to rise, which shows that this member now owns
+ * its address. */
 void gossip_versions_member_beating(struct gossip_versions *v, const struct gossip_member *member);
 void gossip_versions_member_removed(struct gossip_versions *v, const struct gossip_member *member);
 
-/* Reassigns each address whose member has stopped running to a running member with the same
- * address. Call this once per round. An address can be assigned wrongly if delayed heartbeats of
- * its previous member arrive after those of the new member. */
+/* If the member that owns an address has stopped running, assigns the address to another member
+ * that is running there. Call this once per round. This corrects a wrong assignment, which can
+ * occur when delayed heartbeats of the old member arrive after the new member's. */
 void gossip_versions_reassign(struct gossip_versions *v, const struct gossip_members *members);
 
 /* Updates the protocol version and the message form that the sender is known to support. Call this
@@ -135,8 +136,8 @@ void gossip_versions_message_received(
         struct gossip_versions *v, const struct addr *from, const struct gossip_message *m);
 
 /* Returns the protocol version for a Syn to this address, and counts a V1 Syn as unanswered. Sets
- * `*is_new_fallback` if the address has just fallen back to V0. The flag is set at most once per
- * GOSSIP_FALLBACK_MS, because on a lossy network fallbacks start and end repeatedly. */
+ * `*is_new_fallback` if the address has just fallen back to V0. A lossy network causes frequent
+ * fallbacks, so the flag is set at most once per GOSSIP_FALLBACK_MS. */
 enum gossip_version gossip_versions_begin_syn(
         struct gossip_versions *v, const struct addr *to, uint64_t now_ms, bool *is_new_fallback);
 
@@ -147,8 +148,8 @@ enum gossip_version gossip_versions_peek(
 /* Returns the form in which to send a Syn to this address. */
 enum gossip_form gossip_versions_form(const struct gossip_versions *v, const struct addr *to);
 
-/* Returns true if the next Syn to this address should have a compact digest, and records the
- * result. It is always false without `is_wanted`. Call this after gossip_versions_begin_syn. */
+/* Decides whether the next Syn to this address gets a compact digest, and records the decision.
+ * Always returns false if `is_wanted` is false. Call this after gossip_versions_begin_syn. */
 bool gossip_versions_choose_compact(struct gossip_versions *v, const struct gossip_members *members,
         const struct addr *to, bool is_wanted);
 
@@ -160,9 +161,9 @@ bool gossip_versions_was_compact(const struct gossip_versions *v, const struct a
 void gossip_versions_mismatch(
         struct gossip_versions *v, const struct addr *from, uint64_t until_ms);
 
-/* Records a Syn that is large enough for IP to fragment it. Returns true if the member at `to` is
- * live but has not answered the previous GOSSIP_MISSES_MAX such Syns, which suggests that the
- * network drops IP fragments. This is reported only once until the member replies again. */
+/* Records that a Syn is large enough to be fragmented by IP. Returns true if the member at `to` is
+ * live but has not answered the previous GOSSIP_MISSES_MAX large Syns. This suggests that the
+ * network drops IP fragments. It does not return true again until the member has replied. */
 bool gossip_versions_large_syn(struct gossip_versions *v, const struct addr *to);
 
 /* Returns whether the sender of this message is Weft, chitchat or still unknown. */
