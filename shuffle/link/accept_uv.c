@@ -28,7 +28,7 @@ static void pause_listening(struct shuffle_accept *self)
     (void)uv_timer_start(&self->pause, on_pause_over, SHUFFLE_ACCEPT_PAUSE_MS, 0);
 }
 
-/* Returns true if the error means that no connection is pending, or affects only one connection. */
+/* True if accept() found no pending connection, or if the error affects only one connection. */
 static bool is_harmless(int error)
 {
     return error == EAGAIN || error == EWOULDBLOCK || error == EINTR || error == ECONNABORTED;

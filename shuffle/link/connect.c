@@ -1,5 +1,4 @@
-/* Connecting to peers: addresses, attempts, back-off, and the frames that wait
- * meanwhile. */
+/* Connects to peers: chooses addresses, retries with back-off, and queues frames meanwhile. */
 #include "base/macros.h"
 #include "shuffle/link/internal.h"
 
@@ -94,8 +93,8 @@ static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *pe
 
 static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *peer, int code);
 
-/* Resumes a connection attempt that was waiting for the peer's address, if the address is now
- * known. If it is the address that has just failed, the attempt fails instead. */
+/* Continues connecting once the peer's address has been looked up. If the lookup has returned the
+ * same address that has just failed, gives up instead. */
 static void continue_resolving(struct shuffle_pool *pool, struct shuffle_remote *peer)
 {
     if (peer->state != SHUFFLE_REMOTE_RESOLVING || peer->discovered.family == ADDR_NONE) {
@@ -213,8 +212,8 @@ static bool has_keys(const struct shuffle_pool *pool)
     return pool->options.keys != NULL && pool->options.keys->count > 0;
 }
 
-/* For a member, gossip has reported a key that both nodes have. A peer that is known only by its
- * registered address is assumed to have the primary key, which is the first in the keyring. */
+/* For a cluster member, uses the common key that was found through gossip. Any other peer is
+ * assumed to have the primary key, which is first in the keyring. */
 const struct keyring_key *shuffle_connect_key(
         const struct shuffle_pool *pool, const struct shuffle_remote *peer)
 {
@@ -323,7 +322,7 @@ static void end_failed_round(struct shuffle_pool *pool, struct shuffle_remote *p
     shuffle_remote_set_state(peer, next);
 }
 
-/* Returns the maximum back-off while a link to the peer is needed. It is kept short, because
+/* Returns the maximum back-off while a link to the peer is needed. The maximum is low, because
  * streams wait for a connection only for a limited time. */
 static uint64_t wanted_backoff_max_ms(const struct shuffle_pool *pool)
 {

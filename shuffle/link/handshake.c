@@ -1,5 +1,4 @@
-/* Connection handshake: Hello, GREET and WELCOME, and the choice among several
- * connections of one peer. */
+/* Connection handshake: Hello, GREET and WELCOME. A peer's new link replaces its older links. */
 #include "shuffle/link/internal.h"
 
 #include <assert.h>
@@ -27,7 +26,7 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
     shuffle_link_update_reading(pool, link);
 }
 
-/* Returns the generation that the peer has sent on this link, or else the one known from gossip. */
+/* Returns the peer's generation from its GREET or WELCOME if known, and otherwise from gossip. */
 static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     const struct shuffle_remote *peer = shuffle_link_peer(pool, link);
@@ -64,7 +63,7 @@ static bool push_greeting(struct shuffle_pool *pool, struct shuffle_link *link, 
     return shuffle_link_push_urgent(pool, link, tag, &w) == 0;
 }
 
-/* Encrypts the new connection if the peer has a key. Returns false if there is no memory. */
+/* Starts encryption if there is a cluster key for the peer. Returns false if out of memory. */
 static bool encrypt(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     const struct keyring_key *key = shuffle_connect_key(pool, shuffle_link_peer(pool, link));
@@ -155,9 +154,8 @@ static bool is_unfinished(const struct shuffle_link *link)
     return link->state == SHUFFLE_LINK_HELLO || link->state == SHUFFLE_LINK_NAMED;
 }
 
-/* Returns true if an accepted link may be evicted, because its handshake is unfinished or it is
- * idle. Evicting an idle link is safe, because a Weft peer reconnects when it has something to
- * send. */
+/* True for an accepted link that is idle or is still in its handshake. Evicting an idle link is
+ * safe, because a Weft peer reconnects when it has something to send. */
 static bool is_evictable(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return !link->outgoing &&
@@ -247,9 +245,9 @@ void shuffle_handshake_hello(
     shuffle_connect_peer_alive(pool, peer);
 }
 
-/* Supersedes the older Weft links that were accepted from the same peer as `newer`. Links in state
- * HELD are closed immediately, but established links stay open until their remaining input has been
- * read. Returns true if any link stays open. */
+/* Marks the older Weft links from the same peer as replaced by `newer`. Links in state HELD are
+ * closed immediately. Established links stay open until their remaining input has been read.
+ * Returns true if any older link stays open. */
 static bool supersede(struct shuffle_pool *pool, struct shuffle_link *newer)
 {
     bool must_drain = false;
@@ -354,10 +352,9 @@ static int check_identity(const struct shuffle_wire_greet *ours,
     return SHUFFLE_CLOSE_NONE;
 }
 
-/* Compares the peer's greeting with the greeting that this node sends. `ours->peer_id` is the
- * expected node, and its generation may be newer than expected, but not older. Returns
- * SHUFFLE_CLOSE_NONE if the peer is compatible. Otherwise returns the close reason, and writes a
- * message to `err` that begins with the reason's keyword. */
+/* Checks that the peer's greeting is compatible with ours. The peer must have the id
+ * `ours->peer_id`, and a generation of at least `ours->peer_generation`. Returns SHUFFLE_CLOSE_NONE
+ * on success. On failure, returns the close reason and stores a message in `err`. */
 static enum shuffle_close_reason check_compatible(const struct shuffle_wire_greet *ours,
         const struct shuffle_wire_greet *theirs, struct error *err)
 {
@@ -374,8 +371,7 @@ static enum shuffle_close_reason check_compatible(const struct shuffle_wire_gree
     return reason;
 }
 
-/* Checks a GREET or WELCOME and stores the peer's generation. Returns false if the link was
- * rejected. */
+/* Checks a GREET or WELCOME and stores the peer's generation. Returns false after a rejection. */
 static bool check_greeting(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {

@@ -14,14 +14,14 @@ struct shuffle_info {
     bool is_encrypted;
     const char *cipher; /* NULL while there is no connection. */
     bool outgoing;
-    const char *state; /* a static string of one word */
+    const char *state; /* a static string, such as "up" or "backoff" */
     size_t queued_bytes;
     uint64_t frames;
     uint64_t bytes;
     uint64_t reconnects;
     const char *last_error; /* a message, or ""; borrowed from the pool */
-    /* If `last_error` reports a shuffle.vnodes mismatch, this points to the part of that message
-     * that states the two values. Otherwise it is NULL. */
+    /* Usually NULL. If the two nodes disagree on shuffle.vnodes, this points into `last_error`, at
+     * the text that states both values. */
     const char *vnodes_mismatch;
 };
 
@@ -32,5 +32,5 @@ bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuff
 /* Returns when data last arrived from the peer on any connection, or 0 if it has no connection. */
 uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer);
 
-/* Returns true if this generation of the peer has closed a connection because it is leaving. */
+/* Returns true if this generation of the peer has announced in a Close that it is leaving. */
 bool shuffle_info_has_left(const struct shuffle_pool *pool, uint64_t id, uint64_t generation);

@@ -1,5 +1,5 @@
-/* Input of a connection: checks and handles each frame, and queues links whose long frames wait for
- * memory. A *long frame* is one that needs a memory reservation of its own (base/frames/inbox.h).
+/* Input of a connection: validates and handles each frame. A *long frame* is so large that memory
+ * must be reserved for it (base/frames/inbox.h). If memory is short, the link waits in a queue.
  *
  * The link's direction, dialect and state determine which frames are allowed. This file handles the
  * errors F1 to F9 of docs/internals/wire.md, "Frames". It relies on shuffle/wire/wire.h to check
@@ -137,8 +137,8 @@ static void handle_pong(
 }
 
 /* Sends an unsolicited PONG on an accepted link while a frame is still arriving. On a slow network,
- * the peer's PING can be queued behind that frame for longer than `peer_timeout`, and the peer
- * would close the link if it received no PONG. */
+ * that frame can delay the peer's PING for longer than `peer_timeout`. Without a PONG, the peer
+ * would then close the link. */
 static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (link->outgoing || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
@@ -166,8 +166,8 @@ static void handle_close(
     shuffle_link_end(pool, link, &ending);
 }
 
-/* The frames that are allowed in each phase, with the most frequent first. A frame without a
- * handler is passed on as an action. */
+/* The frames that are allowed in each phase, with the most frequent first. If an entry has no
+ * handler, the frame is returned to the pool's owner as an action. */
 static const struct rule {
     uint8_t tag;
     unsigned phases;
@@ -224,8 +224,8 @@ static enum shuffle_drop unexpected(enum phase phase, uint8_t tag)
     return shuffle_wire_payload_max(tag, 1) > 0 ? SHUFFLE_DROP_WRONG_STATE : SHUFFLE_DROP_TAG;
 }
 
-/* Completes the handshake with a LaminarDB peer, which is recognized because its frame after Hello
- * is not GREET. That frame is saved, and is handled after UP has been reported. */
+/* Completes the handshake when the frame after Hello is not GREET, which shows that the peer runs
+ * LaminarDB. That frame is saved, and is handled after UP has been reported. */
 static void identify_laminar(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
@@ -244,8 +244,8 @@ static bool pass_on(struct shuffle_pool_action *action, enum shuffle_pool_action
     return true;
 }
 
-/* Handles a frame. Returns true if it is passed on in `action`. The tag and payload are copied to
- * `action` before they are validated, because they are still in registers at that point. */
+/* Handles a frame. Returns true if `action` now contains the frame for the pool's owner. For speed,
+ * the tag and payload are stored before validation, while they are still in registers. */
 static bool handle_frame(struct shuffle_pool *pool, struct shuffle_link *link,
         const struct frame *frame, struct shuffle_pool_action *action)
 {
@@ -294,9 +294,9 @@ static void start_waiting(struct shuffle_pool *pool, struct shuffle_link *link)
     shuffle_link_update_reading(pool, link);
 }
 
-/* Returns true if the frame must not wait for memory. This applies to every frame from a Weft peer
- * except VnodeData: memory for stream data was reserved when this node granted the flow-control
- * credit, and control frames must not be delayed. */
+/* True for frames that must not wait for memory: all frames from a Weft peer except VnodeData.
+ * Control frames must not be delayed. Stream data has no need to wait, because its memory was
+ * reserved when this node granted the flow-control credit. */
 static bool never_waits(const struct shuffle_link *link, uint8_t tag)
 {
     return link->dialect == SHUFFLE_WEFT_DIALECT && tag != SHUFFLE_TAG_VNODE_DATA;
@@ -308,16 +308,16 @@ static bool reserve_at_once(struct shuffle_pool *pool, struct shuffle_link *link
            inbox_reserve(&link->in, &pool->pieces);
 }
 
-/* Reserves memory for a long frame. Returns false if that would nearly exhaust the budget, because
- * a slow consumer could then keep other allocations waiting. */
+/* Reserves memory for a long frame, unless that would nearly exhaust the budget. A slow consumer
+ * may hold the frame for a long time, so some memory must remain for other allocations. */
 static bool reserve_for_frame(const struct shuffle_pool *pool, struct shuffle_link *link)
 {
     return budget_can_spare(pool->options.blocks->budget, link->in.long_bytes) &&
            inbox_reserve(&link->in, pool->options.blocks);
 }
 
-/* Checks a long frame of which only the tag and size are known yet. Returns the reason for
- * dropping it, or SHUFFLE_DROP_COUNT if it is acceptable. */
+/* Validates the tag and size of a long frame before its payload has arrived. Returns the reason for
+ * dropping the frame, or SHUFFLE_DROP_COUNT if it is acceptable. */
 static enum shuffle_drop check_long(
         enum phase phase, uint8_t tag, size_t payload, size_t max_frame_bytes)
 {
@@ -371,9 +371,8 @@ bool shuffle_input_retry(struct shuffle_pool *pool)
     return true;
 }
 
-/* Fast path for VnodeData that lies completely in the read buffer, on a link that has carried
- * VnodeData before. Only the head of the frame is checked. Returns false if it did nothing, in
- * which case the caller must use the general path. */
+/* Fast path for a VnodeData frame that is entirely in the read buffer, on a link that has carried
+ * VnodeData before. Returns false if the fast path does not apply. */
 static inline bool next_vnode_data(
         struct shuffle_pool *pool, struct shuffle_link *link, struct shuffle_pool_action *action)
 {
@@ -535,8 +534,8 @@ void shuffle_pool_unsent(
     }
 }
 
-/* Returns true if the peer may have closed the connection during the encryption handshake because
- * it lacks our cluster key. Members are excluded, because gossip shows that they have the key. */
+/* True if a missing cluster key could explain why the peer has closed the connection. This is never
+ * the case for a cluster member, because gossip has shown that it has the key. */
 static bool may_lack_key(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     const struct shuffle_remote *peer = shuffle_link_peer(pool, link);

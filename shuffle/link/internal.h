@@ -8,20 +8,20 @@
 #include "shuffle/link/pool.h"
 
 enum {
-    /* The timeout for writing Close, and also for the peer's EOF after that. */
+    /* How long to wait for Close to be written, and how long to wait for the peer's EOF. */
     SHUFFLE_CLOSE_MS = 1000,
     SHUFFLE_RECONNECT_MS = 1000, /* The retry interval while a link to a peer is needed. */
     SHUFFLE_PING_AFTER_MS = 2000, /* idle time before a keepalive PING */
-    SHUFFLE_CONFIRM_MS = 1000, /* The interval between PONGs while a frame is incomplete. */
+    SHUFFLE_CONFIRM_MS = 1000, /* the interval of unsolicited PONGs while a frame arrives */
     /* The minimum speed of a partly received frame. Every 10 seconds, at least 16 KiB or 1/64 of
      * the frame must arrive, whichever is more. */
     SHUFFLE_UNFINISHED_MAX_MS = 10000,
     SHUFFLE_UNFINISHED_MIN_BYTES = 16 * 1024,
     SHUFFLE_UNFINISHED_TURNS = 64,
     SHUFFLE_RETRY_MS = 100, /* retry interval after an allocation has failed */
-    /* Backpressure: stop reading from a peer once this much output for it is queued. */
+    /* Reading from an accepted link pauses while its queued replies exceed this size. */
     SHUFFLE_UNREAD_OUTPUT_BYTES = 64 * 1024,
-    /* When a peer reconnects, its old link is closed after being silent for this long. */
+    /* After a peer has reconnected, its old link is closed once no input arrives for this long. */
     SHUFFLE_SUPERSEDED_QUIET_MS = 20,
 };
 
@@ -39,7 +39,7 @@ struct shuffle_ending {
 
 /* --- shuffle/link/pool.c --- */
 
-/* Queues an action and returns it to be filled in. */
+/* Queues an action, and returns it so that the caller can fill in its fields. */
 struct shuffle_pool_event *shuffle_pool_emit(
         struct shuffle_pool *pool, enum shuffle_pool_action_type type);
 
@@ -57,8 +57,7 @@ void shuffle_pool_arm(struct shuffle_pool *pool, uint64_t deadline_ms);
 struct shuffle_link *shuffle_link_open(
         struct shuffle_pool *pool, bool outgoing, const struct addr *address);
 
-/* Returns the link with this number, or NULL if it no longer exists. Inline because it runs for
- * every frame. */
+/* Returns the link with this number, or NULL. This is inline because it runs for every frame. */
 static inline struct shuffle_link *shuffle_link_find(
         const struct shuffle_pool *pool, uint32_t number)
 {
@@ -76,7 +75,6 @@ struct shuffle_remote *shuffle_link_peer(
 struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_pool_action_type type, const struct shuffle_ending *ending);
 
-/* Removes the link from the queue of links that wait for memory. */
 void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *link);
 
 /* Queues a WRITE action. Call it after adding a frame to an empty outbox. */
@@ -117,8 +115,7 @@ void shuffle_link_end(
 void shuffle_link_close(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending);
 
-/* Closes the link after a protocol error. `text` begins with the keyword of a close reason, such as
- * "protocol". */
+/* Closes the link after a protocol error. `text` begins with a keyword such as "protocol". */
 void shuffle_link_reject(struct shuffle_pool *pool, struct shuffle_link *link,
         enum shuffle_drop drop, const char *text);
 
@@ -150,14 +147,14 @@ void shuffle_handshake_welcome(
 /* Completes the handshake once the dialect is known, and reports the link as UP. */
 void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Called when a peer's old link has ended. If no other old link remains, sends WELCOME on the
+/* Called when a peer's old link has ended. If that was the last old link, sends WELCOME on the
  * peer's new link, which has been waiting in state HELD. */
 void shuffle_handshake_welcome_held(struct shuffle_pool *pool, uint64_t peer);
 
 /* --- shuffle/link/input.c --- */
 
-/* Processes the next frame of the link that is being read. Returns true if the frame is passed
- * on in `action`, and false if there is none or it was handled internally. */
+/* Processes the next frame of the link `pool->reading`. Returns true if it has stored the frame in
+ * `action` for the owner. Returns false if there is no frame, or if the pool has consumed it. */
 bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *action);
 
 /* Returns how many bytes of an incomplete frame or encrypted message the link is holding. */
@@ -171,8 +168,8 @@ bool shuffle_input_retry(struct shuffle_pool *pool);
 /* Checks all of the link's deadlines. The link may be closed and freed as a result. */
 void shuffle_link_check_timeouts(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Frees a scout, which is a test connection to the peer of a silent link (see timeouts.c). If the
- * scout shows that an outage is over, also closes the silent link so that it can be replaced. */
+/* Frees a scout: a test connection to the peer of an unresponsive link (see timeouts.c). If the
+ * test shows that a network outage is over, also closes that link, so that a new one is opened. */
 void shuffle_link_end_scout(
         struct shuffle_pool *pool, struct shuffle_link *scout, bool is_connected);
 
@@ -202,8 +199,7 @@ void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_remote *peer
 /* Stops waiting for the peer's address, because this node is leaving. */
 void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *peer);
 
-/* Drops the frames queued for the peer and reports each barrier among them as
- * failed. */
+/* Drops the frames queued for the peer, and reports a failure for each barrier among them. */
 void shuffle_connect_drop_pending(
         struct shuffle_pool *pool, struct shuffle_remote *peer, int code, const char *why);
 

@@ -18,7 +18,7 @@ bool shuffle_link_is_closing(const struct shuffle_link *link)
     return link->state == SHUFFLE_LINK_CLOSING || link->state == SHUFFLE_LINK_FINISHING;
 }
 
-/* The transitions of the diagram in link.h, with one bit for each state that may follow. */
+/* For each state, a bit mask of the states that may follow it (see link.h). */
 static const uint8_t next_states[] = {
         [SHUFFLE_LINK_CONNECTING] = 1 << SHUFFLE_LINK_GREETING | 1 << SHUFFLE_LINK_UP,
         [SHUFFLE_LINK_GREETING] = 1 << SHUFFLE_LINK_UP | 1 << SHUFFLE_LINK_CLOSING,
@@ -49,8 +49,8 @@ static uint32_t free_slot(const struct shuffle_pool *pool)
     return slot;
 }
 
-/* Returns a new link number for the slot. It is never 0, and is below INT32_MAX - 1, because the
- * top two numbers are reserved for streams from this node to itself. */
+/* Returns a new link number for the slot. The number is never 0. It is below INT32_MAX - 1, because
+ * INT32_MAX - 1 and INT32_MAX are reserved for streams from this node to itself. */
 static uint32_t next_number(struct shuffle_pool *pool, uint32_t slot)
 {
     pool->serials[slot] = (uint16_t)(pool->serials[slot] % (INT16_MAX - 1) + 1);
@@ -212,8 +212,7 @@ static bool may_write(const struct shuffle_link *link)
     return link->outgoing && link->state == SHUFFLE_LINK_UP;
 }
 
-/* Formats the text of a Close frame. The text begins with the keyword that identifies the close
- * reason, such as "busy". */
+/* Formats the text of a Close frame so that it begins with a keyword, such as "busy". */
 static void close_text(const struct shuffle_ending *ending, char *text, size_t text_size)
 {
     if (shuffle_close_reason_parse(bytes_text(ending->text)) == ending->reason) {
@@ -247,9 +246,9 @@ void shuffle_link_close(
     shuffle_link_update_reading(pool, link);
 }
 
-/* Returns true if reading must pause because the peer has left too many replies unread. The pause
- * keeps one peer from exhausting the memory that the replies to all peers share. Only the accepting
- * side pauses, because the connection could deadlock if both sides did. */
+/* Returns true if reading must pause because the peer has left too many replies unread. All links
+ * share the memory for replies, so one peer could otherwise exhaust it. Only the accepting side
+ * pauses, because the connection could deadlock if both sides did. */
 static bool has_reply_backlog(const struct shuffle_link *link)
 {
     return !link->outgoing && link->out.copied_bytes > SHUFFLE_UNREAD_OUTPUT_BYTES;

@@ -1,18 +1,19 @@
 /* Connection state machine: one link of the pool, with its buffers.
  *
- *   outgoing   CONNECTING ─► GREETING ─► UP        accepted   HELLO ─► NAMED ─► UP
- *                   └───────── laminar ──┘                       GREET ─► HELD ─┘
+ *   outgoing, to Weft        CONNECTING ─► GREETING ─► UP
+ *   outgoing, to LaminarDB   CONNECTING ─► UP
+ *   accepted                 HELLO ─► NAMED ─► UP, or HELLO ─► NAMED ─► HELD ─► UP
+ *   graceful close           GREETING, NAMED, HELD or UP ─► CLOSING ─► FINISHING
  *
- *   GREETING, NAMED, HELD, UP ─► CLOSING ─► FINISHING ─► (gone)
- *   any of them ─► (gone)
+ *   GREETING    Hello and GREET have been sent, and the link waits for WELCOME.
+ *   HELLO       The link waits for the peer's Hello.
+ *   NAMED       Hello has arrived. The next frame shows whether the peer is Weft or LaminarDB.
+ *   HELD        GREET has arrived. WELCOME is delayed until the peer's older links are drained.
+ *   CLOSING     Close is queued as the last frame.
+ *   FINISHING   The sending side is shut down. Input is read and discarded until the peer closes,
+ *               because unread input would cause a TCP reset, which could overtake the Close.
  *
- * GREETING: Hello and GREET are sent, WELCOME is expected. HELLO: nothing received yet. NAMED:
- * Hello was received, and the next frame decides the dialect. HELD: GREET was received while an
- * older link of the same peer is still being read to its end; WELCOME is sent after that. CLOSING:
- * Close is queued and nothing else will be. FINISHING: everything is written and the sending side
- * closed; input is discarded until the peer closes too, so that no TCP reset overtakes the Close.
- *
- * A link number consists of a slot and a serial number; 0 means none. */
+ * A link can be freed in any state. Its number consists of a table slot and a serial number. */
 #pragma once
 
 #include "base/addr.h"
@@ -42,7 +43,7 @@ enum shuffle_link_state {
 /* A sample of how much of an incomplete frame has arrived, used to measure its progress. */
 struct shuffle_link_sample {
     uint64_t at_ms;
-    /* The link's frame count at `at_ms`, or UINT64_MAX if no sample was taken. */
+    /* The number of frames received before `at_ms`, or UINT64_MAX if no sample was taken. */
     uint64_t frames_in;
     size_t held_bytes;
 };
@@ -74,11 +75,11 @@ struct shuffle_link {
     struct shuffle_link_sample sample;
     uint64_t progress_ms; /* when output was last written or queued */
     uint64_t ping_ms; /* when the unanswered PING was sent, or 0 if there is none */
-    /* Nonzero if this link is a scout: a test connection to the peer of an unresponsive link
-     * (timeouts.c). The value is the number of the unresponsive link. */
+    /* Usually 0. If this link is a test connection ("Scouts" in timeouts.c), this is the number of
+     * the unresponsive link that caused the test. */
     uint32_t scouted;
     uint64_t next_scout_ms;
-    uint64_t outage_ms; /* When a scout or a TCP retransmission last went unanswered. */
+    uint64_t outage_ms; /* when a test connection or TCP retransmission last went unanswered */
     struct shuffle_link *next_waiting; /* the next link that waits for memory */
     bool waits_for_memory;
 

@@ -8,18 +8,16 @@
  *
  * Both ends prove that they know the pre-shared key. Each connection has its own keys, which are
  * destroyed when it ends (forward secrecy). The responder cannot detect a replay of the first
- * message, so that message must not carry a meaningful payload. Whoever replays it cannot complete
- * the handshake.
+ * message, so that message must not carry a meaningful payload. An attacker who replays the message
+ * still cannot complete the handshake.
  *
- * Each direction has its own cipher, which changes its key (REKEY in the specification) after
- * SHUFFLE_NOISE_REKEY_MESSAGES messages, or at most 4 GiB.
+ * Each direction has its own cipher, which changes its key (REKEY in the specification) every
+ * SHUFFLE_NOISE_REKEY_MESSAGES messages. One key therefore encrypts at most 4 GiB.
  *
  * After the handshake, each direction can switch to AEGIS-128L, which is not part of Noise. The
  * Noise key of that direction then serves as a chain key. At the switch and at every rekey,
  * crypto_kdf derives the next chain key and the AEGIS key from the current chain key. The nonce is
- * not reset.
- *
- * Secrets of the handshake are wiped by `split`. */
+ * not reset. */
 #pragma once
 
 #include "base/bytes.h"
@@ -59,8 +57,8 @@ void shuffle_noise_begin(struct shuffle_noise *n, const uint8_t psk[static SHUFF
  * message cannot fail. The second fails if the initiator's public key is invalid. */
 bool shuffle_noise_write(struct shuffle_noise *n, struct bytes payload, uint8_t *message);
 
-/* Reads a handshake message and extracts its payload, which is SHUFFLE_NOISE_HANDSHAKE_BYTES
- * shorter. Returns false if the other side uses a different key or prologue. */
+/* Reads a handshake message, which consists of SHUFFLE_NOISE_HANDSHAKE_BYTES and a payload, and
+ * extracts the payload. Returns false if the other side uses a different key or prologue. */
 bool shuffle_noise_read(struct shuffle_noise *n, struct bytes message, uint8_t *payload);
 
 /* Derives the two transport ciphers from a completed handshake, and wipes `n`. */

@@ -68,9 +68,9 @@ static void change_aegis_key(struct shuffle_noise_cipher *c)
     sodium_memzero(next, sizeof(next));
 }
 
-/* Returns true if libsodium's AEGIS uses the arm64 AES instructions. The availability of AES-GCM
- * does not show this, because gcc builds of libsodium 1.0.19 to 1.0.21 omit AES-GCM on arm64. On
- * 32-bit and big-endian ARM, libsodium detects the instructions but does not use them. */
+/* True if libsodium's AEGIS uses the arm64 AES instructions. Testing for AES-GCM is not enough,
+ * because gcc builds of libsodium 1.0.19 to 1.0.21 omit AES-GCM on arm64. 32-bit and big-endian ARM
+ * are excluded, because libsodium detects the instructions there but does not use them. */
 static bool has_arm64_aes(void)
 {
 #if defined(__LP64__) && __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
@@ -144,7 +144,7 @@ static void mix_hash(struct shuffle_noise *n, struct bytes data)
     (void)crypto_hash_sha256_final(&state, n->hash);
 }
 
-/* Computes the HMAC of `data` followed by the single byte `last`. If `last` is 0, it is omitted. */
+/* Computes the HMAC of `data`, with the byte `last` appended to `data` unless `last` is 0. */
 static void hmac(
         const uint8_t *key, struct bytes data, uint8_t last, uint8_t out[SHUFFLE_NOISE_HASH_BYTES])
 {
@@ -223,8 +223,8 @@ static void mix_public(struct shuffle_noise *n, const uint8_t *key)
     mix_key(n, public);
 }
 
-/* Mixes the Diffie-Hellman result into the key, which happens in the second message only.
- * Returns false for a low-order public key, whose result does not depend on our secret key. */
+/* In the second message, mixes the Diffie-Hellman result into the key. Returns false if the remote
+ * public key has low order, because the result would then be independent of our secret key. */
 static bool mix_shared(struct shuffle_noise *n)
 {
     uint8_t shared[crypto_scalarmult_BYTES];

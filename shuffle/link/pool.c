@@ -116,7 +116,7 @@ static void take_event(struct shuffle_pool *pool, struct shuffle_pool_action *ac
     action->text = pool->text;
 }
 
-/* Wipes the decrypted input if it contained a secret. No frame may be in use. */
+/* Wipes the plaintext buffer if it contained a secret. No frame in it may still be in use. */
 static void wipe_input(struct shuffle_pool *pool)
 {
     if (pool->has_secret && pool->decrypted != NULL) {
@@ -272,8 +272,7 @@ static int send_to(struct shuffle_pool *pool, struct shuffle_remote *peer,
     return 0;
 }
 
-/* Returns the link that was used for the latest frame, if it is still up and leads to this peer.
- * Otherwise returns NULL. */
+/* Returns the most recently used link if it is still up and leads to this peer, or else NULL. */
 static struct shuffle_link *cached_link(const struct shuffle_pool *pool, uint64_t peer)
 {
     struct shuffle_link *link = shuffle_link_find(pool, pool->latest);
@@ -305,8 +304,7 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
     return code;
 }
 
-/* Fast path for a small frame to the same peer as the previous frame. Returns false if it did
- * nothing, in which case the caller must use the general path. */
+/* Fast path for consecutive small frames to the same peer. Returns false if it does not apply. */
 static inline bool append_vnode_data(
         struct shuffle_pool *pool, uint64_t peer, struct bytes head, struct bytes arrow)
 {
@@ -353,8 +351,8 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
     return code;
 }
 
-/* Returns 0 if the barrier was queued on an established link, 1 if it waits for a link and will
- * be reported later, or a negative error code. */
+/* Returns 0 if the barrier was queued on an established link, and a negative code on error. Returns
+ * 1 if the link is not up yet, in which case BARRIER_SENT is reported later. */
 static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes payload,
         uint64_t cut_id, struct error *err)
 {

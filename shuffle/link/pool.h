@@ -1,42 +1,39 @@
-/* Connection pool of the shuffle: one outgoing link for each peer that this node
- * sends to.
+/* Connection pool of the shuffle. A connection is called a *link*, and the node at its other end is
+ * a *peer*. A peer runs Weft or LaminarDB, and uses that program's *dialect* of the protocol.
  *
- * Records flow from the connecting to the accepting node. A node therefore opens
- * one connection to each peer that it has data for, at first contact, and accepts
- * one from each peer that has data for it. A connection is called a *link* here;
- * link numbers are never 0 and not soon reused.
+ * Records flow from the connecting node to the accepting node. A node therefore opens one link to
+ * each peer that it sends to, and accepts one link from each peer that it receives from. Link
+ * numbers are never 0, and are not reused soon.
  *
- * An outgoing link starts when `shuffle_pool_want`, a barrier or VnodeData needs the peer. An
- * address set with `shuffle_pool_register` is tried first, then the *discovered* address, which the
- * peer publishes through gossip. If none is known, RESOLVE asks the node to read `shuffle:addr` and
- * to report it with `shuffle_pool_peer`, within `connect_timeout`. CONNECT gives the address to the
- * I/O adaptor (shuffle/link/tcp_uv.h), which reports `_connected` or `_connect_failed`. After a
- * failure a discovered address is removed and resolved again; if there is no other, the pool
- * reports UNREACHABLE. The next attempt follows a back-off of `reconnect_min` to `reconnect_max`,
- * doubling, with jitter. After `shuffle_pool_want`, the pool retries automatically, and the
- * back-off is capped at one second. A new connection starts with:
+ * The pool opens a link on demand: for `shuffle_pool_want`, or for the first frame to a peer. It
+ * first tries the address set with `shuffle_pool_register`, and then the *discovered* address,
+ * which the peer publishes through gossip. If no address is known, the action RESOLVE asks the
+ * pool's owner to look it up within `connect_timeout`. The action CONNECT passes the address to the
+ * I/O adaptor (shuffle/link/tcp_uv.h). If a discovered address fails, the pool looks it up again.
+ * When no address is left to try, the pool reports UNREACHABLE and backs off exponentially, with
+ * jitter, from `reconnect_min` to `reconnect_max`. A new connection starts with these frames:
  *
- *   laminar peer   Hello ►                        UP
- *   weft peer      Hello GREET ►  ◄ WELCOME       UP   (or ◄ Close: DOWN)
+ *   to LaminarDB   Hello ►
+ *   to Weft        Hello, GREET ►   ◄ WELCOME, or Close if the peer rejects the link
  *
- * An accepted link expects Hello, which identifies the peer. The next frame decides
- * the dialect: GREET is answered with WELCOME; any other frame is from a LaminarDB
- * peer, to which nothing is ever written on this link. Each wait has a deadline
- * (docs/internals/wire.md, "Greeting between Weft nodes").
+ * An accepted link expects Hello, which identifies the peer. If the next frame is GREET, the peer
+ * is a Weft node, and is answered with WELCOME. Any other frame shows that the peer runs LaminarDB,
+ * and the pool never writes to such a link. Each step has a deadline (docs/internals/wire.md,
+ * "Greeting between Weft nodes").
  *
  * Call `shuffle_pool_next` until it returns false to collect what was received. That function
  * replaces both `receive` and `drain_available` of LaminarDB 0.21. Unlike LaminarDB, this pool
- * forgets stale addresses, has deadlines, and does not stop sending barriers at the first failure.
+ * discards stale addresses, has timeouts, and keeps sending barriers after a failure.
  *
  * The pool is a state machine that makes no system calls. It returns actions for the caller to
  * perform. The bytes passed to `shuffle_pool_received` are borrowed until `shuffle_pool_next`
- * returns false. Until then, only functions that queue frames may be called.
+ * returns false. Until then, the caller may only use the functions that queue frames.
  *
  * The queue for each peer is bounded by `queue_max_bytes`. Frame buffers are allocated from
  * `blocks`, whose memory budget the whole node shares. The pool reserves `reserve_bytes` of that
- * budget at init, half for outgoing control frames and half for incomplete incoming frames, so that
- * neither has to wait for memory. The pool stops reading from a peer that leaves 64 KiB of replies
- * unread. */
+ * budget at init. Half is for outgoing control frames and half is for partly received frames, so
+ * that neither kind has to wait for memory. Reading from a peer pauses while its queue holds more
+ * than 64 KiB of replies. */
 #pragma once
 
 #include "base/actions.h"
@@ -56,33 +53,31 @@ enum {
 
 struct shuffle_pool_options {
     uint64_t id; /* this node's id, which is not 0 */
-    /* Identifies this run of the node. Raising it affects only links that are established later. */
+    /* Identifies this run of the node. Changing it does not affect established links. */
     uint64_t generation;
     const char *cluster; /* outlives the pool */
     uint32_t vnodes;
-    size_t max_frame_bytes; /* the largest payload, in and out */
-    /* The most VnodeData queued for one peer. It should fit in the CPU cache. */
+    size_t max_frame_bytes; /* the largest payload that may be sent or received */
+    /* The limit on VnodeData bytes queued for one peer. It should fit in the CPU cache. */
     size_t queue_max_bytes;
     /* The part of the budget that is reserved for control frames and incomplete frames. */
     size_t reserve_bytes;
-    /* The limit for outgoing and accepted links together. Accepted links may use three quarters
-     * of it. */
+    /* The maximum number of links. At most three quarters of them may be accepted links. */
     uint32_t links_max;
-    uint32_t links_per_host_max; /* The most links accepted from one IP address. */
+    uint32_t links_per_host_max; /* the limit on links accepted from one IP address */
     uint32_t peers_max;
     uint64_t connect_timeout_ms;
     uint64_t peer_timeout_ms;
     uint64_t reconnect_min_ms;
     uint64_t reconnect_max_ms;
     struct block_pool *blocks; /* outlives the pool */
-    /* The memory that was reserved when senders were granted flow-control credit, or NULL. Partly
-     * received frames use it once their half of `reserve_bytes` is exhausted. It must outlive the
-     * links. */
+    /* The memory that backs the flow-control credit of senders, or NULL. Partly received frames use
+     * this memory when their half of `reserve_bytes` is exhausted. It must outlive the links. */
     struct block_pool *granted;
     /* The cluster keys, which must outlive the pool. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
     bool forbids_aegis;
-    bool is_insecure; /* also allow unencrypted connections */
+    bool is_insecure; /* allows unencrypted connections even if there are keys */
     uint64_t seed;
 };
 
@@ -97,25 +92,23 @@ enum shuffle_pool_action_type {
     SHUFFLE_POOL_FINISH,
     /* Write the output of `link` at the end of this iteration of the event loop. */
     SHUFFLE_POOL_WRITE,
-    SHUFFLE_POOL_READ, /* Start (`on`) or stop reading from `link`. */
+    SHUFFLE_POOL_READ, /* Start reading from `link` if `on` is set, or else stop. */
     /* Read the gossip entry shuffle:addr of `peer`, and report it with shuffle_pool_peer. */
     SHUFFLE_POOL_RESOLVE,
-    /* `link` to `peer` is established. `outgoing` and `dialect` describe it. For an outgoing link,
-     * the action also sets `address`, `is_first_contact` and `is_registered`. */
+    /* `link` to `peer` is established. The action sets `outgoing` and `dialect`. For an outgoing
+     * link, it also sets `address`, `is_first_contact` and `is_registered`. */
     SHUFFLE_POOL_UP,
     /* `link` to `peer` has ended. The action sets `outgoing`, `dialect`, `reason` and `text`. For
      * an outgoing link to a LaminarDB peer, it also sets `unsent_frames` and `unacked_frames`. */
     SHUFFLE_POOL_DOWN,
     /* An attempt to connect to `peer` has failed. `code`, `text` and `is_port_closed` say why. */
     SHUFFLE_POOL_UNREACHABLE,
-    /* A CONTROL frame or a frame of a stream has arrived from `peer` on `link`, with `tag` and
-     * `payload`. */
+    /* A CONTROL frame or a stream's frame has arrived. Sets `peer`, `link`, `tag` and `payload`. */
     SHUFFLE_POOL_FRAME,
-    /* A Barrier, Hello or VnodeData frame has arrived. This sets the same fields as FRAME, plus
-     * `dialect`. */
+    /* A Barrier, Hello or VnodeData frame has arrived. Sets `dialect` and the fields of FRAME. */
     SHUFFLE_POOL_LAMINAR,
-    /* The barrier `cut_id` was queued for `peer` if `code` is 0. Otherwise `text` says why it was
-     * not. */
+    /* Reports whether the barrier `cut_id` was queued for `peer`. `code` is 0 on success. On
+     * failure, `text` contains the reason. */
     SHUFFLE_POOL_BARRIER_SENT,
     /* A connection from `address` was refused, because it lacked the right key. `key` and `code`
      * give the details. */
@@ -127,8 +120,8 @@ enum shuffle_pool_action_type {
 struct shuffle_pool_action {
     enum shuffle_pool_action_type type;
     uint32_t link;
-    /* If a CONNECT action opens a test connection ("Scouts" in timeouts.c), this is the
-     * unresponsive link whose peer is tested. Otherwise it is 0. */
+    /* Usually 0. If CONNECT opens a test connection ("Scouts" in timeouts.c), this is the number of
+     * the unresponsive link that caused the test. */
     uint32_t scouted;
     uint64_t peer;
     struct bytes payload;
@@ -136,7 +129,7 @@ struct shuffle_pool_action {
     bool on;
     bool outgoing;
     bool is_first_contact; /* the peer is new, or was last reached at another address */
-    bool is_registered; /* `address` was registered, and not read from shuffle:addr */
+    bool is_registered; /* `address` comes from shuffle_pool_register, not from gossip */
     bool is_port_closed; /* the peer's host refused the connection */
     /* This is the first failure since the last successful connection to the peer. */
     bool was_just_reachable;
@@ -157,8 +150,7 @@ struct shuffle_pool_action {
 
 struct shuffle_pool;
 
-/* Initialises the pool and takes `reserve_bytes` from the budget of `blocks`. The budget must
- * have that much available. */
+/* Initialises the pool. The budget of `blocks` must have `reserve_bytes` available. */
 void shuffle_pool_init(
         struct shuffle_pool *pool, const struct shuffle_pool_options *options, uint64_t now_ms);
 void shuffle_pool_close(struct shuffle_pool *pool);
@@ -166,14 +158,15 @@ void shuffle_pool_close(struct shuffle_pool *pool);
 /* --- facts about peers, from gossip and from settings --- */
 
 /* Tells the pool a member's current generation, dialect, address and key. Call it after each change
- * and after RESOLVE. An invalid address, or this node's own address, is treated as no address. A
- * new generation or address ends a back-off, and allows a peer that rejected us to be tried again.
- * Facts about this node itself are ignored. Returns ERR_FULL if there would be more than
- * `peers_max` peers. */
+ * and after RESOLVE. An invalid address, or this node's own address, is treated as no address. If
+ * the generation or address has changed, any back-off ends, and the pool may connect again even if
+ * the peer has rejected this node. Facts about this node itself are ignored. Returns ERR_FULL if
+ * there would be more than `peers_max` peers. */
 int shuffle_pool_peer(
         struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_remote_facts *facts);
 
-/* Reports that a member was removed. A registered peer and established links are kept. */
+/* Reports that a member has been removed from the cluster. Its registered address, if any, and its
+ * established links are kept. */
 void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 
 /* Sets or replaces the fixed address of a peer. A link to the old address stays in use. Returns
@@ -183,9 +176,9 @@ int shuffle_pool_register(
 
 /* --- sending --- */
 
-/* Requests a link to the peer. Unless a link is already up, the pool reports UNREACHABLE for every
- * failed attempt and UP on success. It keeps trying for four times `connect_timeout`. Another call
- * extends that time. A back-off in progress is shortened to at most one second, or to
+/* Requests a link to the peer, unless one is already up. The pool reports UNREACHABLE after each
+ * failed attempt, and UP on success. It retries until four times `connect_timeout` has passed since
+ * the latest call. During that time, the back-off is limited to about one second, or to
  * `reconnect_min` if that is longer. */
 void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
 
@@ -195,18 +188,18 @@ uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t peer);
 /* Returns a link that the Weft peer has opened to this node, or 0. */
 uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t peer);
 
-/* Queues a CONTROL frame or a frame of a stream on an established Weft link, copying head and body.
- * OPEN, DATA, NEED and FAIL keep their order. All other frames overtake queued ones, so MARK must
- * not be sent before the stream's OPENED has arrived.
+/* Copies a CONTROL frame or a stream's frame into the queue of an established Weft link. OPEN,
+ * DATA, NEED and FAIL are sent in order, but all other frames overtake them. A MARK could overtake
+ * its stream's OPEN, so the caller must wait for OPENED before it sends a MARK.
  *
- * Returns ERR_NOT_FOUND if the link has ended. Returns ERR_FULL if there is no room, and closes
- * the link, because the two ends would disagree after a lost frame. */
+ * Returns ERR_NOT_FOUND if the link has ended. If the queue is full, returns ERR_FULL and closes
+ * the link, because a lost frame would leave the two nodes in inconsistent states. */
 int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint8_t tag,
         struct bytes head, struct bytes body);
 
 /* Appends a block that holds one whole frame (`block_frame`) to the link's queue, and takes
  * ownership of the block. Returns ERR_NOT_FOUND if the link has ended, in which case the caller
- * keeps the block. The queue is never full, because the block's memory is already accounted for. */
+ * keeps the block. The queue's limit does not apply, because the block is already allocated. */
 int shuffle_pool_block(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, struct block *block);
 
@@ -221,9 +214,9 @@ void shuffle_pool_stream_open(
 int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         const struct outbox_frame *frame, struct error *err);
 
-/* Sends VnodeData, like shuffle_pool_send. `own` is NULL or a block that holds exactly the Arrow
- * bytes, which avoids copying a large body. The pool takes ownership of the block on success,
- * and leaves it unchanged otherwise. Returns ERR_INVALID if the payload exceeds
+/* Sends VnodeData, like shuffle_pool_send. `own` is optional. It is a block that contains exactly
+ * the bytes of `arrow`, and lets the pool queue a large body without a copy. The pool takes
+ * ownership of the block only on success. Returns ERR_INVALID if the payload exceeds
  * `max_frame_bytes`. */
 int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
         uint32_t vnode, struct bytes arrow, struct block *own, struct error *err);
@@ -246,12 +239,10 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t pe
 
 bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t link);
 
-/* Pauses or resumes reading from one link. Frames from the most recent read may still be delivered
- * after the link is paused. */
+/* Pauses or resumes reading from one link. Frames that were already read may still be returned. */
 void shuffle_pool_pause(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, bool held);
 
-/* Pauses or resumes reading from all LaminarDB peers. Frames from the most recent read may still be
- * delivered after the links are paused. */
+/* Like shuffle_pool_pause, for all accepted links that come from LaminarDB or carry VnodeData. */
 void shuffle_pool_pause_laminar(struct shuffle_pool *pool, uint64_t now_ms, bool paused);
 
 /* Returns the block that holds the frame of the latest FRAME or LAMINAR action. The caller becomes
@@ -259,8 +250,7 @@ void shuffle_pool_pause_laminar(struct shuffle_pool *pool, uint64_t now_ms, bool
  * (base/frames/inbox.h) always has its own block. */
 struct block *shuffle_pool_take(struct shuffle_pool *pool);
 
-/* Reports that the latest frame contained a secret. The buffer of decrypted input is wiped as
- * soon as it is no longer in use. */
+/* Reports that the latest frame contained a secret, so that the pool wipes its plaintext buffer. */
 void shuffle_pool_wipe(struct shuffle_pool *pool);
 
 /* Increments the drop counter for frames that were received but not used. */
@@ -270,8 +260,8 @@ void shuffle_pool_count_unused(struct shuffle_pool *pool, uint32_t link);
  * visible to the sender. */
 void shuffle_pool_no_memory(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
-/* Closes the link with a protocol error, because a frame was invalid for its stream's state. May be
- * called between the calls of shuffle_pool_next that return the link's frames. */
+/* Closes the link with a protocol error, because a frame was invalid in the current state of its
+ * stream. This may be called while shuffle_pool_next is still returning the link's frames. */
 void shuffle_pool_reject(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link);
 
 /* Reports that this host's address has changed. Ends all connections, because their packets would
@@ -289,9 +279,9 @@ void shuffle_pool_leave(struct shuffle_pool *pool, uint64_t now_ms);
 int shuffle_pool_accepted(
         struct shuffle_pool *pool, uint64_t now_ms, const struct addr *from, uint32_t *link);
 
-/* Reports the number of consecutive unanswered TCP retransmissions on the link. When a test
- * connection ("Scouts" in timeouts.c) succeeds, call this for the `scouted` link of its CONNECT
- * action, and then call shuffle_pool_connected. */
+/* Reports the number of consecutive unanswered TCP retransmissions on the link. The adaptor calls
+ * this when a test connection ("Scouts" in timeouts.c) succeeds, before shuffle_pool_connected.
+ * `link` is the unresponsive link, from the field `scouted` of the CONNECT action. */
 void shuffle_pool_retransmitted(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint32_t count);
 
@@ -310,8 +300,8 @@ uint8_t *shuffle_pool_room(const struct shuffle_pool *pool, uint32_t link, size_
 void shuffle_pool_received(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, struct bytes bytes);
 
-/* Reports the state of the kernel's send queue: the bytes not sent yet, and the bytes not
- * acknowledged yet, which include the unsent bytes. Call it right before shuffle_pool_closed. */
+/* Reports how many bytes in the kernel's send queue are unsent, and how many are unacknowledged.
+ * `unacked_bytes` includes `unsent_bytes`. Call this right before shuffle_pool_closed. */
 void shuffle_pool_unsent(
         struct shuffle_pool *pool, uint32_t link, uint64_t unsent_bytes, uint64_t unacked_bytes);
 
@@ -320,9 +310,9 @@ void shuffle_pool_unsent(
 void shuffle_pool_closed(
         struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, const char *why);
 
-/* shuffle_pool_output returns the next pieces to write (see `outbox_gather`). They stay valid
- * until shuffle_pool_written reports how many bytes were written. WRITE is only reported when an
- * empty queue gets output, so the adaptor must keep writing until the queue is empty. */
+/* shuffle_pool_output returns the next pieces to write (see `outbox_gather`). They stay valid until
+ * shuffle_pool_written reports how many bytes were written. The pool emits WRITE only when a frame
+ * is added to an empty queue, so the adaptor must keep writing until the queue is empty. */
 size_t shuffle_pool_output(struct shuffle_pool *pool, uint32_t link, struct bytes pieces[],
         size_t pieces_max, size_t bytes_max);
 void shuffle_pool_written(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, size_t bytes);
@@ -337,15 +327,14 @@ bool shuffle_pool_next(struct shuffle_pool *pool, struct shuffle_pool_action *ac
 /* Returns the unused part of `reserve_bytes`. */
 size_t shuffle_pool_idle_bytes(const struct shuffle_pool *pool);
 
-/* Asserts the invariants. */
 void shuffle_pool_check(const struct shuffle_pool *pool);
 
 struct shuffle_pool {
     struct shuffle_pool_options options;
     struct budget control_reserve;
-    struct block_pool control; /* for frames to send */
+    struct block_pool control; /* memory for outgoing control frames */
     struct budget pieces_reserve;
-    struct block_pool pieces; /* for incomplete frames */
+    struct block_pool pieces; /* memory for partly received frames */
     /* The shared plaintext buffer of SHUFFLE_SECURE_BUFFER_BYTES, or NULL until it is needed. */
     uint8_t *decrypted;
     bool has_secret; /* `decrypted` contains a secret, and must be wiped. */
@@ -355,7 +344,7 @@ struct shuffle_pool {
     struct shuffle_remotes peers;
     struct shuffle_link **links; /* indexed by slot; NULL if the slot is free */
     uint16_t *serials; /* the serial number of the latest link in each slot */
-    uint32_t latest; /* cache: the link that shuffle_pool_send used last, or 0 */
+    uint32_t latest; /* caches the link that shuffle_pool_send used last, or 0 */
     uint32_t links_count; /* all links, outgoing and accepted */
     uint32_t accepted_count;
     struct shuffle_link *waiting; /* the first link that waits for memory */
@@ -366,8 +355,8 @@ struct shuffle_pool {
     bool leaving;
     uint64_t now_ms; /* the time passed to the latest call */
     uint64_t deadline_ms; /* when the next tick is due, or DEADLINE_NEVER */
-    struct shuffle_count count; /* totals */
+    struct shuffle_count count; /* traffic on all links */
     uint64_t drops[SHUFFLE_DROP_COUNT];
-    struct actions events; /* the queue of struct shuffle_pool_event to return */
+    struct actions events; /* pending actions, each a struct shuffle_pool_event */
     char text[SHUFFLE_TEXT_BYTES]; /* the text of the latest action */
 };

@@ -29,8 +29,7 @@ static int compare_id(const void *id, const void *item)
     return sort_compare_id(id, &(*remote)->id);
 }
 
-/* Returns the index of the first remote whose id is at least `id`, or the number of remotes if
- * there is none. */
+/* Returns the index at which the remote with this id is stored, or would be inserted. */
 static size_t position_of(const struct shuffle_remotes *remotes, uint64_t id)
 {
     return sort_position(
@@ -86,7 +85,7 @@ const struct addr *shuffle_remote_candidate(const struct shuffle_remote *remote)
     return remote->discovered.family == ADDR_NONE ? NULL : &remote->discovered;
 }
 
-/* The transitions of the diagram in remote.h, with one bit for each state that may follow. */
+/* For each state, a bit mask of the states that may follow it (see remote.h). */
 static const uint8_t next_states[] = {
         [SHUFFLE_REMOTE_IDLE] = 1 << SHUFFLE_REMOTE_RESOLVING | 1 << SHUFFLE_REMOTE_CONNECTING |
                                 1 << SHUFFLE_REMOTE_BACKOFF,

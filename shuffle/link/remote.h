@@ -1,25 +1,23 @@
-/* Table of remote nodes, or remotes for short: the identity, addresses and reconnect state of each
- * one, and the frames that wait for a connection to it.
+/* Table of remote nodes, or *remotes*. Each entry stores a remote's identity, its addresses, the
+ * state of the outgoing link, and the frames that are queued until that link is up.
  *
  * A remote can have two addresses. The registered address, set with shuffle_pool_register, is tried
  * first and is never removed. The discovered address is published by the remote, and is removed
  * when a connection to it fails. Connecting to a remote goes through these states:
  *
- *   IDLE ─► RESOLVING ─► CONNECTING ─► LINKED        (wanted, address, up)
+ *   IDLE ─► RESOLVING                    A link is needed, but no address is known.
+ *   IDLE, RESOLVING ─► CONNECTING        A link is needed, and an address is known.
+ *   CONNECTING ─► LINKED                 The link is established.
+ *   CONNECTING ─► CONNECTING, RESOLVING  An address has failed, so another is tried or looked up.
+ *   RESOLVING, CONNECTING ─► BACKOFF     The attempt to connect has failed.
+ *   IDLE ─► BACKOFF                      No attempt can start, for example at the limit on links.
+ *   LINKED ─► IDLE                       The link has ended.
+ *   LINKED ─► BACKOFF                    Two links in a row have ended soon after they came up.
+ *   CONNECTING, LINKED ─► STOPPED        The link was rejected, and a retry would not help.
+ *   BACKOFF ─► IDLE                      The back-off has expired.
+ *   BACKOFF, STOPPED ─► IDLE             The remote has a new generation or a new address.
  *
- *   IDLE ─► CONNECTING                               the address is known
- *   CONNECTING ─► RESOLVING, CONNECTING              an address failed: another?
- *   RESOLVING, CONNECTING ─► BACKOFF                 failed
- *   LINKED ─► BACKOFF                                lost early, twice in a row
- *   IDLE ─► BACKOFF                                  no link is free
- *   CONNECTING, LINKED ─► STOPPED                    rejected for good
- *   LINKED ─► IDLE                                   lost
- *   BACKOFF ─► IDLE                                  timeout, or new facts
- *   STOPPED ─► IDLE                                  new facts
- *
- * "New facts" means that the remote has a new generation or a new address.
- *
- * The table is sorted by id. A pointer to a remote stays valid until the remote is removed. */
+ * A pointer to a remote stays valid until the remote is removed. */
 #pragma once
 
 #include "base/addr.h"
@@ -30,8 +28,8 @@
 struct shuffle_remote_facts {
     uint64_t id;
     uint64_t generation;
-    bool speaks_weft; /* its newest generation publishes weft:protocol 1 */
-    struct addr address; /* its shuffle:addr; ADDR_NONE if not published */
+    bool speaks_weft; /* The remote is a Weft node: it publishes weft:protocol 1. */
+    struct addr address; /* from the gossip entry shuffle:addr, or ADDR_NONE */
     uint64_t key; /* the fingerprint of a cluster key that both nodes have, or 0 */
 };
 
@@ -45,32 +43,32 @@ enum shuffle_remote_state {
 };
 
 enum {
-    SHUFFLE_REMOTE_BARRIERS_MAX = 8, /* barriers that may wait for a connection to one remote */
+    SHUFFLE_REMOTE_BARRIERS_MAX = 8, /* the most barriers that can be queued in `pending` */
 };
 
 struct shuffle_remote {
     uint64_t id;
     uint64_t generation; /* 0 if unknown */
-    uint64_t left_generation; /* the generation that has sent a Close with `leaving`, or 0 */
+    uint64_t left_generation; /* the generation that announced it is leaving, or 0 */
     bool is_member; /* known from gossip */
     bool speaks_weft;
     uint64_t key; /* see struct shuffle_remote_facts */
     bool is_registered; /* registered by the operator or a program */
     struct addr registered_addr;
-    struct addr discovered; /* ADDR_NONE after a failed connection to it */
+    struct addr discovered; /* the address from gossip, or ADDR_NONE if unknown or unreachable */
 
     enum shuffle_remote_state state;
     uint32_t link; /* the outgoing link; valid in CONNECTING and LINKED */
     struct addr tried; /* the address of the latest attempt */
     struct addr reached; /* the address of the latest successful attempt */
-    /* The address that failed last in this round. A round tries each address of the remote, and
-     * ends with a link or a back-off. */
+    /* The latest address that has failed in the current round of attempts. A round tries each
+     * address of the remote in turn, until a link is up or all have failed. */
     struct addr failed;
     bool registered_failed; /* the registered address has failed in this round of attempts */
     bool is_port_closed; /* The host at `tried` has refused the connection. */
     uint64_t up_ms; /* when the remote entered LINKED */
     bool was_short; /* The latest link lasted less than `connect_timeout`. */
-    uint64_t wanted_until_ms; /* Connecting is retried until this time, unless it is 0. */
+    uint64_t wanted_until_ms; /* The pool retries until this time; 0 means no retries. */
     uint64_t deadline_ms; /* when RESOLVING or BACKOFF ends */
     uint64_t backoff_ms; /* the next back-off, before jitter */
     uint64_t ups; /* how often the outgoing link came up */
@@ -82,8 +80,9 @@ struct shuffle_remote {
     size_t barriers_count;
     uint32_t accepted_count; /* links that the remote has opened */
     char why[128]; /* why the latest attempt failed */
-    /* The offset in `why` of the message that follows "node N at ADDRESS: " and the reason's
-     * keyword, and the reason itself. They are 0 and SHUFFLE_CLOSE_NONE if no address was tried. */
+    /* `why` may have the form "node N at ADDRESS: KEYWORD: MESSAGE". The next two fields are the
+     * offset of MESSAGE and the close reason. If no address was tried, they are 0 and
+     * SHUFFLE_CLOSE_NONE. */
     size_t close_message_at;
     enum shuffle_close_reason close_reason;
 
@@ -107,8 +106,7 @@ struct shuffle_remote *shuffle_remotes_add(struct shuffle_remotes *remotes, uint
 
 void shuffle_remotes_remove(struct shuffle_remotes *remotes, struct shuffle_remote *remote);
 
-/* True if the remote is a member or was registered, so that frames for it are
- * accepted. */
+/* True if the remote is a member or is registered. Frames can be sent only to such remotes. */
 bool shuffle_remote_is_known(const struct shuffle_remote *remote);
 
 /* Returns the address to try next, preferring the registered address to the discovered one. Returns

@@ -103,8 +103,7 @@ static enum shuffle_secure_status fail_session(struct shuffle_secure *s, enum sh
     return SHUFFLE_SECURE_FAILED;
 }
 
-/* Returns the cluster key that the preamble identifies. On failure, sets `drop` and returns
- * NULL. */
+/* Returns the cluster key that the preamble identifies, or sets `drop` and returns NULL. */
 static const struct keyring_key *read_preamble(struct shuffle_secure *s, struct reader *r)
 {
     struct bytes start = reader_take(r, sizeof(magic) - 1);
@@ -220,8 +219,7 @@ static void add_to_partial(struct shuffle_secure *s, size_t bytes)
     s->rest = bytes_skip(s->rest, bytes);
 }
 
-/* Completes the message that the previous input left unfinished. Returns false if still more input
- * is needed. */
+/* Adds new input to the partly received message. Returns true if the message is now complete. */
 static bool complete_partial(struct shuffle_secure *s)
 {
     while (s->partial->size < SHUFFLE_SECURE_LENGTH_BYTES && s->rest.size > 0) {
@@ -234,8 +232,7 @@ static bool complete_partial(struct shuffle_secure *s)
            s->partial->size == message_bytes(block_bytes(s->partial));
 }
 
-/* Returns the next complete message without its length field. The result is empty if there is
- * none. */
+/* Returns the next complete message without its length field, or an empty result. */
 static struct bytes next_message(struct shuffle_secure *s)
 {
     struct bytes message = s->rest;
@@ -287,8 +284,8 @@ static void on_empty_message(struct shuffle_secure *s)
     s->has_received_offer = true;
 }
 
-/* Decrypts messages into `at` for as long as they fit. Returns the size of the plaintext, or
- * SIZE_MAX if a message is invalid. */
+/* Decrypts as many messages as fit into `at`. Returns the size of the plaintext, or SIZE_MAX if a
+ * message is invalid. */
 static size_t decrypt(struct shuffle_secure *s, uint8_t *at, size_t room)
 {
     size_t size = 0;
@@ -357,8 +354,8 @@ static void put_message(struct shuffle_secure *s, struct block *b, struct bytes 
     shuffle_noise_encrypt(&s->out, plain, w.data + w.size);
 }
 
-/* Writes any pending cipher negotiation messages at the start of an output block: first the offer
- * of AEGIS, then the switch to it once both nodes have offered it. */
+/* Writes the empty messages that negotiate the cipher (see secure.h), if any are due. The first
+ * offers AEGIS. The second announces the switch to AEGIS, after both nodes have offered it. */
 static void negotiate(struct shuffle_secure *s, struct block *b)
 {
     if (!s->has_sent_offer && s->permits_aegis && shuffle_noise_has_aegis()) {

@@ -3,11 +3,11 @@
  *   connecting node                            accepting node
  *     preamble, first message  ──►
  *                              ◄──             second message
- *     then both: transport messages, whose content is the byte stream of frames
+ *     transport messages       ◄─►             transport messages (the encrypted frames)
  *
- * The preamble is "WEFT", version 1, the key's fingerprint (8 bytes) and the cluster tag (4). A
- * node without a key reads "WEFT" as an excessive frame length, and closes the connection at once.
- * The preamble and the cluster name form the prologue of the Noise handshake
+ * The preamble is "WEFT", version 1, the key's fingerprint (8 bytes) and the cluster tag (4 bytes).
+ * A node without a key misreads "WEFT" as the length of an oversized frame, and closes the
+ * connection at once. The preamble and the cluster name form the prologue of the Noise handshake
  * (shuffle/link/noise.h). Each message is preceded by its length as a big-endian u16.
  *
  * The cipher is negotiated with empty transport messages, which earlier releases ignore. The first
@@ -15,10 +15,10 @@
  * each sends a second empty message and encrypts everything after it with AEGIS. Empty messages are
  * authenticated and numbered like all messages, so nobody can remove an offer.
  *
- * Message boundaries are independent of frame boundaries. A message encrypts up to
- * SHUFFLE_SECURE_PLAIN_BYTES directly from the blocks of the outbox. Received messages are
- * decrypted into one buffer that all connections share, or into the block of a long frame, so
- * encryption adds no copy of a record. */
+ * Message boundaries are independent of frame boundaries. Each message contains up to
+ * SHUFFLE_SECURE_PLAIN_BYTES, which are encrypted directly from the outbox. Received messages are
+ * decrypted into a buffer that all connections share, or directly into the block that is reserved
+ * for a large frame. Encryption therefore needs no extra copy of a record. */
 #pragma once
 
 #include "base/frames/block.h"
@@ -36,14 +36,14 @@ enum {
     SHUFFLE_SECURE_PLAIN_BYTES = 32 * 1024, /* the most plaintext in one message */
     SHUFFLE_SECURE_OUTPUT_BYTES = 256 * 1024, /* the most output encrypted at a time */
     SHUFFLE_SECURE_INPUT_BYTES = 256 * 1024, /* The maximum input accepted in one call. */
-    /* Fits the plaintext of one read, plus a message that the previous read left incomplete. */
+    /* Room for the plaintext of one read, plus one message left over from the previous read. */
     SHUFFLE_SECURE_BUFFER_BYTES = SHUFFLE_SECURE_INPUT_BYTES + SHUFFLE_NOISE_MESSAGE_BYTES,
 };
 
 enum shuffle_secure_status {
     SHUFFLE_SECURE_MORE, /* more input is needed */
     SHUFFLE_SECURE_READY, /* the handshake is complete */
-    SHUFFLE_SECURE_FED, /* frames were given to the inbox */
+    SHUFFLE_SECURE_FED, /* decrypted bytes were passed to the inbox */
     SHUFFLE_SECURE_NO_MEMORY,
     SHUFFLE_SECURE_FAILED, /* the connection must end; `drop` says why */
 };
@@ -53,9 +53,8 @@ struct shuffle_secure {
     uint64_t key; /* fingerprint of the cluster key; 0 before the preamble */
     bool is_initiator;
     bool is_ready; /* the handshake is complete */
-    bool is_starved; /* there was no memory to encrypt */
-    /* Allows this node to offer AEGIS. The owner may set this before the first transport
-     * message. */
+    bool is_starved; /* the latest output could not be encrypted for lack of memory */
+    /* Allows this node to offer AEGIS. Set it before the first transport message is sent. */
     bool permits_aegis;
     bool has_sent_offer;
     bool has_received_offer;
@@ -74,12 +73,10 @@ struct shuffle_secure {
 /* True if a connection that begins with this byte is encrypted. */
 bool shuffle_secure_is_preamble(uint8_t first);
 
-/* Starts a handshake as the connecting node, with a key of the ring. Returns NULL if `blocks` has
- * no memory. */
+/* Starts a handshake as the connecting node. `key` is in `ring`. Returns NULL if out of memory. */
 struct shuffle_secure *shuffle_secure_connect(
         const struct keyring *ring, const struct keyring_key *key, struct block_pool *blocks);
 
-/* Starts a handshake as the accepting node. */
 struct shuffle_secure *shuffle_secure_accept(const struct keyring *ring);
 
 /* Wipes the keys and frees `s`. `s` may be NULL. */
@@ -89,9 +86,8 @@ void shuffle_secure_close(struct shuffle_secure *s);
  * `shuffle_secure_next` returns SHUFFLE_SECURE_MORE. */
 void shuffle_secure_receive(struct shuffle_secure *s, struct bytes bytes);
 
-/* Continues the handshake, or decrypts received messages and feeds them to the inbox, which must be
- * empty. The inbox may afterwards point into `buffer`, whose size is
- * SHUFFLE_SECURE_BUFFER_BYTES. */
+/* Continues the handshake, or decrypts received messages into the inbox `in`, which must be empty.
+ * The inbox may afterwards point into `buffer`, which must have SHUFFLE_SECURE_BUFFER_BYTES. */
 enum shuffle_secure_status shuffle_secure_next(
         struct shuffle_secure *s, struct inbox *in, uint8_t *buffer, struct block_pool *blocks);
 
@@ -110,6 +106,5 @@ bool shuffle_secure_has_output(const struct shuffle_secure *s, const struct outb
 /* Returns how many bytes of an incomplete message are being held. */
 size_t shuffle_secure_held_bytes(const struct shuffle_secure *s);
 
-/* Returns the name of the cipher that the two nodes have chosen so far. `s` may be NULL for
- * an unencrypted connection. */
+/* Returns the name of the cipher negotiated so far, or "none" if `s` is NULL. */
 const char *shuffle_secure_cipher_name(const struct shuffle_secure *s);

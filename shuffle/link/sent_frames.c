@@ -5,8 +5,8 @@ static const struct shuffle_sent_mark *mark_of(const struct shuffle_sent *sent, 
     return &sent->marks[(sent->first + i) % SHUFFLE_SENT_MARKS];
 }
 
-/* Returns the index at which to store a new mark. To keep small writes from filling the ring, the
- * latest mark is overwritten until `bytes` is SHUFFLE_SENT_STEP_BYTES past the mark before it. */
+/* Returns the index at which to store a new mark. If `bytes` is within SHUFFLE_SENT_STEP_BYTES of
+ * the second newest mark, the newest is overwritten, so that small writes do not fill the ring. */
 static size_t next_mark(struct shuffle_sent *sent, uint64_t bytes)
 {
     if (sent->count >= 2 &&
@@ -25,7 +25,7 @@ void shuffle_sent_note(
 {
     uint64_t ended = frames - out->queued_frames;
     uint64_t begun = out->flight.head == NULL ? 0 : out->flight.head->frames;
-    /* Any frame of a partly written block may have been written completely, except the last. */
+    /* In a partly written block, only the last frame is known to be incomplete. */
     uint64_t doubtful = begun == 0 ? 0 : begun - 1;
     size_t i = next_mark(sent, bytes);
 

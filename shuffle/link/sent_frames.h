@@ -1,12 +1,11 @@
-/* Loss estimation: how many frames were lost when a connection without application-level
- * acknowledgements broke.
+/* Loss estimation: how many frames were lost when a connection to a LaminarDB peer broke.
  *
- * A LaminarDB peer acknowledges nothing. When its connection breaks, the kernel still knows how
- * many written bytes were not sent, and how many TCP has not acknowledged. To convert bytes into
- * frames, each write stores a sample, called a mark, with the number of bytes and frames so far.
- * The latest SHUFFLE_SENT_MARKS marks are kept, at least SHUFFLE_SENT_STEP_BYTES apart. A mark
- * stores its frame count as a range, because a write may end inside a block of several frames. A
- * frame that was sent in part counts as lost. */
+ * LaminarDB does not acknowledge frames. However, the kernel reports how many written bytes are
+ * unsent and how many are unacknowledged by TCP. To convert those bytes into frames, the link
+ * records a *mark* after each write: the total bytes and frames written so far. The latest
+ * SHUFFLE_SENT_MARKS marks are kept, at least SHUFFLE_SENT_STEP_BYTES apart. The frame count of a
+ * mark is a range, because a write may end inside a block that contains several frames. A partly
+ * sent frame counts as lost. */
 #pragma once
 
 #include "base/frames/outbox.h"
@@ -26,13 +25,12 @@ struct shuffle_sent {
     struct shuffle_sent_mark marks[SHUFFLE_SENT_MARKS]; /* a ring */
     size_t first;
     size_t count;
-    uint64_t unsent_bytes; /* As reported by the kernel when the connection ended. */
+    uint64_t unsent_bytes; /* the kernel's count when the connection ended */
     uint64_t unacked_bytes;
     bool has_kernel_counts; /* `unsent_bytes` and `unacked_bytes` are set */
 };
 
-/* Records the link's totals after a write. `frames` includes the frames that are still queued in
- * `out`. */
+/* Records the link's totals after a write. `frames` includes the frames still queued in `out`. */
 void shuffle_sent_note(
         struct shuffle_sent *sent, uint64_t bytes, uint64_t frames, const struct outbox *out);
 

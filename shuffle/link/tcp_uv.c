@@ -17,12 +17,12 @@
 
 enum {
     PIECES_MAX = 64, /* the most buffers in one write */
-    HELD_MIN_BYTES = 4 << 10, /* smaller output is never held back */
+    HELD_MIN_BYTES = 4 << 10, /* smaller output is written without delay (see hold_back) */
     HELD_MAX_BYTES = 512 << 10,
-    /* The limit on held-back output over all connections, chosen to fit in the CPU cache. */
+    /* The limit on the delayed output of all connections, chosen to fit in the CPU cache. */
     HELD_ALL_BYTES = 1536 << 10,
-    /* How long a connection attempt from the listening address may take before a second attempt
-     * starts, with a source address that the kernel chooses. */
+    /* The delay before the second connection attempt starts. The first attempt binds to the
+     * listening address, and the second lets the kernel choose the source address. */
     HEAD_START_MS = 250,
 };
 
@@ -38,7 +38,7 @@ struct shuffle_tcp_conn {
     uint32_t scouted;
     int connect_error; /* The libuv error with which connecting has failed, or 0. */
     bool is_bound; /* The socket is bound to the listening address. */
-    struct shuffle_tcp_conn *rival; /* The other attempt to connect the same link, or NULL. */
+    struct shuffle_tcp_conn *rival; /* the parallel connection attempt for this link, or NULL */
     /* Fires when it is time to start the second connection attempt, or to stop waiting for it. */
     uv_timer_t race;
     uv_write_t writing;
@@ -49,8 +49,8 @@ struct shuffle_tcp_conn {
     bool is_dirty; /* has output to write */
     size_t held_bytes; /* the size of the output that is being held back, or 0 */
     uint64_t held_ms; /* when holding back began */
-    uint32_t held_turn; /* the latest turn in which the held-back output grew */
-    bool is_throttled; /* Reading is paused until the next turn, because of a byte limit. */
+    uint32_t held_turn; /* the latest loop iteration in which `held_bytes` grew */
+    bool is_throttled; /* A byte limit has paused reading until the next loop iteration. */
     uint32_t turn; /* The loop iteration in which `turn_bytes` was counted. */
     size_t turn_bytes;
     bool is_pending; /* the connection is in the adaptor's `pending` list */
@@ -175,8 +175,8 @@ static void ask_for_more(struct shuffle_tcp *self)
 
 /* --- the end of a connection --- */
 
-/* Subtracts the bytes of an unfinished write from the size of the kernel's send queue, because the
- * pool does not count them as written yet. */
+/* Returns the size of the kernel's send queue without the bytes of a write that is still in
+ * progress. The pool does not count those bytes as written yet. */
 static uint64_t subtract_unreported(int bytes, size_t unreported_bytes)
 {
     size_t all = bytes < 0 ? 0 : (size_t)bytes;
@@ -212,7 +212,7 @@ static void report_end(struct shuffle_tcp_conn *conn, int why)
 
 /* --- input --- */
 
-/* Reads into the shared buffer, or directly into the memory of a long frame. */
+/* Chooses the buffer for a read: the memory reserved for a long frame, or the shared buffer. */
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer)
 {
     struct shuffle_tcp_conn *conn = handle->data;
@@ -239,8 +239,8 @@ static void add_pending(struct shuffle_tcp_conn *conn)
     }
 }
 
-/* Pauses reading until the next loop iteration once this connection, or all connections together,
- * have reached their byte limit for one iteration. */
+/* Counts received bytes, and pauses reading until the next loop iteration if a limit is reached.
+ * There is one limit for each connection, and one for all connections together. */
 static void throttle_if_needed(struct shuffle_tcp_conn *conn, size_t bytes)
 {
     struct shuffle_tcp *self = conn->self;
@@ -371,10 +371,9 @@ static bool can_defer_write_error(const struct shuffle_tcp_conn *conn, int why)
     return !conn->is_read_stopped && (why == UV_EPIPE || why == UV_ECONNRESET);
 }
 
-/* Coalesces small writes, and returns true if the output is held back. When records are spread over
- * many peers, each connection gains only a little output per loop iteration. Such output is held
- * until it reaches HELD_MAX_BYTES, until an iteration adds nothing to it, or for one millisecond at
- * most. */
+/* Delays small output to coalesce writes, and returns true if it did. When records are spread over
+ * many peers, each loop iteration adds only a little output to each connection. The delay ends when
+ * the output reaches HELD_MAX_BYTES, when it stops growing, or after one millisecond. */
 static bool hold_back(struct shuffle_tcp_conn *conn, size_t bytes)
 {
     struct shuffle_tcp *self = conn->self;
@@ -428,8 +427,8 @@ static void write_some(struct shuffle_tcp_conn *conn)
     }
 }
 
-/* Writes once for each connection with output, and resumes reading the throttled connections if a
- * new loop iteration begins. */
+/* Performs one write on each connection that has output. At the start of a loop iteration, also
+ * resumes reading from the throttled connections. */
 static void serve_pending(struct shuffle_tcp *self, bool is_new_turn)
 {
     struct shuffle_tcp_conn *conn = self->pending;
@@ -587,12 +586,13 @@ static void on_race_timer(uv_timer_t *timer)
     conn->self->on_turn(conn->self->owner);
 }
 
-/* Handles the failure of one of a link's two connection attempts (see tcp_uv.h). Normally the pool
- * is told only after both have failed.
+/* Handles a failed connection attempt. A link has up to two attempts: the first binds to the
+ * listening address, and the second does not. Normally the pool is told only after both have
+ * failed.
  *
- * If the attempt from the listening address is refused, the peer's process has probably died, so
- * the other attempt gets only HEAD_START_MS more. A refusal of the other attempt proves nothing,
- * because a firewall may admit only the listening address. */
+ * If the first attempt is refused, the peer's process has probably died, so the second attempt must
+ * succeed within HEAD_START_MS. A refusal of the second attempt proves nothing, because a firewall
+ * may admit only the listening address. */
 static void connect_failed(struct shuffle_tcp_conn *conn, int why)
 {
     conn->connect_error = why;
@@ -607,9 +607,9 @@ static void connect_failed(struct shuffle_tcp_conn *conn, int why)
     }
 }
 
-/* Reports the link's unanswered retransmissions to the pool. Window probes count too, because the
- * kernel sends them instead of retransmissions when the peer's receive window is zero or a local
- * firewall drops the packets. */
+/* Reports the link's unanswered retransmissions to the pool. TCP window probes are treated as
+ * retransmissions. The kernel sends such probes instead if the peer's receive window is zero, or if
+ * a local firewall drops the packets. */
 static void report_retransmissions(const struct shuffle_tcp *self, uint32_t link)
 {
     const struct shuffle_tcp_conn *conn = self->conns[shuffle_link_slot(link)];

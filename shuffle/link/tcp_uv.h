@@ -1,24 +1,24 @@
 /* TCP transport: the libuv adaptor of the connection pool.
  *
- * Events are reported to the pool as they happen: accepted, connected, received, closed. After each
- * event, `on_turn` is called, and the owner fetches the pool's actions. The owner passes CONNECT,
- * CLOSE, FINISH, WRITE and READ to `shuffle_tcp_perform`, and handles the other actions itself. All
- * connections share one read buffer, which is free again when `on_turn` returns.
+ * The adaptor reports each socket event to the pool immediately. It then calls `on_turn`, in which
+ * the owner fetches the pool's actions. The owner passes CONNECT, CLOSE, FINISH, WRITE and READ to
+ * `shuffle_tcp_perform`, and handles the other actions itself. All connections share one read
+ * buffer, which is free again when `on_turn` returns.
  *
  * WRITE marks a connection as having output. At the end of each *turn*, or iteration of the event
- * loop, each marked connection writes up to 1 MiB with one `uv_try_write`. To coalesce writes,
- * output below 512 KiB is held back for up to a millisecond while it keeps growing. If the socket
- * buffer is full, a small `uv_write` reports when there is room again.
+ * loop, each marked connection writes up to 1 MiB with one `uv_try_write`. To coalesce writes, the
+ * adaptor delays output of less than 512 KiB for up to a millisecond, as long as more keeps being
+ * added. If the socket buffer is full, the adaptor queues a small `uv_write`, whose completion
+ * signals that there is room.
  *
- * A connection is not read again until the next turn once it has delivered 1 MiB, or once all
- * connections together have delivered 8 MiB. This keeps timers and gossip from starving.
+ * To avoid starving timers and gossip, the adaptor limits its reads in each turn to about 1 MiB per
+ * connection and 8 MiB in total.
  *
  * An outgoing connection uses the listening address as its source address. If that attempt fails or
  * is slow, a second attempt lets the kernel choose the source address. The first to succeed is
  * used, as in Happy Eyeballs (RFC 8305). The pool sees only one attempt.
  *
- * The owner arms the timer for the pool's deadlines. Both ends set TCP_NODELAY. The
- * process must ignore SIGPIPE. */
+ * The owner must run the timer for the pool's deadlines, and the process must ignore SIGPIPE. */
 #pragma once
 
 #include <uv.h>
@@ -53,11 +53,11 @@ struct shuffle_tcp {
     struct addr source;
     uv_prepare_t before_poll;
     uv_check_t after_poll;
-    uv_idle_t more; /* active while there is work for another turn */
+    uv_idle_t more; /* keeps the loop from blocking while work remains */
     bool closing;
     uint32_t turn; /* counts loop turns */
     size_t turn_bytes; /* received in this turn */
-    size_t held_bytes; /* output that is being held back, over all connections */
+    size_t held_bytes; /* the total output that is delayed to coalesce writes */
     struct shuffle_tcp_conn *conns[SHUFFLE_LINKS_MAX]; /* by link slot */
     /* The list of connections that have output to write or must resume reading. */
     struct shuffle_tcp_conn *pending;
@@ -67,14 +67,13 @@ struct shuffle_tcp {
 /* Initialises the adaptor. `loop` and `pool` must outlive it. */
 void shuffle_tcp_init(struct shuffle_tcp *self, uv_loop_t *loop, struct shuffle_pool *pool);
 
-/* Listens at `at`, and sets `bound` to the actual address. If the port is 0, the system chooses
- * one. */
+/* Listens at `at`, and sets `bound` to the actual address. Port 0 selects any free port. */
 int shuffle_tcp_listen(
         struct shuffle_tcp *self, const struct addr *at, struct addr *bound, struct error *err);
 
 /* Performs a CONNECT, CLOSE, FINISH, WRITE or READ action requested by the pool. */
 void shuffle_tcp_perform(struct shuffle_tcp *self, const struct shuffle_pool_action *action);
 
-/* Closes all handles. May be called twice. Nothing is reported to the pool. The memory
- * can be freed after the loop has ended. */
+/* Closes all handles without notifying the pool. It is safe to call this twice. `self` may be freed
+ * after the event loop has ended. */
 void shuffle_tcp_close(struct shuffle_tcp *self);

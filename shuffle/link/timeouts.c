@@ -12,14 +12,14 @@
 
 /* Scouts detect the end of a network outage.
  *
- * TCP doubles its retransmission timeout after each loss, so once an outage ends, a connection can
- * remain silent for as long as the outage itself lasted. While an outgoing link is silent, the pool
- * therefore opens a *scout* every second: a connection to the same address, which is closed as soon
- * as it is established. If one scout fails to connect and a later scout succeeds, the link is
- * replaced.
+ * TCP doubles its retransmission timeout after each loss. After an outage of ten seconds, a
+ * connection can therefore stay silent for another ten. To recover sooner, the pool opens a *scout*
+ * every second while an outgoing link is silent. A scout is a test connection to the same address,
+ * and is closed as soon as it is established. If one scout fails and a later scout connects, the
+ * outage is over, and the silent link is replaced by a new connection.
  *
- * The link is also replaced if a scout gets an answer while the link's own retransmissions get
- * none. That happens when a firewall or NAT has forgotten the connection.
+ * The link is also replaced if a scout connects while the link's retransmissions remain unanswered.
+ * That happens when a firewall or NAT has forgotten the connection.
  *
  * A link to a peer that is merely slow or paused is kept, because the peer's kernel answers every
  * scout and every retransmission. */
@@ -27,11 +27,11 @@
 enum {
     PONG_MS = 500, /* A link is silent if nothing arrives for this long after a PING. */
     HANDSHAKE_MS = 2000, /* A link is also silent if it is not established within this time. */
-    OUTAGE_RETRANSMISSIONS = 3, /* Fewer unanswered retransmissions count as ordinary loss. */
+    OUTAGE_RETRANSMISSIONS = 3, /* This many unanswered retransmissions indicate an outage. */
 };
 
-/* Returns true if an outage was detected after the unanswered PING was sent. Received data does not
- * end the outage, because only a PONG proves that both directions work again. */
+/* True if a PING is unanswered, and an outage has been detected since it was sent. Only a PONG ends
+ * the outage, because other input does not prove that both directions work again. */
 static bool has_outage(const struct shuffle_link *link)
 {
     return link->ping_ms != 0 && link->outage_ms > link->ping_ms;
@@ -147,8 +147,7 @@ static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link
     }
 }
 
-/* True if a newer link from the same peer replaces this link, and no more data is expected on this
- * link. */
+/* True if the peer has opened a newer link, and input on this old link has stopped. */
 static bool is_drained(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return link->is_superseded && pool->now_ms - link->received_ms >= SHUFFLE_SUPERSEDED_QUIET_MS;
@@ -253,17 +252,17 @@ static bool tick_after_hello(struct shuffle_pool *pool, struct shuffle_link *lin
     return false;
 }
 
-/* Returns true if the link needs keepalives: it has open streams, or it is an outgoing link that
- * has received nothing since the last write. Replies to control frames arrive on another
- * connection, so they do not prove that this link works. */
+/* True if the link needs keepalives. Any link with open streams does. So does an outgoing link that
+ * has received nothing since its last write. Replies to control frames cannot replace keepalives,
+ * because they arrive on another connection. */
 static bool is_in_use(const struct shuffle_link *link)
 {
     return link->streams_open > 0 || (link->outgoing && link->progress_ms > link->received_ms);
 }
 
-/* Returns the start of the keepalive timeout, which is normally the time of the last input. If the
- * link was unused for a long time before its PING, the timeout starts SHUFFLE_PING_AFTER_MS before
- * the PING instead, so that the unused time does not count. */
+/* Returns when the keepalive timeout started, which is normally the time of the last input. An
+ * unused link receives nothing, however, and must not time out as soon as it is used again. The
+ * timeout therefore starts at most SHUFFLE_PING_AFTER_MS before the unanswered PING. */
 static uint64_t silent_since_ms(const struct shuffle_link *link)
 {
     return link->ping_ms > link->received_ms + SHUFFLE_PING_AFTER_MS
@@ -272,8 +271,8 @@ static uint64_t silent_since_ms(const struct shuffle_link *link)
 }
 
 /* Runs the keepalive check, and returns true if it closed the link. The connecting node sends PING
- * when either direction is idle, and expects a reply. The accepting node never sends PING, and only
- * checks that input keeps arriving, unless it has paused reading. */
+ * when either direction is idle, and expects a reply. The accepting node never sends PING. It
+ * expects regular input, except while it has paused reading. */
 static bool tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     uint64_t timeout_ms = pool->options.peer_timeout_ms;
@@ -299,7 +298,7 @@ static bool tick_keepalive(struct shuffle_pool *pool, struct shuffle_link *link)
     return false;
 }
 
-/* Requests another write if the previous write found no memory for encrypting the output. */
+/* Requests another write if the previous write failed for lack of memory for encryption. */
 static void retry_output(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     if (link->secure != NULL && link->secure->is_starved) {
