@@ -45,7 +45,7 @@ static void store_account(struct shuffle_sink *sink, struct shuffle_wire_credit 
 
     if (is_blank(before)) {
         if (account.bytes == 0 && all->count >= SHUFFLE_SINKS_MAX) {
-            return; /* A client must not fill the node's memory with windows for arbitrary ids. */
+            return; /* The table is bounded, because a client could send CREDIT for any id. */
         }
         all->items = array_grow(all->items, all->count, sizeof(*all->items));
         array_insert(all->items, &all->count, at, sizeof(*all->items));
@@ -59,9 +59,9 @@ static void store_account(struct shuffle_sink *sink, struct shuffle_wire_credit 
     }
 }
 
-/* Converts the sender's pacing window into a byte offset in this stream. Outstanding bytes from the
- * sender's earlier streams are deducted, so the sender cannot escape the limit by flushing and
- * opening a new stream. The limit is at least 1, so that every stream can send its first record. */
+/* Converts the sender's pacing window into a byte offset in this stream. Bytes that are still
+ * outstanding from the sender's earlier streams are deducted, so that opening a new stream does not
+ * reset the window. The limit is at least 1, so that every stream can send its first record. */
 static void set_pace(struct shuffle_instream *in, struct shuffle_wire_credit account)
 {
     uint64_t allowed_bytes = in->pace.charged_bytes + account.window;

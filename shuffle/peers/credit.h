@@ -1,17 +1,18 @@
-/* Per-sender flow control between a node and the handle of a peer.
+/* Per-sender flow control between a node and a peer's handle (handle.h).
  *
  * A handle acknowledges records as soon as it has read them, and queues them for its program. Each
- * sender has a window of SHUFFLE_SENDER_WINDOW_BYTES in those queues, which the handle replenishes
- * with CREDIT. The streams of a sender that has used up its window are *held*: their records stay
- * in the node, and back-pressure then stops the sender. The handle can therefore always read its
- * socket, and no sender's backlog delays another sender or the list of peers.
+ * sender may have SHUFFLE_SENDER_WINDOW_BYTES queued there. The handle sends CREDIT to replenish
+ * this window. When a sender's window is used up, its streams are *held*: the node stops delivering
+ * their records, and back-pressure stops the sender. The handle can therefore always read its
+ * socket, and one sender's backlog cannot delay other senders or updates to the list of peers.
  *
- * A sender can exceed its window by one frame. A large record for which memory is already reserved
- * is also delivered regardless of the window, along with the records before it.
+ * A sender can exceed its window by one frame. The window is also ignored for a large record whose
+ * memory is already reserved, and for the records that precede it.
  *
- * A handle may also *pace* its senders with much smaller windows (clients/c/peers/peer_pace.h). The
- * nodes do not enforce pacing. They convert each pacing window into a byte offset in the sender's
- * stream, and forward that offset to the sending handle. */
+ * A handle may also *pace* its senders, which means that it asks them to obey much smaller windows
+ * (clients/c/peers/peer_pace.h). The nodes do not enforce these windows. They only convert each
+ * window into a byte offset in the sender's stream, and forward that offset to the sending
+ * handle. */
 #pragma once
 
 #include "shuffle/data_path/sink_state.h"
@@ -21,13 +22,13 @@ void shuffle_credit_enable(struct shuffle_sink *sink, bool is_paced);
 
 void shuffle_credit_close(struct shuffle_sink *sink);
 
-/* Sets the initial pacing limit of a new stream, and suspends delivery from it if its sender has
- * used up its window. */
+/* Sets the initial pacing limit of a new stream. If the sender's window is already used up, also
+ * suspends delivery from the stream. */
 void shuffle_credit_on_stream_added(struct shuffle_instream *in);
 
 /* Counts delivered bytes against their sender's window. */
 void shuffle_credit_charge(struct shuffle_instream *in, size_t bytes);
 
-/* Handles CREDIT. Returns false if it is malformed or returns more bytes than are outstanding. */
+/* Handles CREDIT. Returns false if the frame is malformed or credits more than is outstanding. */
 bool shuffle_credit_receive(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload);

@@ -1,5 +1,4 @@
-/* Decides whether a direct source, which sends all its records to a single destination node, can
- * start. See direct.h. */
+/* Decides whether a direct source, which sends to a single node, can start. See direct.h. */
 #include "shuffle/peers/direct.h"
 
 #include <inttypes.h>
@@ -46,8 +45,8 @@ static bool is_unknown(const struct shuffle_streams *st, uint64_t id)
     return id != st->options.id && find_member(st, id) == NULL;
 }
 
-/* True if the destination node has an exactly-once sink for the stage, even one that is not in a
- * placement yet. */
+/* True if the destination node has an exactly-once sink for the stage, even if no keys have been
+ * assigned to that sink yet. */
 static bool has_exactly_once_sink(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {
@@ -65,8 +64,8 @@ static bool has_exactly_once_sink(
     return false;
 }
 
-/* Returns the time until which the source waits for its destination node to be discovered. A node
- * that has just joined may not be fully known yet. */
+/* Returns the deadline for discovering the destination node. The source waits until then, because
+ * gossip about a node that has just joined may still be incomplete. */
 static uint64_t discovery_deadline_ms(
         const struct shuffle_streams *st, const struct shuffle_source *source)
 {

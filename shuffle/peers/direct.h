@@ -1,11 +1,11 @@
 /* Point-to-point delivery: a *direct* source sends all its records to the at-most-once sink on one
  * node, whatever their keys are.
  *
- * Such a source has one stream, and ignores the stage's placement (its assignment of keys to
- * sinks). Its OPEN lists the one sink under the placement id SHUFFLE_PLACEMENT_DIRECT, which a sink
- * accepts whatever its current placement is. The source publishes no placement, and is neither
- * paused nor redirected when a checkpoint changes the placement. Its stream carries checkpoint
- * marks unless either end is a handle (handle.h). The source fails if its sink is lost.
+ * Such a source has one stream, and ignores the stage's *placement*, which assigns keys to sinks.
+ * Its OPEN frame carries the special placement id SHUFFLE_PLACEMENT_DIRECT, which a sink accepts
+ * under any placement. The source publishes no placement, and is neither paused nor redirected when
+ * a checkpoint changes the placement. Its stream carries checkpoint marks, unless the source or the
+ * sink belongs to a peer's handle (handle.h). The source fails if its sink is lost.
  *
  * This file decides whether a waiting direct source can start. open_send.h opens its stream. */
 #pragma once
@@ -16,11 +16,11 @@
 bool shuffle_direct_why_invalid(
         const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
 
-/* If a waiting source must be refused because it cannot start, fills in `why` and returns true. */
+/* Returns true and fills in `why` if a waiting source cannot start and must be refused. */
 bool shuffle_direct_why_refused(const struct shuffle_streams *st,
         const struct shuffle_source *source, struct shuffle_reason *why);
 
-/* Explains why the source is waiting when the destination node has no usable sink. Also schedules a
- * tick for the deadline at which the source is refused if that node is still unknown. */
+/* Fills in `why` for a source that is waiting because its destination node has no usable sink. Also
+ * schedules a tick, so that the source is refused if that node is not discovered in time. */
 void shuffle_direct_describe_wait(struct shuffle_streams *st, const struct shuffle_source *source,
         struct shuffle_reason *why);

@@ -25,8 +25,8 @@ uint32_t shuffle_envelopes_count_to_gap(const struct block *block)
     return count;
 }
 
-/* Appends a record while the block is compacted in place. `body` points into the same block, at or
- * after the position to which it is moved. */
+/* Appends a record during in-place compaction. `body` is in the same block, so the source and the
+ * destination of the copy may overlap. */
 static void keep_record(struct block *block, struct bytes body)
 {
     struct writer head = writer_of(block_end(block), SHUFFLE_WHOLE_HEAD_BYTES);

@@ -1,7 +1,7 @@
-/* Unwraps a peer's messages for an ordinary sink. A peer sends barriers and loss notices as special
- * records called *envelopes* (shuffle/wire/peer_frames.h), which only a handle understands. The
- * node removes them, so that this also works with the clients of earlier releases. All blocks must
- * contain well-formed records of format 1. */
+/* Converts a peer's messages for an ordinary sink. A peer sends barriers and loss notices as
+ * special records called *envelopes* (shuffle/wire/peer_frames.h), which only other peers
+ * understand. The node removes the envelopes, so that even old clients can receive from a peer.
+ * Blocks passed to these functions must contain well-formed records of format 1. */
 #pragma once
 
 #include "base/frames/block.h"

@@ -1,4 +1,4 @@
-/* Admits the handles of peers, and tells them who their peers are. See handle.h. */
+/* Validates new handles, and sends each handle the list of peers in its stage. See handle.h. */
 #include "shuffle/peers/handle.h"
 
 #include <inttypes.h>
@@ -65,8 +65,8 @@ uint64_t shuffle_handle_find_node(
 
 /* ---- the list of peers ---- */
 
-/* Writes the sinks of the stage, sorted by node id. The handle's own entry has generation 0, so
- * that it does not look like a restart when the node rejoins the cluster with a new generation. */
+/* Writes the sinks of the stage, sorted by node id. The handle's own entry always has generation 0.
+ * Otherwise the handle would seem to have restarted whenever its node rejoined the cluster. */
 static void put_roster(
         struct writer *w, const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
@@ -91,8 +91,9 @@ static void put_roster(
     }
 }
 
-/* True if the client is reading its socket: it has acknowledged records since the last list was
- * sent, or no output is queued for it. The queue of a busy client may never be empty. */
+/* True if the client is reading its socket. An empty output queue proves this, but the queue of a
+ * busy client may never be empty. It is therefore enough that the client has acknowledged records
+ * since the last list of peers was sent. */
 static bool is_reading(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     return sink->output.acked_records > sink->peers.acked_records ||

@@ -1,36 +1,37 @@
-/* The node's side of peers (docs/internals/local.md, "Peers").
+/* Node support for *peers*: programs that exchange messages directly with programs on other nodes
+ * (docs/internals/local.md, "Peers").
  *
- * The *handle* of a peer consists of one at-most-once sink, and of a direct source (direct.h) for
- * each node that it sends to. They differ from other sources and sinks in these ways:
+ * A peer uses its node through a *handle*. A handle consists of one at-most-once sink, and one
+ * direct source (direct.h) for each destination node. These sinks and sources are special:
  *
- *  - A stream with a handle at either end is *uncut*: checkpoints ignore it. It carries no marks,
- *    and can neither delay a checkpoint nor make one fail.
- *  - The sink is its stage's only sink on the node, owns no keys, and accepts only direct sources.
+ *  - Checkpoints ignore a stream that has a handle at either end. Such an *uncut* stream carries no
+ *    checkpoint marks, and cannot delay a checkpoint or make it fail.
+ *  - The sink owns no keys and accepts only direct sources. Its stage has no other local sink.
  *  - The sink stays attached when its node rejoins the cluster, although its streams break.
  *  - Streams from the same sending node are delivered one after another, in the order in which
  *    their sources attached (shuffle/data_path/sink_streams.h).
  *  - Each sender has its own credit (credit.h), and the sink can leave gracefully (leave.h).
  *
- * Other nodes recognize the sink by its number (SHUFFLE_SINK_HANDLE), and a source by the placement
- * id in its OPEN (SHUFFLE_PLACEMENT_HANDLE). */
+ * Other nodes recognize a handle's sink by its number (SHUFFLE_SINK_HANDLE), and a handle's source
+ * by the placement id in its OPEN (SHUFFLE_PLACEMENT_HANDLE). */
 #pragma once
 
 #include "shuffle/data_path/context.h"
 
-/* If the ATTACH is that of an invalid handle, or would make a handle share its stage with another
- * sink, fills in `why` and returns true. */
+/* Returns true and fills in `why` if the ATTACH must be refused: either it describes an invalid
+ * handle, or a handle and another sink would read the same stage on this node. */
 bool shuffle_handle_why_refused(const struct shuffle_streams *st,
         const struct shuffle_wire_attach *attach, struct shuffle_reason *why);
 
-/* Returns a live node on which a handle reads the stage, or 0. */
+/* Returns the id of a live node that has a handle for the stage, or 0. */
 uint64_t shuffle_handle_find_node(
         const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Sends the list of peers (ROSTER and PEERS) to a handle's sink if it has changed. Updates are
- * skipped while the client is not reading its socket, and it later receives the latest list. */
+/* Sends the list of peers (ROSTER and PEERS) to a handle's sink if the list has changed. If the
+ * client is not reading its socket, the update is postponed until it reads again. */
 void shuffle_handle_update_peers(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Aborts the earlier streams that block `in` but can never finish, because their sources are gone.
- * Call this when the first records of `in` arrive. */
+/* Call this when the first records of `in` arrive. Aborts earlier streams from the same node whose
+ * sources are gone, because `in` would otherwise wait forever for them to finish. */
 void shuffle_handle_drop_predecessors(
         struct shuffle_streams *st, const struct shuffle_instream *in);

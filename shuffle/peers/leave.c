@@ -9,10 +9,10 @@
 
 enum {
     ANSWER_MS = 10000, /* How long a handle may take to answer the request to finish. */
-    IDLE_MS = 1000, /* How long an older handle must be idle before the node ends its stream. */
+    IDLE_MS = 1000, /* The node ends the stream of an older handle after this much idle time. */
 };
 
-/* Sends REASON without a STATE frame. Clients of releases 0.1 to 0.5 ignore it. */
+/* Sends a REASON frame on its own. Clients of releases 0.1 to 0.5 ignore this frame. */
 static void notify_reason(struct shuffle_streams *st, uint32_t client, uint8_t code)
 {
     shuffle_notify(st, client, SHUFFLE_TAG_REASON, &(struct shuffle_wire_reason){.code = code});
@@ -55,7 +55,7 @@ void shuffle_leave_on_end(struct shuffle_streams *st, struct shuffle_instream *i
 {
     if ((flags & SHUFFLE_FLAG_RECEIPT) != 0 && in->sink->progress.is_reported) {
         in->needs_receipt = true;
-        /* Schedule a GRANT, which tells the sender's node if all records are already delivered. */
+        /* Schedule a GRANT, so that the sender's node learns whether everything is delivered. */
         shuffle_instream_acked(st, in, 0, 0);
     }
 }
@@ -100,7 +100,7 @@ void shuffle_leave_ask_to_finish(struct shuffle_streams *st, struct shuffle_sour
         shuffle_streams_arm(st, source->leave.answer_by_ms);
     }
     if (source->leave.receipt == SHUFFLE_RECEIPT_DUE) {
-        /* A stopping node does not wait for the receipt, so the source may be able to end now. */
+        /* The source may be able to end now, because a stopping node does not await receipts. */
         st->must_recheck = true;
     }
 }
@@ -115,8 +115,8 @@ void shuffle_leave_on_grant(
             (source->state != SHUFFLE_SOURCE_RUNNING && leave->receipt == SHUFFLE_RECEIPT_NONE)) {
         return;
     }
-    /* Once the stream has ended at the receiver's node, its GRANTs no longer say how the peer
-     * stopped. Keep the earlier value in that case. */
+    /* GRANTs that are sent after the end of the stream have no departure flags, so they must not
+     * overwrite the stored value. */
     if ((flags & SHUFFLE_DEPARTURE_NODE_STOP) != 0) {
         leave->departure = (enum shuffle_departure)(flags & SHUFFLE_DEPARTURE_NODE_STOP);
     }

@@ -6,42 +6,42 @@
  *    │◄── MARK DRAIN ───│─── GRANT DELIVERED ─────►│───── REASON 14 ──────►│
  *    │─── PROGRESS ────►│───────── DONE ──────────►│──────── DONE ────────►│
  *
- * REASON 3 asks the sender to finish its stream. REASON 14 reports that the peer's handle has
- * received the whole stream, which is all that a flush waits for. DONE is a *receipt*: it is sent
- * only when PROGRESS shows that the peer's program has read everything. If the peer dies before
- * that, its streams break as in any crash. If one of the four parties is older than release 0.11,
- * DONE is sent as soon as the peer's handle has received the messages.
+ * REASON 3 asks the sender to finish its stream. REASON 14 reports that the peer's handle
+ * (handle.h) has received the whole stream, which completes a flush by the sender. DONE is a
+ * *receipt*: it is sent only after PROGRESS has shown that the peer's program has read everything.
+ * If the peer dies before that, its streams break as in any crash. If either program or either node
+ * predates release 0.11, DONE is sent as soon as the peer's handle has received the messages.
  *
- * When a peer's node shuts down, it asks the senders to finish in the same way. When a peer closes
- * with no unread messages, it only reports that it has read everything. In both cases the sender
- * receives REASON 13 and FAIL instead of DONE, because programs of release 0.9 expect a RESET
- * message. REASON 13 tells newer libraries that no message was lost.
+ * If the peer's node shuts down, the senders are asked to finish in the same way. If a peer closes
+ * its handle with no unread messages, the senders are not asked to finish. In both cases, a sender
+ * receives FAIL instead of DONE, because programs of release 0.9 expect the RESET message that FAIL
+ * causes. REASON 13 precedes the FAIL, and tells newer libraries that no message was lost.
  *
- * If the sending program is busy, the handle's background thread answers REASON 3. Without an
- * answer in ten seconds, the stream breaks. An older handle reads REASON only during a call, so its
- * node ends the stream for it after one idle second. A record sent at that moment is lost, which
- * the handle detects from the final record count. */
+ * The sender must answer REASON 3 within ten seconds, or its stream breaks. If the program is busy,
+ * its handle answers from a background thread. Older handles cannot do that, so their node ends the
+ * stream itself after one idle second. A record that is sent at that very moment is lost, but the
+ * sending handle detects the loss from the final record count. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
 
 /* --- at the node of the peer that stops --- */
 
-/* Tells the senders' nodes that the peer is stopping, and with which kind of departure. */
+/* Tells the senders' nodes that the peer is stopping. `departure` is the reason. */
 void shuffle_leave_announce(
         struct shuffle_streams *st, struct shuffle_sink *sink, enum shuffle_departure departure);
 
-/* Fails the incoming streams of a leaving peer whose senders cannot be asked to finish: ordinary
- * sources, and handles on nodes of release 0.9. */
+/* Fails each stream to a leaving peer if its sender cannot be asked to finish. Such senders are
+ * ordinary sources, and handles on nodes of release 0.9. */
 void shuffle_leave_break_endless(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* Handles the MARK that ends a stream, and records whether the sender wants a receipt. */
 void shuffle_leave_on_end(struct shuffle_streams *st, struct shuffle_instream *in, uint64_t flags);
 
-/* True if the stream needs a receipt, and the program may not have read its messages. */
+/* True if the sender wants a receipt (DONE), but the peer's program may have unread messages. */
 bool shuffle_leave_withholds_receipt(const struct shuffle_instream *in);
 
-/* Ends each fully delivered stream, unless its receipt must wait for the program to read it. */
+/* Ends each fully delivered stream, unless shuffle_leave_withholds_receipt is true for it. */
 void shuffle_leave_send_receipts(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
 /* True if all senders have finished, and the handle has acknowledged their messages. */
@@ -52,7 +52,6 @@ bool shuffle_leave_has_all_messages(const struct shuffle_sink *sink);
 /* Asks the source's program to end its input. */
 void shuffle_leave_ask_to_finish(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Handles the flags of a GRANT for the source. */
 void shuffle_leave_on_grant(
         struct shuffle_streams *st, struct shuffle_source *source, uint32_t flags);
 
@@ -60,5 +59,5 @@ void shuffle_leave_on_grant(
  * handle has not answered in time, in which case the caller must fail the source. */
 bool shuffle_leave_await_answer(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Tells the program that its source has ended with all records confirmed. */
+/* Tells the program that its source has ended, and that all its records were acknowledged. */
 void shuffle_leave_notify_end(struct shuffle_streams *st, const struct shuffle_source *source);

@@ -5,7 +5,7 @@
 #include "shuffle/peers/leave.h"
 
 enum {
-    USUAL_START_MS = 3000, /* Missing peers are reported only after a wait this long. */
+    USUAL_START_MS = 3000, /* A wait for peers is reported only once it lasts this long. */
     REPORT_INTERVAL_MS = 1000,
     WAIT_EXPIRY_MS = 4000,
 };
@@ -35,8 +35,8 @@ static void note_reading(
     if (frame->wait == SHUFFLE_PEER_WAIT_NONE) {
         return;
     }
-    /* A program that is blocked in a call counts as responsive, but only while its handle keeps
-     * acknowledging delivered records. A healthy handle does so even during a blocked call. */
+    /* A program that is blocked in a library call counts as responsive as long as its handle
+     * acknowledges delivered records, which a healthy handle does even during the call. */
     if (sink->output.acked_records == sink->output.delivered_records) {
         p->responsive_ms = now_ms;
     } else {

@@ -1,10 +1,10 @@
-/* Progress reports: what a handle tells its node about its program.
+/* Progress reports: a peer's handle (handle.h) tells its node what the program is doing.
  *
  * A handle acknowledges records when they enter its inbox, so only its PROGRESS frames show how far
- * the program has read. It reports changes at most once a second, but a stopping peer reports at
- * once when its inbox becomes empty. A handle that is waiting repeats its report every second, and
- * the node lets old reports expire. Otherwise a program that froze during a wait would appear to be
- * waiting forever. */
+ * the program has read. The handle reports changes at most once a second. While the peer is
+ * stopping, it also reports immediately when the inbox becomes empty. While the program is waiting,
+ * the handle repeats its report every second, and the node lets old reports expire. Without the
+ * expiry, a program that froze during a wait would appear to be waiting forever. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
@@ -12,14 +12,15 @@
 /* Asks a handle that supports progress reports to start sending them. This is idempotent. */
 void shuffle_progress_invite(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Handles PROGRESS. Returns false if it is malformed, or reports unacknowledged records as read. */
+/* Handles PROGRESS. Returns false if the frame is malformed, or if it claims that the program has
+ * read more records than the handle has acknowledged. */
 bool shuffle_progress_receive(
         struct shuffle_streams *st, struct shuffle_sink *sink, struct bytes payload);
 
 /* Records whether a handle's GRANT announces that it is about to disconnect on purpose. */
 void shuffle_progress_on_flags(struct shuffle_sink *sink, uint32_t flags);
 
-/* Counts a crash, unless the end of the sink's connection was planned. */
+/* Increments the stage's crash counter, unless the handle has disconnected on purpose. */
 void shuffle_progress_on_disconnect(const struct shuffle_sink *sink);
 
 /* Marks the program as responsive if it has no unread messages. Call this every second. */
@@ -28,9 +29,8 @@ void shuffle_progress_update(const struct shuffle_streams *st, struct shuffle_si
 /* Returns how long the program has gone without reading while messages were available. */
 uint64_t shuffle_progress_silent_ms(const struct shuffle_sink *sink, uint64_t now_ms);
 
-/* Returns the enum shuffle_peer_wait of the latest report, unless that report has expired. */
+/* Returns what the program is waiting for, or SHUFFLE_PEER_WAIT_NONE if the report has expired. */
 uint8_t shuffle_progress_wait(const struct shuffle_sink *sink, uint64_t now_ms);
 
-/* Returns the number of peers that the local program is still waiting for, or 0 if it has waited
- * for less than a few seconds. */
+/* Returns how many peers the local program is still waiting for, or 0 in the first few seconds. */
 uint64_t shuffle_progress_missing_peers(const struct shuffle_stage *stage, uint64_t now_ms);
