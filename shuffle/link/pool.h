@@ -21,7 +21,7 @@
  * and the pool never writes to such a link. Each step has a deadline (docs/internals/wire.md,
  * "Greeting between Weft nodes").
  *
- * Call `shuffle_pool_next` until it returns false to collect what was received. That function
+ * To collect the received frames, call `shuffle_pool_next` until it returns false. That function
  * replaces both `receive` and `drain_available` of LaminarDB 0.21. Unlike LaminarDB, this pool
  * discards stale addresses, has timeouts, and keeps sending barriers after a failure.
  *
