@@ -14,13 +14,13 @@
 #include "shuffle/wire/passed_position.h"
 
 enum {
-    /* The most newly begun sources that a sink records in one cut. Later cuts record the rest. */
+    /* The limit on the new sources that a sink records in one cut. Later cuts record the rest. */
     NEW_SOURCES_MAX = 128,
     KEEP_TURN_MS = 3000,
 };
 
-/* True if the job must track its unfinished sources. That applies to a job that counts its sources,
- * unless partial jobs are allowed. */
+/* True if the job must track its unfinished sources. Only a counted job (job.h) does so, and only
+ * if partial jobs are not allowed. */
 static bool tracks_sources(const struct shuffle_streams *st, const struct shuffle_sink *sink)
 {
     return shuffle_sink_has_job(sink) && sink->stage->job.listed == NULL &&
@@ -28,7 +28,7 @@ static bool tracks_sources(const struct shuffle_streams *st, const struct shuffl
 }
 
 /* True if `stage` is the sink's stage and `epoch` falls within its job. If the client did not say
- * when the job began, it is taken to begin with the sink's first placement. */
+ * when the job began, the job starts at the sink's first placement. */
 static bool is_in_job(const struct shuffle_sink *sink, struct bytes stage, uint64_t epoch)
 {
     const struct shuffle_job *job = &sink->stage->job;
@@ -89,8 +89,8 @@ static void update_listed(struct shuffle_stage *stage, const struct shuffle_name
     }
 }
 
-/* Refreshes the states of the listed sources from the table of names. The table is ignored while
- * `may_lack_sources` is set, because it may be stale until the sink has been assigned its keys. */
+/* Refreshes the states of the listed sources from the table of names. While `may_lack_sources` is
+ * set, this node's copy of the table may be stale, so it is ignored. */
 static void read_listed(const struct shuffle_streams *st, struct shuffle_stage *stage)
 {
     for (size_t i = 0; !stage->job.may_lack_sources && i < st->options.names->count; i++) {
@@ -204,7 +204,7 @@ void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink
 }
 
 /* Sets the job's title and list hash, which distinguish it from other jobs that want the same
- * stage. If the same job was just evicted, it keeps its first epoch. */
+ * stage. A job whose sink is reattaching after an eviction keeps its first epoch. */
 static void identify_listed(const struct shuffle_streams *st, struct shuffle_stage *stage,
         const struct shuffle_job *before)
 {
@@ -266,9 +266,9 @@ static void wake(struct shuffle_streams *st, struct shuffle_sink *sink)
     st->is_unsettled = true;
 }
 
-/* True if the source belongs to an earlier run of the sink: it began before this run, and has been
- * in at most one commit of this run. Such a source's program exited while the sink was detached,
- * and its node has only delivered the remaining records. */
+/* True if the source is left over from an earlier run of the sink. Such a source began before this
+ * run, and has taken part in at most one of its commits. The source's program exited while the sink
+ * was detached, and its node has merely delivered the remaining records. */
 static bool is_left_over(const struct shuffle_streams *st, const struct shuffle_instream *in,
         const struct shuffle_name *note)
 {
@@ -354,7 +354,7 @@ void shuffle_job_on_name_removed(struct shuffle_streams *st, const struct shuffl
 
 /* ---- events of the sink ---- */
 
-/* True if the stage has an unfinished unnamed source that this node does not know to be lost. */
+/* True if an unnamed source of the stage has not finished, and is not known to be lost. */
 static bool may_have_running_source(
         const struct shuffle_streams *st, const struct shuffle_stage *stage)
 {
@@ -381,8 +381,8 @@ void shuffle_job_count_names_since(
     }
 }
 
-/* The worker of a fixed partition has its options `ended` and `since` applied later, once it has
- * been granted the partition. */
+/* For a fixed partition, the options `ended` and `since` are not applied here. They are applied
+ * when the worker is granted its partition. */
 void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach)
 {
@@ -471,7 +471,7 @@ void shuffle_job_on_commit(
 
 void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all)
 {
-    /* The run has failed, and must be able to end even if the cluster can no longer commit. */
+    /* The job has failed. Let it end without a commit, which the cluster may be unable to make. */
     shuffle_job_confirm(sink);
     sink->stage->job.has_reported_loss = is_told_to_all;
 }
@@ -529,13 +529,13 @@ uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_
 
 /* ---- the decision ---- */
 
-/* A summary of a job's unfinished sources. Each pointer refers to one source of its kind, or is
+/* A summary of a job's unfinished sources. Each pointer is one example of that kind of source, or
  * NULL. An `awaited` source has a name and may still finish. */
 struct survey {
     const struct shuffle_name *awaited;
     const struct shuffle_name *forgotten;
     const struct shuffle_name *unnamed;
-    uint64_t recent_count; /* The unnamed sources that began after the sink's first placement. */
+    uint64_t recent_count; /* How many unnamed sources began since the sink was first placed. */
 };
 
 static void add_to_survey(const struct shuffle_streams *st, const struct shuffle_job *job,
@@ -657,8 +657,9 @@ enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *s
     return SHUFFLE_JOB_NO_OBSTACLE;
 }
 
-/* This must be decided before the sink leaves the placement. Afterwards its streams end even if
- * their sources are still running, so the job could wrongly appear complete. */
+/* Decides whether the job is complete while the sink is still in the placement. Once the sink has
+ * left, its streams end even if their sources are running, so the job could wrongly appear
+ * complete. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
     bool must_finish = tracks_sources(st, sink) || sink->stage->job.listed != NULL;

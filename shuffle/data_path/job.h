@@ -1,29 +1,27 @@
-/* Termination detection for jobs. A job is a run of an exactly-once sink whose input is finite. The
- * sink either lists the names of its sources, or states only their number.
+/* Termination detection for jobs. A job is a run of an exactly-once sink whose input is finite.
  *
- * A *listed* job ends when the cluster's table of source names shows that every listed source has
- * ended. That table outlasts any sink or node, and is current once a commit has assigned keys to
- * the sink. If a name is evicted from the table, the job remembers its last state. An attaching
- * sink also reports the states that it remembers. A name that an operator has forgotten leaves a
- * tombstone (shuffle/tables/unfinished.h), and counts as not ended. The sink refuses sources with
- * other names, but accepts unnamed sources and generated names. These sources do not delay the end
- * of the job, and resend their uncommitted records to the next sink.
+ * In a *listed* job, the sink lists its sources by name. The job ends when all of them have ended,
+ * according to the cluster's table of source names. That table survives the loss of any sink or
+ * node. The local copy is up to date once a commit has assigned keys to the sink. If a name is
+ * evicted from the table, the job remembers its last state. If an operator removes a name with
+ * `weft forget`, that source counts as not ended.
  *
- * A *counted* job ends when enough sources have ended, and succeeds only if every source that began
- * during the job has finished. A source has begun once it has a stream to one of the job's sinks.
- * The next cut records that fact in the cluster's table of unfinished sources
- * (shuffle/tables/unfinished.h), so it outlasts any sink or node. A source may be lost before that
- * cut, so each node also keeps a table of the losses that its own sinks have seen.
+ * The sink accepts an unlisted source only if that source has no name or an auto-generated one.
+ * Such sources do not delay the end of the job, and resend their uncommitted records to the next
+ * sink.
  *
- * When a sink has no open stream, each source of its job that is still in one of these tables has
- * this effect:
+ * In a *counted* job, the sink states only how many sources must end. The job succeeds only if
+ * every source that began during the job has finished. A source has begun once it has a stream to
+ * one of the job's sinks. The next cut adds the source to the cluster's table of unfinished sources
+ * (shuffle/tables/unfinished.h). A source may be lost before that cut, so each node also keeps its
+ * own table of lost sources. Once the sink has no open stream, it checks both tables:
  *
- *   with a name            The job waits until that name has ended.
- *   with a forgotten name  The job fails, unless the name is used again before the job ends.
- *   without a name         The job fails. The source counts as ended only if it began during the
- *                          present run of the sink, because a resumed sink expects another source.
+ *  - If a named source is unfinished, the job waits for it.
+ *  - If an unfinished source's name was forgotten and has not been used again, the job fails.
+ *  - If an unnamed source is unfinished, the job fails. That source counts as ended only if it
+ *    began during the sink's present run. Otherwise the sink waits for another source instead.
  *
- * Any job fails if one of its sources ends with the position SHUFFLE_INCOMPLETE_POSITION. */
+ * Any job fails if one of its sources reports incomplete input (SHUFFLE_INCOMPLETE_POSITION). */
 #pragma once
 
 #include "shuffle/data_path/sink_state.h"
@@ -34,7 +32,7 @@ enum {
     SHUFFLE_REATTACH_MS = 60000,
 };
 
-/* What keeps the input of a sink from ending. */
+/* The reasons why the input of a sink cannot end yet. */
 enum shuffle_job_obstacle {
     SHUFFLE_JOB_NO_OBSTACLE,
     /* The node is shutting down before the job is complete, so the sink must fail. */
@@ -42,7 +40,7 @@ enum shuffle_job_obstacle {
     SHUFFLE_JOB_MISSING_NAMES, /* A listed source has not ended. */
     SHUFFLE_JOB_OTHER_SOURCES, /* All listed sources have ended, but other streams are open. */
     SHUFFLE_JOB_OPEN_STREAM,
-    SHUFFLE_JOB_ENDLESS, /* The sink has set no number of sources, so it never ends. */
+    SHUFFLE_JOB_ENDLESS, /* The sink expects endless input. */
     SHUFFLE_JOB_UNFINISHED_NAME, /* A named source has begun, but is not running. */
     SHUFFLE_JOB_TOO_FEW_SOURCES,
     SHUFFLE_JOB_UNCONFIRMED, /* The sink may not know all sources yet. */
@@ -50,8 +48,7 @@ enum shuffle_job_obstacle {
 
 /* --- the decision --- */
 
-/* Returns what, if anything, keeps the sink's input from ending. The result is used both to decide
- * when to end the input and to tell the client why it is waiting. */
+/* Returns the reason why the sink's input cannot end yet, or SHUFFLE_JOB_NO_OBSTACLE. */
 enum shuffle_job_obstacle shuffle_job_find_obstacle(const struct shuffle_sink *sink);
 
 /* True if the sink will receive no more records. */
@@ -60,14 +57,14 @@ static inline bool shuffle_job_is_over(const struct shuffle_sink *sink)
     return shuffle_job_find_obstacle(sink) == SHUFFLE_JOB_NO_OBSTACLE;
 }
 
-/* True if the sink needs a commit, for its records or in order to end its job. */
+/* True if the sink has uncommitted records, or cannot end its job without another commit. */
 bool shuffle_job_awaits_commit(const struct shuffle_sink *sink);
 
 /* Updates the job from the tables of unfinished and lost sources. Call this before
  * shuffle_job_find_obstacle(). */
 void shuffle_job_review(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Describes in `why` the sources that the job still needs. Returns false if it set no reason. */
+/* Describes in `why` the sources that the job still needs. Returns false if `why` was not set. */
 bool shuffle_job_describe_progress(const struct shuffle_sink *sink, struct shuffle_reason *why);
 
 /* If the job waits for a source that is not running, fills in `why` and returns true. The code is
@@ -79,8 +76,8 @@ bool shuffle_job_why_waiting(const struct shuffle_streams *st, const struct shuf
 /* Tells the client if its job has failed. Call this just before the end of its input. */
 void shuffle_job_report_failure(struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* Sends a new worker of a listed job the states of the listed sources, and the job's failure if
- * that has already been reported. */
+/* Sends the states of the listed sources to a worker that has just joined the sink. If the other
+ * workers have been told that the job failed, tells the new worker as well. */
 void shuffle_job_repeat_status(
         struct shuffle_streams *st, const struct shuffle_sink *sink, uint32_t client);
 
@@ -90,27 +87,28 @@ void shuffle_job_repeat_status(
  * not change. */
 uint64_t shuffle_job_list_hash(const struct shuffle_job_names *names);
 
-/* Returns SHUFFLE_OPENED_OK if the sink's job accepts the source, SHUFFLE_OPENED_OTHER_PLACEMENT if
- * it never will, and SHUFFLE_OPENED_FULL if this node has yet to learn the source's name. */
+/* Returns SHUFFLE_OPENED_OK if the sink's job accepts the source, and
+ * SHUFFLE_OPENED_OTHER_PLACEMENT if not. Returns SHUFFLE_OPENED_FULL if this node does not know the
+ * source's name yet. */
 enum shuffle_opened_code shuffle_job_admit(const struct shuffle_streams *st,
         const struct shuffle_sink *sink, const struct shuffle_source_id *source);
 
-/* True if this node's table of names, which may be outdated, shows that all these sources have
- * ended. Such a job only has to publish its files, so it need not wait for later jobs. */
+/* True if all these sources have ended, according to this node's possibly outdated table of names.
+ * Their job then only has to publish its files, and need not wait for other jobs. */
 bool shuffle_job_seems_finished(const struct shuffle_streams *st, struct bytes stage,
         const struct shuffle_job_names *names);
 
 /* True if a listed job on this node needs exclusive use of the stage. */
 bool shuffle_job_wants_turn(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Keeps the stage reserved for the job of a sink that is being evicted, so that no other job takes
- * it while the sink's programs reattach. */
+/* Called when a sink is evicted. Reserves the stage for the sink's job for a few seconds, so that
+ * the sink's programs can reattach before another job takes the stage. */
 void shuffle_job_keep_turn(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
 /* --- events of the sink --- */
 
-/* Begins the run of a new sink, whose list of sources must be valid. A sink that attaches again
- * after an eviction continues its run, with the sources that had already ended. */
+/* Starts the job of a new sink, whose list of sources must be valid. If the sink is reattaching
+ * after an eviction, the sources that ended earlier still count as ended. */
 void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *sink,
         const struct shuffle_wire_attach *attach);
 
@@ -119,7 +117,7 @@ void shuffle_job_begin(const struct shuffle_streams *st, struct shuffle_sink *si
 void shuffle_job_count_names_since(
         const struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t epoch);
 
-/* True if the attaching worker waits for the same sources as the sink. */
+/* True if the attaching worker expects the same sources as the sink. */
 bool shuffle_job_matches(const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach);
 
 void shuffle_job_on_worker_joined(const struct shuffle_streams *st, struct shuffle_sink *sink,
@@ -130,17 +128,17 @@ void shuffle_job_on_placed(struct shuffle_sink *sink);
 /* Called before a sink whose node is shutting down is removed from its placement. */
 void shuffle_job_on_retiring(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Called after a commit that included this sink, if the sink has been assigned keys.
+/* Called after each commit that includes this sink, once the sink has been assigned keys.
  *
- * Rule: a job ends only after such a commit, because a sink that attaches again does not know which
- * sources are still running. A stage cannot commit until each running source has opened all its
- * streams, so the commit proves that the sink knows every source on the participating nodes. If a
- * node did not participate, the sink may also wait for that node's sources to reconnect. */
+ * Rule: a job ends only after such a commit. Until then, a sink that has reattached does not know
+ * which sources are still running. A stage cannot commit until each running source has opened all
+ * its streams, so the commit proves that the sink knows every source on the participating nodes. If
+ * a node did not participate, the sink may have to wait for that node's sources to reconnect. */
 void shuffle_job_on_commit(
         const struct shuffle_streams *st, struct shuffle_sink *sink, bool has_all_nodes);
 
-/* Clears `may_lack_sources`, so that the job can end without another commit. This is safe if the
- * sink knows all running sources, or if it lists its sources and has been assigned its keys. */
+/* Lets the job end without another commit. This is safe if the sink knows all running sources. It
+ * is also safe for a listed job whose sink has been assigned keys. */
 void shuffle_job_confirm(struct shuffle_sink *sink);
 
 /* Notes that a lost source was reported to the sink. `is_told_to_all` is false if some of its
@@ -150,20 +148,20 @@ void shuffle_job_on_loss_reported(struct shuffle_sink *sink, bool is_told_to_all
 /* Records the eviction, so that a sink that attaches within SHUFFLE_REATTACH_MS resumes the job. */
 void shuffle_job_on_evicted(const struct shuffle_streams *st, struct shuffle_sink *sink);
 
-/* Called before the streams of a departing sink are ended. */
+/* Called when a sink leaves, before its streams are ended. */
 void shuffle_job_on_sink_left(struct shuffle_sink *sink);
 
 void shuffle_job_close(struct shuffle_job *job);
 
 /* --- fixed partitions --- */
 
-/* Saves the count of ended sources when the worker of a partition is detached. */
+/* Saves the count of ended sources when a partition's worker detaches. */
 void shuffle_job_suspend_run(const struct shuffle_streams *st, struct shuffle_job *job,
         uint32_t index, uint32_t partitions, uint64_t ended);
 
-/* Restores the count of ended sources when the worker of a partition attaches again. Returns the
- * larger of the worker's own count, `ended`, and any matching count that shuffle_job_suspend_run
- * has saved. Also raises the job's count to that value. */
+/* Restores the count of ended sources when a partition's worker reattaches. `ended` is the count
+ * that the worker reports. Returns `ended` or the saved count, whichever is larger, and raises the
+ * job's count to that value. */
 uint64_t shuffle_job_resume_run(struct shuffle_job *job, uint32_t index, uint32_t partitions,
         uint64_t attached_ms, uint64_t ended);
 
@@ -174,12 +172,13 @@ void shuffle_job_on_source_finished(const struct shuffle_instream *in);
 /* Records the loss of the stream's source. Call this before the stream changes its state. */
 void shuffle_job_on_source_lost(struct shuffle_streams *st, const struct shuffle_instream *in);
 
-/* Appends to `list` the changes that this cut makes to the table of unfinished sources: one entry
- * for each source of the sink that has begun or ended. */
+/* Appends an entry to `list` for each source of the sink that has begun or ended. The cut `cut_id`
+ * applies these entries to the table of unfinished sources. */
 void shuffle_job_add_notes(const struct shuffle_streams *st, const struct shuffle_sink *sink,
         uint64_t cut_id, struct shuffle_names *list);
 
-/* Called after each epoch, which may have changed the tables. */
+/* Called after each epoch, because the epoch may have changed the tables of source names and of
+ * unfinished sources. */
 void shuffle_job_on_epoch(struct shuffle_streams *st);
 
 /* Called when a name is removed from the table of source names. A source that had ended still

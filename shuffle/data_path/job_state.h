@@ -1,7 +1,7 @@
-/* The state of a stage's job on this node. It belongs to the stage, because parts of it outlive the
- * sink. shuffle/data_path/job.h has the rules.
+/* The state of a stage's job on this node (see job.h). It is stored in the stage, because parts of
+ * it outlive the sink.
  *
- * An at-most-once sink has no job, but uses the same counts to find the end of its input. */
+ * An at-most-once sink has no job, but uses the same counters to detect the end of its input. */
 #pragma once
 
 #include "base/stopwatch.h"
@@ -12,9 +12,9 @@ enum {
     SHUFFLE_JOB_TITLE_BYTES = 96,
 };
 
-/* The saved progress of a partition's worker that was detached before its job ended. */
+/* The progress of a job, saved when the worker of a fixed partition detaches before the end. */
 struct shuffle_suspended_run {
-    uint64_t ended; /* How many sources had ended, excluding those in `named_count`. */
+    uint64_t ended; /* The number of ended sources, without the job's `named_count`. */
     uint32_t want;
     uint32_t partitions;
     uint64_t until_ms; /* A worker that attaches before this time continues the run. */
@@ -28,9 +28,9 @@ struct shuffle_job {
     /* The epoch of the sink's first placement, or 0. An eviction does not change it. */
     uint64_t first_epoch;
 
-    /* The sources that the sink has listed, or NULL if it counts its sources. */
+    /* The sources that the sink has listed, or NULL if it gave only their number. */
     struct shuffle_job_names *listed;
-    size_t missing_count; /* The listed sources that have not ended. */
+    size_t missing_count; /* The number of listed sources that have not ended. */
     bool is_list_reported; /* The current states in `listed` have been sent to the sink. */
     uint64_t list_hash;
     char title[SHUFFLE_JOB_TITLE_BYTES]; /* The first listed names, for messages about the job. */
@@ -40,7 +40,7 @@ struct shuffle_job {
 
     /* How many sources have finished or failed, excluding those in `named_count`. */
     uint64_t ended_count;
-    /* How many of the sources in `ended_count` the current sink has seen finish. */
+    /* The part of `ended_count` that finished successfully while the current sink was attached. */
     uint64_t finished_count;
     /* If set, named sources are counted from the cluster's table of source names instead of from
      * their streams. `named_count` is the number that ended after the epoch `names_since`. */
@@ -48,9 +48,9 @@ struct shuffle_job {
     uint64_t names_since;
     uint64_t named_count;
 
-    /* Sources may be running that have no stream to the sink yet (shuffle_job_on_commit). */
+    /* Some running sources may not have opened a stream to the sink yet (shuffle_job_on_commit). */
     bool may_lack_sources;
-    /* The previous sink left while a source may have been running. */
+    /* A source may still have been running when the previous sink left. */
     bool had_running_source;
     /* All programs of the sink have been told of a lost source. */
     bool has_reported_loss;
@@ -58,16 +58,16 @@ struct shuffle_job {
     /* The sink's node is shutting down, and other sinks continue the unfinished job. */
     bool is_left_unfinished;
 
-    /* Whether shuffle_job_review() last found an unfinished source whose name is still in use, and
-     * one whose name was forgotten. */
+    /* Set by shuffle_job_review(). `awaits_name` means that a named source has yet to finish.
+     * `has_forgotten_name` means that the name of an unfinished source has been removed. */
     bool awaits_name;
     bool has_forgotten_name;
     bool has_recent_loss; /* An unnamed source that began after `first_epoch` was lost. */
-    /* The sources whose loss a sink of this node has seen. The entries have the same format as the
-     * table of unfinished sources (shuffle/tables/unfinished.h). */
+    /* The sources that this node knows to be lost. The entries have the same format as in the table
+     * of unfinished sources (shuffle/tables/unfinished.h). */
     struct shuffle_names lost_sources;
 
-    struct stopwatch evicted; /* Runs from the eviction of a sink until the next sink attaches. */
+    struct stopwatch evicted; /* Measures the time since the latest sink was evicted. */
     /* NULL, or an array with an entry for each fixed partition. */
     struct shuffle_suspended_run *suspended_runs;
 };
