@@ -1,5 +1,3 @@
-/* The receiving end of a stream: accepts records, grants credit, and remembers how the stream
- * ended. See instream.h. */
 #include "shuffle/data_path/instream.h"
 
 #include <assert.h>
@@ -132,7 +130,7 @@ struct shuffle_instream *shuffle_instream_new(
 
 /* ---- records ---- */
 
-/* Enters DRAINED if all records before the end have arrived. */
+/* Enters DRAINED once MARK DRAIN and all the records that it announces have arrived. */
 static void settle(struct shuffle_instream *in)
 {
     shuffle_sink_wake_stream(in);
@@ -143,7 +141,6 @@ static void settle(struct shuffle_instream *in)
     }
 }
 
-/* True if the stream is open and its remaining credit covers `bytes`. */
 static bool fits_credit(const struct shuffle_instream *in, size_t bytes)
 {
     return in->state == SHUFFLE_IN_OPEN && bytes <= in->credit_limit - in->received_bytes;
@@ -246,7 +243,7 @@ static void grant(struct shuffle_streams *st, struct shuffle_instream *in)
 }
 
 /* Tries to grant the credit requested by NEED. A stream whose records cannot be delivered yet is
- * skipped, so that it does not tie up memory that other streams need. */
+ * skipped, because it would tie up memory that other streams need. */
 static void extend_window(struct shuffle_streams *st, struct shuffle_instream *in)
 {
     if (in->needed_limit != 0 && in->predecessors == 0 && !in->is_held) {
@@ -267,7 +264,7 @@ bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *
         return false;
     }
     if (in->state != SHUFFLE_IN_OPEN) {
-        return bytes == 0; /* The source may not know yet that its last cut is committed. */
+        return bytes == 0; /* The source may return credit after the stream has drained. */
     }
     if (returned > 0) {
         in->returned_bytes += returned;
@@ -314,8 +311,8 @@ static bool may_delay_grant(const struct shuffle_instream *in)
 }
 
 /* Returns the earliest time at which to send a pending GRANT. On the stream of a peer, a GRANT that
- * adds little credit is delayed like a TCP ACK, so that each message does not cost an extra packet.
- * Other streams are never delayed, because a cut may be waiting for the acknowledgement. */
+ * adds little credit is delayed like a TCP ACK, to avoid an extra packet per message. On other
+ * streams it is not delayed, because a cut may be waiting for the acknowledgement. */
 static uint64_t earliest_grant_ms(const struct shuffle_instream *in)
 {
     uint64_t limit = in->acked_bytes + in->window_bytes;
@@ -344,8 +341,9 @@ void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream 
 
 /* ---- the end ---- */
 
-/* An unnamed source also sends its CSV header as a record, which exactly-once workers must not
- * receive. shares.c recognizes that record by its hash, so the window must keep the hashes. */
+/* An unnamed source also sends its CSV header as an ordinary record. Exactly-once workers must not
+ * receive that record. The window must therefore keep the hashes, by which shares.c identifies
+ * it. */
 void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header)
 {
     if (in->header.data != NULL || header.size == 0 || header.size > SHUFFLE_HEADER_MAX) {
@@ -402,9 +400,9 @@ void shuffle_instream_abort(
     }
 }
 
-/* True if the source's node is lost. A disconnected stream is lost at `expires_ms`. A connected
- * stream is lost if its node is dead and silent, unless gossip has already removed that node, in
- * which case the stream waits for its link to end. */
+/* True if the source's node is lost. For a stream without a link, that happens at `expires_ms`. For
+ * a stream with a link, the node must be dead and silent. If gossip has already removed the node,
+ * the stream waits for its link to fail. */
 static bool is_node_lost(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(&st->members, in->source.node);
@@ -495,7 +493,7 @@ void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *
     free_instream(st, in);
 }
 
-/* The list is ordered newest first, so the streams to free form its tail. */
+/* The list of ended streams is sorted newest first, so the streams to free are at its end. */
 uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max)
 {
     struct shuffle_instream **at = &st->ended;

@@ -1,14 +1,13 @@
-/* An incoming stream: the records of one source, at the node of their sink. window.h manages its
- * memory.
+/* An incoming stream: the records from one source to a local sink. window.h manages its memory.
  *
- *   OPEN ──MARK DRAIN and all its records──► DRAINED ──► DONE
+ *   OPEN ── MARK DRAIN and all records have arrived ──► DRAINED ──► DONE
  *     │
- *     └── FAIL, source node dead or restarted, timeout ──► LOST ──► FAILED
+ *     └── the source or its node fails, or does not reconnect ──► LOST ──► FAILED
  *
- * If the link of an OPEN stream ends, the source can resume the stream by repeating its OPEN within
- * four times `connect_timeout` plus one second. DONE and FAILED streams are remembered for that
- * time plus `peer_timeout`, so that a source that missed the result can learn it after
- * reconnecting. At most SHUFFLE_ENDED_MAX streams are remembered. */
+ * If the link of an OPEN stream fails, the source can resume the stream by sending OPEN again. It
+ * has shuffle_streams_reconnect_ms() plus one second to do so. Up to SHUFFLE_ENDED_MAX streams that
+ * are DONE or FAILED are remembered for a while, so that a reconnecting source can learn the
+ * result. */
 #pragma once
 
 #include "base/frames/block.h"
@@ -24,8 +23,8 @@ enum shuffle_instream_state {
     SHUFFLE_IN_FAILED, /* FAIL was sent, and only the result is remembered */
 };
 
-/* Pacing: a limit on the bytes sent in this stream, which the receiving peer sets and the sending
- * peer obeys voluntarily. See shuffle/peers/credit.h. */
+/* Pacing: the receiving peer sets a limit on the bytes of this stream, and the sending peer obeys
+ * it voluntarily. See shuffle/peers/credit.h. */
 struct shuffle_instream_pace {
     /* The total bytes of this stream that were delivered to the receiving peer. */
     uint64_t charged_bytes;
@@ -37,7 +36,7 @@ struct shuffle_sink;
 struct shuffle_streams;
 
 struct shuffle_instream {
-    /* The fields that every cut reads come first, so that they share cache lines. */
+    /* The fields that each cut must read are placed first, so that they share cache lines. */
     struct shuffle_instream *next; /* in the sink's list, or in the list of remembered streams */
     struct shuffle_sink *sink; /* NULL after the stream has ended */
     enum shuffle_instream_state state;
@@ -55,27 +54,27 @@ struct shuffle_instream {
     bool is_grant_due;
     bool is_grant_delayed; /* the pending GRANT has already been postponed once */
     struct shuffle_mark mark; /* the mark of the latest cut */
-    /* The number of the first record after a cut's mark, or UINT64_MAX. Delivery stops there until
-     * the sink has been sent the mark. */
+    /* Delivery pauses at this record number, which is the position of a cut, until the sink has
+     * been sent the cut's MARK. UINT64_MAX if there is no such cut. */
     uint64_t park_at;
     uint64_t received_records;
     uint64_t delivered_records; /* records sent to the local sink */
     uint64_t committed_records; /* exactly-once only */
-    uint64_t commits_count; /* The commits that have included this stream. */
+    uint64_t commits_count; /* The number of commits that have included this stream. */
 
     struct {
         struct shuffle_instream **at; /* the pointer to this stream in the sink's list */
-        struct shuffle_instream *next_due; /* in the sink's list of due streams */
+        struct shuffle_instream *next_due; /* in the sink's list of streams with work */
         struct shuffle_instream **due_at; /* the pointer to this stream in that list, or NULL */
         struct shuffle_instream *next_in_bucket;
         struct shuffle_instream *next_of_source; /* in the same bucket of `source_buckets` */
     } lists;
     char stage[SHUFFLE_STAGE_MAX + 1];
-    uint64_t placement_id; /* from the latest OPEN */
+    uint64_t placement_id; /* the placement id in the source's latest OPEN */
     /* How many older streams from the same peer must end before delivery can start. */
     uint32_t predecessors;
     struct shuffle_instream_pace pace;
-    /* Distinguishes the sending handle from earlier ones on its node. 0 if it is not known. */
+    /* Distinguishes the sending handle from earlier handles on its node. 0 if unknown. */
     uint64_t incarnation;
     /* DONE is delayed until the receiving program has read all records (peers/leave.h). */
     bool needs_receipt;
@@ -84,7 +83,7 @@ struct shuffle_instream {
         uint8_t *data; /* the CSV header of the stream's records, or NULL */
         size_t size;
         uint64_t hash; /* 0 without a header */
-        /* The stream was aborted because its columns differ from those of an older source. */
+        /* The stream was aborted because its CSV columns differ from an older source's. */
         bool has_other_columns;
     } header;
     struct {
@@ -93,8 +92,8 @@ struct shuffle_instream {
         uint64_t first_epoch;
         /* The sink was evicted because the source's node was absent from commits. */
         bool is_source_absent;
-        /* All of the stream's records had arrived when this node last asked the sink to sync its
-         * files outside a cut (own_mark.c). */
+        /* The latest sync that this node requested outside a cut covers the whole stream
+         * (own_mark.c). */
         bool is_end_marked;
         bool is_published; /* the client has published the stream's last records */
     } exactly_once;
@@ -108,18 +107,18 @@ struct shuffle_instream {
     uint64_t returned_bytes;
     uint64_t granted_ms; /* when GRANT last acknowledged records */
     size_t window_bytes;
-    /* The number of the current sampling interval, and the bytes acknowledged in that interval and
-     * in the previous one. */
+    /* For estimating the receiver's speed: the index of the current sampling interval, and the
+     * bytes that were acknowledged in the current and the previous interval. */
     uint64_t recent_interval;
     uint64_t recent_bytes[2];
     size_t large_record_bytes; /* The size of the latest large record from a peer. */
     uint64_t period_ms; /* When the current period for measuring window usage began. */
-    uint64_t period_bytes; /* the bytes that were acknowledged since then */
+    uint64_t period_bytes; /* the bytes that were acknowledged since `period_ms` */
     struct budget *budget; /* The budget to which the window's memory is charged. */
-    size_t reserved_bytes; /* taken from `budget` */
+    size_t reserved_bytes; /* the memory that is reserved in `budget` */
     uint64_t needed_limit; /* the credit limit that NEED has requested, or 0 */
-    uint64_t need_ticket; /* The position in the queue of streams that wait for memory, or 0. */
-    size_t extra_bytes; /* reserved beyond the window, for a large record */
+    uint64_t need_ticket; /* Orders the streams that wait for memory. 0 if not waiting. */
+    size_t extra_bytes; /* memory reserved in addition to the window, for a large record */
     struct budget *extra_budget; /* The budget to which `extra_bytes` is charged. */
 
     struct {
@@ -129,7 +128,7 @@ struct shuffle_instream {
         bool is_tail_full; /* no more records are added to the last block */
         uint64_t bytes;
     } waiting;
-    /* When a disconnected stream fails, or an ended stream is forgotten. Otherwise UINT64_MAX. */
+    /* The time at which a disconnected stream fails or an ended stream is freed, or UINT64_MAX. */
     uint64_t expires_ms;
     enum shuffle_fail_code fail_code; /* the code that the source is sent if the stream fails */
 };
@@ -140,16 +139,15 @@ static inline bool shuffle_instream_is_delivered(const struct shuffle_instream *
     return in->state == SHUFFLE_IN_DRAINED && in->acked_records == in->total_records;
 }
 
-/* Creates a stream with its first window, and adds it to the sink. Returns NULL if the limit on
- * streams is reached or there is no memory. */
+/* Creates a stream, reserves its window, and adds the stream to the sink. Returns NULL if there are
+ * too many streams or there is no memory. */
 struct shuffle_instream *shuffle_instream_new(struct shuffle_streams *st,
         const struct shuffle_wire_open *open, struct shuffle_sink *sink);
 
-/* Attaches the stream to a link, and detaches it from its former one. */
+/* Moves the stream to `link`, detaching it from any previous link. */
 void shuffle_instream_bind(
         struct shuffle_streams *st, struct shuffle_instream *in, uint32_t link, uint32_t number);
 
-/* Returns the stream with that number on that link, or NULL. */
 struct shuffle_instream *shuffle_instream_find(
         const struct shuffle_streams *st, uint32_t link, uint32_t number);
 
@@ -172,7 +170,8 @@ bool shuffle_instream_data(struct shuffle_streams *st, struct shuffle_instream *
 void shuffle_instream_block(
         struct shuffle_streams *st, struct shuffle_instream *in, struct block *block);
 
-/* Handles NEED. Returns false if it requests credit for a record that the sink would not accept. */
+/* Handles NEED. Returns false if the request is invalid, or its record is too large for the
+ * sink. */
 bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_wire_need *need);
 
@@ -180,7 +179,6 @@ bool shuffle_instream_need(struct shuffle_streams *st, struct shuffle_instream *
  * empty or too long. */
 void shuffle_instream_set_header(struct shuffle_instream *in, struct bytes header);
 
-/* Notes that the stream ends after `records` records. */
 void shuffle_instream_set_end(struct shuffle_instream *in, uint64_t records);
 
 /* Handles FAIL. Frees the stream if it never started, and otherwise marks it as lost. */
@@ -201,15 +199,14 @@ void shuffle_instream_report(
 void shuffle_instream_report_end(
         struct shuffle_streams *st, const struct shuffle_instream *in, uint32_t link);
 
-/* Called at the end of each iteration of the event loop, to send a pending GRANT. To save frames,
- * the GRANT may be delayed by one iteration while the source has ample credit, or by a few
- * milliseconds if it is a small acknowledgement on the stream of a peer. */
+/* Sends any pending GRANT. Called at the end of each iteration of the event loop. To save frames,
+ * the GRANT may be delayed by one iteration if the source has ample credit. On the stream of a
+ * peer, a GRANT that adds little credit may be delayed by a few milliseconds. */
 void shuffle_instream_flush(struct shuffle_streams *st, struct shuffle_instream *in);
 
 void shuffle_instream_link_down(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* Aborts the stream if its source's node is lost, or its link is down for too
- * long. */
+/* Aborts the stream if the source's node is lost or the link has been down for too long. */
 void shuffle_instream_check_node(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Marks the source as lost. Sends nothing. */
@@ -227,8 +224,8 @@ void shuffle_instream_end(struct shuffle_streams *st, struct shuffle_instream *i
 /* Frees the stream. Sends nothing. */
 void shuffle_instream_free(struct shuffle_streams *st, struct shuffle_instream *in);
 
-/* Frees the ended streams that have expired, and keeps at most the newest `max`. Returns the time
- * at which the next stream expires. */
+/* Frees the ended streams that have expired, and all but the newest `max` of the others. Returns
+ * the time at which the next stream expires. */
 uint64_t shuffle_instream_expire(struct shuffle_streams *st, size_t max);
 
 void shuffle_instream_check(const struct shuffle_instream *in);

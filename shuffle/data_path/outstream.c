@@ -1,5 +1,3 @@
-/* The sending end of a stream: packs records into frames, sends them within the credit, and keeps
- * them for resending. See outstream.h. */
 #include "shuffle/data_path/outstream.h"
 
 #include <assert.h>
@@ -21,7 +19,7 @@
 
 enum {
     COPY_MAX_BYTES = 16 << 10, /* A frame up to this size is moved to a smaller block when sent. */
-    SPARE_MAX_BYTES = 4 << 20, /* the memory that kept blocks must leave free */
+    SPARE_MAX_BYTES = 4 << 20, /* the memory to leave free when keeping sent blocks */
     /* The bytes of a DATA frame that precede its records. */
     FRAME_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES,
 };
@@ -152,8 +150,8 @@ static void drop_kept(struct shuffle_streams *st, struct shuffle_outstream *out,
 }
 
 /* Moves the records of the next kept block to the end of `to`, and frees that block. Returns false
- * if they do not fit, or if either block is still in use elsewhere. A large record is never merged,
- * because it is resent by moving its whole block to another stream. */
+ * if they do not fit, or if either block is still in use elsewhere. A large record must stay alone
+ * in its block, because rerouting it moves the whole block to another stream. */
 static bool merge_next(struct shuffle_streams *st, struct shuffle_outstream *out, struct block *to)
 {
     struct block *from = to->next_kept;
@@ -180,7 +178,8 @@ static bool merge_next(struct shuffle_streams *st, struct shuffle_outstream *out
 
 /* Packs acknowledged but uncommitted records into fewer blocks. Each block occupies at least 4 KiB,
  * so many small frames would exhaust the memory during a long commit interval. Merging invalidates
- * the frame headers, which is safe because acknowledged frames are never resent as they are. */
+ * the frame headers. That is safe, because acknowledged records are only ever resent in new
+ * frames. */
 static void merge_acked(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     struct block *to = out->kept.merged != NULL ? out->kept.merged : out->kept.first;
@@ -195,7 +194,7 @@ static void merge_acked(struct shuffle_streams *st, struct shuffle_outstream *ou
 }
 
 /* Returns a new reference to `size` bytes of a kept block, starting at `start`. If an old
- * connection is still writing the block, returns a copy instead, or NULL if there is no memory. */
+ * connection is still sending the block, returns a copy instead, or NULL if there is no memory. */
 static struct block *share_kept_block(
         struct shuffle_streams *st, struct block *block, size_t start, size_t size)
 {
@@ -356,8 +355,7 @@ static void send_open(struct shuffle_streams *st, struct shuffle_outstream *out)
             .sinks = shuffle_placement_sinks(&source->placement),
     };
 
-    /* The streams of peers have no epochs, so they set the epoch field to 1 to indicate that the
-     * stream is being resumed. */
+    /* The stream of a peer has no epoch. It uses that field to signal a resumed stream instead. */
     if (shuffle_source_is_uncut(source) && out->was_open) {
         open.sinks.epoch = 1;
     }
@@ -463,10 +461,10 @@ size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shu
     return most > others ? most - others : 0;
 }
 
-/* True if the stream may send another block, which it must then keep for resending. The memory
- * limit does not apply to records before a cut's MARK or to records of lost sinks, because the
- * commit that frees memory needs them. Nor does it apply to the block of the `credited` pool, which
- * other sources may be waiting for. */
+/* True if there is memory to keep another sent block for resending. The limit does not apply to
+ * records that the next commit needs, because only that commit can free memory. These are the
+ * records before a cut's MARK, and the records whose sinks were lost. The block of the `credited`
+ * pool is also exempt, because other sources may be waiting for that pool. */
 static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outstream *out)
 {
     const struct shuffle_stage *stage = out->source->stage;
@@ -480,9 +478,9 @@ static bool may_keep(const struct shuffle_streams *st, const struct shuffle_outs
            stage->kept_bytes < shuffle_outstream_room(st, stage) / 4 * 3;
 }
 
-/* True if the credit covers `bytes` more, and at most two windows would be in flight, apart from a
- * large record. The limit is two windows rather than one, because `known_bytes` can lag one window
- * behind the acknowledgements. */
+/* True if the credit covers `bytes` more, and the data in flight would stay within two windows. A
+ * large record may exceed that limit. Two windows are allowed because `known_bytes` can lag one
+ * window behind the acknowledgements. */
 static bool has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out, size_t bytes)
 {
@@ -510,8 +508,8 @@ static void send_need(struct shuffle_streams *st, struct shuffle_outstream *out,
             &(struct shuffle_wire_need){out->number, limit, out->returned_bytes});
 }
 
-/* The stream keeps credit for four times the bytes that it has sent since the previous call. If it
- * kept less, its window would only grow back at the current rate. */
+/* The stream keeps enough credit for four times the bytes that it has sent since the previous call.
+ * With less credit, its current traffic would just make the window grow again. */
 void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     uint64_t kept = MAX(4 * (out->sent_bytes - out->period_bytes), SHUFFLE_QUIET_WINDOW_BYTES);
@@ -528,8 +526,8 @@ void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_
     }
 }
 
-/* Sends NEED if the credit does not cover `bytes`, and acknowledgements alone may never provide
- * enough. That can happen if the record is large, or if the window is smaller than usual. */
+/* Sends NEED if the credit does not cover `bytes`. This is necessary only for a large record or a
+ * reduced window. In all other cases, acknowledgements will provide enough credit. */
 static void ask_for_credit(struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes)
 {
     uint64_t limit = out->sent_bytes + bytes;
@@ -553,7 +551,8 @@ bool shuffle_outstream_has_credit(
     return has_credit(st, out, out->full != NULL ? out->full->size : filling_bytes(out));
 }
 
-/* Starts timing a wait for credit if the sending handle has reached its pacing limit. */
+/* If the sending peer has reached its pacing limit, starts to count the time as a wait for
+ * credit. */
 static void note_pace_wait(const struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     if (out->pace_limit != 0 && out->sent_bytes >= out->pace_limit) {
@@ -626,7 +625,8 @@ void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream
     send_records(st, out, block);
 }
 
-/* True if the source holds no block. In that case, no acknowledgement will free memory for it. */
+/* True if the source holds no block, which means that waiting for acknowledgements frees
+ * nothing. */
 static bool has_no_block(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -676,8 +676,8 @@ bool shuffle_outstream_make_room(
         (void)shuffle_outstream_finish_filling(st, out);
     }
     out->filling.block = new_block(st, out->source, capacity);
-    /* An idle stream may exceed the budget by one block of the smallest size. Otherwise all streams
-     * would take turns with the source's single block, and a frame might carry just one record. */
+    /* An idle stream may exceed the budget by one block of the smallest size. Without that, the
+     * streams would have to share a single block, and might send one record per frame. */
     if (out->filling.block == NULL && out->full == NULL && out->kept.first == NULL &&
             bytes <= BLOCK_CLASS_MIN_BYTES) {
         capacity = BLOCK_CLASS_MIN_BYTES;
@@ -718,7 +718,6 @@ void shuffle_outstream_add_block(
     shuffle_outstream_pump(st, out);
 }
 
-/* Sends the full block and the partly filled one, as far as credit allows. */
 static void flush(struct shuffle_streams *st, struct shuffle_outstream *out)
 {
     size_t bytes = filling_bytes(out);
@@ -731,15 +730,14 @@ static void flush(struct shuffle_streams *st, struct shuffle_outstream *out)
         ask_for_credit(st, out, bytes);
         return;
     }
-    /* Shrink the block, because a slow source would otherwise hold 64 KiB for each of its
-     * frames. */
+    /* Shrink the block, so that a slow source does not hold 64 KiB for each small frame. */
     send_records(st, out, block_shrink(st->options.blocks, seal_block(out), COPY_MAX_BYTES));
 }
 
 /* Returns how long a partly filled block may wait for more records. Waiting helps in two cases.
  *
  * If commits are frequent, the records can be sent together with the next cut's mark. That saves
- * wake-ups, and the sink's program cannot read them before the commit anyway.
+ * wake-ups. The delay is harmless, because records become visible only at the commit.
  *
  * If a busy source has several sinks, each block fills slowly. Waiting for full frames saves a copy
  * and most of the per-frame work. */

@@ -1,18 +1,18 @@
 /* An outgoing stream: the records that one source sends to one sink.
  *
- *   WANTED ──link up: OPEN──► OPENING ──OPENED 0──► OPEN ──DONE──► DONE
- *     ▲                          │                    │
- *     └────── link down ─────────┴────────────────────┘
+ *   WANTED ──OPEN is sent──► OPENING ──the sink accepts──► OPEN ──DONE arrives──► DONE
+ *     ▲                         │                           │
+ *     └───── the link fails ────┴───────────────────────────┘
  *
- * If a link ends before all sinks have accepted the source, the source cancels all its streams. If
- * the link ends later, the stream requests a new link and repeats OPEN. The sink's node answers
+ * If a link fails before all sinks have accepted the source, the source cancels all its streams. If
+ * the link fails later, the stream requests a new link and repeats OPEN. The sink's node answers
  * with the number of records that it has received, and the stream resends the rest. The stream
  * therefore keeps each block until its records are acknowledged or, in an exactly-once stage,
  * committed.
  *
- * Credit is a limit on the bytes of records since the start of the stream, granted by the sink's
- * node. The stream requests additional credit for a large record with NEED. Unsent records are
- * held in at most two blocks: one that is being filled, and a full one that waits for credit. */
+ * The sink's node grants *credit*, which limits the total bytes of records that the stream may
+ * send. For a large record, the stream sends NEED to request more credit. Unsent records are held
+ * in at most two blocks: one that is being filled, and a full one that waits for credit. */
 #pragma once
 
 #include "base/frames/block.h"
@@ -22,15 +22,15 @@
 struct block_list;
 
 enum {
-    /* The most bytes of records that are packed into one DATA frame of 64 KiB. */
+    /* The space for records in one DATA frame of 64 KiB. */
     SHUFFLE_PACK_BYTES = SHUFFLE_DATA_FRAME_MAX - SHUFFLE_DATA_HEAD_BYTES - 5,
     SHUFFLE_FILLING_MS = 4,
-    /* How long records may be held back in order to be sent with the next cut's MARK. This applies
-     * only if the sink's commit interval is shorter than this. */
+    /* How long records may be delayed so that they are sent together with the next cut's MARK. They
+     * are delayed only if the sink's commit interval is shorter than this time. */
     SHUFFLE_AWAIT_CUT_MS = 20,
 };
 
-/* Link numbers for streams within this node, from source to sink and in the opposite direction. */
+/* The link numbers for streams within this node. SELF_BACK leads from the sink to the source. */
 enum {
     SHUFFLE_LINK_SELF = INT32_MAX,
     SHUFFLE_LINK_SELF_BACK = INT32_MAX - 1,
@@ -68,12 +68,12 @@ struct shuffle_outstream {
     uint32_t interval_ms; /* the commit interval that the sink wants, or 0 for the default */
     bool is_paused; /* the sink has asked for a pause */
     enum shuffle_cut_mark_state cut_mark;
-    /* At-most-once only: the latest successful checkpoint omitted this stream's sink, although
-     * records had been sent to it. */
+    /* At-most-once only: the sink has been sent records on this stream, but was not part of the
+     * latest successful checkpoint. */
     bool is_uncovered;
     bool is_to_handle; /* The sink belongs to the handle of a peer. */
     bool is_format_sent; /* an OPEN has announced `format`, so it cannot change */
-    uint8_t format; /* the source's record format, or the same without hashes */
+    uint8_t format; /* the source's format, but without hashes if the sink's node is old */
     enum shuffle_outstream_state state;
     uint32_t number;
     uint32_t link; /* 0 while WANTED */
@@ -86,18 +86,18 @@ struct shuffle_outstream {
     uint64_t acked_records;
     uint64_t progress_ms; /* when `acked_records` last increased */
     uint64_t credit_limit; /* the limit for `sent_bytes` */
-    uint64_t pace_limit; /* The receiver's pacing limit on `sent_bytes`, or 0. */
+    uint64_t pace_limit; /* A voluntary limit on `sent_bytes` from the receiving peer, or 0. */
     uint32_t pace_serial;
     /* The total credit returned to the sink's node. It has already been subtracted from
      * `credit_limit`. */
     uint64_t returned_bytes;
-    uint64_t period_bytes; /* `sent_bytes` when the use of the credit was last reviewed */
+    uint64_t period_bytes; /* `sent_bytes` at the latest check for unused credit */
     uint64_t opened_ms;
     bool may_return_credit;
     /* The initial window was below SHUFFLE_FIRST_WINDOW_BYTES. */
     bool has_begun_quiet;
-    uint64_t needed_limit; /* The credit limit that NEED last requested on the present link. */
-    uint32_t record_max; /* The sink's largest record size, or 0 if it accepts no large records. */
+    uint64_t needed_limit; /* The limit requested by the latest NEED on this link. */
+    uint32_t record_max; /* The sink's limit for large records, or 0 if it accepts none. */
 
     /* Acknowledgements count records, not bytes, so `known_bytes` is only a lower bound on the
      * acknowledged bytes. It advances to `next_known_bytes` once `next_known_records` records are
@@ -121,7 +121,7 @@ struct shuffle_outstream {
     } kept;
     struct stopwatch no_credit; /* Runs while the stream waits for credit. */
     uint64_t connect_deadline_ms;
-    uint64_t retry_ms; /* when OPEN is repeated to a node that lacked memory, or 0 */
+    uint64_t retry_ms; /* when to retry a refused or postponed OPEN, or 0 */
     uint64_t records_before_cut; /* the number of records before the running cut */
     uint64_t committed_records; /* exactly-once only */
 };
@@ -129,7 +129,6 @@ struct shuffle_outstream {
 struct shuffle_outstream *shuffle_outstream_new(struct shuffle_streams *st,
         struct shuffle_source *source, const struct shuffle_sink_id *sink);
 
-/* Frees the stream and its blocks. Sends nothing. */
 void shuffle_outstream_free(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Returns the stream with that number on that link, or NULL. */
@@ -159,8 +158,8 @@ void shuffle_outstream_unlink(struct shuffle_streams *st, struct shuffle_outstre
 /* Frees the kept blocks, and enters DONE. */
 void shuffle_outstream_finish(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Makes room at `filling.at` for a record of that size. Returns false if credit or memory is
- * lacking, or if the record is a large one. */
+/* Makes room at `filling.at` for a record of `bytes`. Returns false if there is not enough credit
+ * or memory, or if the record exceeds SHUFFLE_RECORD_COMMON_MAX. */
 bool shuffle_outstream_make_room(
         struct shuffle_streams *st, struct shuffle_outstream *out, size_t bytes);
 
@@ -188,49 +187,50 @@ bool shuffle_outstream_acked(
 void shuffle_outstream_received(
         struct shuffle_streams *st, struct shuffle_outstream *out, uint64_t records);
 
-/* Raises the credit to the `limit` of a GRANT or OPENED. */
+/* Raises the credit limit to `limit`, which comes from a GRANT or OPENED frame. */
 void shuffle_outstream_add_credit(struct shuffle_outstream *out, uint64_t limit);
 
 /* Gives unused credit back to the sink's node if the stream has sent little since the previous
  * call. */
 void shuffle_outstream_return_credit(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the full block if there is credit for it. At most two of our own windows are in flight, so
- * that a receiver that grants unlimited credit and reads nothing cannot exhaust our memory. */
+/* Sends the full block if there is credit for it. The data in flight is also limited to twice this
+ * node's window size. Otherwise a receiver could exhaust our memory by granting unlimited credit
+ * and reading nothing. */
 void shuffle_outstream_pump(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the buffered records of all of the source's streams. A partly filled block may wait for
- * more records: for SHUFFLE_FILLING_MS if the source is busy and has several sinks, or for
- * SHUFFLE_AWAIT_CUT_MS if a cut is expected soon. */
+/* Sends the buffered records of all of the source's streams. A partly filled block may be delayed
+ * so that it collects more records. The delay is SHUFFLE_AWAIT_CUT_MS if a cut is expected soon,
+ * and SHUFFLE_FILLING_MS if the source is busy and has several sinks. */
 void shuffle_outstream_flush_all(struct shuffle_streams *st, struct shuffle_source *source);
 
-/* Sends MARK DRAIN with the stream's record count, unless it was already sent on the present
- * link. */
+/* Sends MARK DRAIN with the stream's record count, at most once per link. */
 void shuffle_outstream_mark_end(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* Sends the source's CSV header and first epoch, if it has either, ahead of the next records. The
- * sink must have accepted the stream on its present link. */
+/* Sends the source's CSV header and the epoch of its first cut, unless it has neither. The sink
+ * must have accepted the stream on the present link. */
 void shuffle_outstream_send_header(struct shuffle_streams *st, struct shuffle_outstream *out);
 
 /* Sends the running cut's MARK, unless it was already sent on the present link. */
 void shuffle_outstream_mark_cut(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-/* True if the stream has yet to send the running cut's MARK, or the MARK DRAIN that ends it. */
+/* True if the stream has yet to send the running cut's MARK, or its final MARK DRAIN. */
 bool shuffle_outstream_owes_mark(const struct shuffle_outstream *out);
 
 /* Sends FAIL, if the sink's node has been sent OPEN on the present link. */
 void shuffle_outstream_fail(struct shuffle_streams *st, struct shuffle_outstream *out,
         enum shuffle_fail_code code, const char *text);
 
-/* Returns the memory available for the sent blocks that this stage keeps for resending, which is
- * the node's limit minus what other stages keep. A stage uses at most three quarters of the result.
+/* Returns the memory that is available to this stage for keeping sent blocks. The stage uses at
+ * most three quarters of the result.
  *
- * The node's limit is half of the budget. It is lowered if necessary to leave 4 MiB free, or two
- * thirds of the otherwise unused memory if that is less. */
+ * All stages together may use half of the node's budget, but must leave 4 MiB of the budget free.
+ * When memory is short, they must instead leave two thirds of what is not used for other
+ * purposes. */
 size_t shuffle_outstream_room(const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* True if the credit covers the next block. The block may nevertheless be waiting, either for more
- * records or because its stage keeps too many blocks for resending. */
+/* True if the credit covers the next block. The block may still be delayed, either to collect more
+ * records or because the stage has no memory left for keeping sent blocks. */
 bool shuffle_outstream_has_credit(
         const struct shuffle_streams *st, const struct shuffle_outstream *out);
 

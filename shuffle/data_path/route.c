@@ -1,5 +1,3 @@
-/* Routes a source's records to the streams of their sinks, and spills those that find no room. See
- * route.h. */
 #include "shuffle/data_path/route.h"
 
 #include <assert.h>
@@ -73,8 +71,8 @@ static inline uint64_t key_hash(const struct shuffle_record *record, bool is_has
     return is_hashed ? reader_u64le(&key) : hash_xxh3(record->key);
 }
 
-/* Returns the stream to the owner of the record's key. The key may be as long as the record, so it
- * is hashed only if there are several sinks. */
+/* Returns the stream whose sink owns the record's key. Hashing a long key is expensive, so it is
+ * skipped if there is only one sink. */
 static struct shuffle_outstream *stream_for(
         const struct shuffle_source *source, const struct shuffle_record *record)
 {
@@ -87,8 +85,8 @@ static struct shuffle_outstream *stream_for(
     return source->streams[owner];
 }
 
-/* The hot path: copies each record into the frame of its sink, and stops at the first record that
- * finds no room. It is always inlined, so that it is compiled separately for hashed and unhashed
+/* The hot path: copies each record into the frame for its sink, and stops at the first record that
+ * does not fit. Inlining makes the compiler generate separate loops for hashed and unhashed
  * records. */
 __attribute__((always_inline)) static inline void route_all(struct shuffle_streams *st,
         struct shuffle_source *source, struct shuffle_records *records, const bool is_hashed)
@@ -188,7 +186,7 @@ static struct shuffle_records spilled_records(const struct shuffle_source *sourc
                                       shuffle_route_end(source) - source->spill.routed_bytes));
 }
 
-/* Adds each routable record in the spill to `records_before_cut` of its stream. */
+/* Increments `records_before_cut` in the stream of each spilled record that may be routed now. */
 static void count_spill(struct shuffle_source *source)
 {
     struct shuffle_records records = spilled_records(source);
@@ -231,7 +229,6 @@ static bool is_held(const struct shuffle_source *source)
     return source->spill.is_held || source->opening.unanswered > 0;
 }
 
-/* True if the sink of any open stream has asked the source to pause. */
 static bool has_paused_stream(const struct shuffle_source *source)
 {
     for (size_t i = 0; i < source->streams_count; i++) {
@@ -242,8 +239,8 @@ static bool has_paused_stream(const struct shuffle_source *source)
     return false;
 }
 
-/* True if a record that is read now can be routed at once. Otherwise it must join the spill, either
- * to stay in order with older records or because the sinks must not receive it yet. */
+/* True if a record that is read now can be routed at once. Otherwise it goes to the spill, because
+ * older records are waiting or the sinks are not ready for it. */
 static bool can_route(const struct shuffle_source *source)
 {
     bool has_backlog = source->spill.replay.head != NULL || shuffle_route_is_spilled(source);
@@ -252,9 +249,9 @@ static bool can_route(const struct shuffle_source *source)
            !source->input.is_paused;
 }
 
-/* Applies backpressure: the client's socket is read only while its records could be routed at once
- * and no full frame is waiting to be sent. As an exception, a source that reuses a finished name is
- * read before it has any sinks, because it may end without sending a record. */
+/* Applies backpressure: reads the client's socket only while records can be routed at once and no
+ * full frame is waiting. The exception is a source that reuses the name of a finished source. It
+ * may end without sending a record, so its socket is read even before it has sinks. */
 static void update_reading(struct shuffle_streams *st, struct shuffle_source *source)
 {
     bool expects_input =
@@ -284,7 +281,8 @@ bool shuffle_route_announce(struct shuffle_streams *st, struct shuffle_source *s
     source->input.announced_bytes = bytes;
     update_reading(st, source);
     if (source->input.is_reading && st->credited_budget.used_bytes > 0) {
-        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS); /* Schedule a retry. */
+        /* The `credited` pool is in use, so try again later. */
+        shuffle_streams_arm(st, st->now_ms + MEMORY_RETRY_MS);
     }
     return source->input.is_reading;
 }
@@ -354,7 +352,7 @@ static struct shuffle_outstream *find_large(struct shuffle_streams *st,
     return shuffle_outstream_finish_filling(st, out) ? out : NULL;
 }
 
-/* Hands the block to the stream, trimmed to the large record, so that the record is not copied. */
+/* Trims the block to the large record and hands it to the stream, which avoids a copy. */
 static void move_large(struct shuffle_streams *st, struct shuffle_source *source,
         struct shuffle_outstream *out, struct block *block, const struct shuffle_record *record)
 {
@@ -416,8 +414,8 @@ static void route_spill(struct shuffle_streams *st, struct shuffle_source *sourc
     }
 }
 
-/* Resends the records of lost sinks under the new placement. The stage's counters are restored
- * afterwards, because these records were counted when they were first routed. */
+/* Reroutes the records whose sinks were lost, using the new placement. These records have been
+ * counted once already, so the stage's counters are restored afterwards. */
 static void route_replay(struct shuffle_streams *st, struct shuffle_source *source)
 {
     const struct shuffle_stage before = *source->stage;
@@ -471,8 +469,8 @@ void shuffle_route_resume(struct shuffle_streams *st, struct shuffle_source *sou
 }
 
 /* True if the spill may take ownership of this block, which holds `bytes` of records. A block from
- * a reserve pool qualifies only for a large record, because small records could tie the reserve up
- * while their receiver is paused. */
+ * a reserve pool is taken only if it holds a large record. Small records are copied, so that they
+ * do not tie up the reserve while their receiver is paused. */
 static bool may_adopt(const struct shuffle_streams *st, const struct block *block, size_t bytes)
 {
     if (block->pool == &st->credited || block->pool == &st->unrouted) {
@@ -557,7 +555,7 @@ static bool accept_records(struct shuffle_streams *st, struct shuffle_source *so
            spill(st, source, bytes_of(records.at, (size_t)(records.end - records.at)), own);
 }
 
-/* True if a frame of several records has no room for one more record of their average size. */
+/* True if the frame holds several records and has no room for another of their average size. */
 static bool is_full(size_t bytes, uint64_t records)
 {
     return records > 1 && bytes + bytes / records > SHUFFLE_PACK_BYTES;

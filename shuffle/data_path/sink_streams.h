@@ -19,7 +19,6 @@ void shuffle_sink_remove(struct shuffle_sink *sink, struct shuffle_instream *in)
  * to report. The event loop visits only such streams, so idle streams cost nothing. */
 void shuffle_sink_wake_stream(struct shuffle_instream *in);
 
-/* Removes the stream from the list of due streams, if it is in that list. */
 void shuffle_sink_remove_due(struct shuffle_sink *sink, struct shuffle_instream *in);
 
 /* Sets the due stream with which the next round of deliveries begins. */
@@ -28,10 +27,10 @@ void shuffle_sink_set_turn(struct shuffle_sink *sink, struct shuffle_instream *i
 /* True if the ring of unacknowledged deliveries has room for another one from the stream. */
 bool shuffle_sink_can_deliver(struct shuffle_sink *sink, const struct shuffle_instream *in);
 
-/* Adds a delivery to the ring. Its `dropped_records` count as acknowledged once the client has
- * acknowledged all of its other records. */
+/* Adds a delivery to the ring of unacknowledged deliveries. The client never sees its
+ * `dropped_records`, so they count as acknowledged together with the delivery's last record. */
 void shuffle_sink_add_delivery(struct shuffle_sink *sink, const struct shuffle_delivery *delivery);
 
-/* Notes that the client has acknowledged `more` records, and credits each record to its stream. */
+/* Notes that the client has acknowledged `more` records, and passes that on to their streams. */
 void shuffle_sink_ack_deliveries(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint64_t more);

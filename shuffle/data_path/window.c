@@ -1,4 +1,3 @@
-/* Reserves the memory of receive windows, and stores arriving records in them. See window.h. */
 #include "shuffle/data_path/window.h"
 
 #include <assert.h>
@@ -15,8 +14,8 @@ enum {
     RECENT_INTERVAL_MS = 25,
 };
 
-/* Returns the memory to reserve for a window of that size. A record may lie in a block of twice its
- * size, and the last block may be nearly empty. */
+/* Returns the memory to reserve for a window. It allows for blocks that are only half full, and for
+ * a last block that is nearly empty. */
 static size_t reservation_bytes(size_t window)
 {
     return 2 * window + MIN(window, SHUFFLE_DATA_FRAME_MAX);
@@ -79,7 +78,7 @@ bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in
     return is_urgent && shuffle_window_restore(st, in);
 }
 
-/* Returns how many bytes beyond the window the credit limit `limit` would allow. */
+/* Returns the number of bytes by which the credit limit `limit` exceeds the window. */
 static size_t extra_for(const struct shuffle_instream *in, uint64_t limit)
 {
     uint64_t usual = in->acked_bytes + in->window_bytes;
@@ -105,9 +104,9 @@ uint32_t shuffle_window_record_max(
     return MIN(sink->output.record_max, st->record_max);
 }
 
-/* True if the stream holds memory from `reserve` and will release it soon. Streams that wait for a
- * link, another stream or a checkpoint do not count. Neither does a suspended stream (`is_held`)
- * that needs more credit before its frame can arrive. */
+/* True if the stream holds memory from `reserve` and will release it soon. A stream will not
+ * release it soon while waiting for a link, another stream or a checkpoint. The same applies to a
+ * suspended stream (`is_held`) whose frame still lacks credit. */
 static bool is_using(const struct shuffle_instream *in, const struct budget *reserve)
 {
     if (in->extra_bytes == 0 || in->extra_budget != reserve) {
@@ -119,9 +118,8 @@ static bool is_using(const struct shuffle_instream *in, const struct budget *res
     return in->link != 0 && in->predecessors == 0 && in->delivered_records < in->park_at;
 }
 
-/* Returns the reserve from which to take the memory for the requested credit. Returns NULL if the
- * frame could not be delivered to the sink now, because it would tie up the reserve while it
- * waited. */
+/* Returns the reserve budget that should pay for the requested credit. Returns NULL if the stream
+ * cannot deliver to its sink now, because the waiting frame would tie up the reserve. */
 static struct budget *reserve_for(struct shuffle_streams *st, const struct shuffle_instream *in)
 {
     if (in->link == 0 || in->is_held || in->predecessors > 0 ||
@@ -183,8 +181,8 @@ void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *
         in->need_ticket = 0;
         return;
     }
-    /* Extend the window for one frame at a time, so wait until the previous frame is acknowledged.
-     * If everything is acknowledged, this NEED is for the same frame, which has grown meanwhile. */
+    /* Grant extra credit for only one frame at a time. If nothing is unacknowledged, the extra
+     * credit is still unused, and this NEED means that the pending frame has grown. */
     if (in->extra_bytes > 0 && in->acked_bytes < in->received_bytes) {
         return;
     }
@@ -249,8 +247,8 @@ static size_t update_limit(
         in->recent_bytes[0] = 0;
         in->recent_interval = interval;
     }
-    /* Compute the limit before adding `bytes`, because a single acknowledged record says nothing
-     * about the receiver's speed. */
+    /* Leave `bytes` out of the limit, because one acknowledgement is too little to measure the
+     * receiver's speed. */
     stretched = MIN(SHUFFLE_WINDOW_RECORDS * in->large_record_bytes,
             in->recent_bytes[0] + in->recent_bytes[1]);
     in->recent_bytes[0] += bytes;
@@ -271,6 +269,7 @@ void shuffle_window_note_use(
         in->period_bytes = 0;
     }
     in->period_bytes += bytes;
+    /* Leave `max_frame_bytes` free, because some nodes send frames without asking for credit. */
     if (in->period_bytes >= in->window_bytes / 2 && window > in->window_bytes && 4 * more <= left &&
             more + st->options.max_frame_bytes <= left) {
         (void)reserve_window(st, in, budget, window);
@@ -331,9 +330,9 @@ static void add_block(struct shuffle_instream *in, struct block *block)
     in->waiting.is_tail_full = false;
 }
 
-/* Returns the window's last block if it has room for `bytes`, and otherwise appends a new block. In
- * an empty window, the new block is sized for `rest`, the remainder of the frame. Later blocks have
- * the full size, because a backlog is forming. */
+/* Returns the window's last block if it has room for `bytes`, and otherwise appends a new block. If
+ * the window is empty, the new block is just large enough for `rest`, the remainder of the frame.
+ * Otherwise a backlog is forming, so a full-sized block is used. */
 static struct block *tail_with_room(
         struct shuffle_streams *st, struct shuffle_instream *in, size_t bytes, size_t rest)
 {
@@ -420,9 +419,9 @@ static size_t largest_record(const struct shuffle_streams *st, const struct shuf
     return large == 0 ? SHUFFLE_RECORD_COMMON_MAX : large;
 }
 
-/* Takes over the block of a frame. Returns false if its records have to be copied. That is the case
- * if the block came from a reserve pool, which needs it back, or if it is less than half full and
- * so would use more memory than the window has reserved. */
+/* Takes over the block of a frame, or returns false if its records have to be copied. A block from
+ * a reserve pool is refused, because the pool needs it back. A block that is less than half full is
+ * refused, because it would use more memory than the window has reserved. */
 static bool adopt(struct shuffle_streams *st, struct shuffle_instream *in, struct bytes records,
         struct block *block, struct shuffle_window_intake *intake)
 {
@@ -457,7 +456,7 @@ void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *i
     }
 }
 
-/* A block that fits into the last waiting block is copied into it and freed. */
+/* If the records fit into the window's last block, they are copied there and `block` is freed. */
 void shuffle_window_push(struct shuffle_instream *in, struct block *block)
 {
     struct block *tail = in->waiting.blocks.tail;

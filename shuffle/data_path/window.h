@@ -1,34 +1,31 @@
 /* The receive window of a stream: its reserved memory, and the records that wait in it.
  *
- * The window is the number of bytes that the source may send beyond the acknowledged records. Its
- * memory is reserved before the credit is granted, so records within the credit always find room.
- * The reservation is twice the window plus one block, because a record may lie in a block of twice
- * its size. A window grows only if the memory that remains free is at least three times the
- * increase, and at least `max_frame_bytes`, which a node that sends without credit may need.
+ * The window is the number of unacknowledged bytes that the source may send. Its memory is reserved
+ * before credit is granted, so there is always room for the records. Blocks may be half empty, so
+ * the reservation is twice the window, plus one block.
  *
- * A window grows only while at least half of it is used in a second. A source that uses much less
- * returns its credit, and the window shrinks. When that source lacks credit for a frame, it sends
- * NEED, and the window returns to its initial size, SHUFFLE_FIRST_WINDOW_BYTES (the "first
- * window").
+ * A window starts at SHUFFLE_FIRST_WINDOW_BYTES. It grows if half of it is used within a second and
+ * memory is plentiful. A source that sends little returns its unused credit, and the window
+ * shrinks. If that source later runs out of credit, it sends NEED to restore the initial size.
  *
- * A frame may exceed the window. Its source requests the missing credit with NEED, and the memory
- * is returned when the sink has acknowledged the frame.
+ * If a frame is larger than the window, the source also requests the missing credit with NEED. The
+ * extra memory is released when the sink has acknowledged the frame.
  *
- * Rule: a stream whose sink is reading never waits for the memory of other streams, because those
- * may be waiting for its barrier or its mark. If the budget is exhausted:
+ * Rule: as long as its sink is reading, a stream never waits for other streams to free memory.
+ * Waiting could deadlock, because those streams may be waiting for this stream's barrier or mark.
+ * When the budget is exhausted, streams therefore fall back on reserves:
  *
  *  - A new stream begins with the minimum window, SHUFFLE_QUIET_WINDOW_BYTES.
- *  - A stream that sends NEED gets the first window, as long as a second budget, `commit_budget`,
- *    has room for it.
- *  - Beyond that, each sink receives one frame and one large record at a time. The large records
- *    of all sinks share a reserve for a few records of the largest size.
+ *  - A stream that sends NEED gets a window of the initial size from `commit_budget`.
+ *  - If that reserve is also exhausted, each sink receives one frame and one large record at a
+ *    time. All sinks share one reserve for large records.
  *
- * A stream from release 0.10 or earlier must begin with the first window. That window may come from
- * `commit_budget` if the stream's sink is exactly-once, belongs to a peer, or has no other stream.
+ * A stream from release 0.10 or earlier cannot begin with the minimum window. It may use
+ * `commit_budget` instead if its sink is exactly-once, belongs to a peer, or has no other stream.
  *
- * Between peers, a window may grow to three large records, so that several travel in each round
- * trip. This extra growth is limited to the bytes that the receiver has acknowledged in the last 50
- * ms, because a larger window would delay barriers on their way to a slow program.
+ * Between peers, a window may grow to hold three large records, so that several can be in flight.
+ * This extra growth stops at the number of bytes acknowledged in the last 50 ms, so that barriers
+ * do not queue behind many records on their way to a slow program.
  *
  * A frame that arrives in its own block is stored without copying. Other records are copied once
  * from the read buffer. If the sink reads SHUFFLE_FORMAT_WHOLE, the copy omits the keys, unless
@@ -52,8 +49,7 @@ void shuffle_window_unreserve(struct shuffle_streams *st, struct budget *budget,
 bool shuffle_window_open(struct shuffle_streams *st, struct shuffle_instream *in,
         const struct shuffle_sink *sink, uint64_t node);
 
-/* Grows a small window to SHUFFLE_FIRST_WINDOW_BYTES. Returns false if there is no memory for
- * that. */
+/* Grows a small window to SHUFFLE_FIRST_WINDOW_BYTES. Returns false if there is no memory. */
 bool shuffle_window_restore(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Releases the reserved memory, and frees the waiting records. */
@@ -62,8 +58,8 @@ void shuffle_window_release(struct shuffle_streams *st, struct shuffle_instream 
 /* Frees the undelivered records, as if they had never arrived. */
 void shuffle_window_drop(struct shuffle_instream *in);
 
-/* Notes that `bytes` more were acknowledged. If at least half of the window was used within a
- * second, doubles the window, up to the option `window_bytes` and as far as the budget allows. */
+/* Notes that the sink has acknowledged `bytes` more. Doubles the window if at least half of it was
+ * used within a second. The option `window_bytes` and the memory budget limit this growth. */
 void shuffle_window_note_use(
         struct shuffle_streams *st, struct shuffle_instream *in, uint64_t bytes);
 
@@ -75,7 +71,7 @@ void shuffle_window_fit_credit(struct shuffle_streams *st, struct shuffle_instre
 uint32_t shuffle_window_record_max(
         const struct shuffle_streams *st, const struct shuffle_sink *sink);
 
-/* Grants the credit that the source needs for its next frame, or tries again later. */
+/* Grants the credit requested by NEED, or schedules a retry if there is no memory. */
 void shuffle_window_extend(struct shuffle_streams *st, struct shuffle_instream *in);
 
 /* Releases the extra memory of large records that have been acknowledged. */
@@ -89,18 +85,17 @@ struct shuffle_window_intake {
     bool is_out_of_memory;
 };
 
-/* Adds records to the window, and stops at the first malformed one. If `own` points to a block that
- * ends with these records, the window may take it over, and then sets the pointer to NULL. */
+/* Adds records to the window, and stops at the first malformed record. `*own` may be a block that
+ * ends with these records. If the window takes over that block, it sets `*own` to NULL. */
 void shuffle_window_store(struct shuffle_streams *st, struct shuffle_instream *in,
         struct bytes records, struct block **own, struct shuffle_window_intake *intake);
 
-/* Stops removing the keys from arriving records. */
+/* Makes the window store all later records with their keys. */
 void shuffle_window_keep_keys(struct shuffle_instream *in);
 
 /* Returns the format in which newly arriving records are stored. */
 uint8_t shuffle_window_format(const struct shuffle_instream *in);
 
-/* Returns the format of the first waiting record. */
 uint8_t shuffle_window_first_format(const struct shuffle_instream *in);
 
 /* Takes over a block of records without copying. */
