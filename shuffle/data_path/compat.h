@@ -1,12 +1,11 @@
-/* Backward compatibility: the checks that the streams need only for nodes and clients of earlier
- * releases. */
+/* Checks for backward compatibility with the nodes and clients of earlier releases. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
 
-/* True if the node does not support hashed records in this delivery mode, which applies to the
- * at-most-once stages of releases 0.1 and 0.2. Its sinks reject such records, and its sources
- * remove the hashes. A node's release is known only once there is a link to it. */
+/* True if the node does not support hashed records in this delivery mode. Releases 0.1 and 0.2 lack
+ * that support in at-most-once stages: their sinks reject hashed records, and their sources strip
+ * the hashes. The result is valid only once there is a link to the node. */
 static inline bool shuffle_compat_lacks_hashes(
         const struct shuffle_streams *st, const struct shuffle_mode *mode, uint64_t node)
 {
@@ -20,8 +19,8 @@ static inline bool shuffle_compat_accepts_header(const struct shuffle_streams *s
     return !shuffle_members_is_old_release(&st->members, node);
 }
 
-/* True if the attaching client can share the sink with other clients. In an exactly-once stage, all
- * of them must attach as workers, which older clients cannot do. */
+/* True if the attaching client can share the sink with other clients. In an exactly-once stage,
+ * every such client must attach as a worker. Older clients cannot do that. */
 static inline bool shuffle_compat_can_share(
         const struct shuffle_sink *sink, const struct shuffle_wire_attach *attach)
 {
@@ -31,8 +30,8 @@ static inline bool shuffle_compat_can_share(
     return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
 }
 
-/* True if the node supports neither direct (single-destination) sources nor groups. A dead node
- * does not count, because it may return upgraded. */
+/* True if the node is too old to support groups, or sources that send to a single node. Returns
+ * false for a dead node, because it may be upgraded before it returns. */
 static inline bool shuffle_compat_lacks_sending_to_peers(const struct shuffle_member *node)
 {
     return node->live && node->speaks_weft && node->level < SHUFFLE_LEVEL_0_8;
@@ -55,7 +54,7 @@ static inline bool shuffle_compat_ignores_leaving(const struct shuffle_streams *
 }
 
 /* True if a stream from the node may start with a window below SHUFFLE_FIRST_WINDOW_BYTES. The
- * sender must then request more credit with NEED, which releases up to 0.10 fail to do. */
+ * sender must then request more credit with NEED. Releases up to 0.10 do not do that. */
 static inline bool shuffle_compat_accepts_quiet_start(
         const struct shuffle_streams *st, uint64_t node)
 {
@@ -67,8 +66,9 @@ static inline bool shuffle_compat_accepts_quiet_start(
     return entry != NULL && entry->is_member && entry->facts.level >= SHUFFLE_LEVEL_0_11;
 }
 
-/* Returns a live exactly-once node that is too old to mark a finished source name as running again,
- * or 0. With such a node, a source that fails in its second run could appear finished. */
+/* Returns the id of a live node that takes part in commits but is too old to reopen the name of a
+ * finished source, or 0. With such a node, a source that fails in its second run could appear
+ * finished. */
 static inline uint64_t shuffle_compat_find_node_without_reruns(const struct shuffle_streams *st)
 {
     for (size_t i = 0; i < st->members.count; i++) {

@@ -1,8 +1,8 @@
 /* The state that all layers of the streams share: the clock, the queue of actions, the members, the
  * memory budgets, and the tables of stages, sources, sinks and streams.
  *
- * The state of the higher layers is reached through pointers to types that are incomplete here, so
- * the lower layers cannot read it. shuffle/streams.h describes the layers. */
+ * The private state of each higher layer is behind an opaque pointer, so that lower layers cannot
+ * read it. shuffle/streams.h describes the layers. */
 #pragma once
 
 #include "base/frames/block.h"
@@ -18,11 +18,11 @@
 enum {
     SHUFFLE_FIRST_WINDOW_BYTES = 256 << 10,
     SHUFFLE_QUIET_WINDOW_BYTES = 8 << 10, /* The window of a stream with little or no traffic. */
-    SHUFFLE_WINDOW_RECORDS = 3, /* A window between peers may grow to this many large records. */
-    SHUFFLE_WINDOW_PERIOD_MS = 1000, /* the period over which the use of a window is measured */
+    SHUFFLE_WINDOW_RECORDS = 3, /* A peer's window may grow to hold this many large records. */
+    SHUFFLE_WINDOW_PERIOD_MS = 1000, /* how often the usage of a window is evaluated */
     SHUFFLE_DRAIN_MS = 6000, /* the time from SIGTERM until the remaining clients are failed */
-    SHUFFLE_STATUS_MS = 10000, /* the interval between reports of why a client is waiting */
-    SHUFFLE_CONNECTING_MS = 1000, /* the delay before a client is told of a pending connection */
+    SHUFFLE_STATUS_MS = 10000, /* how often a waiting client is told why it is waiting */
+    SHUFFLE_CONNECTING_MS = 1000, /* a client is told if connecting takes longer than this */
     SHUFFLE_BUCKETS = 1024,
     SHUFFLE_ENDED_MAX = 256, /* how many ended streams are remembered */
 };
@@ -35,21 +35,21 @@ struct shuffle_streams_options {
     size_t max_frame_bytes;
     uint64_t connect_timeout_ms;
     uint64_t peer_timeout_ms; /* how long a connection may be silent before it is closed */
-    /* How long a cut may take, and how long its marks are kept if they arrive before its
-     * announcement. */
+    /* How long a cut may take. A mark that arrives before its cut is announced is also kept for
+     * this long. */
     uint64_t align_timeout_ms;
     uint32_t streams_max; /* the limit on incoming streams */
     bool can_commit; /* the node takes part in commits */
-    bool allows_partial_jobs; /* a job may succeed although one of its sources has not finished */
+    bool allows_partial_jobs; /* a job may succeed even if a source has not finished */
     bool allows_mixed_jobs; /* A job that lists its sources also accepts other names. */
     /* Returns the title of the job that runs at a stage, or an empty string if there is none. This
      * callback may be NULL. */
     struct bytes (*find_job_title)(const void *owner, const char *stage);
-    /* Returns true if the client has left earlier frames unread. The function may be NULL. */
+    /* Returns true if the client has not read all frames that were sent to it. May be NULL. */
     bool (*has_backlog)(const void *owner, uint32_t client);
     const void *owner;
-    /* The cluster-wide tables of source names and of unfinished sources, which the node keeps
-     * current. Both must outlive the streams. */
+    /* The node's copies of the cluster's tables of source names and of unfinished sources. Both
+     * must outlive the streams. */
     const struct shuffle_names *names;
     const struct shuffle_names *unfinished;
     struct block_pool *blocks; /* supplies the frames of sources; must outlive the streams */
@@ -81,21 +81,20 @@ struct shuffle_streams {
     const struct shuffle_mode *exactly_once;
     struct shuffle_fanout fanout;
 
-    /* Timers and pending work. A *turn* is one iteration of the event loop, and serves the programs
-     * that are *due*, meaning that they have work to do. A *tick* is a timer event that serves all
-     * programs. */
-    uint64_t now_ms; /* as passed to the latest call */
+    /* Timers and pending work. A *turn* is one iteration of the event loop. It serves only the
+     * programs that have work to do. A *tick* is a timer event, which serves all programs. */
+    uint64_t now_ms; /* the current time, as last reported by the node */
     uint64_t deadline_ms; /* when the next tick is due; may be earlier than necessary */
     uint64_t turn_ms; /* when the next turn must run */
-    uint64_t review_ms; /* when the sources next return the credit that they have not used */
-    uint64_t drain_at_ms; /* when the remaining clients are failed; 0 unless the node is leaving */
-    bool must_recheck; /* the next turn must check all sources and sinks against the members */
+    uint64_t review_ms; /* when the sources will next return their unused credit */
+    uint64_t drain_at_ms; /* the deadline for clients during a shutdown, otherwise 0 */
+    bool must_recheck; /* the next turn must re-evaluate every source and sink */
     bool is_unsettled; /* another turn must run before the node waits for input */
-    bool is_fenced; /* sinks are sent nothing, because this node may have been declared dead */
+    bool is_fenced; /* delivery is stopped, because this node may have been declared dead */
     /* This node has stopped taking part in commits because it is idle. Its sources must not open
      * exactly-once streams until it takes part again. */
     bool is_aside;
-    bool has_slow_disk; /* set by the node while the writes of its own state are slow */
+    bool has_slow_disk; /* the node's writes of its own state to disk are slow */
 
     /* Stages and their clients. */
     struct shuffle_stage *stages; /* in the order of their creation; `laminar` is always last */
@@ -107,7 +106,7 @@ struct shuffle_streams {
     uint64_t last_sink_number;
     struct stage_reasons waits; /* stages that are stalled, with the reason */
     struct stage_reasons without_epochs; /* exactly-once stages that cannot commit at present */
-    struct stage_reasons sink_faults; /* stages with a sink that cannot write, on any node */
+    struct stage_reasons sink_faults; /* stages in which a sink on any node cannot write */
     struct shuffle_partitions partitions; /* the cluster's table of fixed partitions */
     struct shuffle_owner_tables *owner_tables; /* A cache of the tables of key owners. */
 
@@ -121,34 +120,34 @@ struct shuffle_streams {
     struct shuffle_instream *ended; /* Ended incoming streams, the latest first. */
     struct shuffle_deferred_opens deferred;
 
-    /* Blocks that are not charged to the shared budget. Receive windows use them, because their
-     * memory is reserved in advance. A source uses them if it could not make progress otherwise. */
+    /* Blocks that are not charged to the shared budget. Receive windows use these blocks, because a
+     * window's memory is reserved in advance. Sources use them as a last resort. */
     struct block_pool windows;
     struct budget window_budget;
-    /* Blocks for incomplete incoming frames, whose memory was reserved along with their credit. */
+    /* Blocks for partly received frames. Their memory is reserved when credit is granted. */
     struct block_pool granted;
     struct budget granted_budget;
-    /* Memory for one large outgoing record of a peer, used once the record has credit. Without it,
-     * two nodes could deadlock, each having reserved its budget for the other's records. */
+    /* Memory for one large record that a local peer sends, used once the stream has credit for that
+     * record. Without this pool, two nodes could deadlock if each had reserved its whole budget for
+     * the other's records. */
     struct block_pool credited;
     struct budget credited_budget;
-    /* Memory for a few large records of sources that are not peers. Such a record is read without
-     * credit, because its key must be read to find its stream. */
+    /* Memory for a few large records from sources that are not peers. The node cannot wait for
+     * credit before it reads such a record, because the record's key determines its stream. */
     struct block_pool unrouted;
     struct budget unrouted_budget;
-    /* Reserves for when the shared budget is exhausted. See window.h. */
-    /* Backs windows of the initial size, SHUFFLE_FIRST_WINDOW_BYTES. */
-    struct budget commit_budget;
-    struct budget record_budget; /* for a few large records */
-    /* Backs windows of the minimum size, and one extra frame at a time for each sink. */
+    /* The next three budgets are used only when the shared budget is exhausted (window.h). */
+    struct budget commit_budget; /* for windows of SHUFFLE_FIRST_WINDOW_BYTES */
+    struct budget record_budget; /* for a few large incoming records */
+    /* For windows of SHUFFLE_QUIET_WINDOW_BYTES, and for one additional frame per sink. */
     struct budget minimum_budget;
     uint64_t last_need_ticket;
     uint32_t record_max; /* the largest record that local sinks accept, including its header */
     size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
 
-    uint8_t *scratch; /* holds a placement or a frame while it is built */
-    uint8_t *inner; /* holds a frame from this node to itself while it is read */
-    size_t scratch_capacity; /* the size of each of these buffers */
+    uint8_t *scratch; /* a buffer in which a placement or a frame is encoded */
+    uint8_t *inner; /* a buffer for a frame that this node sends to itself */
+    size_t scratch_capacity; /* the size of `scratch`, and also of `inner` */
 
     /* The state of the higher layers. */
     struct shuffle_stored_placement *placements;
@@ -157,8 +156,8 @@ struct shuffle_streams {
     struct shuffle_commit *commit;
 };
 
-/* Sets the clock, and marks all programs as having work to do. Call it first when handling an event
- * that may affect any source or sink. */
+/* Sets the clock, and marks all programs as having work to do. The handler of any event that may
+ * affect all sources and sinks must call this first. */
 void shuffle_streams_enter(struct shuffle_streams *st, uint64_t now_ms);
 
 /* Queues an action that has no variable-length data. */
@@ -174,15 +173,15 @@ void shuffle_streams_request_turn(struct shuffle_streams *st);
 /* Requests a timer tick no later than `at_ms`. */
 void shuffle_streams_arm(struct shuffle_streams *st, uint64_t at_ms);
 
-/* Requests an iteration of the event loop no later than `at_ms`. Unlike a timer tick, it visits
- * only programs with pending work. Each iteration must renew the request. */
+/* Requests an iteration of the event loop no later than `at_ms`. Unlike a timer tick, that
+ * iteration visits only programs with pending work. Any earlier iteration clears the request. */
 void shuffle_streams_arm_turn(struct shuffle_streams *st, uint64_t at_ms);
 
 /* Returns how long a stream may take to reconnect after its connection has ended. */
 uint64_t shuffle_streams_reconnect_ms(const struct shuffle_streams *st);
 
-/* True if the node is dead and has been silent for shuffle_streams_reconnect_ms(). If it is dead
- * but that timeout has not expired yet, schedules a tick for when it does. */
+/* True if the node is dead and has been silent for shuffle_streams_reconnect_ms(). If a dead node
+ * has not been silent for that long, schedules a tick for the end of that period. */
 bool shuffle_streams_has_lost_node(struct shuffle_streams *st, uint64_t node);
 
 /* Tells the node that a stream has started or stopped using the link. Does nothing for link 0, or

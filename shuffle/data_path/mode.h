@@ -1,10 +1,10 @@
-/* Delivery modes: everything in which an at-most-once stage differs from an exactly-once stage.
+/* Delivery modes: all the differences between at-most-once and exactly-once stages.
  *
  * Each source and sink points to one of two constant tables, which at_most_once.c and
  * exactly_once.c define. The code that moves records reads the table's properties, and reports
- * events through its operations. The mode decides when a cut begins and what its outcome means.
+ * events through its callbacks. The mode decides when a cut begins and what its outcome means.
  *
- * No operation is called for each record or for each DATA frame. */
+ * None of the callbacks runs per record or per DATA frame. */
 #pragma once
 
 #include "shuffle/wire/wire.h"
@@ -21,13 +21,12 @@ struct shuffle_worker;
 struct shuffle_mode {
     /* --- properties --- */
 
-    /* The name of the mode in messages. */
     const char *name;
-    /* True for the exactly-once mode, and false for the at-most-once mode. */
     bool is_exactly_once;
 
-    /* If true, a source keeps its records until they are committed, and resends those of a lost
-     * sink. If false, it frees them once they are acknowledged, and a failed sink loses them. */
+    /* If true, a source keeps its records until they are committed, and resends them if their sink
+     * is lost. If false, it frees records once they are acknowledged, and never resends them to
+     * another sink. */
     bool retains_records;
 
     /* If true, commits decide which sinks the stage uses. If false, the sources choose the sinks,
@@ -38,8 +37,8 @@ struct shuffle_mode {
      * exited. If false, it ends by sending MARK DRAIN on each stream. */
     bool ends_with_commit;
 
-    /* If true, a cut includes the records that a source has read but not routed yet. If false, it
-     * excludes them, because they may be waiting for memory that only the cut's outcome frees. */
+    /* If true, a cut includes the records that a source has read but not routed yet. If false,
+     * those records are left out, because they may need memory that is freed only after the cut. */
     bool cut_includes_spill;
 
     /* If true, workers receive a CSV header only in a HEADER frame, and never as a record. */
@@ -49,12 +48,13 @@ struct shuffle_mode {
      * they move as soon as all delivered records are acknowledged. */
     bool moves_keys_between_epochs;
 
-    /* The FAIL code that is sent to a source when the sink's node considers it lost. */
+    /* The FAIL code with which the sink's node tells a source that the source is considered
+     * lost. */
     enum shuffle_fail_code lost_source_code;
 
     /* --- the cut --- */
 
-    /* Returns this node's state of the cut for the stages that use this mode. */
+    /* Returns the local state of this mode's current cut. */
     const struct shuffle_cut *(*cut)(const struct shuffle_streams *st);
 
     /* True if the running cut sends a MARK on the streams to `node`. */
@@ -67,14 +67,14 @@ struct shuffle_mode {
     struct shuffle_wire_mark (*stream_mark)(
             const struct shuffle_streams *st, const struct shuffle_outstream *out);
 
-    /* Sends the sink its MARK if all records before the cut are delivered. Returns true if it did,
-     * in which case the records after the cut may be delivered. */
+    /* Sends the cut's MARK to the sink if all records before the cut have been delivered. Returns
+     * true if the MARK was sent, which allows later records to be delivered. */
     bool (*mark_sink)(struct shuffle_streams *st, struct shuffle_sink *sink);
 
     /* Called just before the sink is sent its MARK. Returns false to withhold the MARK. */
     bool (*before_sink_mark)(struct shuffle_streams *st, struct shuffle_sink *sink);
 
-    /* The sink's client has echoed a MARK. Returns false if it was not sent that MARK. */
+    /* The sink's client has echoed a MARK. Returns false if that MARK was never sent. */
     bool (*sink_echoed)(struct shuffle_streams *st, struct shuffle_sink *sink,
             const struct shuffle_wire_mark *mark);
 
@@ -95,15 +95,16 @@ struct shuffle_mode {
     /* The stream's sink is gone. Returns true if the source survives that. */
     bool (*sink_lost)(struct shuffle_streams *st, struct shuffle_outstream *out);
 
-    /* The source is about to fail. `culprit` is the stream that caused that, or NULL. */
+    /* The source is about to fail. `culprit` is the stream that caused the failure, or NULL. */
     void (*source_failed)(struct shuffle_streams *st, const struct shuffle_source *source,
             const struct shuffle_outstream *culprit, const char *why);
 
-    /* A source has resent all records of its lost sinks. NULL unless `retains_records` is set. */
+    /* A source has resent all records that were meant for lost sinks. NULL if `retains_records` is
+     * false. */
     void (*replay_finished)(struct shuffle_streams *st);
 
-    /* A source of the stage `laminar` has failed or exited, for the reason in `text`. NULL in the
-     * exactly-once mode, which that stage does not support. */
+    /* A source of the stage `laminar` has failed or exited, for the reason in `text`. This callback
+     * is NULL in the exactly-once mode, because `laminar` is always at-most-once. */
     void (*laminar_source_lost)(struct shuffle_streams *st, const char *text);
 
     /* --- events at a sink --- */
@@ -131,8 +132,8 @@ struct shuffle_mode {
     /* The stream's source is lost. Called before the stream's state changes. */
     void (*source_lost)(struct shuffle_streams *st, struct shuffle_instream *in);
 
-    /* True if a lost stream may be ended, because no undecided cut can still change which of its
-     * records the sink keeps. */
+    /* True if a lost stream may be ended now. It may not be ended while the outcome of a cut could
+     * still change which of its records the sink keeps. */
     bool (*is_loss_settled)(const struct shuffle_instream *in);
 
     /* A worker has exited. Returns false if the sink cannot continue without it. */

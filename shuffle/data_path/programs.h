@@ -1,10 +1,9 @@
-/* The attached programs: a table by client number, and the list of those that have work to do.
+/* The table of attached programs, indexed by client number.
  *
- * A *turn* is one iteration of the event loop. It visits only the sources and sinks that are *due*,
- * meaning that they have pending work. A frame from its client or from another node makes one
- * program due. Any other event may affect all programs, and makes all of them due. After its turn,
- * a program stays due only if it waits for something other than a frame, such as memory or an
- * epoch. */
+ * Each iteration of the event loop visits only the sources and sinks that are *due*, meaning that
+ * they have pending work. When a frame arrives, only the program that it concerns becomes due. Any
+ * other event makes all programs due. After a visit, a program stays due only if it is waiting for
+ * something other than a frame, such as memory or an epoch. */
 #pragma once
 
 #include "base/bytes.h"
@@ -45,20 +44,17 @@ struct shuffle_program *shuffle_program_find(const struct shuffle_streams *st, u
 
 void shuffle_program_make_due(struct shuffle_streams *st, struct shuffle_program *program);
 
-/* Removes the program from the list of due programs, if it is in that list. */
 void shuffle_program_make_idle(struct shuffle_streams *st, struct shuffle_program *program);
 
-/* Makes all programs due, starting with the next call of `shuffle_programs_due`. */
+/* Makes all programs due. This takes effect in the next call of `shuffle_programs_due`. */
 void shuffle_programs_make_all_due(struct shuffle_streams *st);
 
 /* Returns the first due program. The others are linked by `next_due`. */
 struct shuffle_program *shuffle_programs_due(struct shuffle_streams *st);
 
-/* Registers a source under its client number, and marks it as having work to do. */
 void shuffle_programs_add_source(
         struct shuffle_streams *st, struct shuffle_source *source, uint32_t client);
 
-/* Registers a sink under its client number, and marks it as having work to do. */
 void shuffle_programs_add_sink(
         struct shuffle_streams *st, struct shuffle_sink *sink, uint32_t client);
 

@@ -109,9 +109,9 @@ static void put_vnodes(struct writer *w, const struct shuffle_placement *place)
     }
 }
 
-/* Sends GRANT with the largest record that all sinks accept, and with the number of records already
- * committed under the source's name. The frame also tells the client the stage's delivery mode,
- * and that this node accepts HEADER. */
+/* Sends a GRANT that tells the client the size limit for records, the stage's delivery mode, and
+ * how many records are already committed under the source's name. The frame also signals that this
+ * node accepts HEADER. */
 static void notify_record_max(struct shuffle_streams *st, const struct shuffle_source *source)
 {
     struct shuffle_wire_grant grant = {

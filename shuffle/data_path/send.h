@@ -1,7 +1,7 @@
-/* Sending frames to peers and to local clients, and helpers for the texts in those frames.
+/* Functions that send frames to other nodes and to local clients, or that format message texts.
  *
- * The functions only queue actions for the node. Frames to client 0, whose program has exited,
- * are dropped. */
+ * The functions only queue actions for the node. Client number 0 stands for a program that has
+ * exited, and frames to it are dropped. */
 #pragma once
 
 #include "shuffle/data_path/context.h"
@@ -12,8 +12,7 @@ enum {
     SHUFFLE_CLIENT_SHARED = 1 << 30,
 };
 
-/* Sends a frame to the far end of a stream. `frame` is the tag's struct in
- * shuffle/wire/wire.h. */
+/* Sends a frame on a link. `frame` points to the struct that wire.h defines for `tag`. */
 void shuffle_send(
         struct shuffle_streams *st, uint32_t link, enum shuffle_tag tag, const void *frame);
 void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t stream, uint64_t acked,
@@ -23,23 +22,23 @@ void shuffle_send_fail(struct shuffle_streams *st, uint32_t link, uint32_t strea
 void shuffle_notify(
         struct shuffle_streams *st, uint32_t client, enum shuffle_tag tag, const void *frame);
 
-/* Tells a sink, or a source of the stage `laminar`, that it is attached (STATE 0). */
+/* Sends STATE 0, which tells a sink or a source of the stage `laminar` that it is attached. */
 void shuffle_notify_ready(struct shuffle_streams *st, uint32_t client, const char *text);
 
 /* Sends REASON and STATE 1, which tell a client why it is waiting. */
 void shuffle_notify_waiting(
         struct shuffle_streams *st, uint32_t client, const struct shuffle_reason *why);
 
-/* Tells a source's client that all sinks have accepted it. If the client hashes its own keys, the
- * frame lists one vnode of each sink, so that the client can address a record to any sink. */
+/* Tells a client that all sinks have accepted its source. If the client hashes its own keys, the
+ * frame lists one vnode of each sink. The client can use these to address a record to any sink. */
 void shuffle_notify_attached(struct shuffle_streams *st, const struct shuffle_source *source);
 
 /* Sends the MARK of a cut, and records in `pending` that the client expects the outcome. */
 void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client, struct shuffle_wire_mark mark,
         struct shuffle_pending_outcomes *pending);
 
-/* Sends the OUTCOME of a cut if the client was sent its MARK, or if `is_for_all` is set. Returns
- * true if the client was sent the MARK. */
+/* Sends a cut's OUTCOME to the client if it was sent that cut's MARK, and in that case returns
+ * true. With `is_for_all`, the OUTCOME is sent in either case. */
 bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
         struct shuffle_pending_outcomes *pending, const struct shuffle_wire_outcome *outcome,
         bool is_for_all);
@@ -52,7 +51,7 @@ void shuffle_notify_records(struct shuffle_streams *st, uint32_t client, uint64_
         struct block *block, const struct shuffle_wire_sender *sender);
 
 /* Returns the SENDER frame that must precede this stream's records, or NULL if none is needed.
- * `latest` is the previous SENDER that the client was sent, and is updated. */
+ * `latest` holds the previous SENDER for this client, and this function updates it. */
 const struct shuffle_wire_sender *shuffle_sender_update(
         struct shuffle_wire_sender *latest, const struct shuffle_instream *in);
 
@@ -70,7 +69,6 @@ void shuffle_notify_refused(
 /* Returns the default message for a FAIL code. */
 const char *shuffle_fail_text(enum shuffle_fail_code code);
 
-/* Returns "record" or "records", to match the count. */
 const char *shuffle_records_word(uint64_t count);
 
 /* Formats the nodes of the sinks as "node 1" or "nodes 1, 2 and 3". A long list is cut short, and

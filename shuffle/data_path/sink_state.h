@@ -1,13 +1,13 @@
 /* The state of a sink, which is the local client that reads a stage on this node. Several
  * programs may share one sink; they are then called its workers.
  *
- *   attach ─► GATHERING ◄─► RUNNING ────nothing blocks its end───► ENDING
- *                                                                     │ all delivered: MARK DRAIN
+ *   attach ─► GATHERING ◄─► RUNNING ───── the input has ended ───► ENDING
+ *                                                                     │ all records are delivered
  *                                                                     ▼
- *         (gone) ◄── DONE to every stream ◄── the client's DONE ── END_SENT
+ *                      (freed) ◄───── the client sends DONE ────── END_SENT
  *
- * Any file may read a sink, but each field is written by the one file that is named above it.
- * tests/layers/owners.py enforces that. */
+ * Any file may read a sink, but only the file named above a field may write that field. This is
+ * checked by tests/layers/owners.py. */
 #pragma once
 
 #include "shuffle/data_path/instream.h"
@@ -17,9 +17,9 @@
 #include "shuffle/tables/marks.h"
 
 enum {
-    /* The most unacknowledged deliveries. Further records wait in the windows. */
+    /* The limit on unacknowledged deliveries. Further records wait in the receive windows. */
     SHUFFLE_DELIVERIES_MAX = 1024,
-    /* Consecutive deliveries of one stream share an entry until it reaches this size. */
+    /* Consecutive deliveries from one stream are merged until they reach this size. */
     SHUFFLE_DELIVERY_BYTES = 32 << 10,
 };
 
@@ -31,7 +31,7 @@ enum shuffle_sink_state {
 };
 
 enum shuffle_sink_cut_state {
-    SHUFFLE_SINK_CUT_NONE, /* there is no cut, or the sink has written its part */
+    SHUFFLE_SINK_CUT_NONE, /* there is no cut, or the sink has answered its MARK */
     SHUFFLE_SINK_CUT_PENDING, /* the records before the cut are still being delivered */
     SHUFFLE_SINK_CUT_MARKED, /* The client was sent the MARK, and must echo it or send DONE. */
 };
@@ -49,7 +49,7 @@ enum shuffle_sink_pace_state {
 struct shuffle_sink_status {
     bool is_waiting; /* the latest STATE frame gave a reason for waiting */
     bool had_source; /* the arrival of the first source has been reported */
-    uint64_t next_ms; /* when the reason for waiting is repeated */
+    uint64_t next_ms; /* when the reason for waiting is next sent */
     uint64_t late_ms; /* When the current wait began, or 0. Short waits are not reported. */
 };
 
@@ -67,12 +67,12 @@ struct shuffle_sink_placement {
 struct shuffle_delivery {
     struct shuffle_instream *in; /* NULL if the stream has ended since */
     uint64_t records; /* not yet acknowledged */
-    uint64_t dropped_records; /* Control messages from a peer that were filtered out. */
+    uint64_t dropped_records; /* A peer's control messages, which the client is not sent. */
     uint64_t bytes; /* the size that is charged to the stream's credit */
 };
 
 /* A ring of the deliveries that are not fully acknowledged. The client acknowledges records in
- * order, so the ring tells which stream an acknowledgement belongs to. */
+ * order, so the node can use the ring to match each acknowledgement to its stream. */
 struct shuffle_sink_deliveries {
     size_t head;
     size_t count;
@@ -87,7 +87,7 @@ struct shuffle_sink_output {
     /* When the client last acknowledged records, or when delivery to an idle client resumed. */
     uint64_t progress_ms;
     uint64_t credit_limit; /* the limit on `delivered_bytes`; only a large record may exceed it */
-    /* The client's largest record size, or 0 if it accepts no large records. */
+    /* The largest record that the client accepts, or 0 if it accepts no large records. */
     uint32_t record_max;
     uint64_t header_hash; /* The hash of the CSV header sent to the client, or 0. */
     struct shuffle_wire_sender sender; /* The latest SENDER that the client was sent. */
@@ -95,22 +95,22 @@ struct shuffle_sink_output {
 
 /* The latest list of peers that was sent to a handle in a PEERS frame. */
 struct shuffle_sink_peers {
-    uint64_t hash; /* The hash of its list, or 0 before the first frame. */
-    uint64_t acked_records; /* The records that were acknowledged when the list was sent. */
-    size_t count; /* The length of the list. */
+    uint64_t hash; /* The hash of the list, or 0 before the first frame. */
+    uint64_t acked_records; /* The value of `output.acked_records` when the list was sent. */
+    size_t count; /* The number of peers in the list. */
 };
 
-/* Per-sender flow control (shuffle/peers/credit.h). Each sender has an account of the bytes that
- * were delivered to the handle, and that the handle has not yet released with CREDIT. */
+/* Per-sender flow control (shuffle/peers/credit.h). A sender's *account* tracks the bytes that the
+ * receiving handle has been sent but has not released with CREDIT. */
 struct shuffle_sink_accounts {
     bool are_kept; /* False for an ordinary sink, and for a handle of release 0.9. */
     bool are_paced;
-    /* The accounts, sorted by node. Accounts whose `bytes` and `window` are 0 are omitted. */
+    /* Sorted by node. An account is omitted if both its `bytes` and its `window` are 0. */
     struct shuffle_wire_credit *items;
     size_t count;
 };
 
-/* What a handle has reported in PROGRESS. */
+/* What a peer's handle has reported in PROGRESS frames. */
 struct shuffle_sink_progress {
     bool is_reported; /* False for an ordinary sink, and for a handle before release 0.11. */
     bool is_exiting; /* The handle has announced its exit, so a disconnect is not a crash. */
@@ -130,18 +130,18 @@ struct shuffle_sink_cut {
     enum shuffle_sink_cut_state state;
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
     struct shuffle_pending_echoes echoes; /* marks that the client has not echoed yet */
-    uint64_t awaited_ms; /* When `echoes` last became non-empty. */
+    uint64_t awaited_ms; /* When the node began to wait for the marks in `echoes`. */
 };
 
-/* How many of the delivered records of an exactly-once sink are committed. */
+/* Record counts for the commits of an exactly-once sink. */
 struct shuffle_sink_commit {
-    uint64_t cut_records; /* delivered before the latest cut */
+    uint64_t cut_records; /* the records that were delivered before the latest cut */
     uint64_t committed_records;
 };
 
-/* The commit interval of an exactly-once sink, and its throttling if it is slow. */
+/* The commit interval of an exactly-once sink, and the state for throttling a slow sink. */
 struct shuffle_sink_pace {
-    uint32_t interval_ms; /* the interval that its sources are told, or 0 for the default */
+    uint32_t interval_ms; /* the commit interval sent to the sources, or 0 for the default */
     enum shuffle_sink_pace_state state;
     uint64_t since_ms; /* when the state was entered */
     uint64_t paused_ms; /* when the sources were last paused or resumed */
@@ -194,8 +194,8 @@ struct shuffle_sink {
     struct shuffle_sink_pace pace;
 
     /* Written by own_mark.c. */
-    /* The id of the mark with which this node has asked the client to sync its files outside a cut,
-     * or 0 if no such mark awaits its echo. */
+    /* Outside a cut, the node may send the client a mark that asks it to sync its files. This is
+     * the id of that mark until the client echoes it, and otherwise 0. */
     uint64_t own_mark;
 
     /* Written by sink_streams.c. */
@@ -231,7 +231,7 @@ static inline bool shuffle_sink_is_fully_committed(const struct shuffle_sink *si
            sink->commit.committed_records == sink->output.delivered_records;
 }
 
-/* An exactly-once sink runs either a job, which has finite input, or an endless service. */
+/* A *job* is an exactly-once sink with finite input. If the input is endless, it is a *service*. */
 static inline bool shuffle_sink_has_job(const struct shuffle_sink *sink)
 {
     return sink->mode->is_exactly_once && sink->stage->job.want > 0;
@@ -249,7 +249,6 @@ static inline bool shuffle_sink_pauses_sources(const struct shuffle_sink *sink)
            sink->pace.state == SHUFFLE_SINK_READY;
 }
 
-/* Returns the sink with that client number, or NULL. */
 struct shuffle_sink *shuffle_sink_find(const struct shuffle_streams *st, uint32_t client);
 
 /* Returns the first sink with that delivery mode in the list that starts at `first`, or NULL. */

@@ -1,18 +1,19 @@
 /* The state of a source, which is a local client that writes records to a stage.
  *
- *   attach ─► WAITING ──enough sinks: OPEN to each──► OPENING
- *                ▲                                       │ │ all OPENED 0
- *                └────── refused: FAIL 1, 50–200 ms ─────┘ ▼
+ *   attach ─► WAITING ───── enough sinks exist ─────► OPENING
+ *                ▲                                       │ │ all sinks accept the OPEN
+ *                └──────── a sink refuses the OPEN ──────┘ ▼
  *                                                       RUNNING
- *                                                          │ MARK DRAIN, or the final commit
+ *                                                          │ all input is routed (at-most-once)
+ *                                                          │ or committed (exactly-once)
  *                                                          ▼
- *              (gone) ◄── every stream DONE: DONE ──── DRAINING
+ *              (freed) ◄─── all streams are done ───── DRAINING
  *
  * A source is *established* in RUNNING and DRAINING: its records are routed, and its placement is
  * published. It can fail in any state.
  *
- * Any file may read a source, but each field is written by the one file that is named above it.
- * tests/layers/owners.py enforces that. */
+ * Any file may read a source, but only the file named above a field may write that field. This is
+ * checked by tests/layers/owners.py. */
 #pragma once
 
 #include "base/stopwatch.h"
@@ -43,51 +44,51 @@ struct shuffle_source_input {
     enum shuffle_input_state state;
     const char *abandon_reason; /* NULL unless the state is ABANDONED */
     uint64_t records; /* the number of records read so far */
-    bool is_reading; /* the node has been told to read the client's socket */
+    bool is_reading; /* reading from the client's socket is enabled */
     bool is_paused; /* a slow sink has asked the source to pause */
     bool has_more; /* the latest frame was full, so more records probably follow */
     size_t announced_bytes; /* The size of the large record that a peer is sending, or 0. */
     uint8_t *header; /* the CSV header, or NULL */
     size_t header_bytes;
-    /* Set to the stream for which the next record is too large. The source then fails. */
+    /* If not NULL, the next record is too large for this stream, and the source must fail. */
     struct shuffle_outstream *too_large;
 };
 
-/* Records that have been read, but that no stream could accept yet. The spill may exceed the memory
- * budget, so that no record is lost for lack of memory. The client's socket is not read until the
- * spill is empty. */
+/* The *spill* is an overflow buffer for records that have been read but do not fit into their
+ * streams yet. It may exceed the memory budget, so that no record is lost for lack of memory. The
+ * client's socket is not read until the spill is empty. */
 struct shuffle_source_spill {
     struct block *block; /* NULL while the spill is empty */
-    size_t routed_bytes; /* the part of `block` that has been routed */
-    /* True while an undecided cut moves the stage to other sinks. The records after
-     * `hold_offset` must then wait for the new placement. */
+    size_t routed_bytes; /* how much of `block` has been routed */
+    /* True while a cut that would move the stage to other sinks awaits its outcome. The records
+     * after `hold_offset` must wait for the new placement. */
     bool is_held;
     size_t hold_offset;
-    /* Uncommitted records of lost sinks, which are routed again before any others. */
+    /* Uncommitted records whose sinks were lost. They are routed again before any others. */
     struct block_list replay;
 };
 
 /* The progress of the OPEN handshake, and what the client has been told about it. */
 struct shuffle_source_opening {
-    size_t unanswered; /* sinks of the placement that have not accepted their stream yet */
+    size_t unanswered; /* how many sinks have not accepted their stream yet */
     uint64_t retry_ms; /* the earliest time of the next attempt */
     unsigned quick_retries; /* How many retries have used a shortened back-off. */
-    /* The node of a sink that has refused this source because its job does not list the source's
-     * name, or 0. An established source then waits for that job to end (open_send.h). */
+    /* If a sink has refused this source because the sink's job does not list it, this is the sink's
+     * node. Otherwise 0. An established source waits for that job to end (open_send.h). */
     uint64_t unlisted_at;
-    struct stopwatch asked; /* Runs while the source waits for its node to choose a placement. */
+    struct stopwatch asked; /* Times the wait for this node to choose a placement. */
     uint8_t *hint; /* the buffer that `hint_sinks` points into */
-    struct shuffle_wire_sinks hint_sinks; /* the placement that the latest refusal suggested */
+    struct shuffle_wire_sinks hint_sinks; /* the placement suggested by a refusing sink */
     char obstacle[192]; /* why the latest attempt failed; may be empty */
     uint64_t obstacle_node; /* the node that `obstacle` concerns, or 0 */
     uint64_t connecting; /* The node to which the source is waiting to connect, or 0. */
     struct shuffle_reason waits_for; /* the latest reason for waiting; its text may be empty */
-    uint64_t next_status_ms; /* when the client is sent that reason again */
+    uint64_t next_status_ms; /* when `waits_for` is next sent to the client */
 };
 
-/* A *rerun* is a source that reuses the name of a finished source (named_source.h). The node offers
- * to reopen the name (OFFERED), and the client accepts by promising to report its end
- * (REPORTED). */
+/* A *rerun* is a source that reuses the name of a finished source (named_source.h). In OFFERED, the
+ * node has offered to mark the name as unfinished again. In REPORTED, the client has accepted that
+ * offer, and has promised to report when it finishes. */
 enum shuffle_rerun {
     SHUFFLE_RERUN_NONE,
     SHUFFLE_RERUN_OFFERED,
@@ -99,20 +100,20 @@ struct shuffle_source_name {
     char text[SHUFFLE_STAGE_MAX + 1]; /* empty if the source has no name */
     bool is_granted; /* the nodes have agreed that this source holds the name */
     bool is_standby; /* the source is waiting because another source holds the name */
-    uint64_t base_records; /* committed under the name by earlier sources */
-    uint64_t base_ended; /* The epoch in which the name had finished before, or 0. */
+    uint64_t base_records; /* the records that earlier sources committed under this name */
+    uint64_t base_ended; /* The epoch in which an earlier source finished under this name, or 0. */
     enum shuffle_rerun rerun;
-    bool has_requested_end; /* A rerun last asked to finish the name, not to reopen it. */
-    /* The client's positions in its input, at which it can resume. Their record counts exclude
-     * `base_records`. */
+    bool has_requested_end; /* The latest request was to finish the name, not to reopen it. */
+    /* The input positions at which the client can resume. The record count of each position
+     * excludes `base_records`. */
     struct shuffle_positions positions;
     uint64_t reported_positions; /* how many positions the client has reported in total */
-    uint64_t request_ms; /* when the name is requested next */
+    uint64_t request_ms; /* when the request for the name is next sent */
     struct stopwatch waiting; /* Starts when the name is first requested. */
 };
 
-/* Which marks a source has sent for the latest cut. To save frames, one idle source of each stage
- * sends marks on behalf of all idle sources (SHARED), and the others send none (OMITTED). */
+/* Which marks a source has sent for the latest cut. To save frames, one idle source per stage sends
+ * marks on behalf of all (SHARED). The other idle sources send none (OMITTED). */
 enum shuffle_source_marks {
     SHUFFLE_MARKS_OWN,
     SHUFFLE_MARKS_SHARED,
@@ -124,17 +125,17 @@ struct shuffle_source_cut {
     /* Exactly-once only: the epoch of the first cut that included this source, or 0. */
     uint64_t first_epoch;
     uint64_t records; /* the number of records before the latest cut */
-    bool is_final; /* the input has ended, and all of it is before the latest cut */
+    bool is_final; /* the latest cut includes the end of the input */
     uint64_t positions; /* the number of positions that were reported before the latest cut */
     /* The latest cut has something to commit: records, a position or the end of the input. */
     bool has_changes;
     enum shuffle_source_marks marks;
     uint64_t placement_epoch; /* The placement's epoch when the source last sent marks. */
     uint64_t checksum; /* The sum of the hashes of the source's latest marks. */
-    /* The client wants a MARK only for cuts that commit some of its own input. */
+    /* The client wants a MARK only if the cut includes new input from this source. */
     bool wants_own_marks;
     bool is_hurried; /* the client cannot continue until its changes are committed */
-    bool is_unread; /* the client has left earlier frames unread */
+    bool is_unread; /* the client has not read all frames that were sent to it */
     struct shuffle_pending_outcomes outcomes; /* cuts whose outcome the client still expects */
     /* The undecided checkpoints that have paused the source's routing. */
     struct shuffle_pending_outcomes held_by;
@@ -144,26 +145,25 @@ struct shuffle_source_cut {
 struct shuffle_source_stall {
     uint64_t since_ms; /* 0 if the source is not stalled */
     uint64_t found_ms; /* when the source was last found to be stalled */
-    /* Exactly-once only: the number of committed records, and the last time at which that number
-     * rose or nothing was waiting for a commit. */
+    /* Exactly-once only: the number of committed records, and the time of the latest progress.
+     * Having no uncommitted records also counts as progress. */
     uint64_t committed_records;
     uint64_t progress_ms;
-    bool is_reported; /* the client has been told */
+    bool is_reported; /* the client has been told of the stall */
 };
 
-/* A *receipt* is the confirmation, from a peer that is stopping, that its program has read the
- * whole stream. */
+/* A *receipt* confirms that the program of a departing peer has read the whole stream. */
 enum shuffle_receipt {
     SHUFFLE_RECEIPT_NONE,
     SHUFFLE_RECEIPT_WANTED,
     SHUFFLE_RECEIPT_DUE, /* All records were delivered, but the program may not have read them. */
 };
 
-/* How the stream of a handle ends when its receiver or its node stops (peers/leave.h). */
+/* The state for ending a peer's stream when the receiver or a node shuts down (peers/leave.h). */
 struct shuffle_source_leave {
     enum shuffle_departure departure; /* How the peer that receives the records is stopping. */
     enum shuffle_receipt receipt;
-    /* The deadline for a handle that was asked to end this stream, or 0 if it was not asked. */
+    /* The time by which the sending peer must end this stream, or 0 if it has not been asked to. */
     uint64_t answer_by_ms;
 };
 
@@ -176,13 +176,13 @@ struct shuffle_source {
     uint32_t want; /* how many sinks the source waits for */
     uint64_t to_node; /* The node that receives all records of a direct source, or 0. */
     bool is_handle; /* The source belongs to the handle of a peer. */
-    /* The handle answers the node even while its program is busy (SHUFFLE_GRANT_REPORTS). */
+    /* The handle responds to the node even while its program is busy (SHUFFLE_GRANT_REPORTS). */
     bool always_answers;
-    uint64_t incarnation; /* Distinguishes the handle from earlier handles on this node, or is 0. */
+    uint64_t incarnation; /* Distinguishes this handle from earlier ones on the node, or 0. */
     uint64_t attached_ms;
     uint8_t format;
-    /* Once all records are committed, the source waits until this time for its sinks to confirm
-     * that they have published them. It is 0 before that. */
+    /* The deadline for the sinks to confirm that they have published the source's records. It is 0
+     * until all records are committed. */
     uint64_t linger_until_ms;
 
     /* Written by source_state.c. */
@@ -193,9 +193,9 @@ struct shuffle_source {
 
     /* Written by open_send.c. */
     const struct shuffle_mode *mode;
-    struct shuffle_placement placement; /* has no sinks while the source is WAITING */
-    /* One stream for each sink of `placement`, in the same order. They are followed by the streams
-     * of earlier placements, which are draining or are kept for the final summary. */
+    struct shuffle_placement placement; /* empty while the source is WAITING */
+    /* One stream for each sink of `placement`, in the same order. The streams of earlier placements
+     * follow. Those are still draining, or are kept only for the source's final report. */
     struct shuffle_outstream **streams;
     size_t streams_count;
     struct shuffle_source_opening opening;
@@ -218,13 +218,13 @@ struct shuffle_source {
 
     /* Written by coverage.c. */
     /* The undecided checkpoints that omit a sink to which this source has sent records.
-     * `missing_node` is the node of the sink omitted by the latest such checkpoint. */
+     * `missing_node` is the node of the most recently omitted sink. */
     struct shuffle_pending_outcomes uncovered_by;
     uint64_t missing_node;
 
     /* Written by recovery.c. */
-    /* Set if the source has resent a lost sink's records, or a partition has moved, since the
-     * latest commit. The next commit is then requested at once. */
+    /* True if the next commit should be requested at once, because the source has resent the
+     * records of a lost sink or a partition has moved. */
     bool is_recovering;
 
     /* Written by stalled.c. */
@@ -236,20 +236,20 @@ static inline bool shuffle_source_is_established(const struct shuffle_source *so
     return source->state == SHUFFLE_SOURCE_RUNNING || source->state == SHUFFLE_SOURCE_DRAINING;
 }
 
-/* True if the source waits for the end of a job that does not list its name. */
+/* True if the stage is used by a job that does not list this source, so the source must wait. */
 static inline bool shuffle_source_is_unlisted(const struct shuffle_source *source)
 {
     return source->opening.unlisted_at != 0;
 }
 
-/* True if a cut can commit more of the source's input. The source must be established, and must
- * have no records of a lost sink left to resend. */
+/* True if a cut can commit more of the source's input. That is impossible before the source is
+ * established, and while it is resending the records of a lost sink. */
 static inline bool shuffle_source_can_advance(const struct shuffle_source *source)
 {
     return shuffle_source_is_established(source) && source->spill.replay.head == NULL;
 }
 
-/* True if the source sends to one node, outside the stage's placement (peers/direct.h). */
+/* True if the source sends all records to one node instead of routing by key (peers/direct.h). */
 static inline bool shuffle_source_is_direct(const struct shuffle_source *source)
 {
     return source->to_node != 0;
@@ -273,8 +273,8 @@ static inline bool shuffle_source_has_read_all(const struct shuffle_source *sour
     return source->input.state != SHUFFLE_INPUT_OPEN;
 }
 
-/* A source is "lingering" when all its records are committed, but it stays attached until its sinks
- * have published them or `linger_until_ms` has passed. */
+/* True if all of the source's records are committed, and it is only waiting for its sinks to
+ * publish them. The wait ends at `linger_until_ms`. */
 static inline bool shuffle_source_is_lingering(const struct shuffle_source *source)
 {
     return source->linger_until_ms != 0;
@@ -286,7 +286,6 @@ static inline size_t shuffle_source_marked_streams(const struct shuffle_source *
     return source->cut.marks == SHUFFLE_MARKS_OMITTED ? 0 : source->streams_count;
 }
 
-/* Returns the source with that client number, or NULL. */
 struct shuffle_source *shuffle_source_find(const struct shuffle_streams *st, uint32_t client);
 
 /* Returns the first source with that delivery mode in the list that starts at `first`, or NULL. */

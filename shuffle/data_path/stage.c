@@ -173,8 +173,8 @@ bool shuffle_stage_is_long_stalled(
     return wait != NULL && st->now_ms >= wait->since_ms + SHUFFLE_STALLED_REPORT_MS;
 }
 
-/* The sentences for the reasons why a running stage is stalled or cannot be cut.
- * In a text, $S stands for the stage, $N for the node of the reason, and $L for the local node. */
+/* The messages that explain why a running stage is stalled or cannot commit. $S stands for the
+ * stage, $N for the node that is being waited for, and $L for the local node. */
 static const char *const texts[] = {
         [SHUFFLE_WAIT_SINK_LOST] = "waiting for a new sink: the sink on node $N has exited or "
                                    "detached; its own messages, or weft info there, show why",
@@ -207,7 +207,7 @@ bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
 
     assert(code < COUNT_OF(texts) && texts[code] != NULL);
     why->code = (uint8_t)code;
-    /* Blame no node for a missing connection, because either end may be the cause. */
+    /* Do not blame a node for a missing connection, because either end may be at fault. */
     why->node = code == SHUFFLE_WAIT_DISCONNECTED ? 0 : node;
     for (const char *at = texts[code]; *at != '\0' && size < STAGE_REASON_BYTES; at++) {
         size_t room = STAGE_REASON_BYTES - size;

@@ -2,7 +2,8 @@
  * gossip report.
  *
  * A stage is created when the first client attaches to it here. Its counters outlive its clients.
- * At SHUFFLE_STAGES_MAX stages, a new stage replaces the oldest stage that has no client. */
+ * Once there are SHUFFLE_STAGES_MAX stages, a new stage replaces the oldest stage that has no
+ * client. */
 #pragma once
 
 #include "base/stopwatch.h"
@@ -14,7 +15,7 @@
 enum {
     SHUFFLE_STAGES_MAX = 1024,
     SHUFFLE_STAGE_BUCKETS = 256,
-    /* Programs are told of a stall this long after its detection, which takes a second. */
+    /* The delay between detecting a stall and reporting it to the stage's programs. */
     SHUFFLE_STALLED_REPORT_MS = 9000,
 };
 
@@ -22,21 +23,21 @@ struct shuffle_sink;
 struct shuffle_source;
 struct shuffle_streams;
 
-/* The timing of this node's requests for commits of the stage. Written by demand.c. */
+/* Timers that decide when this node requests a commit of the stage. Written by demand.c. */
 struct shuffle_stage_demand {
     uint64_t cut_ms; /* when the stage's latest committed cut began */
     uint64_t committed_bytes; /* The stage's `bytes_in` at the latest commit. */
     uint64_t committed_ms; /* When the latest commit was decided. */
-    /* The delay before the next commit, based on the size of the latest one. */
+    /* The delay before the next commit. It grows with the bytes in the previous commit. */
     uint64_t load_pause_ms;
     struct stopwatch pending; /* Starts when the first records after the latest commit arrive. */
     uint64_t requested_ms; /* when a commit of this stage was last requested */
-    uint64_t repeat_ms; /* The retry delay of the commit request, or 0 once it is served. */
+    uint64_t repeat_ms; /* The delay before the request is repeated, or 0 if none is pending. */
     uint64_t announce_ms; /* when the leader is next told that records are waiting */
-    uint64_t overlapped_cut; /* The id of the latest cut during which another was requested. */
+    uint64_t overlapped_cut; /* The latest cut during which the next cut was already requested. */
 };
 
-/* This completes the sentence "the peer on node 2 …". */
+/* The rest of a message that begins with "the peer on node N". */
 #define SHUFFLE_OTHER_HANDLE_TEXT                                                                  \
     "does not read, because its thread waits in another stage; use a thread for each handle, "     \
     "or one event loop"
@@ -47,7 +48,7 @@ struct shuffle_stage {
     char name[SHUFFLE_STAGE_MAX + 1];
     struct shuffle_sink *sink; /* the local sink, or NULL */
     struct shuffle_source *sources; /* the local sources, the latest first */
-    bool is_forgotten; /* No client has attached since an operator forgot the stage. */
+    bool is_forgotten; /* An operator ran `weft forget`, and no client has attached since. */
     uint32_t sources_count;
     uint32_t established_count; /* how many of the sources are established */
     size_t kept_bytes; /* the memory of sent blocks that may have to be sent again */
@@ -56,9 +57,9 @@ struct shuffle_stage {
     uint64_t records_out;
     uint64_t bytes_out;
     uint64_t longest_without_credit_ms;
-    uint64_t without_credit_ms; /* the total of all completed waits for credit */
-    uint64_t lost_records; /* unconfirmed records of failed sources */
-    /* The latest epoch that committed records of a local source or sink, or 0, and its time. */
+    uint64_t without_credit_ms; /* the total duration of all completed waits for credit */
+    uint64_t lost_records; /* records that were unconfirmed when their source failed */
+    /* The epoch and time of the latest commit of this node's records, or 0. */
     uint64_t last_commit_epoch;
     uint64_t last_commit_ms;
     struct shuffle_stage_demand demand;
@@ -70,7 +71,7 @@ struct shuffle_stage {
     uint64_t slow_marks;
     struct shuffle_job job;
     struct shuffle_pairs pairs;
-    uint64_t new_crashes; /* The crashes of local peers that the node has not published yet. */
+    uint64_t new_crashes; /* How many crashes of local peers the node has yet to publish. */
     /* The number and total duration of the barrier alignments that local peers have reported. */
     uint64_t alignments;
     uint64_t aligned_ms;
@@ -81,7 +82,7 @@ struct shuffle_stage *shuffle_stage_find(const struct shuffle_streams *st, struc
 
 void shuffle_stage_add(struct shuffle_streams *st, struct shuffle_stage *stage);
 
-/* Finds or creates the stage for a client that attaches to it. */
+/* Finds or creates the stage. */
 struct shuffle_stage *shuffle_stage_of(struct shuffle_streams *st, struct bytes name);
 
 /* Marks the stage as forgotten, unless it has a sink. Its counters remain for the metrics. */
@@ -106,8 +107,8 @@ const struct stage_reason *shuffle_stage_storage_fault(
 bool shuffle_stage_is_long_stalled(
         const struct shuffle_streams *st, const struct shuffle_stage *stage);
 
-/* Sets `why` to `code` and its message, which must be defined in stage.c. `node` is the node that
- * the stage is waiting for, or 0. Always returns true. */
+/* Sets `why` to `code` and the message for that code in stage.c. `node` is the node that the stage
+ * is waiting for, or 0. Always returns true. */
 bool shuffle_stage_describe_wait(const struct shuffle_streams *st,
         const struct shuffle_stage *stage, enum shuffle_reason_code code, uint64_t node,
         struct shuffle_reason *why);
