@@ -59,8 +59,7 @@ void peer_area_on_frame(struct peer_area *a, const struct frame *frame)
     if (frame->tag == SHUFFLE_TAG_AREA && shuffle_wire_decode(frame->tag, frame->payload, &area)) {
         on_area(a, &area);
     } else if (frame->tag == SHUFFLE_TAG_FREE) {
-        /* Ignore unknown offsets. They occur if the area was given back to the node before this
-         * FREE arrived. */
+        /* Ignore unknown offsets, which occur if the node has recalled the area in the meantime. */
         while (offsets.rest.size >= sizeof(uint32_t)) {
             (void)extents_remove(&a->sent, reader_u32le(&offsets));
         }

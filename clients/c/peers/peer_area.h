@@ -13,7 +13,7 @@ struct peer_area {
     bool is_requested;
     bool is_recalled;
 
-    struct extents sent; /* The frames of a source that the node has not freed yet. */
+    struct extents sent; /* The frames that were sent and that the node has not freed yet. */
     uint8_t *open_frame; /* The frame being built, if it is in the area. Otherwise NULL. */
 
     size_t held_frames; /* The frames that a sink has received and not released. */
@@ -24,8 +24,8 @@ struct peer_area {
 /* Unmaps the area, and prepares the struct for another connection. Sends nothing. */
 void peer_area_close(struct peer_area *a);
 
-/* Requests an area from the node the first time that `frame_bytes`, the size of a DATA frame, is
- * large enough to benefit. The node must be of release 0.10 or later. */
+/* Requests an area from the node if a DATA frame of `frame_bytes` is large enough to benefit. Only
+ * one request is sent. The node must run release 0.10 or later. */
 void peer_area_request(struct peer_area *a, size_t frame_bytes);
 
 /* Handles AREA and FREE, and ignores other frames. A source must not call this between
@@ -37,13 +37,13 @@ void peer_area_on_frame(struct peer_area *a, const struct frame *frame);
 uint8_t *peer_area_reserve(struct peer_area *a, size_t size);
 void peer_area_commit(struct peer_area *a, size_t size);
 
-/* Returns the DATA payload to which a SHARED frame's payload (`reference`) points, and stores its
- * size. Returns NULL for an invalid range. The memory is valid until peer_area_release(). */
+/* Resolves `reference`, the payload of a SHARED frame, to a DATA payload in the area, and sets
+ * `*size`. Returns NULL for an invalid range. The memory is valid until peer_area_release(). */
 uint8_t *peer_area_hold(struct peer_area *a, struct bytes reference, size_t *size);
 void peer_area_release(struct peer_area *a, const uint8_t *payload);
 
-/* Keeps a held payload readable in a forked child, until peer_area_release. Call this before the
- * program receives a message from it. */
+/* Keeps a payload from peer_area_hold() readable in a forked child, until the payload is released.
+ * Call this before returning any of its messages to the program. */
 void peer_area_pin(const struct peer_area *a, const uint8_t *payload, size_t size);
 
 /* Queues FREE for the frames that have been released. */

@@ -22,7 +22,7 @@ static bool has_left(struct peer_handle *h, uint64_t node)
         return h->sink.state != PEER_SINK_ATTACHED;
     }
     if (peer_list_has_departed(&h->sink.peers, node)) {
-        /* The peer may be back, and a program that never receives would not notice otherwise. */
+        /* Check whether the peer is back. A program that only sends may not be reading the sink. */
         peer_handle_catch_up(h);
     }
     return peer_list_has_departed(&h->sink.peers, node);
@@ -166,8 +166,8 @@ static void describe_sends(
     }
 }
 
-/* Returns true if another thread receives while this thread is inside a call, and remembers that
- * for this thread's later sends and flushes. Threads that merely alternate are not concurrent. */
+/* Returns true if another thread has received during this call. A send or flush remembers this for
+ * the thread's later calls. Threads whose calls merely alternate are not counted. */
 static bool note_receiver(struct peer_handle *h, const struct peer_call *call)
 {
     bool has_overlapped =
@@ -242,8 +242,8 @@ static struct peer_plan make_plan(struct peer_handle *h, struct peer_call *call,
     return peer_flow_plan(&wait);
 }
 
-/* Grants blocked senders credit for unread messages (a *loan*) if the plan says that it is time.
- * Returns when the next loan is due. */
+/* Gives *loans* (credit for unread messages) to the senders that are blocked, at the times set by
+ * the plan. Returns when the next loan is due. */
 static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64_t now_ms)
 {
     uint64_t next_ms = UINT64_MAX;
@@ -271,8 +271,8 @@ static uint64_t lend(struct peer_handle *h, const struct peer_plan *plan, uint64
     return next_ms;
 }
 
-/* Applies deadlock avoidance to a blocked call. Returns WEFT_OK if that completes the call,
- * WEFT_AGAIN if it must give up, and otherwise PEER_CALL_SLEEPS. */
+/* Applies deadlock avoidance to a blocked call. Returns WEFT_OK if the call has completed,
+ * WEFT_AGAIN if it must give up, or PEER_CALL_SLEEPS if it must keep waiting. */
 static int apply_remedies(struct peer_handle *h, struct peer_call *call, uint64_t now_ms)
 {
     struct peer_plan plan = make_plan(h, call, now_ms);
@@ -308,8 +308,7 @@ void peer_calls_visit(struct peer_handle *h, const struct peer_call *call)
     size_t queued_bytes = in->queued_bytes;
     struct peer_plan plan;
 
-    /* A node of release 0.9 has no per-sender flow control, so reading would fill the inbox at
-     * once. */
+    /* A node of release 0.9 has no per-sender flow control, so reading would fill the inbox. */
     if (h->sink.state != PEER_SINK_ATTACHING && !peer_sink_has_credit(&h->sink)) {
         return;
     }
@@ -365,8 +364,8 @@ static int end_call(struct peer_handle *h, struct peer_call *call, int rc)
     return call->outcome.failure != 0 ? call->outcome.failure : rc;
 }
 
-/* Runs the call until it ends or must sleep. Before a sleep, writes the buffered output, and tries
- * again if that has made room. */
+/* Runs the call until it ends or must sleep. The buffered output is written before sleeping. If
+ * that frees buffer space, the call is retried instead. */
 static int step(struct peer_handle *h, struct peer_call *call)
 {
     uint64_t changes;

@@ -1,4 +1,4 @@
-/* The calls of a peer that may wait, as resumable steps:
+/* The blocking calls of a peer, implemented as resumable steps:
  *
  *     rc = peer_calls_begin(h, &call);
  *     while (rc == PEER_CALL_SLEEPS) {
@@ -37,21 +37,21 @@ struct peer_call {
     struct weft_message *message;
 
     struct peer_outcome outcome;
-    /* All pending sends are queued behind other calls' sends, so this call need not poll. */
+    /* Each pending send of this call is queued behind another send, so the call need not poll. */
     bool is_queued;
 
     uint64_t deadline_ms;
-    uint64_t last_number; /* FLUSH waits for the streams up to this number. */
+    uint64_t last_number; /* FLUSH waits for sources whose `number` is at most this. */
     uint64_t earlier_receives;
     uint64_t blocked_ms; /* When this call first had to wait, or 0. */
 };
 
-/* These return PEER_CALL_SLEEPS, or the call's result with its reason in the outcome. */
+/* These return PEER_CALL_SLEEPS or the call's result. `outcome.reason` explains a failure. */
 int peer_calls_begin(struct peer_handle *h, struct peer_call *call);
 int peer_calls_resume(struct peer_handle *h, struct peer_call *call);
 
-/* Serves the sockets of `h` while its thread is blocked in `call` on another handle, and
- * periodically grants its senders credit for unread messages (peer_flow.h). Without this, two peers
- * could deadlock, each sending on a stage that the other is not reading. Call this every
- * PEER_VISIT_MS. Messages already returned to the program stay valid. */
+/* Serves the sockets of `h` while its thread is blocked in `call` on another handle. It also grants
+ * periodic loans, which are credit for unread messages (peer_flow.h). Without this, two peers could
+ * deadlock, each sending on a stage that the other is not reading. Call this every PEER_VISIT_MS.
+ * Messages already returned to the program stay valid. */
 void peer_calls_visit(struct peer_handle *h, const struct peer_call *call);

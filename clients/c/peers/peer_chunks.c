@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 enum {
-    /* Chunks between these sizes are reused. Capacities are rounded up to SPARE_MIN_BYTES steps. */
+    /* Chunks between these sizes are reused. Their capacity is a multiple of SPARE_MIN_BYTES. */
     SPARE_MIN_BYTES = 16 << 10,
     SPARE_MAX_BYTES = 5 << 20,
     ALL_SPARES_BYTES = 16 << 20,

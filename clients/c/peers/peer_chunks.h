@@ -32,7 +32,7 @@ struct peer_chunk {
 /* Initialize this with zeros. */
 struct peer_chunks {
     struct peer_chunk *retired; /* Consumed chunks that the program's messages still point into. */
-    /* A cache of free chunks. It avoids malloc returning their pages to the system each time. */
+    /* A cache of unused chunks. If they were freed, malloc would return their pages to the OS. */
     struct peer_chunk *spares[PEER_CHUNKS_SPARES];
     size_t next_spare;
     size_t spare_bytes;
@@ -46,6 +46,6 @@ struct peer_chunk *peer_chunks_new(struct peer_chunks *pool, size_t size, struct
 /* Returns a chunk that refers to shared memory from peer_area_hold(), or NULL. */
 struct peer_chunk *peer_chunks_wrap(struct peer_area *area, uint8_t *data, size_t size);
 
-/* A retired chunk stays valid until peer_chunks_release(), which frees or caches it. */
+/* Retire a chunk when it has been consumed. The next peer_chunks_release() frees or caches it. */
 void peer_chunks_retire(struct peer_chunks *pool, struct peer_chunk *chunk);
 void peer_chunks_release(struct peer_chunks *pool);

@@ -10,10 +10,10 @@ enum {
     RELAY_STUCK_MS = 75000,
 };
 
-/* True if a blocked send should ignore its pacing limit. A relay (a program that forwards what it
- * receives) obeys the limit while it is processing input, which slows its own senders in turn. A
- * cycle of relays would deadlock that way, so a relay ignores the limit if its surplus (bytes sent
- * minus bytes consumed) is at least its unread backlog. Every cycle has such a member. */
+/* True if a blocked send should ignore its pacing limit. A *relay* (a program that forwards what it
+ * receives) normally obeys the limit, so that back-pressure reaches its own senders. If all relays
+ * in a cycle did so, they would deadlock. A relay therefore ignores the limit if its surplus (bytes
+ * sent minus bytes consumed) is at least its unread backlog. Every cycle has such a relay. */
 static bool must_ignore_pace(const struct peer_wait *w)
 {
     if (!w->is_send || !w->may_sleep || !w->holds_sender) {
@@ -22,9 +22,9 @@ static bool must_ignore_pace(const struct peer_wait *w)
     return !w->is_working || w->awaits_sender || w->surplus_bytes >= (int64_t)w->backlog_bytes;
 }
 
-/* Returns how long a call with a full inbox waits without progress before it gives up. A relay
- * normally takes over a minute to fill its inbox once its receiver stalls. Without options it does
- * so almost at once, so it gets a longer timeout to compensate. */
+/* Returns how long a stalled call waits before it gives up, once the inbox is full. Loans normally
+ * take over a minute to fill a blocked relay's inbox. A handle without options grants loans much
+ * faster, so such a relay gets a longer timeout to compensate. */
 static uint64_t patience_ms(const struct peer_wait *w)
 {
     bool only_forwards = w->is_send && !w->is_mutual &&
@@ -45,13 +45,12 @@ static void plan_loans(const struct peer_wait *w, struct peer_plan *plan)
      * breaks a deadlock, in whatever order the programs send and receive. */
     plan->loan_ms = w->lent_ms + LONG_MS;
     /* Lend early if the program has sent a large burst, or is blocked in a call other than a send.
-     * A relay sends only as much as it receives, so it does not lend early, and back-pressure
-     * reaches its senders. */
+     * A blocked relay matches neither case, so back-pressure still reaches its senders. */
     if (w->burst_bytes >= SHUFFLE_SENDER_WINDOW_BYTES || (w->may_sleep && !w->is_send)) {
         plan->loan_ms = MIN(plan->loan_ms, start_ms + SHORT_MS);
     }
-    /* Lend without delay while the inbox holds less than the surplus. Every message in a cycle was
-     * sent by one of its members, so all of them fit if each member buffers its own surplus. */
+    /* Lend at once while the inbox holds less than the surplus (bytes sent minus bytes consumed).
+     * The surpluses in a cycle add up to all bytes in transit, so this makes room for them all. */
     if (w->may_sleep && w->surplus_bytes > (int64_t)w->queued_bytes) {
         plan->loan_ms = MIN(plan->loan_ms, start_ms);
     }
@@ -63,9 +62,9 @@ static void plan_loans(const struct peer_wait *w, struct peer_plan *plan)
     plan->mutual_loan_ms = MIN(plan->loan_ms, start_ms + SHORT_MS);
 }
 
-/* Returns when a send may exceed its buffer limit. It may do so at once only if it has sent the
- * receiver a barrier, which may have made the receiver pause it. Without a barrier, the receiver is
- * probably just slow, and immediate overdrafts would let the buffers of busy peers keep growing. */
+/* Returns when a send may exceed its buffer limit. It may do so at once only after a barrier, which
+ * may have made the destination pause this stream. Without a barrier, the destination is probably
+ * just slow, and immediate overdrafts would let the buffer keep growing. */
 static uint64_t overdraft_ms(const struct peer_wait *w)
 {
     if (!w->may_sleep || !w->awaits_sender) {
@@ -113,8 +112,8 @@ struct peer_plan peer_flow_plan(const struct peer_wait *wait)
     return plan;
 }
 
-/* If the blocked send is forwarding records from this handle, it is probably under ordinary
- * back-pressure, so the first loan is delayed. */
+/* `is_forwarding` means that the blocked call is sending while the program processes a record from
+ * this handle. Such a wait is probably ordinary back-pressure, so the first loan is delayed. */
 uint64_t peer_flow_visit_loan_ms(uint64_t blocked_ms, uint64_t lent_ms, bool is_forwarding)
 {
     if (is_forwarding) {

@@ -4,7 +4,7 @@
 
 enum {
     EVENTS_MAX = 64,
-    /* This many reads cover all the data that the node may send without an acknowledgement. */
+    /* Enough reads to drain the most data that the node can send without an acknowledgement. */
     CATCH_UP_READS = 64,
     SERVE_INTERVAL_MS = 4, /* How often the sockets are served while the inbox has a backlog. */
     CLOCK_STRIDE = 16, /* A fast receiver reads the clock only once in this many calls. */
@@ -58,9 +58,9 @@ static uint64_t traffic_bytes(const struct peer_handle *h)
     return h->sources.accepted_bytes + h->sink.inbox.received_bytes;
 }
 
-/* The node is told that all messages were read (DONE) only if nothing was sent or received since
- * the last successful flush. After any other close, the other peers must see a broken stream,
- * because that is how they detect an abort. */
+/* Sends DONE, which reports a clean close, only if nothing was sent or received since the last
+ * successful flush. In any other case the peers must see a broken stream, because that is how they
+ * detect an abort. */
 void peer_handle_prepare_close(struct peer_handle *h)
 {
     peer_sources_prepare_close(&h->sources);
@@ -291,7 +291,7 @@ void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread)
     peer_chunks_release(&h->sink.inbox.chunks);
     serve_during_backlog(h);
     /* Reading the clock for every message is too expensive, so update the processing time only
-     * after a sender's turn has ended (peer_inbox.h) or the sockets were served. */
+     * between senders' turns (peer_inbox.h), or after the sockets have been served. */
     if (h->work_began_ms != 0 &&
             (h->sink.inbox.current == NULL || h->served_ms > h->work_began_ms)) {
         count_work(h, peer_handle_now_ms(h));

@@ -1,5 +1,5 @@
 /* The platform-independent part of a peer's handle: its sink and sources, and the calls that never
- * wait. peer_calls.h has the calls that may wait. The owner provides the lock.
+ * wait. peer_calls.h has the calls that may wait. The caller is responsible for locking.
  *
  * A `thread` is any number except 0 that identifies the calling thread. */
 #pragma once
@@ -11,11 +11,10 @@ enum {
     PEER_THREADS_MAX = 1024,
 };
 
-/* What the handle knows about a thread that sends or flushes. */
 struct peer_thread {
     uintptr_t id;
-    /* The handle's `reported_losses` at this thread's first send since its last flush, or
-     * UINT64_MAX if it has not sent since. The next flush fails if `sources.losses` is higher. */
+    /* The thread's next flush fails if `sources.losses` exceeds this. The first send after a flush
+     * copies the handle's `reported_losses` here. Until that send, it is UINT64_MAX. */
     uint64_t known_losses;
     bool has_receiver; /* Another thread has received while this one was sending or flushing. */
 };
@@ -31,27 +30,27 @@ struct peer_handle {
     bool is_working; /* The latest receive call returned a record (peer_pace.h). */
     /* When the current stretch of processing began, or 0 if the program is idle or not paced. */
     uint64_t work_began_ms;
-    uint64_t worked_ms; /* The time worked in this pacing period before `work_began_ms`. */
-    /* Counts the receiving calls since the sockets were last served for a backlog. */
+    uint64_t worked_ms; /* The processing time of this pacing period, up to `work_began_ms`. */
+    /* The number of receive calls since serve_during_backlog() last read the sockets. */
     unsigned quick_receives;
     size_t waiting_receives;
     size_t other_calls; /* The number of list, send and flush calls in progress. */
     uint64_t alignment_began_ms;
     bool has_reported_end;
 
-    /* The *surplus* is the bytes that the program has sent, minus those that it has consumed, minus
-     * this offset. Each receive adjusts the offset to clamp the surplus to 0..PEER_INBOX_BYTES. */
+    /* The *surplus* is how many more bytes the program has sent than consumed. Each receive clamps
+     * the surplus to 0..PEER_INBOX_BYTES, and this field is the sum of those adjustments. */
     int64_t ignored_bytes;
     int64_t earlier_surplus_bytes;
-    uint64_t blocked_ms; /* When a call first blocked since the last receive, or 0. */
+    uint64_t blocked_ms; /* The first time that a call blocked after the last receive, or 0. */
     uint64_t lent_ms;
     uint64_t moved_bytes; /* The total bytes written or consumed, as last seen by a blocked call. */
     uint64_t moved_ms; /* When `moved_bytes` last changed. */
-    uint64_t visited_bytes; /* The bytes in the inbox that were read by peer_calls_visit(). */
+    uint64_t visited_bytes; /* The bytes that peer_calls_visit() has added to the inbox. */
 
     uint64_t reported_losses;
-    /* The total bytes sent and received as of the last successful flush that left nothing unread,
-     * or UINT64_MAX if there has been no such flush. */
+    /* A snapshot of the total bytes sent and received, taken when a flush succeeds and no data is
+     * unread. UINT64_MAX until that first happens. */
     uint64_t flushed_bytes;
     /* The thread that sent last. Its next send can skip updating `threads`. */
     uintptr_t latest_sender;
@@ -71,7 +70,7 @@ void peer_handle_prepare_close(struct peer_handle *h);
 /* Sends a final report when the process exits with the handle open. The handle remains usable. */
 void peer_handle_prepare_exit(struct peer_handle *h);
 
-/* Stops reporting a wait to the node, unless a list, send or flush call is still running. */
+/* Clears the wait status that is reported to the node, unless a list, send or flush is running. */
 void peer_handle_end_wait(struct peer_handle *h);
 
 /* Frees the handle, and sends nothing. */
@@ -96,7 +95,7 @@ void peer_handle_catch_up(struct peer_handle *h);
  * again, or UINT64_MAX if no timer is needed. */
 uint64_t peer_handle_tend(struct peer_handle *h);
 
-/* Returns WEFT_OK once the handle is attached, WEFT_AGAIN before that, or its failure. */
+/* Returns WEFT_OK if the handle is attached, WEFT_AGAIN if it is attaching, or its failure code. */
 int peer_handle_check(const struct peer_handle *h, struct error *err);
 
 int64_t peer_handle_surplus_bytes(const struct peer_handle *h);
@@ -118,16 +117,16 @@ int peer_handle_end_flush(struct peer_handle *h, uintptr_t thread, struct error 
 /* Begins a receive call. The messages returned by the previous one become invalid. */
 void peer_handle_begin_receive(struct peer_handle *h, uintptr_t thread);
 
-/* Removes the next message. If there is none, peer_handle_explain_empty returns the reason:
- * WEFT_AGAIN, WEFT_END or a failure. */
+/* Removes the next message from the inbox. If there is none, peer_handle_explain_empty returns the
+ * reason: WEFT_AGAIN, WEFT_END or a failure. */
 bool peer_handle_pop(struct peer_handle *h, struct weft_message *message);
 int peer_handle_explain_empty(struct peer_handle *h, struct error *err);
 
 /* Removes up to `capacity` messages, and returns their number. */
 size_t peer_handle_drain(struct peer_handle *h, struct weft_message *messages, size_t capacity);
 
-/* True if an event loop should receive even though no socket is ready. */
+/* True if an event loop should make a receive call even if no socket is ready. */
 bool peer_handle_is_readable(const struct peer_handle *h);
 
-/* Resumes one sender, or all if `node` is 0. */
+/* Resumes a sender that was paused at a barrier. A `node` of 0 resumes all senders. */
 void peer_handle_resume(struct peer_handle *h, uint64_t node);

@@ -206,7 +206,7 @@ struct shuffle_wire_credit peer_inbox_take_credit(struct peer_inbox *in, struct 
     return credit;
 }
 
-/* A loan sets no new pacing limit, because that would block the sender again. */
+/* A loan comes without a pacing limit, because a limit would block the sender again. */
 struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q)
 {
     struct shuffle_wire_credit credit = {.node = q->node};
@@ -219,7 +219,7 @@ struct shuffle_wire_credit peer_inbox_take_loan(struct peer_queue *q)
     return credit;
 }
 
-/* True if the program is working off a backlog that far exceeds its sender's window. */
+/* True if an unpaused sender's unread backlog is more than twice its pacing window. */
 static bool is_catching_up(const struct peer_inbox *in)
 {
     for (size_t i = 0; i < in->count; i++) {
@@ -232,10 +232,11 @@ static bool is_catching_up(const struct peer_inbox *in)
     return false;
 }
 
-/* This also renews the pacing limits of blocked senders, so that they do not expire. A paused
- * sender's limit is left to expire, because the missing barrier may depend on that sender making
- * progress. During a backlog it is renewed anyway: the alignment is then merely slow, and an
- * expired limit would fill the buffers and slow down the next alignment too. */
+/* Also renews the pacing limits of blocked senders, so that the limits do not expire. A paused
+ * sender's limit is normally left to expire, because another peer may be unable to send its barrier
+ * until that sender makes progress. The exception is while the program works through a backlog. In
+ * that case the alignment is slow rather than stuck, and an expired limit would only fill the
+ * buffers and delay the next alignment. */
 void peer_inbox_end_period(struct peer_inbox *in, uint64_t worked_ms)
 {
     bool renews_paused = is_catching_up(in);
@@ -291,16 +292,16 @@ bool peer_inbox_is_ready(const struct peer_inbox *in)
            (in->queued_bytes > 0 && find_next(in) != NULL);
 }
 
-/* Sets the number of messages in a paced sender's turn, and returns how many bytes of the chunk
- * will have been consumed when the turn ends. The records are assumed to have equal sizes. */
+/* Sets the number of messages in a paced sender's turn. Returns how many bytes of the chunk will
+ * have been consumed by the end of the turn. The records are assumed to have equal sizes. */
 static size_t plan_paced_turn(struct peer_inbox *in, struct peer_queue *q, uint64_t chunk_bytes)
 {
     const struct peer_chunk *chunk = q->first;
     uint64_t fitting;
     uint64_t end;
 
-    /* Grow the window at most once per call. The program has not yet processed the messages taken
-     * earlier in the same drain, so they say nothing about its speed. */
+    /* Grow the window at most once per receive call. A drain can span several turns, and messages
+     * that the program has not processed yet say nothing about its speed. */
     if (q->receive != in->receives) {
         q->receive = in->receives;
         peer_pace_grow(&q->pace, q->taken_bytes);
@@ -384,7 +385,7 @@ static struct bytes read_body(struct peer_chunk *chunk)
     return bytes_of(chunk->data + chunk->at - size, size);
 }
 
-/* Reads the queue's next message. Returns false if it was not understood and has been skipped. */
+/* Reads the queue's next message. Returns false if it skipped an unknown kind of message. */
 static inline bool read_message(
         struct peer_inbox *in, struct peer_queue *q, struct weft_message *message)
 {

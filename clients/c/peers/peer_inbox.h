@@ -1,19 +1,19 @@
-/* Fair queuing and barrier alignment: the messages that a peer's program has not read yet.
+/* The inbox holds the messages that a peer's program has not read yet. It implements fair queuing
+ * and barrier alignment.
  *
- * Each sender has a queue of chunks, which also holds the LOST and RESET notices about that sender.
- * A handle without options reads chunks in arrival order. With any option, the queues are served
- * round-robin, and a queue's *turn* ends after one chunk or PEER_TURN_MESSAGES messages. JOINED and
- * LEFT are returned before all other messages.
+ * Each sender has a queue of chunks (peer_chunks.h), which includes the LOST and RESET notices
+ * about that sender. If no WEFT_PEERS_* option is set, chunks are read in arrival order. Otherwise
+ * the queues are read round-robin, and a queue's *turn* ends after one chunk or PEER_TURN_MESSAGES
+ * messages. JOINED and LEFT notices are returned before all other messages.
  *
  * With WEFT_PEERS_ALIGN, a message that is not a record is called an *event*. An event ends the
  * turn, and a barrier also pauses its queue.
  *
- * Credit bounds the queues (shuffle/peers/credit.h). For flow control, a whole chunk counts as
- * consumed (*taken*) once the program has read its first message. With WEFT_PEERS_PACE, a chunk is
- * taken turn by turn, and a turn covers at most about a quarter of the sender's pacing window.
- * Short turns slow down a fast Python program, so a turn may exceed PEER_TURN_MESSAGES as long as
- * it stays within 1/256 of the window, which is under 2 ms of work. _peers/inbox.py is the
- * counterpart in Python. */
+ * Credit limits the size of the queues (shuffle/peers/credit.h). Flow control treats a whole chunk
+ * as consumed (*taken*) once the program reads its first message. With WEFT_PEERS_PACE, each turn
+ * takes only its own part of the chunk, and at most about a quarter of the sender's pacing window.
+ * A paced turn may also exceed PEER_TURN_MESSAGES, up to 1/256 of the window (under 2 ms of work),
+ * because short turns slow down fast programs in the Python version, _peers/inbox.py. */
 #pragma once
 
 #include "base/macros.h"
@@ -56,26 +56,25 @@ struct peer_inbox {
     uint64_t clock; /* A logical clock that ticks when a chunk arrives or a turn begins. */
     struct peer_chunks chunks;
 
-    uint64_t received_records; /* The totals that GRANT acknowledges. */
+    uint64_t received_records; /* The total that is acknowledged to the node in GRANT frames. */
     uint64_t received_bytes;
     uint64_t taken_records;
     uint64_t taken_bytes;
     size_t queued_bytes; /* The memory of all queued chunks. */
     size_t queued_frames;
     size_t queued_notices;
-    bool owes_credit; /* A sender has earned credit since peer_inbox_take_credit last ran. */
+    bool owes_credit; /* A CREDIT frame may be due. peer_inbox_take_credit() clears this. */
     bool is_out_of_memory; /* A message was dropped, so the handle must fail. */
 };
 
 void peer_inbox_close(struct peer_inbox *in);
 
-/* Returns the queue of a sender, or NULL. */
 struct peer_queue *peer_inbox_find(const struct peer_inbox *in, uint64_t node);
 
 /* Frees `queues[index]`, which must be empty. */
 void peer_inbox_remove(struct peer_inbox *in, size_t index);
 
-/* Queues a chunk with the payload of a DATA frame, and takes ownership of it. Returns false if the
+/* Takes ownership of a chunk that contains a DATA payload, and queues it. Returns false if the
  * payload is malformed. */
 bool peer_inbox_push_data(
         struct peer_inbox *in, struct shuffle_wire_sender sender, struct peer_chunk *chunk);
@@ -86,7 +85,7 @@ void peer_inbox_push_notice(
 /* Removes the next message, or returns false. The message is valid until peer_chunks_release(). */
 bool peer_inbox_pop(struct peer_inbox *in, struct weft_message *message);
 
-/* True if a queue that is not paused has a chunk. */
+/* True if a message can be read. Paused queues are ignored. */
 bool peer_inbox_is_ready(const struct peer_inbox *in);
 
 /* Resumes the queue. Returns false if it was not paused. */

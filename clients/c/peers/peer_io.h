@@ -1,15 +1,15 @@
-/* The system interface of a peer's handle, and the kinds of its failures.
+/* The I/O interface of a peer's handle, and the handle's failure codes.
  *
- * The modules in this folder make no system calls. They call this table of functions instead of
- * returning actions like the node's cores, because most of their decisions depend on the result of
- * a read or write. peer_epoll_posix.c implements the table with sockets, and the simulator with its
- * own buffers and clock. None of the functions blocks. */
+ * The modules in this folder make no system calls. Unlike the node's state machines, they cannot
+ * just return actions, because most of their decisions depend on the result of a read or write.
+ * They call the non-blocking functions of struct peer_io instead. peer_epoll_posix.c implements
+ * these with sockets, and the simulator implements them with its own buffers and clock. */
 #pragma once
 
 #include "base/bytes.h"
 #include "base/error.h"
 
-/* The functions in this folder return an enum weft_result, but use these codes for WEFT_ERROR. */
+/* Functions in this folder return an enum weft_result, with these codes in place of WEFT_ERROR. */
 enum peer_failure {
     PEER_ABSENT = -1,
     PEER_INVALID = -2,
@@ -37,7 +37,7 @@ struct peer_io {
     void *owner;
     uint64_t (*now_ms)(void *owner); /* The time is monotonic, and above 0. */
     /* Connects to the node, sets `fd`, and watches for input. Returns WEFT_OK, a failure, or
-     * WEFT_AGAIN if the node accepts no connection at the moment. */
+     * WEFT_AGAIN if the node is not accepting connections at the moment. */
     int (*connect)(void *owner, struct peer_connection *c, struct error *err);
     void (*close)(void *owner, const struct peer_connection *c);
     /* These return the number of bytes, which may be 0, or -1 at the end of the connection. */

@@ -111,7 +111,8 @@ static void end_outage(struct peer_link *link)
 void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms)
 {
     if (link->state == PEER_LINK_CLOSED) {
-        end_outage(link); /* No stream is being opened, so nothing else would end the outage. */
+        /* An outage normally ends when a stream starts, but no stream is being opened. */
+        end_outage(link);
     }
     if (link->absent_until_ms != 0 && now_ms >= link->absent_until_ms && !link->is_renewed) {
         link->absent_until_ms = now_ms + PEER_LINK_ABSENT_MS;
@@ -122,8 +123,8 @@ void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms)
 /* --- from the node --- */
 
 /* Handles a stream that was refused or has broken. If it carried any message, the next stream must
- * begin with LOST, unless the receiver stopped cleanly. Even acknowledged messages may have been
- * left unread in the receiver's inbox. */
+ * begin with LOST, unless the receiver stopped cleanly. This applies even if all messages were
+ * acknowledged, because the receiving program may not have read them. */
 static enum peer_link_event on_failure(
         struct peer_link *link, struct bytes reason, uint64_t acked, uint64_t sent)
 {

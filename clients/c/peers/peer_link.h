@@ -1,15 +1,15 @@
-/* The state machine of the stream from a handle to one peer. It decides whether a message can be
- * sent, must wait or fails, and when a possible loss of messages must be reported.
+/* The state machine of the stream from a handle to one peer. It decides whether a send proceeds,
+ * waits or fails. It also decides when to report that messages may have been lost.
  *
- *   CLOSED ──open──► ATTACHING ──STATE 0──► RUNNING ──finish──► FINISHING ──REASON 14──► DELIVERED
- *     ▲ ▲                │ STATE 2              │ FAIL              │ DONE or FAIL           │
+ *   CLOSED ──open──► ATTACHING ──started──► RUNNING ──finish──► FINISHING ──peer stops─► DELIVERED
+ *     ▲ ▲                │ node refuses         │ stream breaks     │ stream ends or breaks  │
  *     │ └─next send── REFUSED                   │                   │                        │
  *     └─────────────────────────────────────────┴───────────────────┴────────────────────────┘
  *
  * An *outage* begins when the node reports that the peer is absent, and ends when a stream starts.
- * Sends wait during the first PEER_LINK_ABSENT_MS of an outage, and fail at once after that. The
- * source stays connected to the node while the program keeps trying to send, so the stream starts
- * as soon as the peer appears.
+ * For the first PEER_LINK_ABSENT_MS of an outage, a send waits for the peer. Later sends fail at
+ * once. As long as the program keeps trying to send, the connection to the node stays open, so that
+ * the stream can start as soon as the peer appears.
  *
  * This core has no socket or clock, and does not allocate. Times are monotonic milliseconds. */
 #pragma once
@@ -19,8 +19,8 @@
 
 enum {
     PEER_LINK_ABSENT_MS = 3000,
-    PEER_LINK_CONNECT_MS = 30000, /* How long sends wait for a live peer that does not answer. */
-    /* How long sends wait at a pacing limit before it expires, unless the receiver renews it. */
+    PEER_LINK_CONNECT_MS = 30000, /* How long to wait for a live peer that does not answer. */
+    /* A pacing limit expires once it has blocked a send for this long without being renewed. */
     PEER_LINK_PACE_MS = 2000,
 };
 
@@ -37,10 +37,10 @@ enum peer_link_state {
     PEER_LINK_REFUSED,
 };
 
-/* The sender's view of the pacing limit, with which the receiver throttles it (peer_pace.h). */
+/* The sender's pacing state. The receiver throttles the stream by setting `limit` (peer_pace.h). */
 struct peer_link_pace {
     uint64_t sent_bytes; /* The size of the stream so far. */
-    uint64_t limit; /* Records wait once the stream has this size. UINT64_MAX means no limit. */
+    uint64_t limit; /* A record must wait once `sent_bytes` reaches this. UINT64_MAX is no limit. */
     uint64_t lapse_ms; /* When the limit expires, or 0 if no send has waited at this limit. */
 };
 
@@ -49,14 +49,14 @@ struct peer_link {
     enum peer_link_state state;
     uint8_t reason_code; /* The latest enum shuffle_reason_code of this stream, or 0. */
     struct error reason; /* Why the stream is waiting or has ended. */
-    size_t record_max; /* The limit for a record with its header. Valid while RUNNING. */
+    size_t record_max; /* The maximum size of a record, including its header. Valid in RUNNING. */
     uint64_t connect_until_ms;
-    /* When sends stop waiting for the peer. 0 outside an outage. */
+    /* The deadline for waiting for an absent peer, or 0 if there is no outage. */
     uint64_t absent_until_ms;
     struct peer_link_pace pace;
     /* A sign of life from the peer has already extended `absent_until_ms` in this outage. */
     bool is_renewed;
-    bool owes_lost; /* A stream has broken, so the next one must begin with LOST. */
+    bool owes_lost; /* A stream has broken, so the next stream must begin with a LOST notice. */
 };
 
 enum peer_link_verdict {
@@ -66,7 +66,7 @@ enum peer_link_verdict {
     PEER_LINK_MAY_SEND,
 };
 
-/* What the caller must do after an input. The last four also require closing the connection. */
+/* What the caller must do next. For the last four events, it must also close the connection. */
 enum peer_link_event {
     PEER_LINK_NO_EVENT,
     PEER_LINK_MUST_FINISH, /* The peer is leaving, or one of the two nodes is shutting down. */
@@ -80,7 +80,7 @@ enum peer_link_event {
 /* Decides whether a send can proceed. If it must wait or fail, `link->reason` says why. */
 enum peer_link_verdict peer_link_decide(struct peer_link *link, uint64_t now_ms);
 
-/* Returns the time at which a send that must wait fails, or UINT64_MAX. */
+/* Returns the deadline after which a waiting send fails, or UINT64_MAX. */
 uint64_t peer_link_deadline_ms(const struct peer_link *link);
 
 static inline bool peer_link_is_ahead(const struct peer_link *link)
@@ -91,7 +91,7 @@ static inline bool peer_link_is_ahead(const struct peer_link *link)
 /* True if a record must wait at the receiver's pacing limit, which expires at `pace.lapse_ms`. */
 bool peer_link_awaits_pace(struct peer_link *link, uint64_t now_ms);
 
-/* These record that the caller has sent ATTACH, the envelope LOST, or MARK with DRAIN. */
+/* Call these after sending ATTACH, a LOST notice, and the stream's final MARK, respectively. */
 void peer_link_open(struct peer_link *link, uint64_t now_ms);
 void peer_link_announce_loss(struct peer_link *link);
 void peer_link_finish(struct peer_link *link);
@@ -99,14 +99,14 @@ void peer_link_finish(struct peer_link *link);
 /* Records that the caller has closed a source that was still attaching. The outage continues. */
 void peer_link_give_up(struct peer_link *link);
 
-/* These handle a frame from the node, and the end of the connection. `sent` is the number of
- * records added to the stream so far. */
+/* The first function handles a frame from the node, and the second a closed connection. `sent` is
+ * the number of records added to the stream so far. */
 enum peer_link_event peer_link_on_frame(
         struct peer_link *link, uint64_t now_ms, const struct frame *frame, uint64_t sent);
 enum peer_link_event peer_link_on_disconnect(
         struct peer_link *link, const char *reason, uint64_t sent);
 
-/* Called when a message arrives from the peer, or the peer appears in PEERS. If sends have stopped
- * waiting for the peer, they get one more waiting period. A restarted peer's first request can
- * arrive before gossip has announced its sink, and the reply would otherwise fail. */
+/* Called when a message arrives from the peer, or the peer appears in PEERS. Restarts an expired
+ * wait for the peer, once per outage. A restarted peer can send a request before gossip has
+ * announced its return, and the reply should not fail. */
 void peer_link_on_sign_of_life(struct peer_link *link, uint64_t now_ms);

@@ -23,13 +23,13 @@ struct peer_list {
 
 void peer_list_close(struct peer_list *list);
 
-/* These handle ROSTER and PEERS, and return false if there is no memory. A ROSTER also queues LEFT
- * and JOINED if the inbox has the option WEFT_PEERS_WATCH. */
+/* These store a ROSTER frame and a PEERS frame, respectively, and return false if memory runs out.
+ * With WEFT_PEERS_WATCH, changes in the roster are queued as LEFT and JOINED notices. */
 bool peer_list_set_sinks(struct peer_list *list, struct peer_inbox *in, struct bytes sinks);
 bool peer_list_set_nodes(struct peer_list *list, const struct shuffle_wire_peers *peers);
 
-/* Called when messages arrive. If they come from a new handle on the node of a departed peer, sends
- * to that node are allowed again, even before JOINED is reported. Late messages from the old handle
+/* Called when messages arrive. If a departed peer's node sends them from a new handle, the peer no
+ * longer counts as departed, even before JOINED is reported. Late messages from the old handle
  * change nothing. */
 void peer_list_on_message(struct peer_list *list, const struct shuffle_wire_sender *sender);
 

@@ -1,16 +1,17 @@
-/* Pacing, which Flink calls buffer debloating: limits the data queued ahead of a barrier to about
- * 0.4 seconds of the receiving program's work.
+/* Pacing, which Flink calls buffer debloating. It limits the data queued ahead of a barrier to
+ * about 0.4 seconds of the receiving program's work.
  *
- * The program counts as *working* from a receive that returns a record until a receive that returns
- * none. After each PEER_PACE_PERIOD_MS of work, the senders' *windows* are resized so that they add
- * up to twice the bytes consumed in that time. Seven eighths of the total are divided in proportion
- * to each sender's traffic. The rest is divided equally, so that a sender which starts late catches
- * up with the others. Within a period, a window can only grow, as in TCP's slow start.
+ * The program is *working* from the time that a receive returns a record until a receive returns no
+ * record. Each sender has a *window*, which limits its unread bytes. After each PEER_PACE_PERIOD_MS
+ * of work, the windows are resized to add up to twice the bytes consumed in that period. Seven
+ * eighths of this total are divided in proportion to each sender's traffic. The rest is divided
+ * equally, so that a new sender can catch up. Within a period, a window can only grow, as in TCP's
+ * slow start.
  *
- * A sender does not start a new record once it has filled its window. The limit is only advisory,
- * so that it cannot cause a deadlock: it expires unless it is renewed (peer_link.h), and a sender
- * may ignore it while other peers are waiting for that sender to receive (peer_flow.h). Credit
- * still bounds the memory (shuffle/peers/credit.h).
+ * A sender does not start a new record once it has filled its window. To prevent deadlocks, this
+ * limit is only advisory. It expires unless the receiver renews it (peer_link.h), and deadlock
+ * avoidance may override it (peer_flow.h). Credit is the hard limit on memory
+ * (shuffle/peers/credit.h).
  *
  * This file is pure arithmetic. _peers/pace.py is the counterpart in Python. */
 #pragma once
@@ -26,12 +27,11 @@ enum {
 /* The pacing state of one sender. `limit` and `period_start` are byte offsets in its data. */
 struct peer_pace {
     uint64_t window_bytes; /* 0 in a handle without WEFT_PEERS_PACE. */
-    /* The offset at which the sender was told to stop, or 0 if a new limit must be sent. */
+    /* The latest limit that was sent to the sender, or 0 if a new limit must be sent. */
     uint64_t limit;
     uint64_t period_start; /* The bytes that the program had consumed when this period began. */
 };
 
-/* The measurements of a completed period. */
 struct peer_period {
     uint64_t worked_ms;
     uint64_t mean_bytes; /* The bytes consumed in the period, averaged over the senders. */
@@ -44,8 +44,8 @@ void peer_pace_grow(struct peer_pace *pace, uint64_t taken);
 /* Sets the window at the end of a period. */
 void peer_pace_resize(struct peer_pace *pace, uint64_t taken, struct peer_period period);
 
-/* True if the limit last sent differs from `taken + window_bytes` by more than a quarter of the
- * window, and so should be renewed. */
+/* True if the limit should be renewed, because it differs from `taken + window_bytes` by more than
+ * a quarter of the window. */
 bool peer_pace_is_outdated(const struct peer_pace *pace, uint64_t taken);
 
 /* Moves the limit to one window past `taken`. Returns the limit relative to the offset `credited`,

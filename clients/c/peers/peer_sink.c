@@ -13,7 +13,7 @@ enum {
     READ_BYTES = 128 << 10,
     LARGE_BYTES = 16 << 10, /* A larger frame is read directly into its chunk. */
     TURN_BYTES = 256 << 10,
-    /* Credit does not limit notices, so reading stops when this many are queued. */
+    /* Notices are not subject to flow control, so reading stops when this many are queued. */
     NOTICES_MAX = 1 << 17,
 };
 
@@ -84,8 +84,8 @@ void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q)
     queue_credit(sink, peer_inbox_take_loan(q));
 }
 
-/* Queues the CREDIT frames that are due. A peer that is stopping also credits unread messages, so
- * that its senders can finish without waiting for its program. */
+/* Queues the CREDIT frames that are due. While this peer is stopping, it also gives credit for
+ * unread messages, so that its senders can finish without waiting for its program. */
 static void queue_due_credit(struct peer_sink *sink)
 {
     struct peer_inbox *in = &sink->inbox;
@@ -103,8 +103,8 @@ static void queue_due_credit(struct peer_sink *sink)
 }
 
 /* Returns a peer whose barrier is still missing from the current alignment, or 0. Only the program
- * knows which senders take part, so this assumes that they are the senders of earlier alignments,
- * or all senders if this is the first. */
+ * knows which senders take part. This function expects a barrier from all senders in the first
+ * alignment, and later only from senders that have taken part before. */
 static uint64_t find_missing_barrier(const struct peer_sink *sink)
 {
     for (size_t i = 0; i < sink->inbox.count; i++) {
@@ -161,7 +161,7 @@ void peer_sink_write(struct peer_sink *sink)
         queue_progress(sink); /* The senders need confirmation that everything was read. */
     }
     if (peer_socket_unsent_bytes(&sink->socket) > 0) {
-        peer_area_queue_free(&sink->area); /* FREE alone is not worth a write. */
+        peer_area_queue_free(&sink->area); /* Send FREE only along with other frames. */
     }
     (void)peer_socket_write(&sink->socket, bytes_of(NULL, 0));
     peer_socket_watch(&sink->socket, may_read(sink));

@@ -1,9 +1,9 @@
-/* The receiving side of a handle: reads the frames of its sink into the inbox and the peer list,
- * and returns acknowledgements and credit.
+/* The receiving side of a handle (its *sink*). It reads frames from the node into the inbox and the
+ * peer list, and sends back acknowledgements and credit.
  *
  *   ATTACHING ──PEERS──► ATTACHED ──leave──► LEAVING
  *
- * Independently of these states, the sink *fails* when its node refuses it or ends the connection.
+ * In any of these states, the sink *fails* if the node rejects it or closes the connection.
  * Messages already in the inbox remain readable.
  *
  * A node of release 0.9 has no per-sender credit. With such a node, the sink bounds its memory by
@@ -36,15 +36,15 @@ struct peer_sink {
     bool has_all_messages; /* The peer or its node is stopping, and all senders have finished. */
     bool may_report; /* The node has asked for PROGRESS reports. */
     struct shuffle_wire_progress reported;
-    /* Input for the next PROGRESS: the alignment statistics, and what a blocked call waits for. */
+    /* The alignment statistics and the wait status, to be sent in the next PROGRESS frame. */
     struct shuffle_wire_progress progress;
     bool is_aligning;
-    bool was_starved; /* A receive has found no message since the latest periodic report. */
+    bool was_starved; /* At least one receive came up empty after the latest periodic report. */
     bool is_neglected; /* The inbox is full, and its reader is blocked on another handle. */
-    uint64_t changes; /* Counts the frames that have arrived, and the end of the connection. */
+    uint64_t changes; /* Increases whenever a blocked call should try again. */
 };
 
-/* Attaches the sink, or fails it. */
+/* Connects to the node and sends ATTACH. On error, marks the sink as failed. */
 void peer_sink_open(struct peer_sink *sink);
 
 /* Tells the node that the program has read everything, and is about to close normally. */
@@ -53,13 +53,13 @@ void peer_sink_report_done(struct peer_sink *sink);
 /* Sends PROGRESS, if something has changed or the program is waiting. */
 void peer_sink_report_progress(struct peer_sink *sink);
 
-/* Tells the node that the end of the connection will not be a crash. */
+/* Tells the node not to treat the coming disconnect as a crash. */
 void peer_sink_report_exit(struct peer_sink *sink);
 
 /* Frees the sink. Sends nothing. */
 void peer_sink_close(struct peer_sink *sink);
 
-/* Fails the sink, unless it has failed already. */
+/* Marks the sink as failed. Only the first failure is recorded. */
 void peer_sink_fail(struct peer_sink *sink, int failure, const char *reason);
 
 /* Reads a limited amount of input, and then calls peer_sink_write(). */
@@ -68,7 +68,7 @@ void peer_sink_advance(struct peer_sink *sink);
 /* Sends the acknowledgement and the credit that are due. */
 void peer_sink_write(struct peer_sink *sink);
 
-/* Queues credit for a sender's unread messages. peer_sink_write must follow. */
+/* Queues a CREDIT frame for a sender's unread messages. Call peer_sink_write() to send it. */
 void peer_sink_lend(struct peer_sink *sink, struct peer_queue *q);
 
 /* Starts the graceful departure of an attached sink. A second call does nothing. */

@@ -7,7 +7,7 @@
 #include "shuffle/wire/record.h"
 
 enum {
-    PAYLOAD_BYTES = 256, /* Enough for any frame of a handle except DATA. */
+    PAYLOAD_BYTES = 256, /* Enough for any frame that a handle sends, except DATA. */
     KEPT_BUFFER_BYTES = 2 << 20, /* A larger buffer is freed when it is empty. */
     FRAME_MAX_BYTES = FRAME_HEADER_BYTES + SHUFFLE_DATA_HEAD_BYTES + SHUFFLE_RECORD_MAX,
 };

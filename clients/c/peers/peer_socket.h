@@ -7,7 +7,6 @@
 #include "clients/c/peers/peer_io.h"
 #include "shuffle/wire/wire.h"
 
-/* What the connections of a handle have in common. */
 struct peer_sockets {
     struct peer_io io;
     char stage[SHUFFLE_STAGE_MAX + 1];
@@ -42,18 +41,18 @@ static inline size_t peer_socket_unsent_bytes(const struct peer_socket *s)
     return byte_queue_size(&s->out);
 }
 
-/* Returns room for `size` bytes at the end of the output, or NULL. The room is valid until the next
- * call. peer_socket_commit appends its first `size` bytes to the output. */
+/* Reserves `size` bytes at the end of the output buffer, or returns NULL. The pointer is valid
+ * until the next call. peer_socket_commit() then adds `size` of those bytes to the output. */
 uint8_t *peer_socket_reserve(struct peer_socket *s, size_t size);
 void peer_socket_commit(struct peer_socket *s, size_t size);
 
-/* Encodes and queues a frame without records. */
+/* Encodes and queues a control frame, which is any frame except DATA. */
 void peer_socket_queue(struct peer_socket *s, uint8_t tag, const void *frame);
 
-/* Writes as much output as the connection accepts, and returns the number of bytes. A non-empty
- * `tail` avoids copying a large record: the caller has committed space for it at the end of the
- * buffer, but has not filled that space. `tail` is written directly, and only its unwritten part is
- * copied into the buffer. */
+/* Writes as much output as the connection accepts, and returns the number of bytes. `tail` is
+ * empty, or is a large record that is written straight from the caller's memory. The caller must
+ * have committed space for it at the end of the buffer. Only the part of `tail` that could not be
+ * written is copied into that space. */
 size_t peer_socket_write(struct peer_socket *s, struct bytes tail);
 
 /* Watches for writability if output is pending, and for input if `wants_input` is set. */

@@ -12,16 +12,16 @@
 
 enum {
     QUEUE_BYTES = 256 << 10, /* A send waits while a peer's buffer holds this many bytes. */
-    /* The limit for shared memory is higher, because no kernel socket buffer adds to it. */
+    /* The limit for shared memory. It is higher because a socket also has a kernel buffer. */
     SHARED_QUEUE_BYTES = 768 << 10,
-    /* The buffer limit rises by this amount once a send has waited at its pacing limit. Pacing
-     * produces small frames, which use buffer space less efficiently, and the stream should still
-     * hold as much data as an unpaced one if the pacing limit expires. */
+    /* Extra buffer space for a stream that has waited at its pacing limit. If the limit expires,
+     * the stream should be able to buffer as much data as an unpaced stream. It needs more space
+     * for that, because pacing produces small frames, which are stored less efficiently. */
     LAPSE_EXTRA_BYTES = 512 << 10,
     READ_BYTES = 4 << 10,
     BUSY_RETRY_MS = 20,
-    IDLE_MS = 2, /* After this long without a write, a stream's next record is written at once. */
-    /* A source stops waiting for an absent peer after this long without a send. */
+    IDLE_MS = 2, /* A record is written at once if its stream has been idle for this long. */
+    /* A source that has been unused for this long stops waiting for an absent peer. */
     UNUSED_MS = 5000,
     /* How long an unused source remembers that its peer is absent. */
     OUTAGE_MEMORY_MS = 10 * 60 * 1000,
@@ -414,8 +414,8 @@ static int send_in_stream(
     return WEFT_OK;
 }
 
-/* Closes the open frame, and serves the socket if the source was idle or is blocked. The node may
- * have ended an idle stream in the meantime, and a message added to that stream would be lost. */
+/* Closes the open frame, and serves the socket if the source is idle or blocked. This detects
+ * whether the node has ended an idle stream, in which case a new message would be lost. */
 static void prepare_to_send(struct peer_sources *pool, struct peer_source *s)
 {
     bool may_have_news;
@@ -595,8 +595,8 @@ void peer_sources_prepare_close(struct peer_sources *pool)
     for (size_t i = 0; i < pool->count; i++) {
         struct peer_source *s = pool->items[i];
 
-        /* A stream may have opened after the send that requested it gave up. End such an empty
-         * stream cleanly, so that it is not reported as lost. */
+        /* End an empty stream cleanly, so that it is not reported as lost. A stream can be empty if
+         * its first send timed out while the stream was opening. */
         if (s->packer.records == 0 && s->link.state != PEER_LINK_FINISHING) {
             send_end(pool, s);
         }

@@ -1,12 +1,11 @@
-/* The sending side of a handle: a pool with one source for each peer, opened on first use.
+/* The sending side of a handle: a pool of *sources*, each of which is the stream to one peer.
  *
- * Each source has its own connection and buffer, so a slow peer holds up no other. peer_link.h
- * makes the decisions, and this file performs them.
+ * Each source has its own connection and buffer, so a slow peer does not delay the others. A source
+ * is opened on first use. peer_link.h makes the decisions, and this file carries them out.
  *
- * Sends that must wait are kept in a FIFO queue for each source, called its *line*. Whichever
- * thread finds room in the buffer performs all queued sends that fit, and wakes their callers. If
- * each thread performed only its own send, busy threads would switch after every record, and the
- * queue would never become empty. */
+ * Each source has a FIFO queue of waiting sends, called its *line*. When a thread finds room in the
+ * buffer, it performs all queued sends that fit, and wakes their callers. If each thread performed
+ * only its own send, every record would cost a context switch, and the queue would never drain. */
 #pragma once
 
 #include "clients/c/packer.h"
@@ -20,12 +19,12 @@ enum {
     PEER_SOURCES_MAX = 4096,
 };
 
-/* The state through which individual sends report their results to the call that issued them. */
+/* The result of a call, which is shared by all of its sends. */
 struct peer_outcome {
     void (*wake)(void *sleeper); /* Ends the sleep of the call, if it is sleeping. */
     void *sleeper;
     int failure; /* The first enum peer_failure, or 0. */
-    struct error reason; /* Describes `failure`, or else why the call last had to wait. */
+    struct error reason; /* Why the call has failed or, if it has not, why it last had to wait. */
     uint64_t retry_ms; /* The call must try again at this time even without an event. */
 };
 
@@ -45,15 +44,15 @@ struct peer_source {
     uint64_t node;
     struct peer_socket socket;
     struct peer_area area;
-    /* Builds the open frame, in `area` or in the socket's output. */
+    /* Packs records into the current (*open*) frame, in `area` or in the socket's output buffer. */
     struct packer packer;
     size_t unwritten_bytes; /* The size of the frames that were closed since the latest write. */
     struct peer_send *line;
     uint64_t number; /* The sequence number of this source's connection within the pool. */
     uint64_t used_ms; /* When a send last went through peer_sources_send(). */
     uint64_t written_ms; /* When messages were last written. */
-    /* The number of barriers sent to the peer, minus the number of times that the program has
-     * resumed that peer. */
+    /* Incremented for each barrier sent to the peer, and decremented when the program resumes that
+     * peer. A value above 0 means that the peer may have paused this stream. */
     uint64_t open_barriers;
     struct peer_link link;
 };
@@ -66,13 +65,13 @@ struct peer_sources {
     uint64_t last_number;
     uint64_t accepted_bytes; /* The total size of the messages whose sends have succeeded. */
     uint64_t written_bytes;
-    uint64_t polled_ms; /* When a poll last served all sources with pending input. */
+    uint64_t polled_ms; /* The last time that all sources were checked for input. */
     uint64_t changes; /* Increases whenever a blocked call should try again. */
-    bool ignores_pace; /* Sends ignore pacing limits until the program next receives. */
+    bool ignores_pace; /* Pacing limits are ignored until the program's next receive. */
     bool may_share; /* The node supports shared memory. */
     bool has_unsent; /* A source may have bytes in its buffer. */
-    /* A source was evicted while its peer still had to be told of a broken stream. That peer's id
-     * is no longer known, so every source created later begins with LOST. */
+    /* A source was evicted before it could tell its peer about a broken stream. That peer's id is
+     * no longer known, so every source created later begins with a LOST notice. */
     bool has_forgotten_break;
     uint64_t losses; /* Counts the streams that have broken with unacknowledged messages. */
     struct error loss; /* Describes the latest loss. */
@@ -89,7 +88,7 @@ void peer_sources_close(struct peer_sources *pool);
  * peer_sources_send() instead. */
 bool peer_sources_append(struct peer_sources *pool, uint64_t node, struct bytes record);
 
-/* Queues the send on its source if it is not queued yet, and then performs as many of that source's
+/* Adds the send to its source's queue, unless it is already there. Then performs as many of the
  * queued sends as possible. While `send->result` is WEFT_AGAIN, call this again whenever `changes`
  * increases. */
 void peer_sources_send(struct peer_sources *pool, struct peer_send *send);

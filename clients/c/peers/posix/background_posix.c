@@ -8,7 +8,7 @@
 #include "clients/c/thread_posix.h"
 
 /* Adds the sources' sockets to `watched`, and returns the number of entries. Another thread may
- * safely close a socket during the poll, because its shutdown() ends the poll first. */
+ * safely close a socket during the poll, because it first calls shutdown(), which ends the poll. */
 static nfds_t list_sockets(struct background *b)
 {
     const struct peer_sources *sources = &b->core->sources;

@@ -1,9 +1,9 @@
 /* The background thread of a peer's handle, which works while the program is busy elsewhere.
  *
  * The thread sleeps until a call wakes it, a source's socket is ready, or a report is due. It then
- * waits for LINGER_MS, so that small records are batched, and calls peer_handle_tend() to write
- * buffers and report progress. It never wakes while the handle is idle. A forked child has no such
- * thread. */
+ * waits for LINGER_MS, so that small records are batched. Finally, it calls peer_handle_tend() to
+ * write the buffers and report progress. An idle handle causes no wake-ups. A forked child has no
+ * background thread. */
 #pragma once
 
 #include <poll.h>
@@ -35,7 +35,7 @@ struct background {
 bool background_start(struct background *b);
 void background_stop(struct background *b);
 
-/* Takes the place of background_stop in a forked child. */
+/* A forked child calls this instead of background_stop(). */
 void background_abandon(const struct background *b);
 
 /* Wakes the thread if a call may have left work for it. The caller holds the lock. */

@@ -16,7 +16,7 @@
 #include "clients/c/thread_posix.h"
 
 enum {
-    AT_ONCE_MS = 1, /* An expiry time that has always passed. 0 would disarm the timer. */
+    AT_ONCE_MS = 1, /* An expiry time in the past. 0 cannot be used, as it disarms the timer. */
     EXIT_WAIT_MS = 50,
 };
 

@@ -1,10 +1,10 @@
 /* The POSIX part of a peer's handle: its life cycle, its lock, and how its calls sleep.
  *
- * All connections are in one epoll set. One sleeping thread, the *leader*, polls it for the others
- * (sharing_posix.h). Any thread may read and write the sockets, so a thread that changes the
- * handle's state wakes the leader before it releases the lock. A program's event loop is woken for
- * such changes by a timerfd. The loop polls `loop_fd`, a second epoll set that contains the timerfd
- * and the first set. */
+ * All connections are in one epoll set. One sleeping thread, the *leader*, polls this set on behalf
+ * of the others (sharing_posix.h). Any thread may read the sockets, and so consume an event that
+ * the leader is waiting for. A thread that changes the handle's state therefore wakes the leader
+ * before it unlocks. If the program has an event loop, a timerfd wakes the loop for such changes.
+ * The loop polls `loop_fd`, a second epoll set that contains the timerfd and the first set. */
 #pragma once
 
 #include "clients/c/peers/peer_calls.h"
@@ -25,7 +25,7 @@ struct weft_peers {
     struct error error;
     struct peer_epoll sockets;
 
-    int loop_fd; /* The descriptor for an event loop. */
+    int loop_fd;
     int timer_fd;
     bool has_loop; /* The program has asked for `loop_fd`. */
     uint64_t retry_ms; /* When the loop should repeat the calls that have returned WEFT_AGAIN. */
@@ -50,6 +50,6 @@ int handle_unlock(struct weft_peers *p, int rc);
 /* Clears `retry_ms` if it has passed, because the event loop is now retrying its calls. */
 void handle_acknowledge_timer(struct weft_peers *p);
 
-/* Runs a call with the handle's timeout, and releases the lock while it sleeps. Unless the result
- * is WEFT_OK, its reason becomes the handle's error. */
+/* Runs a call with the handle's timeout. The lock is released while the call sleeps. If the result
+ * is not WEFT_OK, the reason is stored in `p->error`. */
 int handle_run(struct weft_peers *p, struct peer_call *call);

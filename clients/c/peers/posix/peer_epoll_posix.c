@@ -43,8 +43,7 @@ static int connect_socket(void *owner, struct peer_connection *c, struct error *
     return WEFT_OK;
 }
 
-/* Closes the connection. A forked child shares the socket and the epoll set with its parent, and
- * must change neither. */
+/* A forked child must not change the socket or the epoll set, which it shares with its parent. */
 static void close_socket(void *owner, const struct peer_connection *c)
 {
     const struct peer_epoll *set = owner;

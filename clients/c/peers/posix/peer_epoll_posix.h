@@ -7,7 +7,7 @@
 #include "clients/c/peers/peer_io.h"
 #include "clients/c/peers/posix/peer_mapping_posix.h"
 
-/* The owner fills in and frees these fields. */
+/* The handle initializes and frees these fields. */
 struct peer_epoll {
     int fd;
     char *path; /* The path of the node's socket. */

@@ -9,8 +9,7 @@
 #include <sys/stat.h>
 
 enum {
-    /* The maximum number of receive mappings in a process. Further handles receive through their
-     * sockets. */
+    /* The maximum number of sinks in a process that use shared memory. The rest use sockets. */
     COPIED_MAX = 64,
 };
 

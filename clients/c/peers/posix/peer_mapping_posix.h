@@ -13,11 +13,11 @@
 #include "shuffle/wire/area_frames.h"
 
 /* The pinned ranges of one mapping. They are atomic because any thread may fork while they change.
- * A lock is not an option, because a receiving thread that waited for it during a fork could
- * deadlock with the program's own fork handlers. Initialize this with zeros. */
+ * With a lock, a receiving thread could block during a fork, and deadlock with the program's own
+ * fork handlers. Initialize this with zeros. */
 struct peer_pins {
-    /* One entry for each block of SHUFFLE_SHARED_MIN_BYTES, in which at most one frame can begin.
-     * The entry is that frame's end offset if the frame is pinned, and otherwise 0. */
+    /* One entry for each block of SHUFFLE_SHARED_MIN_BYTES. At most one frame begins in each block.
+     * If that frame is pinned, the entry is its end offset. Otherwise the entry is 0. */
     atomic_uint ends[SHUFFLE_AREA_MAX_BYTES / SHUFFLE_SHARED_MIN_BYTES];
 };
 

@@ -118,8 +118,8 @@ int weft_peers_send_to(struct weft_peers *p, uint64_t node, const void *record, 
     return handle_unlock(p, run_sends(p, &send, 1));
 }
 
-/* The message in `err` names only one node. If the barrier could not be sent to several nodes,
- * prefixes the message with their ids. */
+/* The message in `err` names only one node. If the barrier failed for more than one node, this
+ * function prefixes the message with their ids. */
 static void name_missed_nodes(const struct peer_send *sends, size_t count, struct error *err)
 {
     char ids[NAMED_FAILURES_MAX * sizeof("18446744073709551615, ")];

@@ -45,7 +45,7 @@ void siblings_remove(struct sibling *s)
 }
 
 /* True if `thread` should serve `other` while it is blocked on `s`. A handle of the same stage is
- * skipped, because it is a separate peer that must be able to apply back-pressure to this one. */
+ * skipped, because it is a separate peer, and serving it would remove its back-pressure on `s`. */
 static bool must_visit(const struct sibling *s, const struct sibling *other, uintptr_t thread)
 {
     bool is_own = other->owner == thread || (!other->is_read && other->owner == s->opener);

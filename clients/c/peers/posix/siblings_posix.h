@@ -1,10 +1,10 @@
-/* The registry of a process's handles. A blocked call uses it to serve the other handles of its
- * thread, which nothing else would read in the meantime.
+/* The registry of a process's handles. While a thread is blocked on one handle, nobody reads its
+ * other handles, so the blocked call finds them here and serves their sockets.
  *
- * A handle's *owner* is the thread that last received from it or, before the first receive, the
- * thread that last called it. One thread may open several handles and pass them to a worker, which
- * may block on one before it has used the others. A blocked call therefore also serves handles that
- * have had no receive yet and still belong to the thread that opened the call's handle. */
+ * A handle's *owner* is the thread that last received from it. Until the first receive, the owner
+ * is the thread that last made any call on it. Thread A may open several handles and pass them to
+ * thread B, which may block on one before it has used the rest. B's blocked call therefore also
+ * serves the handles that A still owns, provided that they have never been read. */
 #pragma once
 
 #include <stdatomic.h>
@@ -20,7 +20,7 @@ struct sibling {
     atomic_bool is_read; /* The owner has received from the handle. */
 };
 
-/* These register and unregister a handle. The caller must not hold its lock. */
+/* These register and unregister a handle. The caller must not hold the handle's lock. */
 void siblings_add(struct sibling *s);
 void siblings_remove(struct sibling *s);
 
@@ -36,9 +36,9 @@ static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool 
     }
 }
 
-/* Calls `visit` for the calling thread's handles of other stages, at most once per PEER_VISIT_MS.
- * Returns when the next visit is due, or UINT64_MAX if none is needed. The caller holds the lock of
- * `s`, so `visit` must lock the other handle with trylock, to avoid deadlock. */
+/* Calls `visit` for this thread's handles in stages other than that of `s`, at most once per
+ * PEER_VISIT_MS. Returns when the next visit is due, or UINT64_MAX if none is needed. The caller
+ * holds the lock of `s`, so `visit` must use trylock on the other handle to avoid deadlock. */
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,
         void (*visit)(struct weft_peers *other, const struct peer_call *call));
 
