@@ -1,8 +1,8 @@
 """Fair queuing and barrier alignment, by the rules of clients/c/peers/peer_inbox.h.
 
-Senders are served round-robin. All messages of a sender's *turn* move to the iterator `rest` at
-once, from which the program reads them without a lock. A signal handler may raise an exception in
-any method, so each change is either idempotent or atomic (see atomic.py)."""
+Senders are served round-robin. At the start of a sender's *turn*, a batch of its messages moves to
+the iterator `rest`. The program reads from `rest` without a lock. A signal handler may raise an
+exception in any method, so each change is either idempotent or atomic (see atomic.py)."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ class Inbox:
         self.aligns, self.watches, self.paces = align, watch, pace
         self.has_options = align or watch or pace
         self.first_window_bytes = 0  # The initial pacing window of a sender.
-        self.receives = 0  # Counts the receive calls, except those served directly from `rest`.
+        self.receives = 0  # Counts the receive calls, except those that only read from `rest`.
         self._is_idle = True  # The latest receive found no message.
         self._work_began_at: Optional[float] = None
         self._worked_s = 0.0
@@ -88,9 +88,10 @@ class Inbox:
         self.taken_bytes = 0
         self.queued_bytes = 0
         self.queued_notices = 0
-        self.owes_credit = False  # A queue may have earned credit.
+        self.owes_credit = False  # A CREDIT frame may be due to a sender.
         self.alerts = 0  # Counts the arrivals that should wake a blocked list, send or flush call.
-        self.was_starved = False  # A receive has found no message since the latest periodic report.
+        # At least one receive came up empty after the last periodic report.
+        self.was_starved = False
         self.alignments = 0, 0.0  # The number of completed alignments, and their total seconds.
         self._alignment_began_at: Optional[float] = None
         self._batch: list[Message] = []  # The list that `rest` iterates over.
@@ -104,7 +105,7 @@ class Inbox:
         return self._batch[len(self._batch) - length_hint(self.rest):]
 
     def has_queued_data(self) -> bool:
-        """True if a record or a barrier has not been moved to `rest` yet."""
+        """True if any queue contains a record or a barrier. Messages in `rest` are not counted."""
         return any(chunk.size for queue in self.queues.values() for chunk in queue.chunks)
 
     def has_unread_data(self) -> bool:
@@ -143,7 +144,7 @@ class Inbox:
         return not self._is_idle and returned > 0 and self._batch[returned - 1].kind == "record"
 
     def note_result(self, count: int, now: float) -> None:
-        """Updates the idle and working state when a receive is about to return `count` messages."""
+        """Records whether the program is idle or working. Called before a receive returns."""
         self._is_idle = not count
         self.was_starved |= not count
         if self.paces:
@@ -162,8 +163,8 @@ class Inbox:
                 self._end_period(worked_ms)
 
     def _end_period(self, worked_ms: int) -> None:
-        """Resizes the senders' pacing windows, and schedules the renewal of blocked senders'
-        limits. peer_inbox_end_period in peer_inbox.c explains the rules."""
+        """Resizes the senders' pacing windows. If a sender is blocked, marks its limit for renewal.
+        peer_inbox_end_period() in peer_inbox.c explains the rules."""
         self.owes_credit, queues = True, self.queues.values()
         total = sum(queue.taken_bytes - queue.pace.period_start for queue in queues)
         renews_paused = any(queue.received_bytes - queue.taken_bytes > 2 * queue.pace.window_bytes
@@ -198,7 +199,7 @@ class Inbox:
             size += end - start - wire.DATA_HEAD_BYTES
         chunk = Chunk(next(self._clock), size, *decode(records, sender, has_envelopes))
         chunk.records = len(records)
-        # Decoded small records use many times their size, so keep them encoded during a backlog.
+        # Small records need far more memory once decoded, so keep them encoded during a backlog.
         if self.queued_bytes > WINDOW_BYTES and len(records) * _OBJECT_BYTES > size:
             parts = [data[start + wire.DATA_HEAD_BYTES:end] for start, end in payloads]
             chunk.encoded = b"".join([bytes(wire.DATA_HEAD_BYTES), *parts]), has_envelopes
@@ -326,7 +327,7 @@ class Inbox:
             self.alignments = count + 1, seconds + time.monotonic() - began_at
 
     def awaits_alignment(self) -> bool:
-        """True if a sender is paused, and the program keeps up with the others."""
+        """True if a sender is paused, and the program is keeping up with the other senders."""
         queues = self.queues.values()
         is_ready = self.is_in_turn or any(queue.chunks and not queue.is_stopped for queue in queues)
         return any(map(self.is_paused, queues)) and (self.was_starved or not is_ready)

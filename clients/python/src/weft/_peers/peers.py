@@ -29,7 +29,7 @@ from .steps import PeerSteps
 from .waits import Call, Caller, Kind, Waits
 
 # How long a receive waits on the single-threaded fast path, `await_briefly`. Other threads cannot
-# wake it there, so this bounds the delay when a second thread starts using the handle.
+# end that wait, so this limits the delay if a second thread starts using the handle.
 BRIEF_S = 0.05
 
 
@@ -140,7 +140,7 @@ class Peers:
                 self._run(call, steps.send(call, [to], body))
         finally:
             if isinstance(body, memoryview):
-                # A view kept alive by a traceback would stop the program from resizing its buffer.
+                # If a traceback kept the view alive, the program could not resize its buffer.
                 body.release()
 
     def fan_out_barrier(self, nodes: Iterable[NodeId], checkpoint: SupportsIndex,

@@ -34,13 +34,13 @@ from .area import SHARED_QUEUE_BYTES, Area
 from .inbox import CREDIT_STEP_BYTES, Inbox, Queue
 from .pace import START_BYTES
 
-ABSENT_S = 3  # How long sends wait for an absent peer in each outage.
-CONNECT_S = 30  # How long sends wait for a live peer that does not answer.
-PACE_S = 2  # How long sends wait at a pacing limit before it expires, unless it is renewed.
+ABSENT_S = 3  # How long to wait for an absent peer before sends start to fail.
+CONNECT_S = 30  # How long a send waits for a live peer that does not answer.
+PACE_S = 2  # A pacing limit expires once it has blocked a send for this long without a renewal.
 # A stream's buffer limit rises by this much once a send has waited at its pacing limit.
 LAPSE_EXTRA_BYTES = 512 << 10
-UNUSED_S = 5  # A stream stops waiting for an absent peer after this long without a send.
-OUTAGE_MEMORY_S = 600  # How long the outage of an unused stream is remembered.
+UNUSED_S = 5  # A stream that has been unused for this long stops waiting for an absent peer.
+OUTAGE_MEMORY_S = 600  # How long an unused stream remembers that its peer is absent.
 STREAMS_MAX = 4096  # At this many streams, an ended stream is evicted for each new peer.
 DEPARTED_MAX = 256  # The number of departures that are remembered.
 NOTICES_MAX = 1 << 17  # Credit does not limit notices, so reading stops when this many are queued.
@@ -83,13 +83,13 @@ class PeerStream(SourceStream):
         self.is_settled = False  # The stream has ended, and `PeerCore.settle` has processed it.
         self.is_delivered = False  # The peer is stopping, and its handle has all messages.
         self.refusal = ""  # Why the node refused the stream. Cleared once a send has reported it.
-        # The number of barriers sent to the peer, minus the number of times that the program has
-        # resumed that peer.
+        # Incremented for each barrier sent to the peer, and decremented when the program resumes
+        # that peer. A value above 0 means that the peer may have paused this stream.
         self.open_barriers: int = 0 if previous is None else previous.open_barriers
         self.used_at = now  # When a send last bypassed the fast path, `PeerSteps.append`.
         self.written_at = -math.inf  # When records were last written.
-        # Records that must follow blocked sends, as (call number, record). Each record is held back
-        # until all calls up to that number have left this peer's queue.
+        # Pairs of (call number, record) that were buffered by `defer`. Each record is held back
+        # until all calls up to that number have finished sending to this peer.
         self._deferred: deque[tuple[int, bytes]] = deque()
         self._deferred_bytes = 0
         self._now = now
@@ -101,7 +101,7 @@ class PeerStream(SourceStream):
 
     @property
     def has_receiver(self) -> bool:
-        """True if the stream is attached, and has not been fully delivered to a stopping peer."""
+        """True if the stream is attached, unless its peer is stopping and has all its messages."""
         return self.is_attached and not self.is_delivered
 
     @property
@@ -147,7 +147,7 @@ class PeerStream(SourceStream):
 
     @property
     def deadline(self) -> float:
-        """The time from which sends fail instead of waiting."""
+        """The time after which a send fails instead of waiting."""
         if self.is_attached:
             return self._absent_until
         return self._absent_until if self._is_absent() else self._connect_until
@@ -161,10 +161,9 @@ class PeerStream(SourceStream):
             self._absent_until = min(self._absent_until, now + ABSENT_S)
 
     def note_sign_of_life(self, now: float) -> None:
-        """Gives sends one more waiting period, because the peer is alive. A restarted peer's first
-        request can arrive before gossip has announced its sink, and the reply would otherwise
-        fail."""
-        # No stream is being opened, so nothing else would end the outage.
+        """Restarts an expired wait for an absent peer, once per outage. A restarted peer can send a
+        request before gossip has announced its return, and the reply should not fail."""
+        # An outage normally ends when a stream starts, but no stream is being opened.
         if self.is_over and not self.refusal:
             self._absent_until, self._is_renewed = math.inf, False
         if now >= self._absent_until and not self._is_renewed:
@@ -197,7 +196,7 @@ class PeerStream(SourceStream):
         return True
 
     def _sending(self, start: bytes, rest: Buffer, count: int) -> Changes:
-        """Returns the changes that send a frame of `count` records, given in two parts."""
+        """Returns the changes that send `start + rest` as one frame of `count` records."""
         head = wire.data_head(len(start) + len(rest), self.sent) + start
         size = len(head) + len(rest)
         self.unwritten_bytes += size
@@ -217,9 +216,8 @@ class PeerStream(SourceStream):
         self._packed_bytes, self.is_collecting = 0, False
 
     def defer(self, call_number: int, body: Buffer) -> bool:
-        """Buffers a record to be sent after the calls that are already waiting, so that its caller
-        need not block. Otherwise busy callers would switch after every record. Returns False if the
-        record does not fit."""
+        """Buffers a record behind the calls that are already waiting. This saves its caller from
+        blocking, and so avoids a context switch. Returns False if the record does not fit."""
         size = (self._deferred_bytes if self._deferred else 0) + wire.LENGTH_BYTES + len(body)
         if size > wire.FRAME_BYTES:
             return False
@@ -300,8 +298,8 @@ class PeerCore(Stream):
         self.area = Area(self.output)
         self.id = 0
         self.peers: list[int] = []
-        # Maps the node of each peer that has left to the id (incarnation) of its handle, until a
-        # new handle appears on that node.
+        # Maps the node id of each departed peer to the id (incarnation) of its old handle. An entry
+        # is removed when a new handle appears on that node.
         self.departed: dict[int, int] = {}
         self.streams: dict[int, PeerStream] = {}
         self._settled_bytes = 0  # The size of the streams that have ended.
@@ -398,7 +396,7 @@ class PeerCore(Stream):
                 return
 
     def settle(self, stream: PeerStream) -> None:
-        """Reports the end of a stream if it has broken, and frees its buffers."""
+        """Frees the buffers of a stream that has ended. If the stream broke, reports that."""
         changes = []
         stream.release()
         if stream.reason and stream.count > 0 and not stream.is_settled:
@@ -474,8 +472,8 @@ class PeerCore(Stream):
         inbox = self.inbox
         if self._granted != (inbox.received[0], self.is_leaving):
             self._send_grant(0)
-        # A peer that is stopping also credits unread messages, so that its senders can finish
-        # without waiting for its program.
+        # While this peer is stopping, it also gives credit for unread messages, so that its senders
+        # can finish without waiting for its program.
         if self.is_stopping and not inbox.is_full:
             for queue in inbox.queues.values():
                 self.lend(queue)
@@ -511,7 +509,7 @@ class PeerCore(Stream):
         return wait != 0
 
     def report_exit(self) -> None:
-        """Tells the node that the end of the connection will not be a crash."""
+        """Tells the node not to treat the coming disconnect as a crash."""
         self._send_grant(wire.EXITING)
 
     def report_done(self) -> None:
@@ -538,7 +536,7 @@ class PeerCore(Stream):
             self.fail("the local node has stopped; open a new handle when it is back")
 
     def _handle(self, tag: int, payload: bytes, now: float) -> Changes:
-        """Handles a frame. Returns the changes to apply atomically as it leaves `input`."""
+        """Handles a frame. Returns changes to apply atomically with its removal from `input`."""
         if tag == wire.DATA:
             self._note_sign_of_life(self._sender, now, self._incarnation)
             changes = self.area.requesting(len(payload)) if self.has_credit else []

@@ -56,8 +56,8 @@ class Sibling:
             self.owner = owner
 
     def visit_others(self, owner: Owner, is_send: bool, now: float) -> float:
-        """Serves the owner's handles in other stages, and returns when the blocked call should wake
-        up to serve them again."""
+        """Serves the sockets of the owner's handles that belong to other stages. Returns when the
+        blocked call should wake up to serve them again."""
         if len(_visits) < 2:
             return math.inf
         if now < owner.visit_at:

@@ -12,7 +12,7 @@ from .._streams.link import Link, connect
 from .._streams.steps import QUEUE_BYTES
 from .protocol import PeerCore, PeerStream
 
-# This many reads cover all the data that the node may send without an acknowledgement.
+# Enough reads to drain the most data that the node can send without an acknowledgement.
 READS_MAX = 64
 SWEEP_S = 1
 REPORT_S = 1
@@ -21,7 +21,7 @@ AnyStream = Union[PeerCore, PeerStream]
 
 
 class PeerSockets:
-    """`on_change` is called for a stream that has had input, or has room again. `wakeup` is
+    """`on_change` is called when a stream has received input or regained buffer space. `wakeup` is
     notified when the handle's background thread must call `tend`."""
 
     def __init__(self, path: str, core: PeerCore, on_change: Callable[[AnyStream], None]) -> None:
@@ -37,8 +37,8 @@ class PeerSockets:
         self._on_change = on_change
         self._by_descriptor: dict[int, AnyStream] = {}
         self._events: dict[AnyStream, int] = {}
-        # The streams that need to be served, and those that need a write. A stream is removed only
-        # afterwards, so that interrupted work is repeated.
+        # The streams that need to be served, and those that need a write. A stream stays in its set
+        # until the work is done, so that interrupted work is repeated.
         self._ready: set[AnyStream] = set()
         self._unsent: set[AnyStream] = set()
         self._swept_at = 0.0
@@ -63,8 +63,8 @@ class PeerSockets:
             if isinstance(stream, PeerStream):
                 stream.release()
                 if stream.count == 0:
-                    # The stream may have opened after its send gave up. End it cleanly, so that it
-                    # is not reported as lost.
+                    # End an empty stream cleanly, so that it is not reported as lost. It can be
+                    # empty if its first send timed out while it was opening.
                     stream.end()
             self.write(stream)
             self._drop(stream)
@@ -77,7 +77,7 @@ class PeerSockets:
             return
         self._events.pop(stream, None)
         try:
-            # Without any events, epoll would still report a hang-up again and again.
+            # With an empty mask, epoll would report a hang-up repeatedly, so use EPOLLONESHOT.
             self.epoll.modify(self.links[stream], events or select.EPOLLONESHOT)
         except FileNotFoundError:
             self.epoll.register(self.links[stream], events)
@@ -85,7 +85,7 @@ class PeerSockets:
 
     def _drop(self, stream: AnyStream) -> None:
         if stream in self.links:
-            # Disable its events, because epoll keeps a closed socket while a child has a copy.
+            # Disable events first: a closed socket stays in epoll while a forked child has a copy.
             self._watch(stream, 0)
             link = self.links.pop(stream)
             del self._events[stream], self._by_descriptor[link.fileno()]
@@ -194,13 +194,12 @@ class PeerSockets:
         self._ready.discard(stream)
 
     def serve_events(self, events: list[tuple[int, int]]) -> None:
-        """Serves the sockets that a poll of `epoll` has returned."""
         for descriptor, _ in events:
             if stream := self._by_descriptor.get(descriptor):
                 self.serve(stream)
 
     def advance(self, rounds: int = 1) -> None:
-        """Writes the buffers, and serves each socket that is ready up to `rounds` times."""
+        """Writes the buffers, and then polls and serves the sockets up to `rounds` times."""
         self.write_all()
         for _ in range(rounds):
             self._ready.update([self._by_descriptor[descriptor]

@@ -1,9 +1,9 @@
-"""The calls of a peer that the blocking and the asyncio client share.
+"""A peer's calls, as shared by the blocking client and the asyncio client.
 
-A call that may wait is a generator that never blocks, and yields a `Wait` if it cannot finish.
-`step` resumes it under the handle's lock and serves all sockets, so messages keep entering the
-inbox while any call is blocked. The client sleeps without the lock, until the epoll set is readable
-or the call is woken.
+A call that may have to wait is written as a generator, which yields a `Wait` instead of blocking.
+`step` resumes the generator under the handle's lock. It also serves all sockets, so messages keep
+entering the inbox while any call is blocked. Between steps, the client sleeps without the lock
+until the epoll set is readable or the call is woken.
 
 Three shortcuts avoid the cost of such a generator: `append`, `send_at_once` and `await_briefly`.
 Each either does what the general path would do, or returns False."""
@@ -59,7 +59,7 @@ class PeerSteps:
         self._slept_at = 0.0
         self._reported_losses = 0
         self._has_crashed = False
-        # The total bytes sent and received as of the last successful flush with nothing unread.
+        # The total bytes sent and received, recorded when a flush succeeds and no data is unread.
         self._flushed_bytes: Optional[int] = None
         self._sibling = Sibling(core.stage, self._visit)
         left_to_parent.add(self)
@@ -116,7 +116,7 @@ class PeerSteps:
                 sockets.wakeup.wait(poll, sockets.report_at - time.monotonic())
                 sockets.is_thread_due = True
                 time.sleep(LINGER_S)
-        # The garbage collector may have run close() while this thread held the lock, so finish it.
+        # Finish any close() that the garbage collector began while this thread held the lock.
         self.close()
 
     # --- the end of the handle ---
@@ -129,8 +129,8 @@ class PeerSteps:
         self.inbox.rest = iter(())
 
     def close(self) -> None:
-        """Closes the handle. If this runs in a signal handler that has interrupted another call,
-        the interrupted call finishes closing it."""
+        """Closes the handle. If a signal handler calls this in the middle of another call, that
+        other call completes the close."""
         left_to_parent.detect_fork()
         self.is_closed = True
         self._sibling.remove()
@@ -199,8 +199,7 @@ class PeerSteps:
     # --- running a call ---
 
     def begin(self, call: Call) -> None:
-        """Registers the call now instead of at its first step, which fixes its order relative to
-        other calls."""
+        """Registers the call before its first step, so that it is ordered ahead of later calls."""
         self._locked(self._begin, call)
 
     def _begin(self, call: Call) -> None:
@@ -243,8 +242,8 @@ class PeerSteps:
         # per-sender flow control, so each needless read could grow the inbox.
         if (wait := next(call.waits, None)) and not call.is_queued:
             self._sockets.advance()
-            # Mark the call as sleeping before the retry, because the retry may itself read an event
-            # that should wake this call.
+            # Mark the call as sleeping first. The retry below also reads the sockets, and may find
+            # an event that has to wake this same call.
             waits.sleeping.add(call)
             wait = next(call.waits, None)
         now = time.monotonic()
@@ -393,14 +392,14 @@ class PeerSteps:
     def _find_obstacle(self, node: int) -> str:
         core = self.core
         if node in core.departed:
-            # The peer may be back, and a program that never receives would not notice otherwise.
+            # Check whether the peer is back. A program that only sends may not be reading the sink.
             self._sockets.advance(READS_MAX)
         if core.is_node_stopping:
             return "the local node is shutting down"
         if node in core.departed or (node == core.id and core.is_leaving):
             return "that peer has left or was lost"
         if stream := core.streams.get(node):
-            # The stream may have ended while it was idle, and a message added to it would be lost.
+            # Check whether the stream ended while idle, in which case a new message would be lost.
             self._sockets.serve(stream)
             refusal, stream.refusal = stream.refusal, ""
             return refusal
@@ -522,12 +521,12 @@ class PeerSteps:
         return count
 
     def _report_if_last(self, count: int) -> None:
-        """A stopping peer reports that it has read everything before it returns its last message,
-        because the program may then exit without another call. No receive may therefore take the
-        final messages directly from `inbox.rest`."""
+        """Tells the node that everything has been read, if this receive returns the last message of
+        a stopping peer. The report cannot wait, because the program may exit without another call.
+        Clearing `fresh_until` makes each remaining receive pass through here."""
         self.fresh_until = 0.0
         if count == length_hint(self.inbox.rest):
-            self.core.flush()  # The report must not count more than is acknowledged.
+            self.core.flush()  # Records must be acknowledged before they are reported as read.
             self.core.report_progress(is_all_read=True)
 
     def fill(self, caller: Caller) -> bool:

@@ -1,8 +1,8 @@
-"""The calls of a peer that are in progress: their order, wake-ups, and deadlock avoidance.
+"""Ordering, wake-ups and deadlock avoidance for a peer's calls in progress.
 
-Sends to one peer wait in a FIFO queue, called its *line*. Unlike in C, no call performs another
-call's send, because a cancelled task must not have sent anything. The caller of these methods holds
-the handle's lock."""
+Each peer has a FIFO queue of waiting sends, called its *line*. Unlike in C, a call never performs
+the send of another call, because a cancelled task must not have sent anything. The caller of these
+methods holds the handle's lock."""
 
 from __future__ import annotations
 
@@ -69,11 +69,11 @@ class PeerWaits:
         self.last_number = 0
         self._receiving: set[Call] = set()
         self._receiver: Optional[Caller] = None
-        # If set, sends ignore pacing limits until the program next receives.
+        # If set, pacing limits are ignored until the program's next receive.
         self.ignores_pace = False
         # The total bytes written to peers or consumed by the program, and when that last changed.
         self._moved = 0, 0.0
-        self._visited_bytes = 0  # The bytes in the inbox that were read by `visit`.
+        self._visited_bytes = 0  # The bytes that `visit` has added to the inbox.
         self._alerts = 0
         self._ignored_bytes = self._earlier_surplus = 0
         self._blocked_at: Optional[float] = None
@@ -182,7 +182,7 @@ class PeerWaits:
             holds_paused=bool(full & paused), are_all_paused={*core.peers} <= {core.id, *paused})
 
     def _note_blocked(self, now: float) -> float:
-        """Returns when a call first had to wait since the program last received."""
+        """Returns the first time that a call blocked after the program's last receive."""
         if self._moved[0] != (moved := self.sockets.written_bytes + self.core.inbox.taken_bytes):
             self._moved = moved, now
         if self._blocked_at is None:
@@ -214,8 +214,8 @@ class PeerWaits:
         return make_plan(self._add_alignment(awaited, facts) if inbox.aligns else facts)
 
     def visit(self, may_forward: bool) -> None:
-        """Serves this handle's sockets and lends credit to its senders while its thread is blocked
-        on another handle. This mirrors peer_calls_visit in peer_calls.h."""
+        """Serves this handle's sockets while its thread is blocked on another handle, and gives its
+        senders credit for unread messages. This mirrors peer_calls_visit() in peer_calls.h."""
         if not self.core.has_credit:
             return
         inbox, queued_bytes = self.core.inbox, self.core.inbox.queued_bytes
@@ -233,8 +233,8 @@ class PeerWaits:
         return stream is not None and stream.is_in_flight and (stream.is_ending or stream.is_full)
 
     def lend(self, loan_at: float, mutual_loan_at: float, now: float) -> float:
-        """Grants blocked senders credit for unread messages (a *loan*) if it is time to do so.
-        Returns when the next loan is due."""
+        """Gives *loans* (credit for unread messages) to the senders that are blocked, once the
+        given times are reached. Returns when the next loan is due."""
         next_at = math.inf
         for node, queue in self.core.inbox.queues.items():
             if not queue.is_full or self.core.inbox.is_paused(queue):
