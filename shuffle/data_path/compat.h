@@ -30,7 +30,7 @@ static inline bool shuffle_compat_can_share(
     return sink->format == SHUFFLE_FORMAT_WHOLE && attach->format == SHUFFLE_FORMAT_WHOLE;
 }
 
-/* True if the node is too old to support groups, or sources that send to a single node. Returns
+/* True if the node is so old that it supports neither groups nor sending to a single node. Returns
  * false for a dead node, because it may be upgraded before it returns. */
 static inline bool shuffle_compat_lacks_sending_to_peers(const struct shuffle_member *node)
 {

@@ -37,8 +37,8 @@ void shuffle_notify_attached(struct shuffle_streams *st, const struct shuffle_so
 void shuffle_notify_mark(struct shuffle_streams *st, uint32_t client, struct shuffle_wire_mark mark,
         struct shuffle_pending_outcomes *pending);
 
-/* Sends a cut's OUTCOME to the client if it was sent that cut's MARK, and in that case returns
- * true. With `is_for_all`, the OUTCOME is sent in either case. */
+/* Returns true if the client has been sent the MARK of this cut. The client is then sent the
+ * OUTCOME. If `is_for_all` is set, a client without the MARK is sent the OUTCOME too. */
 bool shuffle_notify_outcome(struct shuffle_streams *st, uint32_t client,
         struct shuffle_pending_outcomes *pending, const struct shuffle_wire_outcome *outcome,
         bool is_for_all);

@@ -27,7 +27,7 @@
  *
  * The pool is a state machine that makes no system calls. It returns actions for the caller to
  * perform. The bytes passed to `shuffle_pool_received` are borrowed until `shuffle_pool_next`
- * returns false. Until then, the caller may only use the functions that queue frames.
+ * returns false. Until then, the caller may only queue frames, or act on the frame just returned.
  *
  * The queue for each peer is bounded by `queue_max_bytes`. Frame buffers are allocated from
  * `blocks`, whose memory budget the whole node shares. The pool reserves `reserve_bytes` of that

@@ -214,8 +214,8 @@ class PeerWaits:
         return make_plan(self._add_alignment(awaited, facts) if inbox.aligns else facts)
 
     def visit(self, may_forward: bool) -> None:
-        """Serves this handle's sockets while its thread is blocked on another handle, and gives its
-        senders credit for unread messages. This mirrors peer_calls_visit() in peer_calls.h."""
+        """Serves this handle's sockets, and gives its senders credit for unread messages. A thread
+        calls this while it waits on another handle. See peer_calls_visit() in peer_calls.h."""
         if not self.core.has_credit:
             return
         inbox, queued_bytes = self.core.inbox, self.core.inbox.queued_bytes
