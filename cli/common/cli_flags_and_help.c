@@ -391,8 +391,9 @@ const struct cli_verb cli_verbs[CLI_VERBS] = {
     [CLI_KEYS_ADD] = {"keys add", "FILE", 1, 1, 30000, 0,
         "install the cluster keys in a file on all nodes",
         "Nodes accept traffic that is encrypted with the new key, but do not encrypt with it "
-        "until you run weft keys use. They store their keys in node.data_dir, which from then "
-        "on takes precedence over security.key_file. If FILE is -, it reads standard input.",
+        "until you run weft keys use. A node that is alone because it lacked the key uses it at "
+        "once. Nodes store their keys in node.data_dir, which from then on takes precedence over "
+        "security.key_file. If FILE is -, it reads standard input.",
         "weft keys add new.key"},
     [CLI_KEYS_USE] = {"keys use", "FINGERPRINT", 1, 1, 30000, 0,
         "make all nodes encrypt with a cluster key",
