@@ -345,3 +345,18 @@ STORY(peer_that_hangs_is_named_and_its_loss_outlasts_it)
     assert_contains(expect_answer(w, 3, request, 0, "\"state\":\"gone\""), "has lost");
     assert_true(exports(w, 1, "weft_stage_credit_wait_seconds_total{stage=\"mesh\"} 10."));
 }
+
+STORY(node_is_healthy_for_a_stage_only_with_a_peer_of_ten_seconds)
+{
+    static const char request[] = "{\"cmd\":\"health\",\"stage\":\"" HANDLES_STAGE "\"}";
+
+    expect_answer(w, 2, request, 1, "open for 2 of the required 10 seconds");
+    world_run(w, 8000);
+    expect_answer(w, 2, request, 0, "active with 3 live members");
+    expect_answer(w, 3, request, 1, "no program on this node has the stage open");
+    handle_kill(receiver);
+    world_run(w, MOMENT_MS);
+    (void)handle_open(&all, 2);
+    world_run(w, MOMENT_MS);
+    expect_answer(w, 2, request, 1, "open for 0 of the required 10 seconds");
+}
