@@ -64,7 +64,7 @@ bool node_encrypt(struct node *n, const struct addr *to, struct bytes *datagram)
  * which side is wrong, because it may be the first correct node to have started. */
 static void report_unknown_key(struct node *n, uint64_t id)
 {
-    const char *remedy = "add that key to security.key_file, and restart the node";
+    const char *remedy = "add it to security.key_file, and restart the node";
     char key[KEYRING_ID_TEXT_BYTES];
 
     if (!node_may_log_again(n, &n->encryption.unknown_key_logged_ms)) {
@@ -75,8 +75,8 @@ static void report_unknown_key(struct node *n, uint64_t id)
                  "none, its security.key_file), and run weft keys add FILE here";
     }
     node_log(n, NODE_WARNING,
-            "other nodes use cluster key %s, which this node does not have; run weft keys list on "
-            "each node to find out which side is wrong, and only if it is this node, %s",
+            "other nodes use cluster key %s, which this node does not have; compare weft keys list "
+            "on all nodes, and only if that key is the right one, %s",
             keyring_id_text(id, key), remedy);
 }
 

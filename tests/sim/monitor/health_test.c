@@ -163,7 +163,7 @@ TEST(first_node_stays_healthy_when_a_stranger_comes_later)
             "active alone: no other node is live; other nodes use cluster "
             "key ");
     expect_health(w, 2, false, "active alone: other nodes use cluster key ");
-    assert_true(logged(1, "find out which side is wrong, and only if it is this node") > 0);
+    assert_true(logged(1, "only if that key is the right one") > 0);
     end(w);
 }
 
