@@ -63,7 +63,9 @@ class Barriers(Stories):
         """Each request is answered in time; an aborted checkpoint has a reason."""
         result = node.run("barrier", "-o", "json")
         answer = json.loads(result.stdout or '{"outcome": "unknown", "reason": null}')
-        why = answer["reason"] or result.stderr.decode().strip()
+        errors = [line for line in result.stderr.decode().splitlines()
+                  if not line.startswith("weft: still waiting:")]
+        why = answer["reason"] or " ".join(errors)
         print(f"    {what}: {answer['outcome']} {why}", flush=True)
         codes = {"committed": COMMITTED, "aborted": ABORTED, "unknown": UNKNOWN}
         self.assertEqual(result.returncode, codes[answer["outcome"]], result)
