@@ -4,10 +4,8 @@
 #include <stdio.h>
 
 #include "api/request.h"
-#include "base/macros.h"
 
 enum {
-    QUOTED_BYTES = 64, /* The most that an error message quotes. */
     ANSWER_BYTES = 64 + ADDR_TEXT_BYTES,
 };
 
@@ -47,7 +45,7 @@ static int read_address(struct bytes text, struct addr *address, struct error *e
     if (addr_parse(text, address) && addr_is_target(address)) {
         return 0;
     }
-    text = bytes_trim_partial_utf8(bytes_of(text.data, MIN(text.size, (size_t)QUOTED_BYTES)));
+    text = request_excerpt(text);
     return error_set(err, ERR_INVALID,
             "\"%.*s\" is not the IP address and port of a node, such as 192.0.2.7:7742 or "
             "[2001:db8::7]:7742",
