@@ -113,7 +113,7 @@ static bool is_new(struct gossip_sealing *s, const struct gossip_envelope *envel
     return mark_seen(window, envelope->counter);
 }
 
-/* True if the datagram is one that this node sent. A datagram may carry this node's token with a
+/* True if this node itself sent the datagram. A datagram may carry this node's token with a
  * counter that this node has not used yet. It must then come from a clone, such as a copied virtual
  * machine, so this node chooses a new token to distinguish itself. */
 static bool is_reflected(struct gossip_sealing *s, const struct gossip_envelope *envelope)

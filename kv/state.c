@@ -74,8 +74,8 @@ static struct kv_entry *last_below(struct kv_entry *root, uint64_t version)
     return last;
 }
 
-/* Splits the subtree at `root` into the versions below and above that of `entry`, and makes the two
- * halves the children of `entry`. */
+/* Splits the subtree at `root` into the entries that are older than `entry` and those that are
+ * newer. The two halves become the children of `entry`. */
 static void split(struct kv_entry *root, struct kv_entry *entry)
 {
     struct kv_entry **lower = &entry->lower;

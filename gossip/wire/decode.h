@@ -4,8 +4,8 @@
  * anywhere has no effect. Only its first error is counted. The decoder accepts the same messages as
  * chitchat, with three exceptions (docs/internals/wire.md, "Gossip: what is malformed"):
  *
- * - A SetMaxVersion operation is malformed if its version is below that of an entry in the same
- *   node delta. chitchat accepts it and then stops gossiping.
+ * - A SetMaxVersion operation is malformed if an entry in the same node delta has a higher
+ *   version. chitchat accepts it and then stops gossiping.
  * - A V1 digest that decompresses to more than GOSSIP_PLAIN_MAX_BYTES is malformed.
  * - A delta that decompresses to more than GOSSIP_PLAIN_MAX_BYTES is truncated after the last
  *   complete operation, as if the sender had stopped there. A correct peer can send such a delta,

@@ -9,7 +9,7 @@
 enum {
     /* Room for text such as "node 3 (loom)". A name that does not fit is omitted. */
     NODE_PEER_BYTES = 96,
-    /* Room for the result of node_stage_key. No prefix is longer than that of the workers. */
+    /* Room for the result of node_stage_key. NODE_WORKERS_PREFIX is the longest prefix. */
     NODE_STAGE_KEY_BYTES = sizeof(NODE_WORKERS_PREFIX) + SHUFFLE_STAGE_MAX,
 };
 

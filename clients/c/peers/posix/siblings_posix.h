@@ -36,7 +36,7 @@ static inline void siblings_note_call(struct sibling *s, uintptr_t thread, bool 
     }
 }
 
-/* Calls `visit` for this thread's handles in stages other than that of `s`, at most once per
+/* Calls `visit` for this thread's other handles, except any in the same stage, at most once per
  * PEER_VISIT_MS. Returns when the next visit is due, or UINT64_MAX if none is needed. The caller
  * holds the lock of `s`, so `visit` must use trylock on the other handle to avoid deadlock. */
 uint64_t siblings_visit(const struct sibling *s, const struct peer_call *call,

@@ -216,8 +216,8 @@ class PeerStream(SourceStream):
         self._packed_bytes, self.is_collecting = 0, False
 
     def defer(self, call_number: int, body: Buffer) -> bool:
-        """Buffers a record behind the calls that are already waiting. This saves its caller from
-        blocking, and so avoids a context switch. Returns False if the record does not fit."""
+        """Buffers a record, to be sent after the calls that already wait. The caller need not
+        block, which avoids a context switch. Returns False if the record does not fit."""
         size = (self._deferred_bytes if self._deferred else 0) + wire.LENGTH_BYTES + len(body)
         if size > wire.FRAME_BYTES:
             return False
