@@ -192,8 +192,11 @@ class Cluster:
             expect(f"{name}: resets", now["resets"] - then["resets"], 0)
 
     def close(self):
-        for node_id in list(self.members):
-            self.gone(node_id)
+        """Ends all nodes, including any that have already exited after a failure."""
+        while self.members:
+            node_id, member = self.members.popitem()
+            del self.written[node_id]
+            member.close()
 
     def describe(self):
         for member in self.all():

@@ -205,9 +205,7 @@ class Peer(Process):
 class Weft(Process):
     """A `weft run`, and the commands that speak to it."""
 
-    def __init__(
-        self, program, directory, node_id, seeds=(), cluster="default", settings=None
-    ):
+    def __init__(self, program, directory, node_id, cluster, seeds=(), settings=None):
         self.program = program
         self.id = str(node_id)
         self.socket = directory / f"weft-{node_id}.sock"
@@ -415,12 +413,17 @@ class RawSend(Process):
 
 
 class World:
-    """Starts the processes of one story, and ends them when the story ends."""
+    """Starts the processes of one story, and ends them when the story ends.
+
+    Each World has its own cluster name. Nodes keep gossiping to the address of a dead
+    member, and the system may give that port to a node of another story. With one name,
+    the two clusters would merge, and nodes would exit because their ids are in use."""
 
     def __init__(self, programs, weft):
         self.programs = programs
         self.weft_program = weft
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="weft-interop-"))
+        self.cluster = self.directory.name
         self.cleanup = contextlib.ExitStack()
         self.cleanup.callback(shutil.rmtree, self.directory)
 
@@ -431,6 +434,7 @@ class World:
         self.cleanup.close()
 
     def weft(self, node_id, **options):
+        options.setdefault("cluster", self.cluster)
         return self.keep(Weft(self.weft_program, self.directory, node_id, **options))
 
     def chitchat_0_10(self, node_id, seed=None, **flags):
@@ -455,7 +459,7 @@ class World:
         words = ["--interval-ms", INTERVAL_MS]
         if seed is not None:
             words += ["--seed", seed]
-        for name, value in flags.items():
+        for name, value in {"cluster": self.cluster, **flags}.items():
             words += [f"--{name}", value]
         return self.keep(Peer(self.programs / program, identity, *words))
 
