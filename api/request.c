@@ -40,7 +40,7 @@ struct bytes request_excerpt(struct bytes text)
     if (text.size == 0) {
         return bytes_text("");
     }
-    return bytes_trim_partial_utf8(bytes_of(text.data, MIN(text.size, QUOTED_BYTES)));
+    return bytes_shorten_utf8(text, QUOTED_BYTES);
 }
 
 int request_read_partition(struct bytes text, uint32_t *partition, struct error *err)

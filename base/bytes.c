@@ -113,6 +113,11 @@ struct bytes bytes_trim_partial_utf8(struct bytes text)
     return text;
 }
 
+struct bytes bytes_shorten_utf8(struct bytes text, size_t size_max)
+{
+    return bytes_trim_partial_utf8(bytes_of(text.data, MIN(text.size, size_max)));
+}
+
 struct bytes bytes_cut(struct bytes *text, uint8_t end)
 {
     size_t size = 0;

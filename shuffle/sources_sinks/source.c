@@ -695,7 +695,7 @@ static void fail_given_up(
         return;
     }
     if (text.size > REASON_MAX) {
-        text = bytes_trim_partial_utf8(bytes_of(text.data, REASON_MAX));
+        text = bytes_shorten_utf8(text, REASON_MAX);
     }
     (void)snprintf(reason, sizeof(reason), "%.*s", (int)text.size, (const char *)text.data);
     shuffle_source_fail(st, out->source, reason);

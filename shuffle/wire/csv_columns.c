@@ -153,7 +153,7 @@ const char *shuffle_columns_describe(
         (void)snprintf(text, SHUFFLE_COLUMNS_TEXT_BYTES, "no header");
         return text;
     }
-    part = is_cut ? bytes_trim_partial_utf8(bytes_of(part.data, SHOWN_BYTES)) : part;
+    part = is_cut ? bytes_shorten_utf8(part, SHOWN_BYTES) : part;
     is_utf8 = bytes_is_utf8(part);
     for (size_t i = 0; i < part.size; i++) {
         uint8_t byte = part.data[i];

@@ -40,7 +40,7 @@ static int add_name(
         item.state = take_state(&name);
     }
     if (!shuffle_wire_is_stage(name)) {
-        name = bytes_trim_partial_utf8(bytes_of(name.data, MIN(name.size, SHUFFLE_STAGE_MAX)));
+        name = bytes_shorten_utf8(name, SHUFFLE_STAGE_MAX);
         return error_set(err, ERR_INVALID,
                 "\"%.*s\" is not the name of a source, which is 1 to 64 letters, digits, dots, "
                 "dashes or underscores",

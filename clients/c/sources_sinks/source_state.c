@@ -261,7 +261,7 @@ void source_state_describe_commits(
             format_count(s->acked, counts[0]), format_count(count, counts[1]), others);
     room = sizeof(reason.text) - 1 - strlen(note.text);
     if (text.size > room) {
-        text = bytes_trim_partial_utf8(bytes_of(text.data, room));
+        text = bytes_shorten_utf8(text, room);
     }
     (void)error_set(err, 0, "%.*s%s", (int)text.size, reason.text, note.text);
 }

@@ -239,7 +239,7 @@ static void request_status(struct node *n, uint32_t client, uint32_t call, const
     writer_put(&w, r->key);
     writer_put(&w, bytes_text(" "));
     if (text.size > sizeof(c->wait_text) - w.size) {
-        text = bytes_trim_partial_utf8(bytes_of(text.data, sizeof(c->wait_text) - w.size));
+        text = bytes_shorten_utf8(text, sizeof(c->wait_text) - w.size);
     }
     writer_put(&w, text);
     c->wait_text_bytes = w.size;

@@ -43,7 +43,7 @@ static struct bytes shorten(struct bytes text)
         if (!trial.failed) {
             return text;
         }
-        text = bytes_trim_partial_utf8(bytes_of(text.data, text.size * 7 / 8));
+        text = bytes_shorten_utf8(text, text.size * 7 / 8);
     }
 }
 

@@ -146,7 +146,7 @@ void pipeline_view_add_node(
 
 struct bytes pipeline_cut_text(struct bytes text)
 {
-    return bytes_trim_partial_utf8(bytes_of(text.data, MIN(text.size, PIPELINE_TEXT_BYTES - 1)));
+    return bytes_shorten_utf8(text, PIPELINE_TEXT_BYTES - 1);
 }
 
 struct pipeline_sink pipeline_sink_of(uint64_t node, enum pipeline_presence presence)

@@ -191,7 +191,7 @@ static void log_change(struct node *n, struct node_report *report)
 static void copy_text(char *out, size_t capacity, struct bytes text)
 {
     if (text.size >= capacity) {
-        text = bytes_trim_partial_utf8(bytes_of(text.data, capacity - 1));
+        text = bytes_shorten_utf8(text, capacity - 1);
     }
     for (size_t i = 0; i < text.size; i++) {
         out[i] = (char)(text.data[i] == 0 ? ' ' : text.data[i]);

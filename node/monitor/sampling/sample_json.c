@@ -44,8 +44,7 @@ bool sample_is_current(const struct sample *sample, uint64_t now_ms)
 
 static struct bytes cut_cause(struct bytes cause)
 {
-    cause = bytes_trim_partial_utf8(bytes_of(cause.data, MIN(cause.size, PIPELINE_CAUSE_BYTES)));
-    return bytes_is_utf8(cause) ? cause : bytes_text("");
+    return bytes_shorten_utf8(cause, PIPELINE_CAUSE_BYTES);
 }
 
 /* --- writing --- */

@@ -110,6 +110,17 @@ TEST(a_cut_text_ends_with_a_whole_character)
     assert_int_equal(bytes_trim_partial_utf8(bytes_of(NULL, 0)).size, 0);
 }
 
+TEST(a_shortened_text_is_well_formed_and_within_the_limit)
+{
+    struct bytes text = bytes_text("a\xE2\x82\xAC"); /* a, euro sign */
+
+    assert_int_equal(bytes_shorten_utf8(text, 5).size, 4);
+    assert_int_equal(bytes_shorten_utf8(text, 4).size, 4);
+    assert_int_equal(bytes_shorten_utf8(text, 3).size, 1);
+    assert_int_equal(bytes_shorten_utf8(text, 0).size, 0);
+    assert_int_equal(bytes_shorten_utf8(bytes_text("ab\xFFxy"), 5).size, 2);
+}
+
 TEST(a_text_is_cut_at_a_character)
 {
     struct bytes text = bytes_text("7 41\n");
