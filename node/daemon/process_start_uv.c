@@ -85,7 +85,12 @@ static int read_keys(struct process *p, struct error *err)
     if (code == 0) {
         code = store_read_keys(&p->store, &p->keys, err);
     }
-    if (code == ERR_NOT_FOUND) {
+    if (code == 0) {
+        log_line(&p->log, LOG_INFO,
+                "using the cluster keys that `weft keys` stored in %s/keys, instead of "
+                "security.key_file",
+                p->conf->node.data_dir);
+    } else if (code == ERR_NOT_FOUND) {
         err->text[0] = '\0'; /* This only means that the cluster keys were never changed. */
         code = key_file_read(AT_FDCWD, file, &p->keys, err);
         if (code != 0) {

@@ -337,6 +337,9 @@ class Changing(Flowing):
         self.assertIn("in node.data_dir is damaged; copy it from another node", nodes[1].log())
         shutil.copy(self.keys_file(nodes[0]), self.keys_file(nodes[1]))
         agree([nodes[0], nodes[1].start()], [1, 2])
+        stored = f"{self.keys_file(nodes[1])}, instead of security.key_file"
+        self.assertIn(stored, nodes[1].log())
+        self.assertNotIn("instead of security.key_file", nodes[0].log())
 
     def test_what_would_part_nodes_is_refused(self):
         file, new = self.key_file(), self.key_file("new.key")
