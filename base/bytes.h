@@ -72,7 +72,7 @@ bool bytes_is_utf8(struct bytes b);
 /* Strips an incomplete UTF-8 character from the end of a text that has been truncated. */
 struct bytes bytes_trim_partial_utf8(struct bytes text);
 
-/* Returns the longest prefix of `text` that is well-formed UTF-8 and has at most `size_max` bytes. */
+/* Returns the longest prefix of at most `size_max` bytes that is well-formed UTF-8. */
 struct bytes bytes_shorten_utf8(struct bytes text, size_t size_max);
 
 /* Returns the text before the first `end` byte, and advances `*text` past that byte. If there is no
