@@ -84,6 +84,8 @@ class Recording:
         minutes."""
         time.sleep(after * self.minute)
         self.expected.append((self.now(), alerts))
+        # Times are whole seconds, so a scrape of the test's next step must not share this one.
+        time.sleep(self.minute / 60)
 
     def end(self):
         self.ended.set()
