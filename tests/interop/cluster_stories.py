@@ -306,6 +306,8 @@ def ipv6_is_no_different(cluster):
             other.set(member, "six", f"of {member.id}")
         other.agree("six")
         deaths_are_seen(other)
+        for member in other.all():
+            other.gone(member.id)  # This fails if the node has exited by itself.
     finally:
         other.close()
 
