@@ -5,7 +5,6 @@ RUN apt-get update && apt-get install -y --no-install-recommends \
         cmake dpkg-dev gcc libc6-dev ninja-build
 
 FROM tools AS build
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl
 WORKDIR /weft
 COPY . .
 RUN packaging/static/build "$(uname -m)" \

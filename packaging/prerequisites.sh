@@ -20,7 +20,7 @@ packages_of() {
     test) echo "${test_packages[@]}" ;;
     lint) echo "${unit_packages[@]}" "${lint_packages[@]}" ;;
     reference) echo python3 python3-pip ;;
-    package) echo "${compile_packages[@]}" build-essential ca-certificates curl file \
+    package) echo "${compile_packages[@]}" build-essential ca-certificates file \
         python3 python3-venv ;;
     fuzz) echo "${unit_packages[@]}" "${clang_packages[@]}" python3 ;;
     coverage) echo "${test_packages[@]}" "${clang_packages[@]}" llvm ;;
@@ -34,9 +34,11 @@ packages_of() {
     esac
 }
 
-# is_at_least MINIMUM VERSION
+# is_at_least MINIMUM VERSION: compares the major and minor numbers.
 is_at_least() {
-    printf '%s\n' "$1" "${2:-0}" | sort -V -C
+    local major=${1%.*} minor=${1#*.}
+    [[ $2 =~ ^([0-9]+)\.([0-9]+) ]] || return 1
+    ((BASH_REMATCH[1] > major || (BASH_REMATCH[1] == major && BASH_REMATCH[2] >= minor)))
 }
 
 # A missing CMake is no error here, because it can still be installed.
@@ -184,7 +186,7 @@ need_from_pip() {
 need_aegis() {
     [[ ! build/aegis/libsodium.so -nt packaging/static/libsodium ]] || return 0
 
-    need ca-certificates curl make
+    need debian-archive-keyring dpkg-dev make
     echo "building a libsodium that has AEGIS"
     rm -rf build/aegis
     mkdir -p build
