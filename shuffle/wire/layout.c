@@ -3,8 +3,7 @@
 
 #include <assert.h>
 #include <stddef.h>
-
-#include "base/macros.h"
+#include <stdlib.h>
 
 /* --- placements --- */
 
@@ -55,237 +54,273 @@ static bool get_sinks(struct reader *r, struct shuffle_wire_sinks *sinks)
 
 /* --- layouts --- */
 
-enum field {
-    END,
-    U8,
-    U16,
-    U32,
-    U64,
-    CODE, /* a U8 within bounds */
-    OPTIONAL_U8, /* a U8 that is omitted if it and the following fields are all 0 */
-    OPTIONAL_U32, /* a U32 that is omitted if it and the following fields are all 0 */
-    OPTIONAL_U64, /* a U64 that is omitted if it is 0 */
-    STRING, /* a length in one byte, and that many bytes */
-    BYTES, /* the rest of the payload */
-    TEXT, /* the rest of the payload, in UTF-8 */
-    SINKS, /* the rest of the payload: a placement, or nothing */
-    IGNORED, /* the rest of the payload: fields of later versions */
+enum field_type {
+    FIELD_END,
+    FIELD_OPTIONAL,
+    FIELD_U8,
+    FIELD_U16,
+    FIELD_U32,
+    FIELD_U64,
+    FIELD_STRING, /* a length in one byte, and that many bytes */
+    FIELD_BYTES, /* the rest of the payload */
+    FIELD_TEXT, /* the rest of the payload, in UTF-8 */
+    FIELD_SINKS, /* the rest of the payload: a placement, or nothing */
 };
 
-struct item {
-    enum field field;
-    size_t at; /* offset of the member in the frame's struct */
-    uint8_t min; /* the lowest valid value of a CODE */
+struct field {
+    enum field_type type;
+    /* The offset and the size of the member in the frame's struct. */
+    size_t at;
+    size_t size;
+    /* The valid values of a FIELD_U8. */
+    uint8_t min;
     uint8_t max;
 };
 
-#define AT(field, frame, member)                                                                   \
-    {                                                                                              \
-        field, offsetof(struct shuffle_wire_##frame, member), 0, 0                                 \
-    }
-#define CODE_AT(frame, member, min, max)                                                           \
-    {                                                                                              \
-        CODE, offsetof(struct shuffle_wire_##frame, member), min, max                              \
-    }
-#define REST                                                                                       \
-    {                                                                                              \
-        IGNORED, 0, 0, 0                                                                           \
-    }
-
-/* The fields of each payload in wire order, terminated by END. The payload of HELLO and PING is
- * a single uint64_t. */
-static const struct item layouts[][12] = {
-        [SHUFFLE_TAG_BARRIER] = {AT(U64, barrier, cut_id), AT(U64, barrier, epoch),
-                AT(U64, barrier, flags)},
-        [SHUFFLE_TAG_HELLO] = {{U64, 0, 0, 0}},
-        [SHUFFLE_TAG_GREET] = {AT(U16, greet, version), AT(U16, greet, highest_version),
-                AT(U64, greet, own_id), AT(U64, greet, own_generation), AT(U64, greet, peer_id),
-                AT(U64, greet, peer_generation), AT(U16, greet, hash), AT(U32, greet, vnodes),
-                AT(STRING, greet, cluster)},
-        [SHUFFLE_TAG_CONTROL] = {AT(U8, control, kind), AT(BYTES, control, text)},
-        [SHUFFLE_TAG_PING] = {{U64, 0, 0, 0}, REST},
-        [SHUFFLE_TAG_OPEN] = {AT(U32, open, stream), AT(U64, open, source.node),
-                AT(U64, open, source.generation), AT(U32, open, source.number),
-                AT(U64, open, placement_id), AT(U8, open, format), AT(STRING, open, stage),
-                AT(SINKS, open, sinks)},
-        [SHUFFLE_TAG_OPENED] = {AT(U32, opened, stream),
-                CODE_AT(opened, code, SHUFFLE_OPENED_OK, SHUFFLE_OPENED_FORMAT),
-                AT(U64, opened, next), AT(U64, opened, limit), AT(SINKS, opened, sinks)},
-        [SHUFFLE_TAG_DATA] = {AT(U32, data, stream), AT(U64, data, first),
-                AT(BYTES, data, records)},
-        [SHUFFLE_TAG_GRANT] = {AT(U32, grant, stream), AT(U64, grant, taken), AT(U64, grant, limit),
-                AT(OPTIONAL_U8, grant, is_paused), AT(OPTIONAL_U32, grant, record_max),
-                AT(OPTIONAL_U32, grant, interval_ms), AT(OPTIONAL_U32, grant, flags),
-                AT(OPTIONAL_U32, grant, stored), AT(OPTIONAL_U32, grant, pace_serial),
-                AT(OPTIONAL_U64, grant, pace_limit), REST},
-        [SHUFFLE_TAG_NEED] = {AT(U32, need, stream), AT(U64, need, limit),
-                AT(OPTIONAL_U64, need, returned), REST},
-        [SHUFFLE_TAG_MARK] = {AT(U32, mark, stream), AT(U64, mark, records_before),
-                AT(U64, mark, cut_id), AT(U64, mark, epoch), AT(U64, mark, flags),
-                AT(BYTES, mark, header)},
-        [SHUFFLE_TAG_DONE] = {AT(U32, done, stream), AT(U64, done, taken), REST},
-        [SHUFFLE_TAG_FAIL] = {AT(U32, fail, stream), AT(U64, fail, taken),
-                CODE_AT(fail, code, SHUFFLE_FAIL_NOT_STARTED, SHUFFLE_FAIL_SOURCE_LOST),
-                AT(TEXT, fail, text)},
-        [SHUFFLE_TAG_CALL] = {AT(U32, call, id), AT(BYTES, call, json)},
-        [SHUFFLE_TAG_RESULT] = {AT(U32, result, id), AT(U8, result, exit),
-                CODE_AT(result, last, false, true), AT(BYTES, result, json)},
-        [SHUFFLE_TAG_ATTACH] = {CODE_AT(attach, role, SHUFFLE_ROLE_SOURCE, SHUFFLE_ROLE_MEMBER),
-                AT(U8, attach, format), AT(U32, attach, want), AT(STRING, attach, stage),
-                AT(BYTES, attach, name)},
-        [SHUFFLE_TAG_STATE] = {CODE_AT(state, code, SHUFFLE_STATE_ATTACHED, SHUFFLE_STATE_REFUSED),
-                AT(TEXT, state, text)},
-        [SHUFFLE_TAG_OUTCOME] = {AT(U64, outcome, cut_id), AT(U64, outcome, epoch),
-                CODE_AT(outcome, code, SHUFFLE_OUTCOME_COMMITTED, SHUFFLE_OUTCOME_UNKNOWN),
-                AT(TEXT, outcome, text)},
-        [SHUFFLE_TAG_HEADER] = {AT(BYTES, header, text)},
-        [SHUFFLE_TAG_WORKER] = {AT(U32, worker, number), AT(OPTIONAL_U64, worker, epoch), REST},
-        [SHUFFLE_TAG_POSITION] = {AT(U64, position, records), AT(BYTES, position, position)},
-        [SHUFFLE_TAG_REASON] = {AT(U8, reason, code), AT(U64, reason, node), REST},
-        [SHUFFLE_TAG_SOURCES] = {AT(BYTES, sources, text)},
-        [SHUFFLE_TAG_MEMBERS] = {AT(U32, members, rank), AT(BYTES, members, nodes)},
-        [SHUFFLE_TAG_RECORDS] = {AT(U32, records, rank), AT(BYTES, records, records)},
-        [SHUFFLE_TAG_MEET] = {AT(U64, meet, id),
-                CODE_AT(meet, kind, SHUFFLE_MEET_BARRIER, SHUFFLE_MEET_FINAL), REST},
-        [SHUFFLE_TAG_SENDER] = {AT(U64, sender, node), AT(U8, sender, has_envelopes),
-                AT(OPTIONAL_U64, sender, incarnation), REST},
-        [SHUFFLE_TAG_PEERS] = {AT(U64, peers, self), AT(BYTES, peers, nodes)},
-        [SHUFFLE_TAG_ROSTER] = {AT(BYTES, roster, sinks)},
-        [SHUFFLE_TAG_CREDIT] = {AT(U64, credit, node), AT(U64, credit, bytes),
-                AT(OPTIONAL_U32, credit, window), REST},
-        [SHUFFLE_TAG_AREA] = {CODE_AT(area, code, SHUFFLE_AREA_WANT, SHUFFLE_AREA_RECALL),
-                AT(U32, area, bytes), REST},
-        [SHUFFLE_TAG_SHARED] = {AT(U32, shared, offset), AT(U32, shared, bytes), REST},
-        [SHUFFLE_TAG_FREE] = {AT(BYTES, free, offsets)},
-        [SHUFFLE_TAG_PROGRESS] = {AT(U64, progress, taken), AT(U8, progress, wait),
-                AT(U64, progress, awaited), AT(U64, progress, alignments),
-                AT(U64, progress, aligned_ms), REST},
-        [SHUFFLE_TAG_GROUP_DATA] = {AT(U64, group_data, run), AT(U64, group_data, number),
-                AT(BYTES, group_data, records)},
-        [SHUFFLE_TAG_GROUP_MARK] = {AT(U64, group_mark, run), AT(U64, group_mark, number),
-                AT(U64, group_mark, meet.id),
-                CODE_AT(group_mark, meet.kind, SHUFFLE_MEET_BARRIER, SHUFFLE_MEET_FINAL), REST},
-        [SHUFFLE_TAG_GROUP_GRANT] = {AT(U64, group_grant, run), AT(U64, group_grant, ticket),
-                AT(U64, group_grant, taken), AT(U32, group_grant, window), REST},
-        [SHUFFLE_TAG_GROUP_FAIL] = {AT(U64, group_fail, run), AT(TEXT, group_fail, text)},
+/* The payload of HELLO and PING, for which callers pass a plain uint64_t. */
+struct shuffle_wire_number {
+    uint64_t value;
 };
 
-/* Returns true if the item is an OPTIONAL_U32 that must be written, because it or a later one is
- * not 0. */
-static bool has_optional_u32(const struct item *item, const void *frame)
+/* clang-format off */
+/* NOLINTBEGIN(bugprone-macro-parentheses): some arguments are types and members. */
+
+/* Lists the fields of a payload in wire order. They are members of struct shuffle_wire_NAME. */
+#define LAYOUT(tag, name, ...)                                                   \
+    case SHUFFLE_TAG_##tag: {                                                    \
+        typedef struct shuffle_wire_##name payload;                              \
+        static const struct field fields[] = {__VA_ARGS__, {.type = FIELD_END}}; \
+        return fields;                                                           \
+    }
+
+/* A field compiles only if its member has exactly the type `c_type`. */
+#define FIELD(type, c_type, member, min, max)                                      \
+    {type, _Generic(((payload *)NULL)->member, c_type: offsetof(payload, member)), \
+     sizeof(c_type), min, max}
+
+#define CODE(member, min, max) FIELD(FIELD_U8, uint8_t, member, min, max)
+#define BOOLEAN(member)        FIELD(FIELD_U8, bool, member, false, true)
+#define U8(member)             FIELD(FIELD_U8, uint8_t, member, 0, UINT8_MAX)
+#define U16(member)            FIELD(FIELD_U16, uint16_t, member, 0, 0)
+#define U32(member)            FIELD(FIELD_U32, uint32_t, member, 0, 0)
+#define U64(member)            FIELD(FIELD_U64, uint64_t, member, 0, 0)
+#define STRING(member)         FIELD(FIELD_STRING, struct bytes, member, 0, 0)
+#define BYTES(member)          FIELD(FIELD_BYTES, struct bytes, member, 0, 0)
+#define TEXT(member)           FIELD(FIELD_TEXT, struct bytes, member, 0, 0)
+#define SINKS(member)          FIELD(FIELD_SINKS, struct shuffle_wire_sinks, member, 0, 0)
+
+/* All fields after this marker are optional. The encoder writes them up to the last one that is not
+ * zero. The decoder reads them until one is incomplete, sets the others to zero, and ignores any
+ * further bytes. A new field therefore goes at the end, and zero must mean the old behaviour. */
+#define OPTIONAL {.type = FIELD_OPTIONAL}
+
+/* NOLINTEND(bugprone-macro-parentheses) */
+/* clang-format on */
+
+static const struct field *layout_of(uint8_t tag)
 {
-    for (; item->field == OPTIONAL_U32; item++) {
-        if (*(const uint32_t *)((const uint8_t *)frame + item->at) != 0) {
-            return true;
+    switch (tag) {
+        LAYOUT(BARRIER, barrier, U64(cut_id), U64(epoch), U64(flags));
+        LAYOUT(HELLO, number, U64(value));
+        LAYOUT(GREET, greet, U16(version), U16(highest_version), U64(own_id), U64(own_generation),
+                U64(peer_id), U64(peer_generation), U16(hash), U32(vnodes), STRING(cluster));
+        LAYOUT(CONTROL, control, U8(kind), BYTES(text));
+        LAYOUT(PING, number, U64(value), OPTIONAL);
+        LAYOUT(OPEN, open, U32(stream), U64(source.node), U64(source.generation),
+                U32(source.number), U64(placement_id), U8(format), STRING(stage), SINKS(sinks));
+        LAYOUT(OPENED, opened, U32(stream), CODE(code, SHUFFLE_OPENED_OK, SHUFFLE_OPENED_FORMAT),
+                U64(next), U64(limit), SINKS(sinks));
+        LAYOUT(DATA, data, U32(stream), U64(first), BYTES(records));
+        LAYOUT(GRANT, grant, U32(stream), U64(taken), U64(limit), OPTIONAL, U8(is_paused),
+                U32(record_max), U32(interval_ms), U32(flags), U32(stored), U32(pace_serial),
+                U64(pace_limit));
+        LAYOUT(NEED, need, U32(stream), U64(limit), OPTIONAL, U64(returned));
+        LAYOUT(MARK, mark, U32(stream), U64(records_before), U64(cut_id), U64(epoch), U64(flags),
+                BYTES(header));
+        LAYOUT(DONE, done, U32(stream), U64(taken), OPTIONAL);
+        LAYOUT(FAIL, fail, U32(stream), U64(taken),
+                CODE(code, SHUFFLE_FAIL_NOT_STARTED, SHUFFLE_FAIL_SOURCE_LOST), TEXT(text));
+        LAYOUT(CALL, call, U32(id), BYTES(json));
+        LAYOUT(RESULT, result, U32(id), U8(exit), BOOLEAN(last), BYTES(json));
+        LAYOUT(ATTACH, attach, CODE(role, SHUFFLE_ROLE_SOURCE, SHUFFLE_ROLE_MEMBER), U8(format),
+                U32(want), STRING(stage), BYTES(name));
+        LAYOUT(STATE, state, CODE(code, SHUFFLE_STATE_ATTACHED, SHUFFLE_STATE_REFUSED), TEXT(text));
+        LAYOUT(OUTCOME, outcome, U64(cut_id), U64(epoch),
+                CODE(code, SHUFFLE_OUTCOME_COMMITTED, SHUFFLE_OUTCOME_UNKNOWN), TEXT(text));
+        LAYOUT(HEADER, header, BYTES(text));
+        LAYOUT(WORKER, worker, U32(number), OPTIONAL, U64(epoch));
+        LAYOUT(POSITION, position, U64(records), BYTES(position));
+        LAYOUT(REASON, reason, U8(code), U64(node), OPTIONAL);
+        LAYOUT(SOURCES, sources, BYTES(text));
+        LAYOUT(MEMBERS, members, U32(rank), BYTES(nodes));
+        LAYOUT(RECORDS, records, U32(rank), BYTES(records));
+        LAYOUT(MEET, meet, U64(id), CODE(kind, SHUFFLE_MEET_BARRIER, SHUFFLE_MEET_FINAL), OPTIONAL);
+        LAYOUT(SENDER, sender, U64(node), U8(has_envelopes), OPTIONAL, U64(incarnation));
+        LAYOUT(PEERS, peers, U64(self), BYTES(nodes));
+        LAYOUT(ROSTER, roster, BYTES(sinks));
+        LAYOUT(CREDIT, credit, U64(node), U64(bytes), OPTIONAL, U32(window));
+        LAYOUT(AREA, area, CODE(code, SHUFFLE_AREA_WANT, SHUFFLE_AREA_RECALL), U32(bytes),
+                OPTIONAL);
+        LAYOUT(SHARED, shared, U32(offset), U32(bytes), OPTIONAL);
+        LAYOUT(FREE, free, BYTES(offsets));
+        LAYOUT(PROGRESS, progress, U64(taken), U8(wait), U64(awaited), U64(alignments),
+                U64(aligned_ms), OPTIONAL);
+        LAYOUT(GROUP_DATA, group_data, U64(run), U64(number), BYTES(records));
+        LAYOUT(GROUP_MARK, group_mark, U64(run), U64(number), U64(meet.id),
+                CODE(meet.kind, SHUFFLE_MEET_BARRIER, SHUFFLE_MEET_FINAL), OPTIONAL);
+        LAYOUT(GROUP_GRANT, group_grant, U64(run), U64(ticket), U64(taken), U32(window), OPTIONAL);
+        LAYOUT(GROUP_FAIL, group_fail, U64(run), TEXT(text));
+    default:
+        abort();
+    }
+}
+
+static bool is_marker(const struct field *field)
+{
+    return field->type == FIELD_END || field->type == FIELD_OPTIONAL;
+}
+
+/* --- encoding --- */
+
+static void put_field(struct writer *w, const struct field *field, const void *frame)
+{
+    const void *value = (const uint8_t *)frame + field->at;
+
+    switch (field->type) {
+    case FIELD_END:
+    case FIELD_OPTIONAL:
+        break;
+    case FIELD_U8:
+        writer_u8(w, *(const uint8_t *)value);
+        break;
+    case FIELD_U16:
+        writer_u16le(w, *(const uint16_t *)value);
+        break;
+    case FIELD_U32:
+        writer_u32le(w, *(const uint32_t *)value);
+        break;
+    case FIELD_U64:
+        writer_u64le(w, *(const uint64_t *)value);
+        break;
+    case FIELD_STRING:
+        writer_string8(w, *(const struct bytes *)value);
+        break;
+    case FIELD_BYTES:
+        writer_put(w, *(const struct bytes *)value);
+        break;
+    case FIELD_TEXT:
+        writer_put(w, bytes_trim_partial_utf8(*(const struct bytes *)value));
+        break;
+    case FIELD_SINKS:
+        put_sinks(w, value);
+        break;
+    }
+}
+
+static bool is_zero(const struct field *field, const void *frame)
+{
+    const uint8_t *value = (const uint8_t *)frame + field->at;
+
+    for (size_t i = 0; i < field->size; i++) {
+        if (value[i] != 0) {
+            return false;
         }
     }
-    return item->field == OPTIONAL_U64 &&
-           *(const uint64_t *)((const uint8_t *)frame + item->at) != 0;
+    return true;
+}
+
+/* Returns the position after the last field that must be written. */
+static const struct field *find_end(const struct field *field, const void *frame)
+{
+    const struct field *end;
+
+    while (!is_marker(field)) {
+        field++;
+    }
+    for (end = field; field->type != FIELD_END; field++) {
+        if (!is_zero(field, frame)) {
+            end = field + 1;
+        }
+    }
+    return end;
 }
 
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame)
 {
-    assert(tag < COUNT_OF(layouts));
-    for (const struct item *i = layouts[tag]; i->field != END; i++) {
-        const void *value = (const uint8_t *)frame + i->at;
+    const struct field *first = layout_of(tag);
+    const struct field *end = find_end(first, frame);
 
-        switch (i->field) {
-        case END:
-        case IGNORED:
-            break;
-        case U8:
-        case CODE:
-            writer_u8(w, *(const uint8_t *)value);
-            break;
-        case OPTIONAL_U8:
-            if (*(const uint8_t *)value != 0 || has_optional_u32(i + 1, frame)) {
-                writer_u8(w, *(const uint8_t *)value);
-            }
-            break;
-        case OPTIONAL_U32:
-            if (has_optional_u32(i, frame)) {
-                writer_u32le(w, *(const uint32_t *)value);
-            }
-            break;
-        case OPTIONAL_U64:
-            if (*(const uint64_t *)value != 0) {
-                writer_u64le(w, *(const uint64_t *)value);
-            }
-            break;
-        case U16:
-            writer_u16le(w, *(const uint16_t *)value);
-            break;
-        case U32:
-            writer_u32le(w, *(const uint32_t *)value);
-            break;
-        case U64:
-            writer_u64le(w, *(const uint64_t *)value);
-            break;
-        case STRING:
-            writer_string8(w, *(const struct bytes *)value);
-            break;
-        case BYTES:
-            writer_put(w, *(const struct bytes *)value);
-            break;
-        case TEXT:
-            writer_put(w, bytes_trim_partial_utf8(*(const struct bytes *)value));
-            break;
-        case SINKS:
-            put_sinks(w, value);
-            break;
-        }
+    for (const struct field *field = first; field != end; field++) {
+        put_field(w, field, frame);
     }
 }
 
+/* --- decoding --- */
+
 /* Reads one field. Returns false if its value is invalid. */
-static bool get_item(struct reader *r, const struct item *item, void *value)
+static bool get_field(struct reader *r, const struct field *field, void *frame)
 {
+    void *value = (uint8_t *)frame + field->at;
     uint8_t *code = value;
     struct bytes *text = value;
 
-    switch (item->field) {
-    case END:
+    switch (field->type) {
+    case FIELD_END:
+    case FIELD_OPTIONAL:
         break;
-    case U8:
+    case FIELD_U8:
         *code = reader_u8(r);
-        break;
-    case OPTIONAL_U8:
-        *code = r->rest.size == 0 ? 0 : reader_u8(r);
-        break;
-    case OPTIONAL_U32:
-        *(uint32_t *)value = r->rest.size < sizeof(uint32_t) ? 0 : reader_u32le(r);
-        break;
-    case OPTIONAL_U64:
-        *(uint64_t *)value = r->rest.size < sizeof(uint64_t) ? 0 : reader_u64le(r);
-        break;
-    case U16:
+        return *code >= field->min && *code <= field->max;
+    case FIELD_U16:
         *(uint16_t *)value = reader_u16le(r);
         break;
-    case U32:
+    case FIELD_U32:
         *(uint32_t *)value = reader_u32le(r);
         break;
-    case U64:
+    case FIELD_U64:
         *(uint64_t *)value = reader_u64le(r);
         break;
-    case CODE:
-        *code = reader_u8(r);
-        return *code >= item->min && *code <= item->max;
-    case STRING:
+    case FIELD_STRING:
         *text = reader_string8(r);
         break;
-    case BYTES:
+    case FIELD_BYTES:
         *text = reader_take(r, r->rest.size);
         break;
-    case TEXT:
+    case FIELD_TEXT:
         *text = reader_take(r, r->rest.size);
         return bytes_is_utf8(*text);
-    case SINKS:
+    case FIELD_SINKS:
         return get_sinks(r, value);
-    case IGNORED:
-        (void)reader_take(r, r->rest.size);
-        break;
     }
     return true;
+}
+
+/* A reader that has failed returns zeros from then on, which is the value of a missing field. */
+static bool get_optional_fields(struct bytes rest, const struct field *field, void *frame)
+{
+    struct reader r = reader_of(rest);
+
+    for (; field->type != FIELD_END; field++) {
+        if (!get_field(&r, field, frame) && !r.failed) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool get_fields(struct bytes payload, const struct field *field, void *frame)
+{
+    struct reader r = reader_of(payload);
+
+    for (; !is_marker(field); field++) {
+        if (!get_field(&r, field, frame) || r.failed) {
+            return false;
+        }
+    }
+    if (field->type == FIELD_OPTIONAL) {
+        return get_optional_fields(r.rest, field + 1, frame);
+    }
+    return r.rest.size == 0;
 }
 
 /* Checks the constraints that the layout table cannot express. */
@@ -309,20 +344,15 @@ static bool is_consistent(uint8_t tag, const void *frame)
 
 bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame)
 {
-    struct reader r = reader_of(payload);
-
-    assert(tag < COUNT_OF(layouts));
-    for (const struct item *i = layouts[tag]; i->field != END; i++) {
-        if (!get_item(&r, i, (uint8_t *)frame + i->at)) {
-            return false;
-        }
+    if (!get_fields(payload, layout_of(tag), frame)) {
+        return false;
     }
     if (tag == SHUFFLE_TAG_ATTACH) {
         struct shuffle_wire_attach *attach = frame;
 
         attach->options = shuffle_sink_options_parse(attach->role, attach->name);
     }
-    return !r.failed && r.rest.size == 0 && is_consistent(tag, frame);
+    return is_consistent(tag, frame);
 }
 
 bool shuffle_wire_decode_stream(uint8_t tag, struct bytes payload, union shuffle_wire_frame *frame)

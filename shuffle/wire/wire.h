@@ -99,7 +99,6 @@ enum {
     SHUFFLE_SINK_BYTES = 24,
     SHUFFLE_OPEN_HEAD_MAX = 33 + 1 + SHUFFLE_STAGE_MAX + 10,
     SHUFFLE_DATA_HEAD_BYTES = 12,
-    SHUFFLE_GRANT_BYTES = 33,
     /* The longest CSV header. A longer first row is treated as an ordinary record. */
     SHUFFLE_HEADER_MAX = 64 << 10,
     SHUFFLE_FAIL_HEAD_BYTES = 13,
@@ -127,8 +126,8 @@ bool shuffle_wire_is_stage(struct bytes name);
 void shuffle_wire_encode(struct writer *w, uint8_t tag, const void *frame);
 
 /* Decodes a payload into `frame`, which then borrows from the payload. Returns false if fields
- * are missing, values are impossible, or extra bytes follow. A frame whose layout ends with REST
- * may have extra bytes, which are ignored so that later releases can add fields. */
+ * are missing, values are impossible, or extra bytes follow. If a frame's layout has the marker
+ * OPTIONAL (layout.c), extra bytes are ignored, so that later releases can add fields. */
 bool shuffle_wire_decode(uint8_t tag, struct bytes payload, void *frame);
 
 /* Flags of a barrier and of a MARK. Unknown flags are forwarded unchanged. */

@@ -321,7 +321,7 @@ static bool forge_data(uint32_t stream, uint64_t first, uint32_t size)
 
 CLUSTER_TEST(a_peer_that_exceeds_its_credit_is_disconnected, 2)
 {
-    static const uint8_t of_stream_1[SHUFFLE_GRANT_BYTES] = {1};
+    static const uint8_t of_stream_1[33] = {1};
 
     (void)cluster_flow(100, 0, 100);
     for (uint64_t first = 0; first < 4; first++) {
@@ -331,7 +331,7 @@ CLUSTER_TEST(a_peer_that_exceeds_its_credit_is_disconnected, 2)
     /* A wrong number, and the wrong direction. */
     assert_false(forge_data(1, 99, 65000));
     assert_false(
-            cluster_forge(1, 2, SHUFFLE_TAG_GRANT, bytes_of(of_stream_1, SHUFFLE_GRANT_BYTES)));
+            cluster_forge(1, 2, SHUFFLE_TAG_GRANT, bytes_of(of_stream_1, sizeof(of_stream_1))));
     assert_false(shuffle_streams_receive(cluster_streams(1), cluster_now_ms(1),
             shuffle_pool_link_to(&cluster_core(1)->pool, 2), 2, SHUFFLE_TAG_DATA,
             bytes_of(of_stream_1, 16), NULL));

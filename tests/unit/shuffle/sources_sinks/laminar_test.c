@@ -671,7 +671,7 @@ FIXTURE_TEST(malformed_frames_of_a_source_are_rejected)
     attach(f, SOURCE, SHUFFLE_ROLE_SOURCE);
     assert_false(give(f, 5, 42, 7, "gap"));
     assert_false(shuffle_streams_on_client_frame(
-            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_GRANT, bytes_of(f, SHUFFLE_GRANT_BYTES), NULL));
+            &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_GRANT, bytes_of(f, 33), NULL));
     assert_false(shuffle_streams_on_client_frame(
             &f->st, f->now_ms, SOURCE, SHUFFLE_TAG_DATA, bytes_of(f, 3), NULL));
 }
