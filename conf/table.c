@@ -123,7 +123,7 @@ const struct conf_setting conf_table[CONF_SETTINGS] = {
      "The file that contains the token for the HTTP API, which is 16 to 256 letters, digits and punctuation characters. Requests that read or change data must send it as \"Authorization: Bearer TOKEN\". Without a token, changes are refused, and data can be read only from this machine."},
 
     {"log", "level", CONF_LEVEL, AT(log.level), 0, 0, "info", "",
-     "The least severe level of message that is logged."},
+     "The least severe level of message that is logged. The level debug traces connections, probes, elections and commits, but never records or secrets."},
     {"log", "format", CONF_FORMAT, AT(log.format), 0, 0, "auto", "",
      "The format of the log. The value auto selects text on a terminal, and json otherwise."},
 };

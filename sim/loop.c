@@ -402,8 +402,10 @@ static void perform_local(struct world *w, struct world_node *n, const struct lo
 static void perform_simulated(
         struct world *w, struct world_node *n, const struct node_action *action)
 {
-    static const char *const urgencies[] = {
-            [NODE_ERROR] = "error", [NODE_WARNING] = "warning", [NODE_NOTICE] = "notice"};
+    static const char *const urgencies[] = {[NODE_ERROR] = "error",
+            [NODE_WARNING] = "warning",
+            [NODE_NOTICE] = "notice",
+            [NODE_DEBUG] = "debug"};
 
     switch (action->type) {
     case NODE_SEND:

@@ -14,6 +14,7 @@
 #include "node/core/cluster/joining.h"
 #include "node/core/requests/forget.h"
 #include "node/core/state/output.h"
+#include "node/core/trace.h"
 #include "node/monitor/health/fault_log.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "shuffle/data_path/source_state.h"
@@ -226,13 +227,15 @@ void node_commit_tick(struct node *n)
 static void send_commit_message(struct node *n, const struct commit_action *action)
 {
     struct bytes text = bytes_text(action->text);
+    int code;
 
     if (action->peer == n->options.id) {
         node_receive_commit(n, action->peer, text);
-    } else {
-        (void)shuffle_pool_control(
-                &n->pool, n->now_ms, action->peer, SHUFFLE_CONTROL_COMMIT, text, NULL);
+        return;
     }
+    code = shuffle_pool_control(
+            &n->pool, n->now_ms, action->peer, SHUFFLE_CONTROL_COMMIT, text, NULL);
+    node_trace_commit_message(n, code == 0 ? "sent to" : "not sent to", action->peer, text);
 }
 
 static void report_unread_sources(struct node *n)
@@ -385,6 +388,7 @@ bool node_perform_commit_action(
 
 void node_receive_commit(struct node *n, uint64_t peer, struct bytes text)
 {
+    node_trace_commit_message(n, "received from", peer, text);
     if (!commit_receive(&n->commit, n->now_ms, peer, &n->parse.commit, text)) {
         node_count_invalid_control(n);
     }

@@ -24,6 +24,7 @@
 #include "node/core/encrypt.h"
 #include "node/core/requests/events.h"
 #include "node/core/state/output.h"
+#include "node/core/trace.h"
 
 enum step {
     QUIET,
@@ -48,6 +49,7 @@ static enum step next_of_pool(struct node *n, struct node_action *action)
     enum step step = QUIET;
 
     while (has_room_to_log(n) && shuffle_pool_next(&n->pool, &action->pool)) {
+        node_trace_connection(n, &action->pool);
         if (!node_perform_pool_action(n, &action->pool)) {
             action->type = NODE_POOL;
             return RETURNED;

@@ -5,6 +5,8 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -15,6 +17,7 @@
 enum {
     LINE_BYTES = 1500, /* This is below PIPE_BUF, so that a write to a pipe is atomic. */
     TIME_BYTES = 40,
+    DEBUG_UNREAD_MAX = 16 << 10, /* This is a quarter of the capacity of a pipe. */
     TEXT_BYTES = LINE_BYTES - 200, /* The room for the escaped or quoted message. */
 };
 
@@ -92,6 +95,27 @@ static void write_line(struct log *log, const struct log_repeat *message)
         return;
     }
     log->dropped = 0;
+}
+
+/* Returns how many bytes wait for the reader of a pipe or socket, or 0 for any other file. */
+static int count_unread(int fd)
+{
+    struct stat status;
+    int bytes = 0;
+
+    if (fstat(fd, &status) == 0 && (S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode))) {
+        (void)ioctl(fd, S_ISFIFO(status.st_mode) ? FIONREAD : TIOCOUTQ, &bytes);
+    }
+    return bytes;
+}
+
+static void write_debug_line(struct log *log, const struct log_repeat *message)
+{
+    if (count_unread(log->fd) > DEBUG_UNREAD_MAX) {
+        log->dropped++;
+        return;
+    }
+    write_line(log, message);
 }
 
 /* --- repetitions --- */
@@ -178,7 +202,11 @@ void log_line(struct log *log, enum log_level level, const char *format, ...)
     va_start(args, format);
     (void)vsnprintf(message.text.text, sizeof(message.text.text), format, args);
     va_end(args);
-    if (level < LOG_WARN) {
+    if (level == LOG_DEBUG) {
+        write_debug_line(log, &message);
+        return;
+    }
+    if (level == LOG_INFO) {
         log_flush_repeats(log);
         write_line(log, &message);
         return;

@@ -2,11 +2,12 @@
  *
  * The output is text on a terminal and JSON otherwise, unless `[log] format` is set. Logging never
  * blocks: a line that standard error does not accept at once is dropped, and the next line reports
- * the number of dropped lines.
+ * the number of dropped lines. Debug messages are dropped long before a pipe or socket is full, so
+ * that they leave room for warnings.
  *
  * A warning or error that repeats, even with another epoch number, is counted instead of
- * written. The count is written after LOG_REPEAT_MS, or before the next message of a lower
- * level, so that the last line of the log is never out of date. */
+ * written. The count is written after LOG_REPEAT_MS, or before the next message of the level
+ * info, so that the last line of the log is never out of date. */
 #pragma once
 
 #include <stdbool.h>

@@ -35,6 +35,7 @@ static void write_log(struct process *p, const struct node_action *action)
             [NODE_ERROR] = LOG_ERROR,
             [NODE_WARNING] = LOG_WARN,
             [NODE_NOTICE] = LOG_INFO,
+            [NODE_DEBUG] = LOG_DEBUG,
     };
 
     log_line(&p->log, levels[action->urgency], "%s", action->text);

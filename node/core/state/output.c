@@ -13,13 +13,25 @@ void node_queue_action(struct node *n, const struct node_action *action)
     *(struct node_action *)actions_push(&n->own) = *action;
 }
 
+/* Traces have a limit of their own, so that they displace no other message. */
+static bool has_room(const struct node *n, enum node_log_level urgency)
+{
+    if (urgency == NODE_DEBUG) {
+        return n->queued_traces < NODE_QUEUED_ACTIONS_MAX;
+    }
+    return n->own.count - n->queued_traces < NODE_QUEUED_ACTIONS_MAX;
+}
+
 void node_log(struct node *n, enum node_log_level urgency, const char *format, ...)
 {
     struct error line;
     va_list args;
 
-    if (n->own.count >= NODE_QUEUED_ACTIONS_MAX) {
+    if (!has_room(n, urgency)) {
         return;
+    }
+    if (urgency == NODE_DEBUG) {
+        n->queued_traces++;
     }
     va_start(args, format);
     (void)vsnprintf(line.text, sizeof(line.text), format, args);
@@ -51,8 +63,12 @@ bool node_next_own_action(struct node *n, struct node_action *action)
 {
     const struct node_action *own = actions_pop(&n->own);
 
-    if (own != NULL) {
-        *action = *own;
+    if (own == NULL) {
+        return false;
     }
-    return own != NULL;
+    if (own->type == NODE_LOG && own->urgency == NODE_DEBUG) {
+        n->queued_traces--;
+    }
+    *action = *own;
+    return true;
 }

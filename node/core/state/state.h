@@ -66,6 +66,7 @@ struct node_options {
     /* The cluster keys, which are copied. If NULL or empty, nothing is encrypted. */
     const struct keyring *keys;
     bool is_insecure; /* Allow unencrypted traffic with members that share no cluster key. */
+    bool is_tracing; /* Log messages of the level NODE_DEBUG (node/core/trace.h). */
 
     /* If not NULL, this callback receives each gossip event before the node handles it. The
      * simulator uses it to observe the node. */
@@ -77,6 +78,7 @@ enum node_log_level {
     NODE_ERROR,
     NODE_WARNING,
     NODE_NOTICE,
+    NODE_DEBUG,
 };
 
 /* What the process must do for the node. The comments refer to fields of struct node_action. */
@@ -145,6 +147,7 @@ struct node {
 
     /* state/output.c */
     struct actions own; /* Actions of the node itself that node_next has yet to return. */
+    size_t queued_traces; /* How many of those actions are messages of the level NODE_DEBUG. */
 
     /* cluster/: each part belongs to the file of the same name, unless it says otherwise. */
     struct node_encryption encryption;

@@ -195,3 +195,27 @@ FIXTURE_TEST(many_repeated_errors_lose_no_count)
     assert_int_equal(lines_of(said(f)), 4 * LOG_REPEATS_MAX);
     assert_contains(f->said, "mistake 0 (repeated: 1)\n");
 }
+
+FIXTURE_TEST(debug_lines_leave_room_for_a_warning)
+{
+    struct fixture *f = *state;
+
+    f->log.level = LOG_DEBUG;
+    for (int i = 0; i < 10000; i++) {
+        log_line(&f->log, LOG_DEBUG, "trace %d", i);
+    }
+    assert_true(f->log.dropped > 0);
+    log_line(&f->log, LOG_WARN, "the disk is full");
+    assert_non_null(strstr(said(f), "warn  the disk is full"));
+}
+
+FIXTURE_TEST(debug_line_does_not_make_a_warning_repeat)
+{
+    struct fixture *f = *state;
+
+    f->log.level = LOG_DEBUG;
+    log_line(&f->log, LOG_WARN, "the disk is full");
+    log_line(&f->log, LOG_DEBUG, "trace");
+    log_line(&f->log, LOG_WARN, "the disk is full");
+    assert_int_equal(lines_of(said(f)), 2);
+}
