@@ -36,8 +36,8 @@ if(TARGET weft)
         endforeach()
         add_executable(peers_c tests.c)
         foreach(name calls limits options)
-            target_sources(peers_c PRIVATE e2e/peers_c/${name}.c)
-            set_source_files_properties(e2e/peers_c/${name}.c PROPERTIES
+            target_sources(peers_c PRIVATE e2e/peers/c/${name}.c)
+            set_source_files_properties(e2e/peers/c/${name}.c PROPERTIES
                 COMPILE_DEFINITIONS TEST_FILE="${name}" COMPILE_OPTIONS -Wno-unused-parameter)
         endforeach()
         file(CONFIGURE OUTPUT peers_c.inc

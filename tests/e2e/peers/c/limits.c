@@ -1,5 +1,5 @@
 /* Peers with threads, forks, event loops, full buffers and the largest records. */
-#include "tests/e2e/peers_c/fixture.h"
+#include "tests/e2e/peers/c/fixture.h"
 
 #include <poll.h>
 #include <pthread.h>

@@ -1,5 +1,5 @@
 /* Peers that align barriers, watch their list and leave, and the kinds of their errors. */
-#include "tests/e2e/peers_c/fixture.h"
+#include "tests/e2e/peers/c/fixture.h"
 
 #include <errno.h>
 #include <pthread.h>

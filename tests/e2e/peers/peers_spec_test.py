@@ -1,4 +1,4 @@
-"""Runs the cmocka tests of tests/e2e/peers_c against three real nodes."""
+"""Runs the cmocka tests of tests/e2e/peers/c against three real nodes."""
 
 import os
 import subprocess

@@ -1,5 +1,5 @@
 /* The specification of peers: each call of weft.h, made against real nodes. */
-#include "tests/e2e/peers_c/fixture.h"
+#include "tests/e2e/peers/c/fixture.h"
 
 #include <poll.h>
 

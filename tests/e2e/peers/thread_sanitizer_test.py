@@ -18,7 +18,7 @@ class MovingHandles(ClusterTest):
             ["cmake", "-G", "Ninja", "-S", ROOT, "-B", folder, "-DWEFT_TESTS=OFF",
              "-DCMAKE_BUILD_TYPE=Debug", f"-DCMAKE_C_FLAGS={' '.join(FLAGS)}"],
             ["cmake", "--build", folder, "--target", "libweft"],
-            ["cc", *FLAGS, "-pthread", f"{ROOT}/tests/e2e/moving_handles.c", "-o", program,
+            ["cc", *FLAGS, "-pthread", f"{ROOT}/tests/e2e/peers/moving_handles.c", "-o", program,
              "-I", ROOT, "-L", folder, "-lweft", f"-Wl,-rpath,{folder}"],
         ):
             result = subprocess.run(command, check=False, capture_output=True, text=True)

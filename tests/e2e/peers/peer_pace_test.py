@@ -13,7 +13,7 @@ from support.peers import Handles, records
 from support.programs import FAST, Shared
 from support.released import V0_9, V0_10, released_python, released_weft
 
-ROLES = os.path.join(ROOT, "tests/e2e/peer_roles")
+ROLES = os.path.join(ROOT, "tests/e2e/peers/peer_roles")
 CLIENTS = "c", "blocking", "asyncio"
 BATCH, BATCHES_PER_MIB = bytes(64 << 10), 16
 

@@ -1,5 +1,5 @@
 /* A handle on each of three real nodes, whose sockets are in $SOCKET_1 to $SOCKET_3.
- * tests/e2e/libraries/peers_spec_test.py starts the nodes. */
+ * tests/e2e/peers/peers_spec_test.py starts the nodes. */
 #pragma once
 
 #include "tests/cmocka.h"
