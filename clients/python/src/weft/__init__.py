@@ -24,6 +24,10 @@ Threads can share nodes, producers, sources and sinks, but only one thread may i
 sources, sinks and batches. [Peers](#weftpeers) and [groups](#weftgroup) have rules of their own for
 threads and signals.
 
+A `__del__` method may close these objects while the program exits. If Python has stopped one of
+your daemon threads in the middle of a call, further calls of that source, sink or peer raise
+`RuntimeError`, although a sink or peer can still be closed.
+
 ## Ctrl-C and other signals
 
 A source remains usable after `KeyboardInterrupt`, or any other exception from a signal handler. If

@@ -23,7 +23,7 @@ from typing import (
 
 from ._base.argument_order import TIMEOUT_FIRST, TIMEOUT_LAST, either_order
 from ._base.arguments import INTERVAL_S, MAX_BYTES, check_text
-from ._base.threads import Lock, Locked, Wakeup
+from ._base.threads import Abandoned, Lock, Locked, Wakeup, start_daemon
 from ._batches import Batches
 from ._batches.batches import BatchReader
 from ._group import Group
@@ -391,8 +391,7 @@ class Source(_Stream):
 
     def _start_flusher(self) -> bool:
         try:
-            threading.Thread(target=_flush_often, args=(weakref.ref(self), self._must_flush),
-                             name="weft", daemon=True).start()
+            start_daemon(_flush_often, weakref.ref(self), self._must_flush)
         except RuntimeError:  # There are too many threads, or the program is exiting.
             return False
         return True
@@ -423,7 +422,8 @@ class Source(_Stream):
         exactly-once stage, it is the number of this source's records that are committed so far. On
         an at-most-once stage, it is 0 until the end. Reading it never waits."""
         if self._steps.link is not None and not self._lock.is_owned():
-            self._receive_now()
+            with contextlib.suppress(Abandoned):
+                self._receive_now()
         return self._stream.acknowledged()
 
     def _deadline(self, timeout: Optional[float]) -> float:
@@ -568,8 +568,7 @@ class Source(_Stream):
             return False
         if self._first_wait.acquire(blocking=False):
             with contextlib.suppress(RuntimeError):  # Too many threads, or the program is exiting.
-                threading.Thread(target=_read_until_closed, args=(self._steps, self._lock),
-                                 name="weft", daemon=True).start()
+                start_daemon(_read_until_closed, self._steps, self._lock)
                 self._has_reader = True
         return self._has_reader
 
@@ -607,7 +606,8 @@ def _read_until_closed(steps: _steps.SourceSteps, lock: Lock) -> None:
     try:
         while (link := steps.link) is not None:
             wait_for_input(link)
-            lock.call(_steps.SourceSteps.receive_now, steps)
+            with lock.gate:
+                lock.call(_steps.SourceSteps.receive_now, steps)
     finally:
         steps.wake_commit_waiters()
 
@@ -623,7 +623,8 @@ def _flush_often(source_of: Callable[[], Optional[Source]],
         source = source_of()
         if source is None or source._steps.is_closed:
             return
-        source._flush_now()
+        with source._lock.gate:
+            source._flush_now()
         del source
 
 
@@ -692,7 +693,7 @@ class Sink(_Stream):
         records, or a signal handler calls this method, the call that reads records fails."""
         try:
             self._lock.call(_steps.SinkSteps.close, self._steps, deadline=0)
-        except Locked:
+        except (Locked, Abandoned):
             self._steps.shut()  # The waiting thread has already acknowledged the records.
 
     def __enter__(self) -> Sink:

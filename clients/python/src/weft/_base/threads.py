@@ -6,9 +6,11 @@ A handler runs between any two bytecodes of the main thread. It would deadlock o
 from __future__ import annotations
 
 import _thread
+import atexit
 import collections
 import contextlib
 import math
+import os
 import queue
 import select
 import socket
@@ -20,6 +22,13 @@ from typing import Any, Callable, Optional, TypeVar, cast
 
 _Argument = TypeVar("_Argument")
 _Result = TypeVar("_Result")
+
+
+def start_daemon(function: Callable[..., None], *arguments: object) -> None:
+    """Raises RuntimeError if there are too many threads, or if the program is exiting."""
+    if sys.is_finalizing():  # Before Python 3.12, start() would wait forever.
+        raise RuntimeError("cannot start a thread, because the program is exiting")
+    threading.Thread(target=function, args=arguments, name="weft", daemon=True).start()
 
 
 def overlap(first: Callable[[], None], second: Callable[[], None]) -> None:
@@ -124,13 +133,29 @@ class PollWakeup:
 
 class Lock:
     """A lock that an exception from a signal handler cannot leave locked, as it can with a `with`
-    statement. The thread that holds the lock may enter it again, as a handler or callback does."""
+    statement. The thread that holds the lock may enter it again, as a handler or callback does.
+
+    At exit, Python stops daemon threads wherever they are, and then runs `__del__` methods, which
+    may need the lock. Our background threads therefore hold `gate` whenever they use the lock, and
+    the exiting thread takes the gate before Python stops them. A daemon thread of the program can
+    still abandon the lock. Nobody may then take over its work, because it may have written to a
+    socket without recording that."""
 
     def __init__(self, on_reentry: Callable[[], None] = lambda: None) -> None:
         self.inner = cast(Any, threading.RLock())
         self._on_reentry = on_reentry
         # Returns True if the calling thread holds the lock.
         self.is_owned: Callable[[], bool] = self.inner._is_owned
+        self.gate = threading.Lock()
+        _locks.add(weakref.ref(self, _locks.discard))
+
+    def wait(self, deadline: float = math.inf) -> None:
+        """Acquires `inner` after an attempt without blocking has failed."""
+        if sys.is_finalizing():
+            raise Abandoned("the program is exiting, and Python has stopped a daemon thread that "
+                            "was using this object; end that thread before the program exits")
+        if not self.inner.acquire(timeout=_lock_timeout(deadline)):
+            raise Locked
 
     def call(self, function: Callable[[_Argument], _Result], argument: _Argument,
              deadline: float = math.inf) -> _Result:
@@ -140,11 +165,8 @@ class Lock:
             self._on_reentry()
             return function(argument)
         try:
-            if deadline == math.inf:
-                lock.acquire()
-            elif not lock.acquire(False) and not lock.acquire(
-                    timeout=min(max(deadline - time.monotonic(), 0), threading.TIMEOUT_MAX)):
-                raise Locked
+            if not lock.acquire(False):
+                self.wait(deadline)
             result = function(argument)
             lock.release()
         except BaseException:
@@ -159,6 +181,35 @@ class Lock:
 
 class Locked(Exception):
     """Another thread holds the lock."""
+
+
+class Abandoned(RuntimeError):
+    """The thread that holds the lock will never run again."""
+
+
+def _lock_timeout(deadline: float) -> float:
+    if deadline == math.inf:
+        return -1
+    return min(max(deadline - time.monotonic(), 0), threading.TIMEOUT_MAX)
+
+
+class _GateCloser:
+    """Takes the gates of all locks when `atexit` discards its arguments. That happens after the
+    last exit function, so all exit functions can rely on the background threads."""
+
+    WAIT_S = 2.0  # A background thread may be blocked in a callback, or by a daemon thread.
+
+    def __del__(self) -> None:
+        deadline = time.monotonic() + self.WAIT_S
+        for reference in _locks.copy():
+            if lock := reference():
+                lock.gate.acquire(timeout=_lock_timeout(deadline))
+
+
+# Unlike a WeakSet, this set can be copied while another thread adds to it.
+_locks: set[weakref.ref[Lock]] = set()
+os.register_at_fork(after_in_child=_locks.clear)
+atexit.register(lambda _: None, _GateCloser())
 
 
 def uncaught_exception() -> Exception | None:

@@ -209,7 +209,7 @@ class BatchReader:
         self._reporter.stop()
         was_closing = self.shared.is_closing
         self.shared.stop_sink()
-        if waits:
+        if waits and not sys.is_finalizing():  # Python has stopped the thread by then.
             self.shared.wait_for_result()
             if not was_closing:  # An interrupted call may hold the lock that join() needs.
                 self._thread.join()

@@ -11,9 +11,9 @@ Each either does what the general path would do, or returns False."""
 from __future__ import annotations
 
 import atexit
+import contextlib
 import math
 import select
-import threading
 import time
 import warnings
 import weakref
@@ -21,7 +21,7 @@ from operator import length_hint
 from typing import Callable, Optional, SupportsIndex, TypeVar
 
 from .._base.buffers import Buffer
-from .._base.threads import Lock, uncaught_exception
+from .._base.threads import Abandoned, Lock, start_daemon, uncaught_exception
 from .._peer_messages import PREFIX, LostMessagesError, to_u64
 from .._protocol import WeftError
 from .._protocol.wire import LENGTH_BYTES
@@ -63,7 +63,7 @@ class PeerSteps:
         self._flushed_bytes: Optional[int] = None
         self._sibling = Sibling(core.stage, self._visit)
         left_to_parent.add(self)
-        threading.Thread(target=self._tend_often, name="weft", daemon=True).start()
+        start_daemon(self._tend_often)
         weakref.finalize(handle, self._drop).atexit = False
         atexit.register(self._finish_at_exit)
 
@@ -111,7 +111,8 @@ class PeerSteps:
         """Runs in a background thread, and serves the sockets while the program does other work."""
         sockets = self._sockets
         while not self.is_closed:
-            poll = self._lock.call(PeerSteps._tend, self)
+            with self._lock.gate:
+                poll = self._lock.call(PeerSteps._tend, self)
             if not self.is_closed:
                 sockets.wakeup.wait(poll, sockets.report_at - time.monotonic())
                 sockets.is_thread_due = True
@@ -136,7 +137,8 @@ class PeerSteps:
         self._sibling.remove()
         atexit.unregister(self._finish_at_exit)
         if not self.is_inherited and not self._lock.is_owned():
-            self._lock.call(PeerSteps._disconnect, self)
+            with contextlib.suppress(Abandoned):  # The end of the process closes the sockets.
+                self._lock.call(PeerSteps._disconnect, self)
 
     def _traffic_bytes(self) -> int:
         return self.core.accepted_bytes + self.inbox.received[1]
@@ -328,7 +330,8 @@ class PeerSteps:
         if caller.known_losses is None:
             caller.known_losses = self._reported_losses
         try:
-            lock.acquire()
+            if not lock.acquire(False):
+                self._lock.wait()
             if not stream.is_collecting or stream.is_ending or self.is_closed:
                 is_added = False
             elif node in waits.lines:

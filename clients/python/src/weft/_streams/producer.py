@@ -24,7 +24,7 @@ from collections import OrderedDict, deque
 from typing import Callable, Iterator, Optional
 
 from .._base.arguments import to_bytes
-from .._base.threads import Wakeup
+from .._base.threads import Wakeup, start_daemon
 from .._protocol import NoNodeError, Record, StreamError, WeftError
 from .._protocol.streams import SourceStream
 from .blocking import check_can_poll, deadline_of
@@ -114,7 +114,7 @@ class Sender:
         elif self._running.locked():
             self._wake()
         else:
-            threading.Thread(target=self._run, name="weft", daemon=True).start()
+            start_daemon(self._run)
 
     def withdraw(self, call: Call) -> bool:
         """Returns True if the record was still queued, in which case it is never sent."""
