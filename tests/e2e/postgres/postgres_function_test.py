@@ -95,7 +95,9 @@ class FunctionErrors(SharedPostgresTest):
         worker = Worker(self.cluster.dir, self.nodes[0], program, self.name, self.postgres.url())
         self.addCleanup(worker.end)
         self.assertEqual(worker.wait(), 0, worker.log())
-        return int(worker.log())
+        failed = int(worker.log().splitlines()[-1])
+        self.assertEqual("has failed again\nTraceback" in worker.log(), failed > 0, worker.log())
+        return failed
 
     def test_bad_records_are_set_aside_and_can_be_retried(self):
         self.postgres.query("ALTER TABLE lines ADD CHECK (line <> 'checked'), "
@@ -108,6 +110,7 @@ class FunctionErrors(SharedPostgresTest):
         self.assertRegex("\n".join(errors), "^ValueError: bad is no number\n"
                                             "CheckViolation: .*\nUniqueViolation: .*$")
         self.expect_log(worker, f"of the records of stage {self.name} to weft_failed")
+        self.expect_log(worker, ", in function")
         self.expect_report("3 records are in the table weft_failed", "cause")
         self.expect_metric("database_failed_records", 3)
 

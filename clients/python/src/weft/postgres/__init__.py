@@ -115,7 +115,8 @@ def wait(stage: str, database: Address, timeout: Optional[float] = None) -> None
 def retry_failed(stage: str, database: Address, function: Function) -> int:
     """Calls `function(batch, db)` once for each record of the stage in weft_failed, oldest first,
     and returns the number of records on which it has failed again. Those records stay in the table
-    with their new error, and the others are removed in the function's transaction.
+    with their new error, and the others are removed in the function's transaction. Each distinct
+    traceback is logged once.
 
     The call needs no node, and you need not stop your workers. While it processes a record that a
     worker with `key` has set aside, only that key waits. For any other record, every worker that

@@ -219,8 +219,8 @@ class Calls:
                                 "VALUES (%s, %s, %b, %b, %s)",
                                 (self._stage, claim.place.epoch, claim.header, record, error))
         self._commit(transaction, [(claim, suspects.end)])
-        _log.warning("moved %d of the records of stage %s to weft_failed, the first with %s",
-                     len(records), self._stage, suspects.errors[0])
+        _log.warning("moved %d of the records of stage %s to weft_failed, the latest with %s",
+                     len(records), self._stage, suspects.errors[-1], exc_info=suspects.cause)
 
 
 def _count(records: bytes) -> int:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import logging
+import traceback
 from typing import Optional
 
 import psycopg
@@ -23,6 +25,8 @@ from ._transaction import (
     Transaction,
 )
 from ._trouble import Fault
+
+_log = logging.getLogger("weft")
 
 
 def describe(database: Database, error: BaseException) -> str:
@@ -76,8 +80,17 @@ def retry(stage: str, database: Database, function: Function) -> int:
                             f"{database.describe(failure.error)}") from failure.error
 
 
+def _log_once(stage: str, error: BaseException, logged: set[str]) -> None:
+    """Logs each traceback only once, because one bug can fail thousands of records."""
+    place = "".join([type(error).__name__, *traceback.format_tb(error.__traceback__)])
+    if place not in logged:
+        logged.add(place)
+        _log.warning("a record of stage %s has failed again", stage, exc_info=error)
+
+
 def _retry(stage: str, session: Session, function: Function) -> int:
     last = failed = 0
+    logged: set[str] = set()
     while True:
         last, epoch, header, record, number = _transaction.begin(
             session.connection, "weft_take_failed", stage, last)[0]
@@ -92,6 +105,7 @@ def _retry(stage: str, session: Session, function: Function) -> int:
             if isinstance(failure, Temporary) and not has_state(failure, ("55P03", "57014")):
                 raise
             failed += 1
+            _log_once(stage, failure.error, logged)
             session.connection.rollback()
             fetch(session.connection, "SET TRANSACTION READ WRITE")
             session.fetch("UPDATE weft_failed SET error = %s, failed = now() "

@@ -292,6 +292,6 @@ class Picker:
         text = _failed.describe(self._database, attempt.error.error)
         if attempt.verdict is Verdict.SET_ASIDE:
             _log.warning("moved a record of key %s of stage %s to weft_failed, after %s",
-                         show_key(attempt.name), self._stage, text)
+                         show_key(attempt.name), self._stage, text, exc_info=attempt.error.error)
         elif not self._rules.is_retrying:
             self._end(_failed.too_many(self._stage, self._rules, text, attempt.error.error).error)
