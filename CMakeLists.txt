@@ -227,7 +227,8 @@ if(NOT WEFT_SHARED)
         LINK_DEPENDS ${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
     target_link_libraries(libweft PRIVATE weft_flags
         weft_api_adaptors weft_base_adaptors)
-    target_link_options(libweft PRIVATE ${WEFT_LINK_WHOLE} LINKER:--as-needed
+    # With nodelete, dlclose() cannot unmap the code that the library's threads are running.
+    target_link_options(libweft PRIVATE ${WEFT_LINK_WHOLE} LINKER:--as-needed LINKER:-z,nodelete
         LINKER:--version-script=${PROJECT_SOURCE_DIR}/clients/c/libweft.map)
     file(RELATIVE_PATH up /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
     configure_file(clients/c/weft.pc.in weft.pc @ONLY)

@@ -40,7 +40,12 @@
  * The library prints nothing, handles no signals, and never raises SIGPIPE. It keeps a global list
  * of the handles of peers, so that a waiting call can receive for its thread's other handles. A
  * source without an event loop starts a thread that sends the records which the program does not
- * flush. Peers and batches also use a thread.
+ * flush. Peers and batches also use a thread. Do not cancel a thread with pthread_cancel() while it
+ * is in a call, because later calls may then wait forever. To stop a thread that waits, set a
+ * timeout, and let the thread check a flag after each WEFT_AGAIN.
+ *
+ * Unloading. dlclose() leaves libweft.so loaded, because its threads may still be running. Link a
+ * plugin that contains libweft.a with `-Wl,-z,nodelete`, which has the same effect.
  *
  * Forks. A source or sink belongs to the process that has opened it. A child can only close its
  * copy, which changes nothing for the parent. A child that outlives its parent must close its
