@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import pathlib
 import subprocess
 import sys
 import threading
@@ -125,6 +126,16 @@ class PythonClient(SharedClusterTest):
         self.assertEqual(first + rest, [b"%d" % i for i in range(10)])
         self.assertEqual(list(sink), [])
         closing.join(30)
+
+    def test_socket_may_be_a_path_object(self):
+        path = pathlib.Path(self.nodes[0].socket)
+        self.assertEqual(weft.connect(path).path, str(path))
+        self.assertEqual(asyncio.run(weft.aio.connect(path)).path, str(path))
+        with self.node.sink("paths", sources=0):  # The refusal proves that the node was reached.
+            with self.assertRaisesRegex(weft.WeftError, "at-most-once"):
+                weft.Producer("paths", path=path).send("x")
+            with self.assertRaisesRegex(weft.WeftError, "at-most-once"):
+                asyncio.run(weft.aio.Producer("paths", path=path).send("x"))
 
     def test_timeout_loses_and_doubles_nothing(self):
         sink = self.node.sink("timeouts", timeout=30)

@@ -47,14 +47,15 @@ _CHECK_WITH_READER_S = 0.5
 _CHECK_WITHOUT_READER_S = 0.002
 
 
-def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
+def connect(path: Union[str, os.PathLike[str], None] = None, timeout: float = 30.0,
+            wait: float = 10.0) -> Node:
     """Connects to the node on this machine.
 
     - `path` is the node's socket. By default it is `$WEFT_NODE_SOCKET`, the socket in the file
       `$WEFT_CONFIG`, or else the default path.
     - `timeout` is the default time limit of each request.
     - `wait` is the number of seconds to wait for a node that is still starting."""
-    node = Node(path or socket_path(), timeout)
+    node = Node(socket_path(path), timeout)
     run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
         lambda: f"the node at {node.path} is not responding")
     return node

@@ -94,9 +94,10 @@ else:
         """These two classes are unrelated before Python 3.11, and programs catch either one."""
 
 
-async def connect(path: Optional[str] = None, timeout: float = 30.0, wait: float = 10.0) -> Node:
+async def connect(path: Union[str, os.PathLike[str], None] = None, timeout: float = 30.0,
+                  wait: float = 10.0) -> Node:
     """The asyncio version of [`weft.connect`](#weftconnect)."""
-    node = Node(path or socket_path(), timeout)
+    node = Node(socket_path(path), timeout)
     await _run(_steps.wait_for_node(node.path, min(wait, timeout)), deadline_of(timeout),
                lambda: f"the node at {node.path} is not responding")
     return node
@@ -357,7 +358,8 @@ class Producer:
     """The asyncio version of [`weft.Producer`](#weftproducer). It can be created before an event
     loop runs, and the tasks of any number of loops may share it."""
 
-    def __init__(self, stage: str, *, path: Optional[str] = None, timeout: float = 30.0) -> None:
+    def __init__(self, stage: str, *, path: Union[str, os.PathLike[str], None] = None,
+                 timeout: float = 30.0) -> None:
         self.timeout = timeout
         self._sender = SenderPerProcess(self, stage, path)
 

@@ -82,8 +82,10 @@ def _path_without_runtime_directory() -> str:
     return of_login if is_own and not _is_listening(in_tmp) else in_tmp
 
 
-def socket_path() -> str:
-    """Returns the path of the node's socket, chosen as the `weft` command chooses it."""
+def socket_path(given: Union[str, os.PathLike[str], None] = None) -> str:
+    """Returns the path of the node's socket. The default is the same as for the `weft` command."""
+    if given:
+        return os.fspath(given)
     path = _unquote(os.environ.get("WEFT_NODE_SOCKET", "")) or _configured_path()
     if path:
         return path

@@ -15,13 +15,14 @@ from __future__ import annotations
 import atexit
 import codecs
 import contextlib
+import os
 import select
 import socket
 import threading
 import time
 import weakref
 from collections import OrderedDict, deque
-from typing import Callable, Iterator, Optional
+from typing import Callable, Iterator, Optional, Union
 
 from .._base.arguments import to_bytes
 from .._base.threads import Wakeup, start_daemon
@@ -75,7 +76,7 @@ def _nonblocking_pair() -> tuple[socket.socket, ...]:
 class Sender:
     """The queue and the thread of a producer in one process."""
 
-    def __init__(self, stage: str, path: Optional[str]) -> None:
+    def __init__(self, stage: str, path: Union[str, os.PathLike[str], None]) -> None:
         self._stage = stage
         self._path = path
         self._key = b""  # The key of the record that is being added to the stream.
@@ -204,7 +205,7 @@ class Sender:
     def _use_connection(self) -> None:
         """Runs one source from its start to its end, and finishes each call that it has taken."""
         stream = self._stream = self._new_stream()
-        source = SourceSteps(self._path or socket_path(), stream)
+        source = SourceSteps(socket_path(self._path), stream)
         try:
             for link in self._serve(source):
                 self._failure = ""
@@ -261,7 +262,7 @@ class Sender:
 class SenderPerProcess:
     """Gives each process its own sender, which is closed when `owner` is discarded."""
 
-    def __init__(self, owner: object, stage: str, path: Optional[str]) -> None:
+    def __init__(self, owner: object, stage: str, path: Union[str, os.PathLike[str], None]) -> None:
         self._sender = Sender(stage, path)
         left_to_parent.add(self)
         weakref.finalize(owner, self.close).atexit = False
@@ -312,7 +313,8 @@ class Producer:
     Each connection counts as one source, so the sinks must run as a
     [service](delivery.md#when-a-sink-exits)."""
 
-    def __init__(self, stage: str, *, path: Optional[str] = None, timeout: float = 30.0) -> None:
+    def __init__(self, stage: str, *, path: Union[str, os.PathLike[str], None] = None,
+                 timeout: float = 30.0) -> None:
         self.timeout = timeout
         self._sender = SenderPerProcess(self, stage, path)
 
