@@ -137,6 +137,16 @@ class PythonClient(SharedClusterTest):
             with self.assertRaisesRegex(weft.WeftError, "at-most-once"):
                 asyncio.run(weft.aio.Producer("paths", path=path).send("x"))
 
+    def test_timeout_of_a_producer_declares_its_attributes(self):
+        options = {"path": self.nodes[0].socket, "timeout": 0}
+        for send in (lambda: weft.Producer("unread", **options).send("x"),
+                     lambda: asyncio.run(weft.aio.Producer("unread", **options).send("x"))):
+            with self.assertRaises(weft.SendTimeoutError) as raised:
+                send()
+            self.assertIs(raised.exception.may_be_committed, False)
+            self.assertLessEqual(set(vars(raised.exception)),
+                                 set(weft.SendTimeoutError.__annotations__))
+
     def test_timeout_loses_and_doubles_nothing(self):
         sink = self.node.sink("timeouts", timeout=30)
         sink.timeout = 0.1

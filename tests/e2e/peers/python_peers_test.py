@@ -101,9 +101,10 @@ class Limits(Shared, Handles):
             one.fan_out_barrier([99, 3, 2, 1], 1)
         self.assertEqual(set(raised.exception.failed), {3, 99})
         self.assertEqual(one.recv().barrier.checkpoint, 1)
-        with self.assertRaisesRegex(TimeoutError, "nothing was sent to node 2"):
+        with self.assertRaisesRegex(weft.SendTimeoutError, "nothing was sent to node 2") as raised:
             for _ in range(100):
                 one.send_to(2, bytes(16 << 20), timeout=1)
+        self.assertEqual((raised.exception.failed, raised.exception.timed_out), ({}, [2]))
         with self.assertRaises(weft.PeerError) as raised:
             one.fan_out_barrier([3, 2, 1], 2, timeout=0)
         self.assertEqual((list(raised.exception.failed), raised.exception.timed_out), ([3], [2]))

@@ -63,7 +63,15 @@ from ._peer_messages import (
            PeerError,
 )
 from ._peers import Peers
-from ._protocol import LeftOutError, Mark, NoNodeError, Outcome, StreamError, WeftError
+from ._protocol import (
+           LeftOutError,
+           Mark,
+           NoNodeError,
+           Outcome,
+           SendTimeoutError,
+           StreamError,
+           WeftError,
+)
 from ._streams.producer import Producer
 
 # This is the version of all of Weft: CMake and the wheels read it from here. The name "weft" on
@@ -74,8 +82,8 @@ __version__ = "0.12.0+cluster"
 __all__ = ["AbsentPeerError", "Barrier", "Batch", "Batches", "Changes", "EndOfMessagesError",
            "Group", "GroupError", "Keys", "LeftOutError", "LostMessagesError", "Mark", "Message",
            "NoNodeError", "Node", "NodeStoppingError", "Outcome", "PausedSendersError", "PeerError",
-           "Peers", "Producer", "Sink", "Source", "StreamError", "WeftError", "connect",
-           "partition_of"]
+           "Peers", "Producer", "SendTimeoutError", "Sink", "Source", "StreamError", "WeftError",
+           "connect", "partition_of"]
 
 # Pickles from releases up to 0.10 refer to these modules by other names.
 _sys.modules.update({f"{__name__}.{old}": _sys.modules[f"{__name__}.{new}"] for old, new in (

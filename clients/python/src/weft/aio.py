@@ -75,7 +75,7 @@ from ._peers import waits as _peer_waits
 from ._peers.protocol import PeerCore
 from ._peers.siblings import owner_for_task
 from ._peers.steps import PeerSteps
-from ._protocol import KeyOf, Mark, Outcome, Record, WeftError
+from ._protocol import KeyOf, Mark, Outcome, Record, SendTimeoutError, WeftError
 from ._protocol.streams import SinkStream, SourceStream
 from ._protocol.wire import owner_fields
 from ._streams import steps as _steps
@@ -89,9 +89,13 @@ _Result = TypeVar("_Result")
 
 if sys.version_info >= (3, 11):
     _TimeoutError = TimeoutError
+    _SendTimeoutError = SendTimeoutError
 else:
     class _TimeoutError(TimeoutError, asyncio.TimeoutError):
         """These two classes are unrelated before Python 3.11, and programs catch either one."""
+
+    class _SendTimeoutError(SendTimeoutError, _TimeoutError):
+        """A `SendTimeoutError` that is also an `asyncio.TimeoutError`."""
 
 
 async def connect(path: Union[str, os.PathLike[str], None] = None, timeout: float = 30.0,
@@ -373,7 +377,7 @@ class Producer:
         try:
             sender.submit(call)
             await _wait_for_event(done, deadline - time.monotonic())
-            sender.conclude(call, _TimeoutError)
+            sender.conclude(call, _SendTimeoutError)
         finally:
             sender.withdraw(call)
 
@@ -702,7 +706,8 @@ class Peers:
         loop, steps, changed = asyncio.get_running_loop(), self._steps, asyncio.Event()
         thread, set_from_thread = threading.get_ident(), _setter_for_threads(changed)
         call.wake = lambda: changed.set() if threading.get_ident() == thread else set_from_thread()
-        call.waits, call.timeout_error = waits, _TimeoutError
+        call.waits = waits
+        call.timeout_error = _SendTimeoutError if call.kind == "send" else _TimeoutError
         try:
             if call.kind != "receive":
                 steps.begin(call)

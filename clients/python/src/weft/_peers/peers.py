@@ -149,7 +149,7 @@ class Peers:
         """Sends a barrier with these three numbers to each node, after its earlier records.
 
         The call tries every node. It then raises `PeerError` if any has failed, or else
-        `TimeoutError` if any has timed out. Both errors have the attributes `failed` and
+        `SendTimeoutError` if any has timed out. Both errors have the attributes `failed` and
         `timed_out`. Repeat the call only for those nodes, or the others get the barrier twice."""
         call, body = self._call("send", timeout), encode_barrier(checkpoint, epoch, flags)
         self._run(call, self._steps.send(call, node_ids(nodes), body, is_barrier=True))

@@ -10,6 +10,7 @@ import math
 from collections import OrderedDict
 from typing import Callable, Generator, Literal, NamedTuple, Optional
 
+from .._protocol import SendTimeoutError
 from .._streams.blocking import deadline_of
 from .flow import Facts, Plan, make_plan, plan_visit_loan
 from .inbox import INBOX_BYTES
@@ -42,7 +43,6 @@ class Caller:
 class Call:
     waits: Waits
     wake: Callable[[], None]  # The client sets this before the call begins.
-    timeout_error: type[TimeoutError] = TimeoutError
     number = 0
     # True if all pending sends are queued behind other calls, so this call need not poll.
     is_queued = False
@@ -52,6 +52,7 @@ class Call:
 
     def __init__(self, kind: Kind, caller: Caller, timeout: Optional[float]) -> None:
         self.kind = kind
+        self.timeout_error = SendTimeoutError if kind == "send" else TimeoutError
         self.caller = caller
         self.may_sleep = timeout is None or timeout > 0
         self.deadline = deadline_of(timeout)

@@ -26,6 +26,19 @@ def _restore_error(kind: type[WeftError], args: tuple[object, ...]) -> WeftError
     return kind.__new__(kind, *args)
 
 
+class SendTimeoutError(TimeoutError):
+    """The `TimeoutError` of a producer's or a peer's send. It is not a `WeftError`. Catch it by
+    this name if a type checker must know its attributes.
+
+    - [`Producer.send()`](#weftproducersend) sets `may_be_committed`.
+    - `Peers.send_to()` and `Peers.fan_out_barrier()` set `failed` and `timed_out`, as in a
+      [`PeerError`](#weftpeererror)."""
+
+    may_be_committed: bool
+    failed: dict[int, str]
+    timed_out: list[int]
+
+
 class NoNodeError(WeftError):
     """No node answers, because it has exited or has not started yet."""
 

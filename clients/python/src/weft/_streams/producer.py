@@ -26,7 +26,7 @@ from typing import Callable, Iterator, Optional, Union
 
 from .._base.arguments import to_bytes
 from .._base.threads import Wakeup, start_daemon
-from .._protocol import NoNodeError, Record, StreamError, WeftError
+from .._protocol import NoNodeError, Record, SendTimeoutError, StreamError, WeftError
 from .._protocol.streams import SourceStream
 from .blocking import check_can_poll, deadline_of
 from .link import Link, left_to_parent, socket_path
@@ -326,7 +326,7 @@ class Producer:
 
         | Exception | Cause | Its attribute `may_be_committed` |
         |---|---|---|
-        | `TimeoutError` | No commit arrived in time. | True if the record was sent |
+        | `SendTimeoutError`, a `TimeoutError` | No commit arrived. | True if the record was sent |
         | `StreamError` | The connection failed. | True |
         | Another `WeftError` | For example, the stage is at-most-once. | False |
         | `ValueError`, `TypeError` | The record is too long or invalid. | False |
@@ -341,7 +341,7 @@ class Producer:
         try:
             sender.submit(call)
             wakeup.wait(deadline - time.monotonic())
-            sender.conclude(call, TimeoutError)
+            sender.conclude(call, SendTimeoutError)
         finally:
             sender.withdraw(call)
 
