@@ -22,7 +22,7 @@ import weft.aio
 from support import PYTHON_LIBRARY
 from support.batches import EXAMPLE, total_cents
 from support.c_programs import CLIENT, TOTALS
-from support.cluster import LIMIT_S, ClusterTest, agree, seeded, wait_until
+from support.cluster import LIMIT_S, ClusterTest, agree, seeded, wait_until, with_growing_timeout
 from support.faults import FaultDeck
 from support.files import FAST
 from support.machine import needs
@@ -256,10 +256,17 @@ class Loops(Batches):
         again = next(batches)
         self.assertEqual((again.number, list(again)), (second.number, [b"two"]))
         batches.close()
-        batches = self.batches(after=second.number, sources=0, timeout=1)
-        with self.assertRaises(TimeoutError):
-            next(batches)
-        self.assertEqual(self.files(), [])
+        batches = self.batches(after=second.number, sources=0)
+
+        def check(ms):
+            batches.timeout = ms / 1000
+            with contextlib.suppress(TimeoutError):
+                repeated.append(next(batches))
+            self.assertEqual(self.files(), [])
+
+        repeated = []
+        with_growing_timeout(check)
+        self.assertEqual(repeated, [])
 
     def test_lost_source_is_reported_after_the_last_batch(self):
         batches = self.batches()

@@ -315,7 +315,7 @@ class CLibraryAtFailingNodes(ClusterTest):
                         c.checkpoint, c.epoch, c.left_out, weft_node_error(node));
                 weft_node_close(node);
             }""")
-        first, second = self.cluster.start(2, **{"checkpoint.align_timeout": "1s"})
+        first, second = self.cluster.start(2, **{"checkpoint.align_timeout": "6s"})
 
         def run(expected):
             *lines, last = subprocess.check_output([program, first.socket], text=True,

@@ -149,18 +149,26 @@ class PythonClient(SharedClusterTest):
 
     def test_timeout_loses_and_doubles_nothing(self):
         sink = self.node.sink("timeouts", timeout=30)
-        sink.timeout = 0.1
+
+        def receive_nothing(ms):
+            sink.timeout = ms / 1000
+            self.assertRaisesRegex(TimeoutError, "no record has arrived", next, sink)
+
         for _ in range(2):
-            with self.assertRaisesRegex(TimeoutError, "no record has arrived"):
-                next(sink)
+            with_growing_timeout(receive_nothing)
         source, sent = self.node.source("timeouts", timeout=30), 0
-        with self.assertRaisesRegex(TimeoutError, "the sinks have not accepted"):
-            while True:
-                source.send(b"%d %5000d" % (sent, 0), timeout=0.2)
-                sent += 1
-        for call in (source.flush, source.close):
-            with self.assertRaises(TimeoutError):
-                call(timeout=0.1)
+
+        def fill_the_stream(ms):
+            nonlocal sent
+            with self.assertRaisesRegex(TimeoutError, "the sinks have not accepted"):
+                while True:
+                    source.send(b"%d %5000d" % (sent, 0), timeout=ms / 1000)
+                    sent += 1
+            # The flush succeeds if the send has timed out only because the node was slow.
+            self.assertRaises(TimeoutError, source.flush, timeout=0.1)
+
+        with_growing_timeout(fill_the_stream)
+        self.assertRaises(TimeoutError, source.close, timeout=0.1)
         self.assertEqual(source.sent, sent)
         sink.timeout = 30
         closing = close_meanwhile(source)

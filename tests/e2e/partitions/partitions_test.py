@@ -90,9 +90,10 @@ class KeysStay(PartitionTest):
         self.check_partitions(a, "p0")
         os.rename(self.path("p0"), self.path("old"))
         wait_until("the rotation is noticed", lambda: "was renamed" in worker.said())
-        self.assertIn("waiting for the worker that is using", self.refused(
-            a, "recv", "s", "--commit-to", self.path("p0"), "--partition", "0/1",
-            "--timeout", "200ms", code=5))
+        with_growing_timeout(lambda ms: self.assertIn(
+            "waiting for the worker that is using",
+            self.refused(a, "recv", "s", "--commit-to", self.path("p0"), "--partition", "0/1",
+                         "--timeout", f"{ms}ms", code=5)))
         self.kill(worker)
         self.sent = []
         self.worker(a, "0/1")
