@@ -23,6 +23,7 @@ from support.released import (
     V0_8,
     V0_9,
     V0_10,
+    V0_11,
     released_weft,
 )
 from support.voters import Voters, commits_of, trouble_of, voters_are
@@ -127,6 +128,10 @@ class RollingUpgradeFromV0_10(RollingUpgradeFromV0_4):
     release = V0_10
 
 
+class RollingUpgradeFromV0_11(RollingUpgradeFromV0_4):
+    release = V0_11
+
+
 class RollingUpgradeFromV0_2(RollingUpgrade):
     release = V0_2
 
@@ -139,7 +144,7 @@ class RollingUpgradeOfTwelve(ClusterTest, Stories):
     """A service with three sinks and two sources, on twelve nodes of which most have no program.
     Its programs stop before their node does, and start again afterwards."""
 
-    release = V0_10
+    release = V0_11
     usual_seconds = 100
     NUMBERS = range(1, 13)
     SINKS, SOURCES = (2, 7, 9), (3, 8)
@@ -258,6 +263,10 @@ class RollingUpgradeOfTwelveFromV0_8(RollingUpgradeOfTwelve):
     release = V0_8
 
 
+class RollingUpgradeOfTwelveFromV0_10(RollingUpgradeOfTwelve):
+    release = V0_10
+
+
 class RollingUpgradeOfTwelveFromV0_9(RollingUpgradeOfTwelve):
     release = V0_9
     is_release_check = True
@@ -370,6 +379,10 @@ class StoredState(Releases):
     def test_state_of_release_0_10_keeps_its_named_sources(self):
         self.resume_named_source_of(V0_10)
 
+    @needs(V0_11)
+    def test_state_of_release_0_11_keeps_its_named_sources(self):
+        self.resume_named_source_of(V0_11)
+
 
 class RollbackToV0_5(Releases):
     release = V0_5
@@ -419,6 +432,10 @@ class RollbackToV0_9(RollbackToV0_6):
 
 class RollbackToV0_10(RollbackToV0_6):
     release = V0_10
+
+
+class RollbackToV0_11(RollbackToV0_6):
+    release = V0_11
 
 
 class RoundTrip(Releases):
