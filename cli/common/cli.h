@@ -1,6 +1,6 @@
 /* Command-line parser: the verb, its flags and its arguments.
  *
- * Two tables (cli/common/cli_flags_and_help.c) describe every verb and every flag, and drive the
+ * Two tables (cli_verbs.c and cli_flags.c) describe every verb and every flag, and drive the
  * parser, the error messages and the help. Flags may appear before or after the verb and its
  * arguments, and `--` ends them. A usage error is reported in one sentence that suggests the
  * nearest valid name.
