@@ -2,6 +2,7 @@
 #include <signal.h>
 
 #include "cli/admin/admin.h"
+#include "cli/common/cli_verbs.h"
 #include "cli/common/settings_posix.h"
 #include "cli/listen/cmd_listen_posix.h"
 #include "cli/pipe/pipe_posix.h"
@@ -51,12 +52,6 @@ static void buffer_stderr_by_line(void)
     (void)setvbuf(stderr, line, _IOLBF, sizeof(line));
 }
 
-static bool is_client(enum cli_verb_id verb)
-{
-    return verb != CLI_DEV && verb != CLI_RUN && verb != CLI_SIM && verb != CLI_KEYS_GEN &&
-           verb != CLI_CHECK_CONFIG && verb != CLI_VERSION;
-}
-
 /* Runs the command, once the names of nodes in its flags have been resolved. */
 static int run_command(struct cli *cli)
 {
@@ -94,11 +89,11 @@ int main(int argc, char **argv)
         return cmd_version(&cli);
     }
     cmd_exit_on_signals();
-    if (cli.verb == CLI_RUN || cli.verb == CLI_DEV) {
+    if (cli_verb_is_launcher(cli.verb)) {
         /* A code above 128 comes from a program, and is no signal for this process to raise. */
         return run_command(&cli);
     }
-    if (is_client(cli.verb)) {
+    if (!cli_verbs[cli.verb].is_standalone) {
         settings_warn_of_overridden_socket(&cli);
         settings_await_node(&cli);
     }

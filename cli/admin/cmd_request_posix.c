@@ -13,6 +13,7 @@
 #include "base/macros.h"
 #include "base/text/read_json.h"
 #include "base/xmalloc.h"
+#include "cli/common/cli_verbs.h"
 #include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
@@ -28,46 +29,44 @@ enum {
     MISSING_BYTES = 1024,
 };
 
-/* What a command requests, the expected answer, and how to print it as text. */
-struct kind {
-    enum request_command command;
-    const char *field; /* a field that the answer, or each of its items, must have */
-    show_view *view; /* Prints the answer, or is NULL if there is nothing to print. */
-};
-
-enum {
-    CHECKPOINTS = CLI_VERBS, /* info --checkpoints */
-    PEER_HEALTH, /* health STAGE */
-};
-
-static const struct kind kinds[] = {
-        [CLI_MEMBERS] = {REQUEST_MEMBERS, "gossip_id", show_members},
-        [CLI_INFO] = {REQUEST_INFO, "id", show_info},
-        [CLI_HEALTH] = {REQUEST_HEALTH, "state", show_health},
-        [CLI_BARRIER] = {REQUEST_BARRIER, "outcome", show_barrier},
-        [CLI_LEAVE] = {REQUEST_LEAVE, "state", NULL},
-        [CLI_FORGET_SOURCE] = {REQUEST_FORGET_SOURCE, "name", NULL},
-        [CLI_FORGET_PARTITION] = {REQUEST_FORGET_PARTITION, "stage", NULL},
-        [CLI_FORGET_STAGE] = {REQUEST_FORGET_STAGE, "stage", NULL},
-        [CLI_OWNER] = {REQUEST_OWNER, "stage", show_owner},
-        [CLI_FORGET_NODE] = {REQUEST_FORGET_NODE, "epoch", show_forgotten},
-        [CLI_KV_GET] = {REQUEST_KV_GET, "value", show_value},
-        [CLI_KV_SET] = {REQUEST_KV_SET, "key", NULL},
-        [CLI_KV_DEL] = {REQUEST_KV_DEL, "key", NULL},
-        [CLI_KV_LS] = {REQUEST_KV_LS, "key", show_keys},
-        [CLI_KV_WATCH] = {REQUEST_KV_WATCH, "key", NULL},
-        [CLI_KEYS_LIST] = {REQUEST_KEYS, "fingerprint", show_keyring},
-        [CHECKPOINTS] = {REQUEST_CHECKPOINTS, "epoch", show_checkpoints},
-        /* A node of release 0.10 or earlier ignores the stage, so its answer must not pass. */
-        [PEER_HEALTH] = {REQUEST_HEALTH, "stage", show_health},
-};
-
-static const struct kind *kind_of(const struct cli *cli)
+static const struct cli_request *kind_of(const struct cli *cli)
 {
-    if (cli->verb == CLI_HEALTH && cli->arguments_count > 0) {
-        return &kinds[PEER_HEALTH];
+    const struct cli_verb *verb = &cli_verbs[cli->verb];
+
+    if (verb->uses_variant != NULL && verb->uses_variant(cli)) {
+        return &verb->variant;
     }
-    return &kinds[cli->flag[CLI_CHECKPOINTS].given ? CHECKPOINTS : cli->verb];
+    return &verb->request;
+}
+
+static void add_argument(struct request *r, enum cli_argument_kind kind, struct bytes text)
+{
+    switch (kind) {
+    case CLI_ARG_STAGE:
+    case CLI_ARG_UNCHECKED_STAGE:
+        r->stage = text;
+        break;
+    case CLI_ARG_SOURCE:
+        r->name = text;
+        break;
+    case CLI_ARG_PARTITION:
+        /* cli_parse has checked the index. */
+        (void)request_read_partition(text, &r->partition, NULL);
+        break;
+    case CLI_ARG_RECORD_KEY:
+        r->hash = hash_xxh3(text);
+        break;
+    case CLI_ARG_ENTRY:
+        r->key = text;
+        break;
+    case CLI_ARG_PREFIX:
+        r->prefix = text;
+        break;
+    case CLI_ARG_NODES: /* cmd_request adds the nodes, because resolving a name can fail. */
+    case CLI_ARG_TEXT:
+    case CLI_ARG_PROGRAM:
+        break;
+    }
 }
 
 static struct request request_of(const struct cli *cli)
@@ -81,22 +80,9 @@ static struct request request_of(const struct cli *cli)
             .dead = cli->flag[CLI_DEAD].given,
             .force = cli->flag[CLI_FORCE].given,
     };
-    bool is_prefix = cli->verb == CLI_KV_LS || cli->verb == CLI_KV_WATCH;
 
-    if (cli->verb == CLI_FORGET_SOURCE) {
-        r.stage = bytes_text(cli->arguments[0]);
-        r.name = bytes_text(cli->arguments[1]);
-    } else if (cli->verb == CLI_FORGET_PARTITION) {
-        r.stage = bytes_text(cli->arguments[0]);
-        /* cli_parse has checked the index. */
-        (void)request_read_partition(bytes_text(cli->arguments[1]), &r.partition, NULL);
-    } else if (cli->verb == CLI_FORGET_STAGE || kind_of(cli) == &kinds[PEER_HEALTH]) {
-        r.stage = bytes_text(cli->arguments[0]);
-    } else if (cli->verb == CLI_OWNER) {
-        r.stage = bytes_text(cli->arguments[0]);
-        r.hash = hash_xxh3(bytes_text(cli->arguments[1]));
-    } else if (cli->verb != CLI_FORGET_NODE && cli->arguments_count > 0) {
-        *(is_prefix ? &r.prefix : &r.key) = bytes_text(cli->arguments[0]);
+    for (size_t i = 0; i < cli->arguments_count; i++) {
+        add_argument(&r, cli_verb_argument_kind(cli->verb, i), bytes_text(cli->arguments[i]));
     }
     return r;
 }
@@ -122,7 +108,7 @@ static void warn_of_recovery(const struct client_answer *answer)
 
 static int print_answer(const struct cli *cli, const struct client_answer *answer)
 {
-    const struct kind *kind = kind_of(cli);
+    const struct cli_request *kind = kind_of(cli);
     struct columns_style style = cmd_style(stdout);
 
     if (cli_is_json(cli)) {
@@ -130,7 +116,7 @@ static int print_answer(const struct cli *cli, const struct client_answer *answe
     } else if (kind->view != NULL) {
         show_answer(kind->view, answer->json, &style, stdout);
     }
-    if (cli->verb == CLI_FORGET_NODE) {
+    if (cli_verbs[cli->verb].may_lose_commits) {
         warn_of_recovery(answer);
     }
     return answer->exit;
@@ -142,7 +128,7 @@ static int print_answer(const struct cli *cli, const struct client_answer *answe
  * the reason, so `weft barrier` waits a little longer than that. */
 static uint64_t deadline_of(const struct cli *cli)
 {
-    return cli->verb == CLI_BARRIER && !cli->flag[CLI_TIMEOUT].given
+    return cli_verbs[cli->verb].waits_for_alignment && !cli->flag[CLI_TIMEOUT].given
                    ? client_now_ms() + settings_align_timeout_ms(cli) + BARRIER_GRACE_MS
                    : cmd_deadline_ms(cli);
 }
@@ -159,13 +145,14 @@ static int wait_for_end(const struct cli *cli, struct client *client, uint64_t d
     return rc == CLIENT_TIMED_OUT ? rc : 0;
 }
 
-/* Scripts split the lines of a plain table at spaces, so it has names only on a terminal. */
 static bool shows_names(const struct cli *cli)
 {
-    bool is_table = cli->verb == CLI_KV_LS || kind_of(cli)->command == REQUEST_CHECKPOINTS;
+    enum cli_names names = kind_of(cli)->names;
 
-    return !cli_is_json(cli) &&
-           (kind_of(cli)->command == REQUEST_INFO || (is_table && isatty(STDOUT_FILENO) != 0));
+    if (cli_is_json(cli) || names == CLI_NAMES_NEVER) {
+        return false;
+    }
+    return names == CLI_NAMES_ALWAYS || isatty(STDOUT_FILENO) != 0;
 }
 
 static int request(const struct cli *cli, const struct request *request)
@@ -181,7 +168,7 @@ static int request(const struct cli *cli, const struct request *request)
         } else {
             code = print_answer(cli, &answer);
         }
-        if (cli->verb == CLI_LEAVE && code == CLI_EXIT_DONE &&
+        if (cli_verbs[cli->verb].stops_node && code == CLI_EXIT_DONE &&
                 wait_for_end(cli, &client, deadline_ms) != 0) {
             code = cmd_timed_out(cli);
         }
@@ -193,8 +180,9 @@ static int request(const struct cli *cli, const struct request *request)
 int cmd_request(const struct cli *cli)
 {
     struct request r = request_of(cli);
+    size_t nodes_count = cli_verb_has_argument(cli->verb, CLI_ARG_NODES) ? cli->arguments_count : 0;
 
-    for (size_t i = 0; cli->verb == CLI_FORGET_NODE && i < cli->arguments_count; i++) {
+    for (size_t i = 0; i < nodes_count; i++) {
         char digits[sizeof("18446744073709551615")];
         struct error err;
         uint64_t id = 0;
@@ -277,7 +265,7 @@ static int fail_goal(const struct cli *cli, const struct goal *goal,
 static int ask_until(const struct cli *cli, const struct goal *goal, uint64_t deadline_ms,
         struct client *client, struct client_answer *answer)
 {
-    const struct kind *kind = &kinds[goal->verb];
+    const struct cli_request *kind = &cli_verbs[goal->verb].request;
     const struct request request = {.command = kind->command};
     uint64_t began_ms = client_now_ms();
     uint64_t answer_by_ms = deadline_ms;

@@ -8,6 +8,7 @@
 #include "base/macros.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
+#include "cli/common/cli_verbs.h"
 #include "cli/common/progress_posix.h"
 #include "cli/common/settings_posix.h"
 #include "cli/common/show.h"
@@ -17,31 +18,13 @@
  * answer. */
 static const char *missing_event(const struct cli *cli)
 {
-    switch (cli->verb) {
-    case CLI_LEAVE:
-        return "the node has not shut down yet";
-    case CLI_BARRIER:
-        return "the checkpoint has not finished";
-    case CLI_FORGET_SOURCE:
-        return "the cluster has not committed the removal (see weft info)";
-    case CLI_FORGET_PARTITION:
-    case CLI_FORGET_STAGE:
-        return "the cluster has not committed the change (see weft info)";
-    case CLI_FORGET_NODE:
-        return "the cluster has not confirmed the new voters (see weft info)";
-    case CLI_KV_WATCH:
-        return "stopped watching";
-    case CLI_SEND:
-    case CLI_PIPE:
-        return "the source was not attached";
-    case CLI_RECV:
-        return "the sink was not attached";
-    default:
-        if (cli->flag[CLI_WAIT].given) {
-            return "too few members are live and active";
-        }
-        return cli->flag[CLI_WAIT_VOTERS].given ? "too few voters are present" : NULL;
+    if (cli->flag[CLI_WAIT].given) {
+        return "too few members are live and active";
     }
+    if (cli->flag[CLI_WAIT_VOTERS].given) {
+        return "too few voters are present";
+    }
+    return cli_verbs[cli->verb].missing_event;
 }
 
 int cmd_fail_answer(const struct client_answer *answer)
@@ -169,7 +152,7 @@ static int fail_call(const struct cli *cli, int rc, const struct error *err)
     if (rc == CLIENT_TIMED_OUT) {
         return cmd_timed_out(cli);
     }
-    if (cli->verb == CLI_LEAVE) {
+    if (cli_verbs[cli->verb].stops_node) {
         return cmd_fail(CLI_EXIT_FAILURE, "%s, so it may not have shut down cleanly", err->text);
     }
     return cmd_fail(rc == ERR_DENIED ? CLI_EXIT_FAILURE : CLI_EXIT_NO_NODE, "%s", err->text);

@@ -61,7 +61,7 @@ enum cli_verb_id {
 };
 
 enum cli_flag_id {
-    CLI_CONFIG, /* Every verb accepts the flags from CLI_CONFIG to CLI_HELP. */
+    CLI_CONFIG,
     CLI_SET,
     CLI_SOCKET,
     CLI_OUTPUT,
@@ -157,18 +157,6 @@ struct cli_flag {
     const char *help;
 };
 
-struct cli_verb {
-    const char *name; /* one word, or two: "kv get" */
-    const char *arguments; /* The arguments as the usage line shows them, or "". */
-    size_t arguments_min;
-    size_t arguments_max;
-    uint64_t timeout_ms; /* The default of --timeout, or CLI_NO_TIMEOUT. */
-    uint64_t flags; /* flags specific to this verb: bit n is enum cli_flag_id n */
-    const char *summary; /* one line, in the list of verbs */
-    const char *detail; /* paragraphs, which the help wraps, or "" */
-    const char *example; /* a command that works */
-};
-
 struct cli_value {
     bool given;
     uint64_t number; /* The parsed value. It is 0 for an absent flag, CLI_NOTHING and CLI_TEXT. */
@@ -222,8 +210,4 @@ void cli_help(const struct cli *cli, FILE *out);
 void cli_print_word(const char *text, FILE *out);
 void cli_print_flags(const struct cli *cli, FILE *out);
 
-/* The rows of the tables. */
-extern const struct cli_verb cli_verbs[CLI_VERBS];
 extern const struct cli_flag cli_flags[CLI_FLAGS];
-
-bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag);

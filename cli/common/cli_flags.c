@@ -115,3 +115,8 @@ const struct cli_flag cli_flags[CLI_FLAGS] = {
     [CLI_TRACE] = {0, "trace", NULL, CLI_NOTHING, 0, 0, "simulate one run, and print all its events"},
 };
 /* clang-format on */
+
+bool cli_is_json(const struct cli *cli)
+{
+    return cli->flag[CLI_OUTPUT].number == 1;
+}

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/macros.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
+#include "cli/common/cli_verbs.h"
 
 enum {
     LINE_COLUMNS = 80, /* width of the help */
@@ -16,45 +16,14 @@ enum {
     FLAG_COLUMN = 28, /* width of a flag and its value */
 };
 
-#define BIT(flag) (UINT64_C(1) << (flag))
-
-static_assert(CLI_FLAGS <= 64, "a verb's flags are bits of one word");
-
-/* clang-format off */
-/* The sections of `weft --help`. Bit n of `verbs` is enum cli_verb_id n. */
-static const struct {
-    const char *heading;
-    uint64_t verbs;
-} sections[] = {
-    {"Run nodes", BIT(CLI_DEV) | BIT(CLI_RUN) | BIT(CLI_LEAVE) | BIT(CLI_FORGET_NODE) | BIT(CLI_CHECK_CONFIG)},
-    {"Send and process records", BIT(CLI_SEND) | BIT(CLI_RECV) | BIT(CLI_PIPE) | BIT(CLI_OWNER) |
-        BIT(CLI_FORGET_SOURCE) | BIT(CLI_FORGET_PARTITION) | BIT(CLI_FORGET_STAGE)},
-    {"Inspect the cluster", BIT(CLI_MEMBERS) | BIT(CLI_STAGES) | BIT(CLI_INFO) |
-        BIT(CLI_HEALTH)},
-    {"Share small values between nodes (the KV store)",
-        BIT(CLI_KV_GET) | BIT(CLI_KV_SET) | BIT(CLI_KV_DEL) | BIT(CLI_KV_LS) | BIT(CLI_KV_WATCH)},
-    {"Manage encryption", BIT(CLI_KEYS_GEN) | BIT(CLI_KEYS_LIST) | BIT(CLI_KEYS_ADD) | BIT(CLI_KEYS_USE) |
-        BIT(CLI_KEYS_REMOVE) | BIT(CLI_KEYS_ROTATE)},
-    {"Other commands", BIT(CLI_BARRIER) | BIT(CLI_SIM) | BIT(CLI_VERSION)},
+static const char *const headings[CLI_SECTIONS] = {
+        [CLI_SECTION_NODES] = "Run nodes",
+        [CLI_SECTION_RECORDS] = "Send and process records",
+        [CLI_SECTION_INSPECT] = "Inspect the cluster",
+        [CLI_SECTION_KV] = "Share small values between nodes (the KV store)",
+        [CLI_SECTION_ENCRYPTION] = "Manage encryption",
+        [CLI_SECTION_OTHER] = "Other commands",
 };
-/* clang-format on */
-
-/* Returns the common flags that a verb accepts. `run` has nothing that could time out, and `dev`
- * writes its own settings. */
-static uint64_t common_flags(enum cli_verb_id verb)
-{
-    const uint64_t all = BIT(CLI_HELP + 1) - 1;
-
-    if (verb == CLI_DEV) {
-        return BIT(CLI_SOCKET) | BIT(CLI_HELP);
-    }
-    return verb == CLI_RUN ? all & ~BIT(CLI_TIMEOUT) : all;
-}
-
-bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag)
-{
-    return ((common_flags(verb) | cli_verbs[verb].flags) & BIT(flag)) != 0;
-}
 
 void cli_print_word(const char *text, FILE *out)
 {
@@ -131,34 +100,14 @@ static void print_flag(FILE *out, const struct cli_flag *flag)
     print_wrapped(out, flag->help, FLAG_COLUMN + 3);
 }
 
-static void print_flags(FILE *out, const char *heading, uint64_t flags)
+static void print_flags(FILE *out, const struct cli_flag_list *list)
 {
-    if (flags != 0) {
-        (void)fprintf(out, "\n%s:\n", heading);
+    if (list->count > 0) {
+        (void)fprintf(out, "\n%s:\n", list->heading);
     }
-    for (enum cli_flag_id id = 0; id < CLI_FLAGS; id++) {
-        if ((flags & BIT(id)) != 0) {
-            print_flag(out, &cli_flags[id]);
-        }
+    for (size_t i = 0; i < list->count; i++) {
+        print_flag(out, &cli_flags[list->ids[i]]);
     }
-}
-
-/* This command has too many flags for one list. */
-static void print_flags_of_send(FILE *out)
-{
-    const uint64_t key = BIT(CLI_KEY_FIELD) | BIT(CLI_DELIMITER) | BIT(CLI_CSV) | BIT(CLI_ESCAPE) |
-                         BIT(CLI_HEADER) | BIT(CLI_JSON);
-    const uint64_t input = BIT(CLI_SKIP_LINES) | BIT(CLI_NULL) | BIT(CLI_SKIP_LONG) |
-                           BIT(CLI_BINARY) | BIT(CLI_RAW);
-    const uint64_t files = BIT(CLI_FOLLOW) | BIT(CLI_FROM) | BIT(CLI_INCLUDE) | BIT(CLI_ROTATED) |
-                           BIT(CLI_SKIP_BAD) | BIT(CLI_ACCEPT_GAP) | BIT(CLI_JOIN_LINES);
-    const uint64_t http = BIT(CLI_LISTEN) | BIT(CLI_TOKEN_FILE);
-
-    print_flags(out, "Flags", cli_verbs[CLI_SEND].flags & ~(key | input | files | http));
-    print_flags(out, "Selecting the key", key);
-    print_flags(out, "Splitting the input into records", input);
-    print_flags(out, "Sending a directory or a growing file", files);
-    print_flags(out, "Receiving records over HTTP", http);
 }
 
 static void print_program(FILE *out)
@@ -171,15 +120,15 @@ static void print_program(FILE *out)
             "weft dev.",
             0);
     (void)fputs("\nusage: weft COMMAND [ARGUMENT…] [FLAG…]\n", out);
-    for (size_t i = 0; i < COUNT_OF(sections); i++) {
-        (void)fprintf(out, "\n%s:\n", sections[i].heading);
+    for (enum cli_section section = 0; section < CLI_SECTIONS; section++) {
+        (void)fprintf(out, "\n%s:\n", headings[section]);
         for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
-            if ((sections[i].verbs & BIT(id)) != 0) {
+            if (cli_verbs[id].section == section) {
                 print_summary(out, &cli_verbs[id]);
             }
         }
     }
-    print_flags(out, "Common flags", common_flags(CLI_MEMBERS));
+    print_flags(out, &cli_common_flags);
     print_flag(out, &cli_flags[CLI_PROGRAM_VERSION]);
     print_wrapped(out,
             "\nFlags may come before or after the arguments. Everything after "
@@ -213,8 +162,8 @@ static void print_group(FILE *out, const char *group)
 static void print_verb(FILE *out, enum cli_verb_id id)
 {
     const struct cli_verb *verb = &cli_verbs[id];
-    /* Flags after `--` would be passed to the program of a pipe. */
-    bool has_program = id == CLI_PIPE || id == CLI_RUN || id == CLI_DEV;
+    /* Flags after `--` would be passed to the program. */
+    bool has_program = cli_verb_has_argument(id, CLI_ARG_PROGRAM);
 
     (void)fprintf(out, "usage: weft %s%s%s%s\n\n%c%s.\n", verb->name,
             *verb->arguments == '\0' ? "" : " ", verb->arguments, has_program ? "" : " [FLAG…]",
@@ -223,12 +172,9 @@ static void print_verb(FILE *out, enum cli_verb_id id)
         (void)fputc('\n', out);
         print_wrapped(out, verb->detail, 0);
     }
-    if (id == CLI_SEND) {
-        print_flags_of_send(out);
-    } else {
-        print_flags(out, "Flags", verb->flags);
+    for (size_t i = 0; i < CLI_FLAG_LISTS_MAX; i++) {
+        print_flags(out, &verb->flags[i]);
     }
-    print_flags(out, "Common flags", common_flags(id));
     (void)fprintf(out, "\nexample: %s\n", verb->example);
 }
 

@@ -6,6 +6,7 @@
 #include "api/request.h"
 #include "base/edit_distance.h"
 #include "base/macros.h"
+#include "cli/common/cli_verbs.h"
 #include "conf/text.h"
 #include "shuffle/wire/job_names.h"
 #include "shuffle/wire/wire.h"
@@ -13,6 +14,7 @@
 enum {
     SUFFIX_BYTES_MAX = 32,
     EXIT_CODES = 256,
+    VERB_BYTES = 2 * EDIT_WORD_BYTES, /* The name of a command has up to two words. */
 };
 
 struct parse {
@@ -27,22 +29,15 @@ struct parse {
 
 /* --- unknown names --- */
 
-/* Names that other programs use for a command. */
-static const struct {
-    const char *name;
-    const char *verb;
-} synonyms[] = {
-        {"kv put", "kv set"},
-        {"kv rm", "kv del"},
-        {"kv remove", "kv del"},
-        {"kv delete", "kv del"},
-        {"kv list", "kv ls"},
-        {"receive", "recv"},
-        {"stage", "stages"},
-        {"checkpoint", "barrier"},
-        {"start", "run"},
-        {"stop", "leave"},
-};
+static bool is_synonym(const char *name, const struct cli_verb *verb)
+{
+    for (size_t i = 0; i < CLI_SYNONYMS_MAX && verb->synonyms[i] != NULL; i++) {
+        if (strcmp(name, verb->synonyms[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
 
 static const char *last_word(const char *name)
 {
@@ -71,12 +66,10 @@ static const char *nearest_verb(const char *name)
     const char *nearest;
     size_t count = 0;
 
-    for (size_t i = 0; i < COUNT_OF(synonyms); i++) {
-        if (strcmp(name, synonyms[i].name) == 0) {
-            return synonyms[i].verb;
-        }
-    }
     for (enum cli_verb_id id = 0; id < CLI_VERBS; id++) {
+        if (is_synonym(name, &cli_verbs[id])) {
+            return cli_verbs[id].name;
+        }
         if (is_candidate(name, cli_verbs[id].name)) {
             words[count++] = last_word(cli_verbs[id].name);
         }
@@ -280,10 +273,11 @@ static bool is_group(const char *word)
     return false;
 }
 
-static int find_verb(struct parse *p)
+/* Returns true, and stores the command and its arguments, if the first words name a command. */
+static bool match_verb(struct parse *p)
 {
     struct cli *cli = p->cli;
-    char name[2 * EDIT_WORD_BYTES]; /* the first two words */
+    char name[VERB_BYTES];
 
     (void)snprintf(name, sizeof(name), "%s %s", p->words > 0 ? p->argv[0] : "",
             p->words > 1 ? p->argv[1] : "");
@@ -296,8 +290,19 @@ static int find_verb(struct parse *p)
             cli->verb = id;
             cli->arguments = p->argv + taken;
             cli->arguments_count = p->words - taken;
-            return 0;
+            return true;
         }
+    }
+    return false;
+}
+
+static int find_verb(struct parse *p)
+{
+    struct cli *cli = p->cli;
+    char name[VERB_BYTES];
+
+    if (match_verb(p)) {
+        return 0;
     }
     if (p->words == 0) {
         return cli->flag[CLI_HELP].given || cli->flag[CLI_PROGRAM_VERSION].given
@@ -309,6 +314,7 @@ static int find_verb(struct parse *p)
         return refuse_verb(p->argv[0], p->err);
     }
     if (p->words > 1) {
+        (void)snprintf(name, sizeof(name), "%s %s", p->argv[0], p->argv[1]);
         return refuse_verb(name, p->err);
     }
     cli->group = p->argv[0];
@@ -357,13 +363,12 @@ static int check_program(const struct parse *p)
     const struct cli *cli = p->cli;
     const struct cli_verb *verb = &cli_verbs[cli->verb];
 
-    if ((cli->verb == CLI_RUN || cli->verb == CLI_DEV) &&
-            cli->arguments_count > p->words_after_dashes) {
+    if (cli_verb_is_launcher(cli->verb) && cli->arguments_count > p->words_after_dashes) {
         return error_set(p->err, ERR_INVALID,
                 "unexpected argument \"%s\"; to run it as a program, put -- before it: weft %s -- "
                 "%s; usage: weft %s%s %s",
                 cli->arguments[0], verb->name, cli->arguments[0], verb->name,
-                cli->verb == CLI_RUN ? " -c FILE" : "", verb->arguments);
+                cli_verb_takes(cli->verb, CLI_CONFIG) ? " -c FILE" : "", verb->arguments);
     }
     return 0;
 }
@@ -435,6 +440,12 @@ static int check_rules(const struct cli *cli, struct error *err)
     return 0;
 }
 
+/* Returns true if the command accepts the flag, but the user has not given it. */
+static bool omits(const struct cli *cli, enum cli_flag_id flag)
+{
+    return cli_verb_takes(cli->verb, flag) && !cli->flag[flag].given;
+}
+
 /* `kind` is "stage" or "source". */
 static int check_name(const char *name, const char *kind, struct error *err)
 {
@@ -454,7 +465,7 @@ static int check_source_names(const struct cli *cli, struct error *err)
     if (text == NULL) {
         return 0;
     }
-    if (cli->verb == CLI_RECV && !cli->flag[CLI_COMMIT_TO].given) {
+    if (omits(cli, CLI_COMMIT_TO)) {
         return error_set(err, ERR_INVALID,
                 "--sources must be a number, but is \"%.100s\"; only an exactly-once sink can list "
                 "the names of its sources, so add --commit-to",
@@ -471,12 +482,6 @@ static int check_names(const struct cli *cli, struct error *err)
 {
     const struct cli_value *key = &cli->flag[CLI_KEY_FIELD];
     const struct cli_value *name = &cli->flag[CLI_NAME];
-    bool has_stage =
-            cli->verb == CLI_SEND || cli->verb == CLI_RECV || cli->verb == CLI_PIPE ||
-            cli->verb == CLI_OWNER || cli->verb == CLI_FORGET_PARTITION ||
-            cli->verb == CLI_FORGET_STAGE ||
-            ((cli->verb == CLI_STAGES || cli->verb == CLI_HEALTH) && cli->arguments_count > 0);
-    const char *stage = has_stage ? cli->arguments[0] : "laminar";
 
     if (key->given && key->number == 0 && !cli_is_number_list(key) && !cli->flag[CLI_CSV].given) {
         return error_set(err, ERR_INVALID,
@@ -484,14 +489,19 @@ static int check_names(const struct cli *cli, struct error *err)
                 "columns have names only with --csv",
                 key->text);
     }
-    if (check_name(stage, "stage", err) != 0 ||
-            (name->given && check_name(name->text, "source", err) != 0) ||
-            (cli->verb == CLI_PIPE && check_name(cli->arguments[1], "stage", err) != 0)) {
+    for (size_t i = 0; i < cli->arguments_count; i++) {
+        if (cli_verb_argument_kind(cli->verb, i) == CLI_ARG_STAGE &&
+                check_name(cli->arguments[i], "stage", err) != 0) {
+            return ERR_INVALID;
+        }
+    }
+    if (name->given && check_name(name->text, "source", err) != 0) {
         return ERR_INVALID;
     }
-    if (cli->flag[CLI_RAW].given && strcmp(stage, "laminar") != 0) {
+    if (cli->flag[CLI_RAW].given && strcmp(cli->arguments[0], "laminar") != 0) {
         return error_set(err, ERR_INVALID,
-                "--raw can only be used with the stage laminar, not with \"%s\"", stage);
+                "--raw can only be used with the stage laminar, not with \"%s\"",
+                cli->arguments[0]);
     }
     return check_source_names(cli, err);
 }
@@ -573,8 +583,11 @@ static int check_partition(const struct cli *cli, struct error *err)
     uint32_t index;
     uint32_t count;
 
-    if (cli->verb == CLI_FORGET_PARTITION) {
-        return request_read_partition(bytes_text(cli->arguments[1]), &index, err);
+    for (size_t i = 0; i < cli->arguments_count; i++) {
+        if (cli_verb_argument_kind(cli->verb, i) == CLI_ARG_PARTITION &&
+                request_read_partition(bytes_text(cli->arguments[i]), &index, err) != 0) {
+            return ERR_INVALID;
+        }
     }
     if (partition->given && !cli_read_partition(partition, &index, &count)) {
         return error_set(err, ERR_INVALID,
@@ -582,7 +595,7 @@ static int check_partition(const struct cli *cli, struct error *err)
                 "0 to N-1; three workers use 0/3, 1/3 and 2/3",
                 partition->text, SHUFFLE_PARTITIONS_MAX);
     }
-    if (partition->given && cli->verb == CLI_RECV && !cli->flag[CLI_COMMIT_TO].given) {
+    if (partition->given && omits(cli, CLI_COMMIT_TO)) {
         return error_set(err, ERR_INVALID,
                 "--partition needs exactly-once delivery; add --commit-to DIR, with a separate "
                 "directory for each partition");
@@ -593,7 +606,7 @@ static int check_partition(const struct cli *cli, struct error *err)
 static int check_node_ids(const struct cli *cli, struct error *err)
 {
     struct request r = {.nodes_count = 0};
-    size_t count = cli->verb == CLI_FORGET_NODE ? cli->arguments_count : 0;
+    size_t count = cli_verb_has_argument(cli->verb, CLI_ARG_NODES) ? cli->arguments_count : 0;
 
     for (size_t i = 0; i < count; i++) {
         const char *text = cli->arguments[i];
@@ -618,9 +631,11 @@ static int check_values(const struct cli *cli, struct error *err)
     const struct cli_value *delimiter = &flag[CLI_DELIMITER];
     const struct cli_value *field = &flag[CLI_KEY_FIELD];
     const char *first = cli->arguments_count > 0 ? cli->arguments[0] : "";
-    bool follows_file = cli->verb == CLI_SEND && flag[CLI_FOLLOW].given && !flag[CLI_FROM].given;
-    bool is_key = cli->verb >= CLI_KV_GET && cli->verb <= CLI_KV_WATCH;
-    bool has_stage = cli->verb == CLI_SEND || cli->verb == CLI_RECV;
+    const struct cli_verb *verb = &cli_verbs[cli->verb];
+    const char *misuse = verb->find_misuse != NULL ? verb->find_misuse(cli) : NULL;
+    bool follows_file = flag[CLI_FOLLOW].given && omits(cli, CLI_FROM);
+    bool is_entry =
+            verb->argument_kinds[0] == CLI_ARG_ENTRY || verb->argument_kinds[0] == CLI_ARG_PREFIX;
     const struct {
         bool is_wrong;
         const char *sentence;
@@ -632,7 +647,7 @@ static int check_values(const struct cli *cli, struct error *err)
                     "--sender is at-most-once, and cannot be combined with --commit-to, "
                     "--commit-interval or --partition; let the sources put their identity into "
                     "the records instead"},
-            {flag[CLI_COMMIT_INTERVAL].given && cli->verb == CLI_RECV && !flag[CLI_COMMIT_TO].given,
+            {flag[CLI_COMMIT_INTERVAL].given && omits(cli, CLI_COMMIT_TO),
                     "--commit-interval can only be used together with --commit-to"},
             {flag[CLI_COMMIT_INTERVAL].number > SHUFFLE_COMMIT_MAX_MS,
                     "--commit-interval must be between 1ms and 1h"},
@@ -642,15 +657,7 @@ static int check_values(const struct cli *cli, struct error *err)
                     "--direct-output can only be used together with a program"},
             {is_empty(&flag[CLI_INCLUDE]),
                     "--include is empty, but must be a pattern such as '*.csv'"},
-            {cli->verb == CLI_PIPE && !flag[CLI_DIR].given,
-                    "pipe needs --dir DIR, a directory in which it stores pending input and "
-                    "output"},
-            {cli->verb == CLI_PIPE && strcmp(first, cli->arguments[1]) == 0,
-                    "pipe needs two different stages: otherwise the program would read its own "
-                    "output forever"},
-            {cli->verb == CLI_PIPE && (strcmp(first, "laminar") == 0 ||
-                                              strcmp(cli->arguments[1], "laminar") == 0),
-                    "the stage laminar carries LaminarDB's binary records, and pipe needs lines"},
+            {misuse != NULL, misuse},
             {flag[CLI_TO].given && (flag[CLI_NAME].given || flag[CLI_FROM].given || follows_file),
                     "--to is at-most-once, and cannot be combined with --name, --from or --follow; "
                     "to choose the receiver of a record, use fixed partitions (--partition)"},
@@ -678,17 +685,15 @@ static int check_values(const struct cli *cli, struct error *err)
                     "--delimiter cannot be a quote or a line break when --csv is used"},
             {delimiter->given && !flag[CLI_CSV].given && !flag[CLI_KEY_FIELD].given,
                     "--delimiter can only be used together with --key-field or --csv"},
-            {cli_is_json(cli) && cli->verb == CLI_RECV,
-                    "recv prints records unchanged, and does not support --output json"},
             {cli_is_json(cli) && flag[CLI_SHOW].given,
                     "--show prints an INI file, and does not support --output json"},
-            {is_key && !bytes_is_utf8(bytes_text(first)),
+            {is_entry && !bytes_is_utf8(bytes_text(first)),
                     "the name of a KV entry must be valid UTF-8; encode it first, for example with "
                     "base64"},
-            {has_stage && strcmp(first, "laminar") == 0 && !flag[CLI_RAW].given,
+            {strcmp(first, "laminar") == 0 && omits(cli, CLI_RAW),
                     "the stage laminar carries LaminarDB's binary records; add --raw, or choose "
                     "another stage"},
-            {cli->verb == CLI_SEND && flag[CLI_RAW].given && !flag[CLI_TO].given,
+            {flag[CLI_RAW].given && omits(cli, CLI_TO),
                     "--raw needs --to ID, the node that receives the records"},
     };
 
@@ -717,9 +722,8 @@ int cli_parse(struct cli *cli, int argc, char **argv, struct error *err)
             p.words--;
         }
         rc = find_verb(&p);
-    } else if (p.words > 1 && (strcmp(p.argv[0], "dev") == 0 || strcmp(p.argv[0], "run") == 0)) {
+    } else if (match_verb(&p)) {
         /* The rejected flag is probably meant for a program that lacks its `--`. */
-        (void)find_verb(&p);
         (void)check_program(&p);
     }
     if (rc != 0 || !cli->has_verb) {
@@ -794,9 +798,4 @@ uint64_t cli_timeout_ms(const struct cli *cli)
         return cli->flag[CLI_TIMEOUT].number;
     }
     return cli_waits_for_cluster(cli) ? CLI_NO_TIMEOUT : cli_verbs[cli->verb].timeout_ms;
-}
-
-bool cli_is_json(const struct cli *cli)
-{
-    return cli->flag[CLI_OUTPUT].number == 1;
 }

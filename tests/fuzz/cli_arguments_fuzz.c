@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/common/cli.h"
+#include "cli/common/cli_verbs.h"
 #include "tests/fuzz/fuzz.h"
 
 enum {

@@ -1,6 +1,7 @@
 #include "cli/common/cli.h"
 
 #include "base/macros.h"
+#include "cli/common/cli_verbs.h"
 #include "tests/unit/typos.h"
 
 enum {
@@ -460,6 +461,19 @@ TEST(flag_descriptions_are_aligned)
             (void)snprintf(start, sizeof(start), "%.31s", cli_flags[id].help);
             assert_int_equal(column_of(start), 31);
         }
+    }
+}
+
+TEST(every_flag_belongs_to_a_command_and_every_command_has_help)
+{
+    for (enum cli_flag_id flag = 0; flag < CLI_FLAGS; flag++) {
+        size_t commands = 0;
+
+        for (enum cli_verb_id verb = 0; verb < CLI_VERBS; verb++) {
+            commands += cli_verb_takes(verb, flag);
+        }
+        assert_true(commands > 0 || flag == CLI_PROGRAM_VERSION);
+        assert_true(commands == CLI_VERBS || flag != CLI_HELP);
     }
 }
 

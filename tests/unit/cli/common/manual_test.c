@@ -1,7 +1,7 @@
 /* The man page contains every command and flag, and docs/reference/counters.md every counter. The
  * settings are generated from their table. */
 #include "base/macros.h"
-#include "cli/common/cli.h"
+#include "cli/common/cli_verbs.h"
 #include "gossip/wire/counters.h"
 #include "shuffle/wire/drop_counters.h"
 #include "tests/cmocka.h"

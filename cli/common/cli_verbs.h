@@ -1,0 +1,109 @@
+/* The table of commands.
+ *
+ * A row contains everything that the shared code needs to know about one command: how to parse it,
+ * what to request from the node, what it waits for, and its help. A row omits the fields that do
+ * not apply to it, except for the texts of the help. */
+#pragma once
+
+#include "api/request.h"
+#include "cli/common/cli.h"
+#include "cli/common/show.h"
+
+/* The compiler reports a row that exceeds one of these sizes, and each can be raised freely. */
+enum {
+    CLI_SYNONYMS_MAX = 3,
+    CLI_ARGUMENT_KINDS_MAX = 3,
+    CLI_FLAG_LISTS_MAX = 6,
+};
+
+/* The kind of an argument decides how it is checked, and which field of a request it fills. */
+enum cli_argument_kind {
+    CLI_ARG_TEXT, /* Only the command's own function reads this argument. */
+    CLI_ARG_STAGE,
+    CLI_ARG_UNCHECKED_STAGE, /* The parser leaves it to the node to reject an invalid name. */
+    CLI_ARG_SOURCE,
+    CLI_ARG_PARTITION,
+    CLI_ARG_RECORD_KEY,
+    CLI_ARG_ENTRY, /* The name of a KV entry. */
+    CLI_ARG_PREFIX, /* The beginning of the names of KV entries. */
+    CLI_ARG_NODES, /* All arguments of the command are ids or names of nodes. */
+    CLI_ARG_PROGRAM, /* A program, which receives the remaining arguments. */
+};
+
+/* Flags that the help prints under one heading, in this order. */
+struct cli_flag_list {
+    const char *heading;
+    const enum cli_flag_id *ids;
+    size_t count;
+};
+
+/* When the text of an answer has the names of nodes added to their ids. */
+enum cli_names {
+    CLI_NAMES_NEVER,
+    CLI_NAMES_ON_TERMINAL, /* This is for tables whose lines a script may split at spaces. */
+    CLI_NAMES_ALWAYS,
+};
+
+/* What a command requests, the expected answer, and how to print it as text. */
+struct cli_request {
+    enum request_command command;
+    const char *field; /* A field that the answer, or each of its items, must have. */
+    show_view *view; /* Prints the answer, or is NULL if there is nothing to print. */
+    enum cli_names names;
+};
+
+/* The sections of `weft --help`. */
+enum cli_section {
+    CLI_SECTION_NODES,
+    CLI_SECTION_RECORDS,
+    CLI_SECTION_INSPECT,
+    CLI_SECTION_KV,
+    CLI_SECTION_ENCRYPTION,
+    CLI_SECTION_OTHER,
+    CLI_SECTIONS,
+};
+
+struct cli_verb {
+    const char *name; /* One word, or two as in "kv get". */
+    /* Names that other programs use. They are rejected with a suggestion of this command. */
+    const char *synonyms[CLI_SYNONYMS_MAX];
+    const char *arguments; /* The arguments as the usage line shows them, or "". */
+    size_t arguments_min;
+    size_t arguments_max;
+    enum cli_argument_kind argument_kinds[CLI_ARGUMENT_KINDS_MAX];
+    struct cli_flag_list flags[CLI_FLAG_LISTS_MAX];
+    /* Checks the rules that only this command has, once the number of arguments is known to be
+     * valid. Returns the message of a usage error, or NULL. */
+    const char *(*find_misuse)(const struct cli *cli);
+
+    uint64_t timeout_ms; /* The default of --timeout, or CLI_NO_TIMEOUT. */
+    /* What has not happened if the command times out, or NULL if it only waits for an answer. */
+    const char *missing_event;
+    struct cli_request request; /* This is used by cmd_request and its relatives. */
+    /* If this function returns true, `variant` replaces `request`. */
+    bool (*uses_variant)(const struct cli *cli);
+    struct cli_request variant;
+    bool is_standalone; /* The command needs no running node. */
+    bool stops_node; /* The command has succeeded only when the node has answered and exited. */
+    bool waits_for_alignment; /* The default timeout depends on checkpoint.align_timeout. */
+    bool may_lose_commits; /* The answer may report a forced recovery, which needs a warning. */
+
+    enum cli_section section;
+    const char *summary; /* One line for the list of commands. */
+    const char *detail; /* Paragraphs, which the help wraps, or "". */
+    const char *example; /* A command line that works. */
+};
+
+extern const struct cli_verb cli_verbs[CLI_VERBS];
+
+/* The flags that nearly all commands accept. */
+extern const struct cli_flag_list cli_common_flags;
+
+bool cli_verb_takes(enum cli_verb_id verb, enum cli_flag_id flag);
+bool cli_verb_has_argument(enum cli_verb_id verb, enum cli_argument_kind kind);
+
+/* Returns true if the command's only arguments are a program and that program's arguments. */
+bool cli_verb_is_launcher(enum cli_verb_id verb);
+
+/* Returns CLI_ARG_TEXT for an index after the kinds that the row lists. */
+enum cli_argument_kind cli_verb_argument_kind(enum cli_verb_id verb, size_t index);
