@@ -8,6 +8,7 @@
 #include "cli/pipe/pipe_posix.h"
 #include "cli/recv/recv_posix.h"
 #include "cli/run/run.h"
+#include "cli/run/stray_argument_posix.h"
 #include "cli/send/send_posix.h"
 
 static int (*const commands[CLI_VERBS])(const struct cli *cli) = {
@@ -76,6 +77,9 @@ int main(int argc, char **argv)
         return cmd_finish(CLI_EXIT_USAGE);
     }
     if (cli_parse(&cli, argc, argv, &err) != 0) {
+        if (cli.has_stray_argument) {
+            return stray_argument_fail(&cli, err.text);
+        }
         return cmd_fail(CLI_EXIT_USAGE, "%s", err.text);
     }
     if (signal(SIGPIPE, SIG_IGN) == SIG_ERR) {

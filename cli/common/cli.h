@@ -172,6 +172,8 @@ struct cli {
     size_t sets_count;
     char **arguments;
     size_t arguments_count;
+    /* Parsing has failed because the first argument of a launcher does not follow `--`. */
+    bool has_stray_argument;
 };
 
 /* Parses main's `argv`. Returns ERR_INVALID with a message for a usage error. With --help,

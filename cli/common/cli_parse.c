@@ -360,15 +360,11 @@ static int check_arguments(const struct cli *cli, struct error *err)
 /* A program must follow `--`, so that `weft run a.ini` does not try to execute the settings. */
 static int check_program(const struct parse *p)
 {
-    const struct cli *cli = p->cli;
-    const struct cli_verb *verb = &cli_verbs[cli->verb];
+    struct cli *cli = p->cli;
 
     if (cli_verb_is_launcher(cli->verb) && cli->arguments_count > p->words_after_dashes) {
-        return error_set(p->err, ERR_INVALID,
-                "unexpected argument \"%s\"; to run it as a program, put -- before it: weft %s -- "
-                "%s; usage: weft %s%s %s",
-                cli->arguments[0], verb->name, cli->arguments[0], verb->name,
-                cli_verb_takes(cli->verb, CLI_CONFIG) ? " -c FILE" : "", verb->arguments);
+        cli->has_stray_argument = true;
+        return error_set(p->err, ERR_INVALID, "unexpected argument \"%s\"", cli->arguments[0]);
     }
     return 0;
 }
