@@ -77,9 +77,6 @@ int cmd_await_answer(const struct cli *cli, struct client *client, uint64_t dead
 /* Returns the command's deadline on the clock of client_now_ms, or UINT64_MAX if it has none. */
 uint64_t cmd_deadline_ms(const struct cli *cli);
 
-/* True for a terminal that understands escape sequences. */
-bool cmd_supports_ansi(FILE *out);
-
 /* Returns the terminal's width in characters, or $COLUMNS or 80 if it does not report one. */
 size_t cmd_terminal_width(FILE *out);
 

@@ -15,6 +15,7 @@
 #include "api/client_posix.h"
 #include "base/macros.h"
 #include "base/stop_requests.h"
+#include "base/terminal_posix.h"
 #include "base/text/columns.h"
 
 enum {
@@ -124,7 +125,7 @@ int cmd_fail(int exit, const char *format, ...)
     (void)vsnprintf(sentence, sizeof(sentence), format, args);
     va_end(args);
     (void)fflush(stdout);
-    (void)fputs("weft: ", stderr);
+    (void)fprintf(stderr, "%sweft: ", terminal_line_prefix(STDERR_FILENO));
     columns_put_text(bytes_text(sentence), stderr);
     (void)fputc('\n', stderr);
     return exit;
@@ -139,13 +140,6 @@ uint64_t cmd_deadline_ms(const struct cli *cli)
         return UINT64_MAX;
     }
     return now_ms + timeout_ms;
-}
-
-bool cmd_supports_ansi(FILE *out)
-{
-    const char *term = getenv("TERM");
-
-    return isatty(fileno(out)) != 0 && (term == NULL || strcmp(term, "dumb") != 0);
 }
 
 size_t cmd_terminal_width(FILE *out)
@@ -166,7 +160,7 @@ size_t cmd_terminal_width(FILE *out)
 struct columns_style cmd_style(FILE *out)
 {
     const char *no_color = getenv("NO_COLOR");
-    bool is_terminal = cmd_supports_ansi(out);
+    bool is_terminal = terminal_supports_ansi(fileno(out));
 
     return (struct columns_style){
             .is_coloured = is_terminal && (no_color == NULL || *no_color == '\0'),

@@ -4,24 +4,25 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
-#include <termios.h>
 #include <unistd.h>
 
 #include "api/client_posix.h"
 #include "base/array.h"
 #include "base/macros.h"
+#include "base/terminal_posix.h"
 #include "base/text/format.h"
 #include "base/text/read_json.h"
 #include "cli/common/cmd.h"
 
 enum {
     ANSWER_MS = 1000,
+    REFRESH_MS = 1000,
 };
 
 void progress_init(struct progress *p, bool is_wanted, bool is_typed)
 {
     *p = (struct progress){.is_wanted = is_wanted,
-            .has_line = is_wanted && !is_typed && cmd_supports_ansi(stderr),
+            .has_line = is_wanted && !is_typed && terminal_supports_ansi(STDERR_FILENO),
             .is_typed = is_typed};
 }
 
@@ -30,10 +31,9 @@ void progress_init(struct progress *p, bool is_wanted, bool is_typed)
  * a pager or an editor owns the screen. */
 static bool is_shown(const struct progress *p)
 {
-    struct termios mode;
     pid_t group;
 
-    if (!p->has_line || tcgetattr(STDERR_FILENO, &mode) != 0 || (mode.c_lflag & ICANON) == 0) {
+    if (!p->has_line || !terminal_is_canonical(STDERR_FILENO)) {
         return false;
     }
     group = tcgetpgrp(STDERR_FILENO);
@@ -64,6 +64,21 @@ static void erase_line(struct progress *p)
     p->line[0] = '\0';
 }
 
+static void draw_line(const struct progress *p)
+{
+    (void)fprintf(stderr, "\r\033[K%s\r", p->line);
+    (void)fflush(stderr);
+}
+
+/* The output of another process may have replaced a line whose text does not change. */
+static void refresh_line(struct progress *p, uint64_t now_ms)
+{
+    if (p->line[0] != '\0' && now_ms >= p->refreshed_ms + REFRESH_MS && is_shown(p)) {
+        p->refreshed_ms = now_ms;
+        draw_line(p);
+    }
+}
+
 void progress_show(struct progress *p, struct bytes sentence)
 {
     char text[PROGRESS_LINE_BYTES];
@@ -74,8 +89,7 @@ void progress_show(struct progress *p, struct bytes sentence)
         return;
     }
     memcpy(p->line, text, sizeof(text));
-    (void)fprintf(stderr, "\r\033[K%s", text);
-    (void)fflush(stderr);
+    draw_line(p);
 }
 
 /* The end of a sentence usually has the remedy, so the user must see all of it. */
@@ -186,6 +200,7 @@ void progress_tick(struct progress *p, uint64_t now_ms)
     uint64_t long_ms = p->is_typed ? PROGRESS_TYPED_MS : PROGRESS_LONG_MS;
     struct error cause = {.text = ""};
 
+    refresh_line(p, now_ms);
     if (p->waits_ms == 0 || now_ms < MAX(p->waits_ms, p->asked_ms) + long_ms) {
         return;
     }
@@ -250,6 +265,7 @@ void progress_count(struct progress *p, uint64_t bytes, const char *waits)
             records == 1 ? "" : "s", format_bytes(bytes, size), format_count(rate, speed),
             *waits == '\0' ? "" : ", ", waits);
     progress_show(p, bytes_text(text));
+    refresh_line(p, p->samples[0].at_ms);
 }
 
 int progress_left_ms(const struct progress *p, int left_ms)

@@ -5,7 +5,9 @@
  * overwrite what the user types: if standard input is the terminal, if the command runs
  * in the background, or if a pager reads single keys. A long wait is reported as a
  * message, unless the line shows its whole reason, and again when that reason changes. The message
- * includes any fault that the local node knows of, because that is often the cause. */
+ * includes any fault that the local node knows of, because that is often the cause.
+ *
+ * base/terminal_posix.h describes how other processes share the terminal with the line. */
 #pragma once
 
 #include "base/bytes.h"
@@ -34,6 +36,7 @@ struct progress {
     bool is_truncated; /* The latest text was too long for the line. */
     bool is_reported; /* a wait was reported as a message */
     char line[PROGRESS_LINE_BYTES]; /* The text that is on the terminal, or "" if there is none. */
+    uint64_t refreshed_ms; /* When the line was last drawn again without a change. */
     struct progress_sample samples[PROGRESS_SAMPLES]; /* newest first */
     size_t samples_count;
     /* When the wait began, or 0 if there is no wait to report. */

@@ -5,7 +5,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/terminal_posix.h"
 #include "base/text/columns.h"
 #include "base/text/format.h"
 #include "base/xmalloc.h"
@@ -314,8 +316,8 @@ static void show_outcome(
     char records[FORMAT_TEXT_BYTES];
 
     progress_clear(&r->progress);
-    (void)fprintf(stderr, "weft: epoch %llu %s", (unsigned long long)event->epoch,
-            shuffle_outcome_name(outcome));
+    (void)fprintf(stderr, "%sweft: epoch %llu %s", terminal_line_prefix(STDERR_FILENO),
+            (unsigned long long)event->epoch, shuffle_outcome_name(outcome));
     if (event->records != WEFT_NO_MARK) {
         (void)fprintf(stderr, ", %s record%s before it", format_count(event->records, records),
                 event->records == 1 ? "" : "s");

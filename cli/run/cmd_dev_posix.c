@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 #include "api/client_posix.h"
+#include "base/terminal_posix.h"
 #include "base/text/format.h"
 #include "cli/common/progress_posix.h"
 #include "cli/common/show.h"
@@ -308,7 +309,8 @@ static void print_summary(const struct dev *d)
     char word[WORD_BYTES];
 
     (void)quoted_file(d, node, ".ini", config);
-    (void)printf("A Weft cluster of %u node%s is running. ", count, count == 1 ? "" : "s");
+    (void)printf("%sA Weft cluster of %u node%s is running. ", terminal_line_prefix(STDOUT_FILENO),
+            count, count == 1 ? "" : "s");
     if (tcgetpgrp(STDIN_FILENO) == getpgrp()) {
         (void)puts("Press Ctrl-C to stop it.\n");
     } else {
@@ -348,8 +350,8 @@ static void report_exit(const struct dev *d, unsigned node, const char *how, FIL
     unsigned majority = d->cluster.nodes_count / 2 + 1;
     char word[WORD_BYTES];
 
-    (void)fprintf(out, "Node %u %s. To start it again: weft run -c %s\n", node, how,
-            quoted_file(d, node, ".ini", word));
+    (void)fprintf(out, "%sNode %u %s. To start it again: weft run -c %s\n",
+            terminal_line_prefix(fileno(out)), node, how, quoted_file(d, node, ".ini", word));
     if (count_running(d) < majority && d->cluster.nodes_count > 1) {
         (void)fprintf(out,
                 "Checkpoints need %u of the %u nodes. Commits may be waiting too, which weft "
@@ -369,7 +371,8 @@ static void watch_nodes(struct dev *d, FILE *out)
             report_exit(d, node, how, out);
         }
         if (adopt(d, node)) {
-            (void)fprintf(out, "Node %u is running again.\n", node);
+            (void)fprintf(
+                    out, "%sNode %u is running again.\n", terminal_line_prefix(fileno(out)), node);
         }
     }
     (void)fflush(out);
@@ -467,10 +470,11 @@ static int run_cluster(struct dev *d)
             watch_nodes(d, stdout);
         }
     }
-    (void)puts("Stopping the cluster.");
+    (void)printf("%sStopping the cluster.\n", terminal_line_prefix(STDOUT_FILENO));
     (void)fflush(stdout);
     code = stop_cluster(d);
-    (void)printf("The cluster has stopped. Its data remains in %s.\n",
+    (void)printf("%sThe cluster has stopped. Its data remains in %s.\n",
+            terminal_line_prefix(STDOUT_FILENO),
             format_shell_word(d->cluster.dir, word, sizeof(word)));
     return code;
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "base/terminal_posix.h"
 #include "base/text/format.h"
 #include "base/text/write_json.h"
 
@@ -77,7 +78,8 @@ static int format_text(const struct log *log, const struct log_repeat *message, 
         (void)snprintf(dropped, sizeof(dropped), " (%" PRIu64 " lines were dropped before this)",
                 log->dropped);
     }
-    return snprintf(line, LINE_BYTES, "%s %-5s %s%s%s\n", now, level_names[message->level],
+    return snprintf(line, LINE_BYTES, "%s%s %-5s %s%s%s\n", terminal_line_prefix(log->fd), now,
+            level_names[message->level],
             format_printable(bytes_text(message->text.text), safe, sizeof(safe)), repeated,
             dropped);
 }

@@ -102,7 +102,23 @@ class OnTerminal(ClusterTest):
         terminal = self.terminal("bash", "-c", f"set -m; {command} & sleep 4; kill $!; wait $!")
         self.assertEqual(terminal.end(), 128 + signal.SIGTERM, terminal.text)
         self.assertIn("weft: waiting for a sink of stage keys", terminal.text)
-        self.assertNotIn("\x1b", terminal.text)
+        self.assertNotIn("\r\x1b", terminal.text)
+        self.assertNotIn("\x1b", terminal.text.replace("\x1b[Kweft: ", ""))
+
+    def test_logs_and_messages_of_other_processes_replace_the_line_until_it_is_redrawn(self):
+        node = self.cluster.node(1).start()
+        command = " ".join(node.command("recv", "words"))
+        terminal = self.terminal("bash", "-c", f"tty; exec {command} > /dev/null")
+        line = "waiting for a source of stage words\r"
+        terminal.shows(line)
+        other = ["run", "-S", self.path("other.sock"), "-s", "gossip.bind=127.0.0.1:0",
+                 "-s", "shuffle.bind=127.0.0.1:0", "-s", "admin.bind=", "--", "true"]
+        with open(os.open(terminal.text.split()[0], os.O_WRONLY | os.O_NOCTTY), "wb") as screen:
+            for words, start in (["nonsense"], "weft: there is no"), (other, r"\d{4}-\d\d-\d\dT"):
+                subprocess.run([WEFT, *words], stderr=screen, env={**os.environ, "TERM": "xterm"},
+                               timeout=LIMIT_S, check=False)
+                terminal.shows(rf"(?s){line}\x1b\[K{start}.*{line}")
+        terminal.type("\x03")
 
     def test_reason_that_exceeds_the_line_is_printed_with_its_remedy(self):
         node = self.cluster.node(1).start()
