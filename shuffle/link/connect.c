@@ -1,4 +1,4 @@
-/* Connects to peers: chooses addresses, retries with back-off, and queues frames meanwhile. */
+/* Connects to remotes: chooses addresses, retries with back-off, and queues frames meanwhile. */
 #include "base/macros.h"
 #include "shuffle/link/internal.h"
 
@@ -6,66 +6,66 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-static void store_failure(struct shuffle_remote *peer, const char *format, ...)
+static void store_failure(struct shuffle_remote *remote, const char *format, ...)
         __attribute__((format(printf, 2, 3)));
 
 /* Records the error message for a connection attempt that failed before any address was tried. */
-static void store_failure(struct shuffle_remote *peer, const char *format, ...)
+static void store_failure(struct shuffle_remote *remote, const char *format, ...)
 {
     va_list args;
 
     va_start(args, format);
-    (void)vsnprintf(peer->why, sizeof(peer->why), format, args);
+    (void)vsnprintf(remote->why, sizeof(remote->why), format, args);
     va_end(args);
-    peer->close_message_at = 0;
-    peer->close_reason = SHUFFLE_CLOSE_NONE;
+    remote->close_message_at = 0;
+    remote->close_reason = SHUFFLE_CLOSE_NONE;
 }
 
-/* --- facts about peers --- */
+/* --- facts about remotes --- */
 
-struct shuffle_remote *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id)
+struct shuffle_remote *shuffle_connect_add_remote(struct shuffle_pool *pool, uint64_t id)
 {
-    struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
 
-    if (peer != NULL) {
-        return peer;
+    if (remote != NULL) {
+        return remote;
     }
-    peer = shuffle_remotes_add(&pool->peers, id);
-    if (peer != NULL) {
-        outbox_init(&peer->pending, pool->options.blocks, &pool->control,
+    remote = shuffle_remotes_add(&pool->peers, id);
+    if (remote != NULL) {
+        outbox_init(&remote->pending, pool->options.blocks, &pool->control,
                 pool->options.queue_max_bytes);
-        peer->backoff_ms = pool->options.reconnect_min_ms;
+        remote->backoff_ms = pool->options.reconnect_min_ms;
     }
-    return peer;
+    return remote;
 }
 
-static bool is_wanted(const struct shuffle_pool *pool, const struct shuffle_remote *peer)
+static bool is_wanted(const struct shuffle_pool *pool, const struct shuffle_remote *remote)
 {
-    return !pool->leaving && pool->now_ms < peer->wanted_until_ms;
+    return !pool->leaving && pool->now_ms < remote->wanted_until_ms;
 }
 
-static void end_backoff(struct shuffle_pool *pool, struct shuffle_remote *peer)
+static void end_backoff(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_IDLE);
-    if (is_wanted(pool, peer)) {
-        shuffle_connect_start(pool, peer);
+    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_IDLE);
+    if (is_wanted(pool, remote)) {
+        shuffle_connect_start(pool, remote);
     }
 }
 
-/* Resets the back-off after the peer's generation or address has changed, because an attempt
+/* Resets the back-off after the remote's generation or address has changed, because an attempt
  * that failed before may succeed now. */
-static void facts_changed(struct shuffle_pool *pool, struct shuffle_remote *peer)
+static void facts_changed(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    peer->backoff_ms = pool->options.reconnect_min_ms;
-    if (peer->state == SHUFFLE_REMOTE_BACKOFF || peer->state == SHUFFLE_REMOTE_STOPPED) {
-        end_backoff(pool, peer);
+    remote->backoff_ms = pool->options.reconnect_min_ms;
+    if (remote->state == SHUFFLE_REMOTE_BACKOFF || remote->state == SHUFFLE_REMOTE_STOPPED) {
+        end_backoff(pool, remote);
     }
 }
 
-void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_remote *peer)
+void shuffle_connect_remote_alive(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    if (peer->state == SHUFFLE_REMOTE_BACKOFF) {
-        facts_changed(pool, peer);
+    if (remote->state == SHUFFLE_REMOTE_BACKOFF) {
+        facts_changed(pool, remote);
     }
 }
 
@@ -74,137 +74,138 @@ static bool is_valid_target(const struct shuffle_pool *pool, const struct addr *
     return addr_is_target(address) && !addr_equal(address, &pool->listening);
 }
 
-/* Closes an outgoing link to an earlier generation of the peer. */
-static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *peer)
+/* Closes an outgoing link to an earlier generation of the remote. */
+static void drop_stale_link(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
     static const struct shuffle_ending ending = {SHUFFLE_CLOSE_GENERATION, SHUFFLE_DROP_COUNT,
             "generation: the other node has restarted"};
-    struct shuffle_link *link = shuffle_link_find(pool, peer->link);
+    struct shuffle_link *link = shuffle_link_find(pool, remote->link);
     bool is_weft;
 
     if (link == NULL || link->state != SHUFFLE_LINK_UP) {
         return;
     }
     is_weft = link->dialect == SHUFFLE_WEFT_DIALECT;
-    if (is_weft != peer->speaks_weft || (is_weft && link->generation < peer->generation)) {
+    if (is_weft != remote->speaks_weft || (is_weft && link->generation < remote->generation)) {
         shuffle_link_close(pool, link, &ending);
     }
 }
 
-static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *peer, int code);
+static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *remote, int code);
 
-/* Continues connecting once the peer's address has been looked up. If the lookup has returned the
+/* Continues connecting once the remote's address has been looked up. If the lookup has returned the
  * same address that has just failed, gives up instead. */
-static void continue_resolving(struct shuffle_pool *pool, struct shuffle_remote *peer)
+static void continue_resolving(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    if (peer->state != SHUFFLE_REMOTE_RESOLVING || peer->discovered.family == ADDR_NONE) {
+    if (remote->state != SHUFFLE_REMOTE_RESOLVING || remote->discovered.family == ADDR_NONE) {
         return;
     }
-    if (addr_equal(&peer->discovered, &peer->failed)) {
-        attempt_failed(pool, peer, ERR_IO);
+    if (addr_equal(&remote->discovered, &remote->failed)) {
+        attempt_failed(pool, remote, ERR_IO);
     } else {
-        shuffle_connect_start(pool, peer);
+        shuffle_connect_start(pool, remote);
     }
 }
 
 int shuffle_pool_peer(
         struct shuffle_pool *pool, uint64_t now_ms, const struct shuffle_remote_facts *facts)
 {
-    struct shuffle_remote *peer;
+    struct shuffle_remote *remote;
     bool has_changed;
 
     pool->now_ms = now_ms;
     if (facts->id == 0 || facts->id == pool->options.id) {
         return 0;
     }
-    peer = shuffle_connect_add_peer(pool, facts->id);
-    if (peer == NULL) {
+    remote = shuffle_connect_add_remote(pool, facts->id);
+    if (remote == NULL) {
         return ERR_FULL;
     }
-    has_changed = peer->generation != facts->generation;
-    peer->is_member = true;
-    peer->generation = facts->generation;
-    peer->speaks_weft = facts->speaks_weft;
-    peer->key = facts->key;
+    has_changed = remote->generation != facts->generation;
+    remote->is_member = true;
+    remote->generation = facts->generation;
+    remote->speaks_weft = facts->speaks_weft;
+    remote->key = facts->key;
     if (is_valid_target(pool, &facts->address)) {
-        has_changed = has_changed || !addr_equal(&facts->address, &peer->tried);
-        peer->discovered = facts->address;
+        has_changed = has_changed || !addr_equal(&facts->address, &remote->tried);
+        remote->discovered = facts->address;
     } else {
-        peer->discovered = (struct addr){.family = ADDR_NONE};
+        remote->discovered = (struct addr){.family = ADDR_NONE};
     }
-    continue_resolving(pool, peer);
-    drop_stale_link(pool, peer);
+    continue_resolving(pool, remote);
+    drop_stale_link(pool, remote);
     if (has_changed) {
-        facts_changed(pool, peer);
+        facts_changed(pool, remote);
     }
     return 0;
 }
 
 void shuffle_pool_peer_gone(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
 {
-    struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
 
     pool->now_ms = now_ms;
-    if (peer == NULL) {
+    if (remote == NULL) {
         return;
     }
-    pool->latest = 0; /* the cached link may belong to this peer */
-    peer->is_member = false;
-    peer->generation = 0;
-    peer->speaks_weft = false;
-    peer->key = 0;
-    peer->discovered = (struct addr){.family = ADDR_NONE};
-    if (peer->state == SHUFFLE_REMOTE_RESOLVING) {
-        store_failure(peer, "node %" PRIu64 " is unknown", id);
-        attempt_failed(pool, peer, ERR_NOT_FOUND);
+    pool->latest = 0; /* the cached link may belong to this remote */
+    remote->is_member = false;
+    remote->generation = 0;
+    remote->speaks_weft = false;
+    remote->key = 0;
+    remote->discovered = (struct addr){.family = ADDR_NONE};
+    if (remote->state == SHUFFLE_REMOTE_RESOLVING) {
+        store_failure(remote, "node %" PRIu64 " is unknown", id);
+        attempt_failed(pool, remote, ERR_NOT_FOUND);
     }
-    shuffle_connect_free_peer(pool, peer);
+    shuffle_connect_free_remote(pool, remote);
 }
 
 int shuffle_pool_register(
         struct shuffle_pool *pool, uint64_t now_ms, uint64_t id, const struct addr *address)
 {
-    struct shuffle_remote *peer;
+    struct shuffle_remote *remote;
 
     pool->now_ms = now_ms;
     if (id == 0 || id == pool->options.id || !is_valid_target(pool, address)) {
         return ERR_INVALID;
     }
-    peer = shuffle_connect_add_peer(pool, id);
-    if (peer == NULL) {
+    remote = shuffle_connect_add_remote(pool, id);
+    if (remote == NULL) {
         return ERR_FULL;
     }
-    peer->is_registered = true;
-    peer->registered_addr = *address;
-    peer->registered_failed = false;
-    facts_changed(pool, peer);
+    remote->is_registered = true;
+    remote->registered_addr = *address;
+    remote->registered_failed = false;
+    facts_changed(pool, remote);
     return 0;
 }
 
-void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_remote *peer)
+void shuffle_connect_free_remote(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    bool is_busy = peer->state == SHUFFLE_REMOTE_RESOLVING ||
-                   peer->state == SHUFFLE_REMOTE_CONNECTING || peer->state == SHUFFLE_REMOTE_LINKED;
+    bool is_busy = remote->state == SHUFFLE_REMOTE_RESOLVING ||
+                   remote->state == SHUFFLE_REMOTE_CONNECTING ||
+                   remote->state == SHUFFLE_REMOTE_LINKED;
 
-    if (!shuffle_remote_is_known(peer) && !is_busy && peer->accepted_count == 0) {
-        shuffle_remotes_remove(&pool->peers, peer);
+    if (!shuffle_remote_is_known(remote) && !is_busy && remote->accepted_count == 0) {
+        shuffle_remotes_remove(&pool->peers, remote);
     }
 }
 
 /* --- attempts --- */
 
 static void set_deadline(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, uint64_t deadline_ms)
+        struct shuffle_pool *pool, struct shuffle_remote *remote, uint64_t deadline_ms)
 {
-    peer->deadline_ms = deadline_ms;
+    remote->deadline_ms = deadline_ms;
     shuffle_pool_arm(pool, deadline_ms);
 }
 
-static void begin_resolving(struct shuffle_pool *pool, struct shuffle_remote *peer)
+static void begin_resolving(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_RESOLVING);
-    set_deadline(pool, peer, pool->now_ms + pool->options.connect_timeout_ms);
-    shuffle_pool_emit(pool, SHUFFLE_POOL_RESOLVE)->action.peer = peer->id;
+    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_RESOLVING);
+    set_deadline(pool, remote, pool->now_ms + pool->options.connect_timeout_ms);
+    shuffle_pool_emit(pool, SHUFFLE_POOL_RESOLVE)->action.peer = remote->id;
 }
 
 static bool has_keys(const struct shuffle_pool *pool)
@@ -212,117 +213,118 @@ static bool has_keys(const struct shuffle_pool *pool)
     return pool->options.keys != NULL && pool->options.keys->count > 0;
 }
 
-/* For a cluster member, uses the common key that was found through gossip. Any other peer is
+/* For a cluster member, uses the common key that was found through gossip. Any other remote is
  * assumed to have the primary key, which is first in the keyring. */
 const struct keyring_key *shuffle_connect_key(
-        const struct shuffle_pool *pool, const struct shuffle_remote *peer)
+        const struct shuffle_pool *pool, const struct shuffle_remote *remote)
 {
     if (!has_keys(pool)) {
         return NULL;
     }
-    return peer->is_member ? keyring_find(pool->options.keys, peer->key)
-                           : &pool->options.keys->keys[0];
+    return remote->is_member ? keyring_find(pool->options.keys, remote->key)
+                             : &pool->options.keys->keys[0];
 }
 
-static bool may_connect(const struct shuffle_pool *pool, const struct shuffle_remote *peer)
+static bool may_connect(const struct shuffle_pool *pool, const struct shuffle_remote *remote)
 {
-    return !has_keys(pool) || pool->options.is_insecure || shuffle_connect_key(pool, peer) != NULL;
+    return !has_keys(pool) || pool->options.is_insecure ||
+           shuffle_connect_key(pool, remote) != NULL;
 }
 
 static void begin_connecting(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, const struct addr *address)
+        struct shuffle_pool *pool, struct shuffle_remote *remote, const struct addr *address)
 {
     struct shuffle_link *link;
     struct shuffle_pool_event *event;
 
-    if (!may_connect(pool, peer)) {
+    if (!may_connect(pool, remote)) {
         store_failure(
-                peer, "node %" PRIu64 " has no cluster key in common with this node", peer->id);
-        attempt_failed(pool, peer, ERR_IO);
+                remote, "node %" PRIu64 " has no cluster key in common with this node", remote->id);
+        attempt_failed(pool, remote, ERR_IO);
         return;
     }
     link = shuffle_link_open(pool, true, address);
     if (link == NULL) {
-        store_failure(peer, "all %" PRIu32 " connections are in use", pool->options.links_max);
-        attempt_failed(pool, peer, ERR_FULL);
+        store_failure(remote, "all %" PRIu32 " connections are in use", pool->options.links_max);
+        attempt_failed(pool, remote, ERR_FULL);
         return;
     }
-    link->peer = peer->id;
-    link->dialect = peer->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT;
-    peer->link = link->number;
-    peer->tried = *address;
-    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_CONNECTING);
+    link->peer = remote->id;
+    link->dialect = remote->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT;
+    remote->link = link->number;
+    remote->tried = *address;
+    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_CONNECTING);
     event = shuffle_pool_emit(pool, SHUFFLE_POOL_CONNECT);
     event->action.link = link->number;
-    event->action.peer = peer->id;
+    event->action.peer = remote->id;
     event->action.address = *address;
 }
 
-void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_remote *peer)
+void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    const struct addr *address = shuffle_remote_candidate(peer);
+    const struct addr *address = shuffle_remote_candidate(remote);
 
     if (address != NULL) {
-        begin_connecting(pool, peer, address);
-    } else if (peer->is_member) {
-        begin_resolving(pool, peer);
+        begin_connecting(pool, remote, address);
+    } else if (remote->is_member) {
+        begin_resolving(pool, remote);
     } else {
-        attempt_failed(pool, peer, ERR_IO);
+        attempt_failed(pool, remote, ERR_IO);
     }
 }
 
-static void end_round(struct shuffle_remote *peer)
+static void end_round(struct shuffle_remote *remote)
 {
-    peer->registered_failed = false;
-    peer->failed = (struct addr){.family = ADDR_NONE};
-    peer->link = 0;
+    remote->registered_failed = false;
+    remote->failed = (struct addr){.family = ADDR_NONE};
+    remote->link = 0;
 }
 
 /* Reports the result of each barrier that was waiting for the link. */
 static void report_barriers(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, int code, const char *why)
+        struct shuffle_pool *pool, struct shuffle_remote *remote, int code, const char *why)
 {
-    for (size_t i = 0; i < peer->barriers_count; i++) {
-        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, peer->id, code, why)
-                ->action.cut_id = peer->barriers[i];
+    for (size_t i = 0; i < remote->barriers_count; i++) {
+        shuffle_pool_emit_result(pool, SHUFFLE_POOL_BARRIER_SENT, remote->id, code, why)
+                ->action.cut_id = remote->barriers[i];
     }
-    peer->barriers_count = 0;
+    remote->barriers_count = 0;
 }
 
 void shuffle_connect_drop_pending(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, int code, const char *why)
+        struct shuffle_pool *pool, struct shuffle_remote *remote, int code, const char *why)
 {
-    report_barriers(pool, peer, code, why);
-    pool->drops[SHUFFLE_DROP_UNSENT] += peer->pending.queued_frames;
-    outbox_close(&peer->pending);
+    report_barriers(pool, remote, code, why);
+    pool->drops[SHUFFLE_DROP_UNSENT] += remote->pending.queued_frames;
+    outbox_close(&remote->pending);
 }
 
 static struct shuffle_pool_action *emit_unreachable(
-        struct shuffle_pool *pool, const struct shuffle_remote *peer, int code)
+        struct shuffle_pool *pool, const struct shuffle_remote *remote, int code)
 {
     struct shuffle_pool_event *event =
-            shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, peer->id, code, peer->why);
+            shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, remote->id, code, remote->why);
 
-    event->action.has_tried_address = peer->close_message_at != 0;
-    event->action.reason = peer->close_reason;
-    event->action.was_just_reachable = peer->ups != peer->ups_at_failure;
+    event->action.has_tried_address = remote->close_message_at != 0;
+    event->action.reason = remote->close_reason;
+    event->action.was_just_reachable = remote->ups != remote->ups_at_failure;
     return &event->action;
 }
 
 /* Gives up connecting: reports UNREACHABLE, drops the queued frames, and enters the state `next`.
- * The caller has stored the reason in `peer->why`. */
-static void end_failed_round(struct shuffle_pool *pool, struct shuffle_remote *peer, int code,
+ * The caller has stored the reason in `remote->why`. */
+static void end_failed_round(struct shuffle_pool *pool, struct shuffle_remote *remote, int code,
         enum shuffle_remote_state next)
 {
-    end_round(peer);
-    emit_unreachable(pool, peer, code)->is_port_closed = peer->is_port_closed;
-    peer->is_port_closed = false;
-    peer->ups_at_failure = peer->ups;
-    shuffle_connect_drop_pending(pool, peer, code, peer->why);
-    shuffle_remote_set_state(peer, next);
+    end_round(remote);
+    emit_unreachable(pool, remote, code)->is_port_closed = remote->is_port_closed;
+    remote->is_port_closed = false;
+    remote->ups_at_failure = remote->ups;
+    shuffle_connect_drop_pending(pool, remote, code, remote->why);
+    shuffle_remote_set_state(remote, next);
 }
 
-/* Returns the maximum back-off while a link to the peer is needed. The maximum is low, because
+/* Returns the maximum back-off while a link to the remote is needed. The maximum is low, because
  * streams wait for a connection only for a limited time. */
 static uint64_t wanted_backoff_max_ms(const struct shuffle_pool *pool)
 {
@@ -331,203 +333,205 @@ static uint64_t wanted_backoff_max_ms(const struct shuffle_pool *pool)
 
 /* Returns the next back-off with a random jitter of up to 25% either way, and doubles the back-off
  * for the attempt after that. */
-static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_remote *peer)
+static uint64_t next_backoff_ms(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    uint64_t base_ms = peer->backoff_ms;
+    uint64_t base_ms = remote->backoff_ms;
     uint64_t jittered_ms = base_ms - base_ms / 4 + prng_below(&pool->prng, base_ms / 2 + 1);
 
-    if (is_wanted(pool, peer) && base_ms > wanted_backoff_max_ms(pool)) {
+    if (is_wanted(pool, remote) && base_ms > wanted_backoff_max_ms(pool)) {
         return wanted_backoff_max_ms(pool);
     }
-    peer->backoff_ms = base_ms > pool->options.reconnect_max_ms / 2 ? pool->options.reconnect_max_ms
-                                                                    : base_ms * 2;
+    remote->backoff_ms = base_ms > pool->options.reconnect_max_ms / 2
+                                 ? pool->options.reconnect_max_ms
+                                 : base_ms * 2;
     return jittered_ms;
 }
 
-/* Reports the peer as unreachable and starts the back-off. The caller has stored the reason in
- * `peer->why`. */
-static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *peer, int code)
+/* Reports the remote as unreachable and starts the back-off. The caller has stored the reason in
+ * `remote->why`. */
+static void attempt_failed(struct shuffle_pool *pool, struct shuffle_remote *remote, int code)
 {
-    end_failed_round(pool, peer, code, SHUFFLE_REMOTE_BACKOFF);
-    set_deadline(pool, peer, pool->now_ms + next_backoff_ms(pool, peer));
+    end_failed_round(pool, remote, code, SHUFFLE_REMOTE_BACKOFF);
+    set_deadline(pool, remote, pool->now_ms + next_backoff_ms(pool, remote));
 }
 
 /* Handles an address that is unreachable or belongs to another node. Forgets the address if it came
- * from gossip, and tries the peer's next address. */
-static void address_failed(struct shuffle_pool *pool, struct shuffle_remote *peer)
+ * from gossip, and tries the remote's next address. */
+static void address_failed(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    if (peer->is_registered && !peer->registered_failed) {
-        peer->registered_failed = true;
+    if (remote->is_registered && !remote->registered_failed) {
+        remote->registered_failed = true;
     }
-    if (addr_equal(&peer->discovered, &peer->tried)) {
-        peer->discovered = (struct addr){.family = ADDR_NONE};
+    if (addr_equal(&remote->discovered, &remote->tried)) {
+        remote->discovered = (struct addr){.family = ADDR_NONE};
     }
-    peer->failed = peer->tried;
-    peer->link = 0;
-    shuffle_connect_start(pool, peer);
+    remote->failed = remote->tried;
+    remote->link = 0;
+    shuffle_connect_start(pool, remote);
 }
 
-static void store_reason(struct shuffle_remote *peer, const struct shuffle_ending *ending)
+static void store_reason(struct shuffle_remote *remote, const struct shuffle_ending *ending)
 {
     char address[ADDR_TEXT_BYTES];
-    size_t at = (size_t)snprintf(peer->why, sizeof(peer->why), "node %" PRIu64 " at %s: ", peer->id,
-            addr_format(&peer->tried, address));
+    size_t at = (size_t)snprintf(remote->why, sizeof(remote->why),
+            "node %" PRIu64 " at %s: ", remote->id, addr_format(&remote->tried, address));
 
-    (void)snprintf(peer->why + at, sizeof(peer->why) - at, "%s", ending->text);
-    peer->close_message_at = at + shuffle_close_reason_message_at(ending->reason, ending->text);
-    peer->close_reason = ending->reason;
+    (void)snprintf(remote->why + at, sizeof(remote->why) - at, "%s", ending->text);
+    remote->close_message_at = at + shuffle_close_reason_message_at(ending->reason, ending->text);
+    remote->close_reason = ending->reason;
 }
 
-static void lost_while_connecting(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, const struct shuffle_ending *ending)
+static void lost_while_connecting(struct shuffle_pool *pool, struct shuffle_remote *remote,
+        const struct shuffle_ending *ending)
 {
     switch (ending->reason) {
     case SHUFFLE_CLOSE_BUSY:
     case SHUFFLE_CLOSE_LEAVING:
     case SHUFFLE_CLOSE_SUPERSEDED:
-        attempt_failed(pool, peer, ERR_IO);
+        attempt_failed(pool, remote, ERR_IO);
         return;
     default:
         break;
     }
-    if (ending->reason == SHUFFLE_CLOSE_GENERATION && peer->is_registered &&
-            !peer->registered_failed) {
+    if (ending->reason == SHUFFLE_CLOSE_GENERATION && remote->is_registered &&
+            !remote->registered_failed) {
         /* The expected node answered at the registered address, but it has restarted and gossip has
          * not reported the new generation yet. */
-        attempt_failed(pool, peer, ERR_IO);
+        attempt_failed(pool, remote, ERR_IO);
     } else if (shuffle_close_reason_advice(ending->reason) == SHUFFLE_ADVICE_STOP) {
-        end_failed_round(pool, peer, ERR_INVALID, SHUFFLE_REMOTE_STOPPED);
+        end_failed_round(pool, remote, ERR_INVALID, SHUFFLE_REMOTE_STOPPED);
     } else {
-        address_failed(pool, peer);
+        address_failed(pool, remote);
     }
 }
 
-static void lost_while_linked(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, const struct shuffle_ending *ending)
+static void lost_while_linked(struct shuffle_pool *pool, struct shuffle_remote *remote,
+        const struct shuffle_ending *ending)
 {
     enum shuffle_advice advice = shuffle_close_reason_advice(ending->reason);
-    bool was_short = pool->now_ms - peer->up_ms < pool->options.connect_timeout_ms;
-    bool is_repeated = was_short && peer->was_short;
+    bool was_short = pool->now_ms - remote->up_ms < pool->options.connect_timeout_ms;
+    bool is_repeated = was_short && remote->was_short;
 
-    end_round(peer);
-    peer->was_short = was_short;
+    end_round(remote);
+    remote->was_short = was_short;
     if (advice == SHUFFLE_ADVICE_STOP) {
-        shuffle_remote_set_state(peer, SHUFFLE_REMOTE_STOPPED);
+        shuffle_remote_set_state(remote, SHUFFLE_REMOTE_STOPPED);
         return;
     }
-    if (advice == SHUFFLE_ADVICE_RESOLVE && addr_equal(&peer->discovered, &peer->tried)) {
-        peer->discovered = (struct addr){.family = ADDR_NONE};
+    if (advice == SHUFFLE_ADVICE_RESOLVE && addr_equal(&remote->discovered, &remote->tried)) {
+        remote->discovered = (struct addr){.family = ADDR_NONE};
     }
     if (ending->reason == SHUFFLE_CLOSE_LOST) {
-        /* The network failed, not the peer, so a longer back-off would not help. */
-        peer->backoff_ms = pool->options.reconnect_min_ms;
+        /* The network failed, not the remote, so a longer back-off would not help. */
+        remote->backoff_ms = pool->options.reconnect_min_ms;
     }
     if (is_repeated) {
-        shuffle_remote_set_state(peer, SHUFFLE_REMOTE_BACKOFF);
-        set_deadline(pool, peer, pool->now_ms + next_backoff_ms(pool, peer));
+        shuffle_remote_set_state(remote, SHUFFLE_REMOTE_BACKOFF);
+        set_deadline(pool, remote, pool->now_ms + next_backoff_ms(pool, remote));
         return;
     }
     if (!was_short) {
-        peer->backoff_ms = pool->options.reconnect_min_ms;
+        remote->backoff_ms = pool->options.reconnect_min_ms;
     }
-    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_IDLE);
+    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_IDLE);
 }
 
-void shuffle_connect_lost(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, const struct shuffle_ending *ending)
+void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_remote *remote,
+        const struct shuffle_ending *ending)
 {
-    store_reason(peer, ending);
-    if (peer->state == SHUFFLE_REMOTE_LINKED) {
-        lost_while_linked(pool, peer, ending);
+    store_reason(remote, ending);
+    if (remote->state == SHUFFLE_REMOTE_LINKED) {
+        lost_while_linked(pool, remote, ending);
     } else if (pool->leaving) {
-        attempt_failed(pool, peer, ERR_IO);
+        attempt_failed(pool, remote, ERR_IO);
     } else {
-        lost_while_connecting(pool, peer, ending);
+        lost_while_connecting(pool, remote, ending);
     }
-    shuffle_connect_free_peer(pool, peer);
+    shuffle_connect_free_remote(pool, remote);
 }
 
 void shuffle_connect_up(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, struct shuffle_link *link)
+        struct shuffle_pool *pool, struct shuffle_remote *remote, struct shuffle_link *link)
 {
     bool was_empty = outbox_is_empty(&link->out);
 
-    shuffle_remote_set_state(peer, SHUFFLE_REMOTE_LINKED);
-    peer->up_ms = pool->now_ms;
-    peer->ups++;
-    peer->wanted_until_ms = 0;
-    link->count.frames_out += peer->pending.queued_frames;
-    pool->count.frames_out += peer->pending.queued_frames;
-    outbox_take(&link->out, &peer->pending);
+    shuffle_remote_set_state(remote, SHUFFLE_REMOTE_LINKED);
+    remote->up_ms = pool->now_ms;
+    remote->ups++;
+    remote->wanted_until_ms = 0;
+    link->count.frames_out += remote->pending.queued_frames;
+    pool->count.frames_out += remote->pending.queued_frames;
+    outbox_take(&link->out, &remote->pending);
     if (was_empty && !outbox_is_empty(&link->out)) {
         shuffle_link_request_write(pool, link);
     }
-    report_barriers(pool, peer, 0, "");
+    report_barriers(pool, remote, 0, "");
 }
 
-void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *peer)
+void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    if (peer->state == SHUFFLE_REMOTE_RESOLVING) {
-        store_failure(peer, "this node is leaving");
-        attempt_failed(pool, peer, ERR_IO);
+    if (remote->state == SHUFFLE_REMOTE_RESOLVING) {
+        store_failure(remote, "this node is leaving");
+        attempt_failed(pool, remote, ERR_IO);
     }
 }
 
-static void resolving_timed_out(struct shuffle_pool *pool, struct shuffle_remote *peer)
+static void resolving_timed_out(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
-    bool has_failed = peer->failed.family != ADDR_NONE || peer->registered_failed;
+    bool has_failed = remote->failed.family != ADDR_NONE || remote->registered_failed;
 
     if (!has_failed) {
-        store_failure(peer, "node %" PRIu64 " is known, but has not published its shuffle:addr",
-                peer->id);
+        store_failure(remote, "node %" PRIu64 " is known, but has not published its shuffle:addr",
+                remote->id);
     }
-    attempt_failed(pool, peer, has_failed ? ERR_IO : ERR_NOT_FOUND);
+    attempt_failed(pool, remote, has_failed ? ERR_IO : ERR_NOT_FOUND);
 }
 
-void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *peer)
+void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remote)
 {
     bool is_timed =
-            peer->state == SHUFFLE_REMOTE_RESOLVING || peer->state == SHUFFLE_REMOTE_BACKOFF;
+            remote->state == SHUFFLE_REMOTE_RESOLVING || remote->state == SHUFFLE_REMOTE_BACKOFF;
 
     if (!is_timed) {
         return;
     }
-    if (pool->now_ms < peer->deadline_ms) {
-        shuffle_pool_arm(pool, peer->deadline_ms);
+    if (pool->now_ms < remote->deadline_ms) {
+        shuffle_pool_arm(pool, remote->deadline_ms);
         return;
     }
-    if (peer->state == SHUFFLE_REMOTE_RESOLVING) {
-        resolving_timed_out(pool, peer);
+    if (remote->state == SHUFFLE_REMOTE_RESOLVING) {
+        resolving_timed_out(pool, remote);
     } else {
-        end_backoff(pool, peer);
+        end_backoff(pool, remote);
     }
-    shuffle_connect_free_peer(pool, peer);
+    shuffle_connect_free_remote(pool, remote);
 }
 
 /* --- requests for a link --- */
 
 void shuffle_pool_want(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id)
 {
-    struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
     struct error err;
 
     pool->now_ms = now_ms;
-    if (peer == NULL || !shuffle_remote_is_known(peer)) {
+    if (remote == NULL || !shuffle_remote_is_known(remote)) {
         (void)error_set(&err, 0, "node %" PRIu64 " is unknown", id);
         shuffle_pool_emit_result(pool, SHUFFLE_POOL_UNREACHABLE, id, ERR_NOT_FOUND, err.text);
         return;
     }
-    if (peer->state == SHUFFLE_REMOTE_LINKED) {
+    if (remote->state == SHUFFLE_REMOTE_LINKED) {
         return;
     }
-    if (pool->leaving || peer->state == SHUFFLE_REMOTE_STOPPED) {
-        (void)emit_unreachable(pool, peer, ERR_INVALID);
+    if (pool->leaving || remote->state == SHUFFLE_REMOTE_STOPPED) {
+        (void)emit_unreachable(pool, remote, ERR_INVALID);
         return;
     }
-    peer->wanted_until_ms = now_ms + SHUFFLE_RECONNECT_TIMEOUTS * pool->options.connect_timeout_ms;
-    if (peer->state == SHUFFLE_REMOTE_IDLE) {
-        shuffle_connect_start(pool, peer);
-    } else if (peer->state == SHUFFLE_REMOTE_BACKOFF) {
-        set_deadline(pool, peer, MIN(peer->deadline_ms, now_ms + wanted_backoff_max_ms(pool)));
+    remote->wanted_until_ms =
+            now_ms + SHUFFLE_RECONNECT_TIMEOUTS * pool->options.connect_timeout_ms;
+    if (remote->state == SHUFFLE_REMOTE_IDLE) {
+        shuffle_connect_start(pool, remote);
+    } else if (remote->state == SHUFFLE_REMOTE_BACKOFF) {
+        set_deadline(pool, remote, MIN(remote->deadline_ms, now_ms + wanted_backoff_max_ms(pool)));
     }
 }

@@ -1,4 +1,4 @@
-/* Connection handshake: Hello, GREET and WELCOME. A peer's new link replaces its older links. */
+/* Connection handshake: Hello, GREET and WELCOME. A remote's new link replaces its older links. */
 #include "shuffle/link/internal.h"
 
 #include <assert.h>
@@ -15,23 +15,23 @@ void shuffle_handshake_up(struct shuffle_pool *pool, struct shuffle_link *link)
     link->is_up_reported = true;
     up = shuffle_link_emit(pool, link, SHUFFLE_POOL_UP, NULL);
     if (link->outgoing) {
-        struct shuffle_remote *peer = shuffle_link_peer(pool, link);
+        struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
-        up->address = peer->tried;
-        up->is_first_contact = !addr_equal(&peer->tried, &peer->reached);
-        up->is_registered = peer->is_registered && !peer->registered_failed;
-        peer->reached = peer->tried;
-        shuffle_connect_up(pool, peer, link);
+        up->address = remote->tried;
+        up->is_first_contact = !addr_equal(&remote->tried, &remote->reached);
+        up->is_registered = remote->is_registered && !remote->registered_failed;
+        remote->reached = remote->tried;
+        shuffle_connect_up(pool, remote, link);
     }
     shuffle_link_update_reading(pool, link);
 }
 
-/* Returns the peer's generation from its GREET or WELCOME if known, and otherwise from gossip. */
+/* Returns the remote's generation from its GREET or WELCOME if known, and otherwise from gossip. */
 static uint64_t generation_of(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
-    const struct shuffle_remote *peer = shuffle_link_peer(pool, link);
+    const struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
-    return link->generation != 0 || peer == NULL ? link->generation : peer->generation;
+    return link->generation != 0 || remote == NULL ? link->generation : remote->generation;
 }
 
 /* Returns the payload that this node sends to the peer in GREET or WELCOME. */
@@ -66,7 +66,7 @@ static bool push_greeting(struct shuffle_pool *pool, struct shuffle_link *link, 
 /* Starts encryption if there is a cluster key for the peer. Returns false if out of memory. */
 static bool encrypt(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    const struct keyring_key *key = shuffle_connect_key(pool, shuffle_link_peer(pool, link));
+    const struct keyring_key *key = shuffle_connect_key(pool, shuffle_link_remote(pool, link));
 
     if (key == NULL) {
         return true;
@@ -114,7 +114,7 @@ void shuffle_pool_connect_failed(struct shuffle_pool *pool, uint64_t now_ms, uin
     if (link != NULL && link->scouted != 0) {
         shuffle_link_end_scout(pool, link, false);
     } else if (link != NULL) {
-        shuffle_link_peer(pool, link)->is_port_closed = is_port_closed;
+        shuffle_link_remote(pool, link)->is_port_closed = is_port_closed;
         shuffle_link_end(pool, link, &ending);
     }
 }
@@ -222,7 +222,7 @@ int shuffle_pool_accepted(
 void shuffle_handshake_hello(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct frame *frame)
 {
-    struct shuffle_remote *peer;
+    struct shuffle_remote *remote;
     uint64_t id = 0;
     bool is_whole = shuffle_wire_decode(SHUFFLE_TAG_HELLO, frame->payload, &id);
 
@@ -232,17 +232,17 @@ void shuffle_handshake_hello(
                 pool, link, SHUFFLE_DROP_HELLO_ID, "protocol: a Hello with an invalid node id");
         return;
     }
-    peer = shuffle_connect_add_peer(pool, id);
-    if (peer == NULL) {
+    remote = shuffle_connect_add_remote(pool, id);
+    if (remote == NULL) {
         shuffle_link_reject(pool, link, SHUFFLE_DROP_LINK_LIMIT, "busy: too many peers");
         return;
     }
     link->peer = id;
-    peer->accepted_count++;
+    remote->accepted_count++;
     shuffle_link_set_state(link, SHUFFLE_LINK_NAMED);
     link->deadline_ms = DEADLINE_NEVER;
     shuffle_pool_arm(pool, pool->now_ms + pool->options.peer_timeout_ms);
-    shuffle_connect_peer_alive(pool, peer);
+    shuffle_connect_remote_alive(pool, remote);
 }
 
 /* Marks the older Weft links from the same peer as replaced by `newer`. Links in state HELD are

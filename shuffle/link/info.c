@@ -2,7 +2,7 @@
 
 #include "shuffle/link/internal.h"
 
-static const char *const peer_states[] = {
+static const char *const remote_states[] = {
         [SHUFFLE_REMOTE_IDLE] = "idle",
         [SHUFFLE_REMOTE_RESOLVING] = "resolving",
         [SHUFFLE_REMOTE_CONNECTING] = "connecting",
@@ -22,29 +22,30 @@ static const char *const link_states[] = {
         [SHUFFLE_LINK_FINISHING] = "closing",
 };
 
-static bool was_ever_used(const struct shuffle_remote *peer)
+static bool was_ever_used(const struct shuffle_remote *remote)
 {
-    return peer->state != SHUFFLE_REMOTE_IDLE || peer->count.frames_out > 0 || peer->why[0] != '\0';
+    return remote->state != SHUFFLE_REMOTE_IDLE || remote->count.frames_out > 0 ||
+           remote->why[0] != '\0';
 }
 
-static void describe_peer(const struct shuffle_pool *pool, const struct shuffle_remote *peer,
+static void describe_remote(const struct shuffle_pool *pool, const struct shuffle_remote *remote,
         struct shuffle_info *row)
 {
-    const struct shuffle_link *link = shuffle_link_find(pool, peer->link);
+    const struct shuffle_link *link = shuffle_link_find(pool, remote->link);
 
     *row = (struct shuffle_info){
-            .id = peer->id,
-            .address = peer->tried,
-            .dialect = peer->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT,
+            .id = remote->id,
+            .address = remote->tried,
+            .dialect = remote->speaks_weft ? SHUFFLE_WEFT_DIALECT : SHUFFLE_LAMINAR_DIALECT,
             .outgoing = true,
-            .state = peer_states[peer->state],
-            .queued_bytes = peer->pending.queued_bytes,
-            .frames = peer->count.frames_out,
-            .bytes = peer->count.bytes_out,
-            .reconnects = peer->ups > 0 ? peer->ups - 1 : 0,
-            .last_error = peer->why,
-            .vnodes_mismatch = peer->close_reason == SHUFFLE_CLOSE_VNODES
-                                       ? peer->why + peer->close_message_at
+            .state = remote_states[remote->state],
+            .queued_bytes = remote->pending.queued_bytes,
+            .frames = remote->count.frames_out,
+            .bytes = remote->count.bytes_out,
+            .reconnects = remote->ups > 0 ? remote->ups - 1 : 0,
+            .last_error = remote->why,
+            .vnodes_mismatch = remote->close_reason == SHUFFLE_CLOSE_VNODES
+                                       ? remote->why + remote->close_message_at
                                        : NULL,
     };
     if (link != NULL) {
@@ -77,10 +78,10 @@ static void describe_link(const struct shuffle_link *link, struct shuffle_info *
 bool shuffle_info_at(const struct shuffle_pool *pool, size_t index, struct shuffle_info *row)
 {
     for (size_t i = 0; i < pool->peers.count; i++) {
-        const struct shuffle_remote *peer = pool->peers.items[i];
+        const struct shuffle_remote *remote = pool->peers.items[i];
 
-        if (was_ever_used(peer) && index-- == 0) {
-            describe_peer(pool, peer, row);
+        if (was_ever_used(remote) && index-- == 0) {
+            describe_remote(pool, remote, row);
             return true;
         }
     }
@@ -112,7 +113,7 @@ uint64_t shuffle_info_received_ms(const struct shuffle_pool *pool, uint64_t peer
 
 bool shuffle_info_has_left(const struct shuffle_pool *pool, uint64_t id, uint64_t generation)
 {
-    const struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
 
-    return peer != NULL && generation != 0 && peer->left_generation == generation;
+    return remote != NULL && generation != 0 && remote->left_generation == generation;
 }

@@ -156,10 +156,10 @@ static void handle_close(
     char text[SHUFFLE_TEXT_BYTES];
     struct shuffle_ending ending = {shuffle_close_reason_parse(reason), SHUFFLE_DROP_COUNT, text};
     int size = reason.size < sizeof(text) ? (int)reason.size : (int)sizeof(text) - 1;
-    struct shuffle_remote *peer = shuffle_link_peer(pool, link);
+    struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
-    if (ending.reason == SHUFFLE_CLOSE_LEAVING && peer != NULL) {
-        peer->left_generation = link->generation;
+    if (ending.reason == SHUFFLE_CLOSE_LEAVING && remote != NULL) {
+        remote->left_generation = link->generation;
     }
     (void)snprintf(
             text, sizeof(text), "%.*s", size, reason.size == 0 ? "" : (const char *)reason.data);
@@ -534,13 +534,13 @@ void shuffle_pool_unsent(
     }
 }
 
-/* True if a missing cluster key could explain why the peer has closed the connection. This is never
- * the case for a cluster member, because gossip has shown that it has the key. */
+/* True if a missing cluster key could explain why the remote has closed the connection. This is
+ * never the case for a cluster member, because gossip has shown that it has the key. */
 static bool may_lack_key(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
-    const struct shuffle_remote *peer = shuffle_link_peer(pool, link);
+    const struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
-    return link->secure != NULL && !link->secure->is_ready && peer != NULL && !peer->is_member;
+    return link->secure != NULL && !link->secure->is_ready && remote != NULL && !remote->is_member;
 }
 
 void shuffle_pool_closed(

@@ -67,8 +67,8 @@ static inline struct shuffle_link *shuffle_link_find(
     return link != NULL && link->number == number ? link : NULL;
 }
 
-/* Returns the peer at the other end, or NULL if its Hello has not arrived yet. */
-struct shuffle_remote *shuffle_link_peer(
+/* Returns the remote at the other end, or NULL if its Hello has not arrived yet. */
+struct shuffle_remote *shuffle_link_remote(
         const struct shuffle_pool *pool, const struct shuffle_link *link);
 
 /* Queues and returns an UP or DOWN action for the link. `ending` is NULL for UP. */
@@ -175,36 +175,36 @@ void shuffle_link_end_scout(
 
 /* --- shuffle/link/connect.c --- */
 
-/* Finds or adds the peer. Returns NULL if it is new and there are already `peers_max` peers. */
-struct shuffle_remote *shuffle_connect_add_peer(struct shuffle_pool *pool, uint64_t id);
+/* Finds or adds the remote. Returns NULL if it is new and there are already `peers_max` remotes. */
+struct shuffle_remote *shuffle_connect_add_remote(struct shuffle_pool *pool, uint64_t id);
 
-/* Returns the cluster key for a connection to the peer, or NULL if there is none. */
+/* Returns the cluster key for a connection to the remote, or NULL if there is none. */
 const struct keyring_key *shuffle_connect_key(
-        const struct shuffle_pool *pool, const struct shuffle_remote *peer);
+        const struct shuffle_pool *pool, const struct shuffle_remote *remote);
 
-/* Starts connecting to the peer's next address, resolving the address first if necessary. */
-void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_remote *peer);
+/* Starts connecting to the remote's next address, resolving the address first if necessary. */
+void shuffle_connect_start(struct shuffle_pool *pool, struct shuffle_remote *remote);
 
-/* Cancels the back-off for a peer that has just connected to this node. */
-void shuffle_connect_peer_alive(struct shuffle_pool *pool, struct shuffle_remote *peer);
+/* Cancels the back-off for a remote that has just connected to this node. */
+void shuffle_connect_remote_alive(struct shuffle_pool *pool, struct shuffle_remote *remote);
 
-/* Called when the outgoing link to the peer has been established. */
+/* Called when the outgoing link to the remote has been established. */
 void shuffle_connect_up(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, struct shuffle_link *link);
+        struct shuffle_pool *pool, struct shuffle_remote *remote, struct shuffle_link *link);
 
-/* Called when the outgoing link to the peer has ended. */
-void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_remote *peer,
+/* Called when the outgoing link to the remote has ended. */
+void shuffle_connect_lost(struct shuffle_pool *pool, struct shuffle_remote *remote,
         const struct shuffle_ending *ending);
 
-/* Stops waiting for the peer's address, because this node is leaving. */
-void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *peer);
+/* Stops waiting for the remote's address, because this node is leaving. */
+void shuffle_connect_leave(struct shuffle_pool *pool, struct shuffle_remote *remote);
 
-/* Drops the frames queued for the peer, and reports a failure for each barrier among them. */
+/* Drops the frames queued for the remote, and reports a failure for each barrier among them. */
 void shuffle_connect_drop_pending(
-        struct shuffle_pool *pool, struct shuffle_remote *peer, int code, const char *why);
+        struct shuffle_pool *pool, struct shuffle_remote *remote, int code, const char *why);
 
-/* Frees the peer, unless it is a member, is registered, or is connected or connecting. */
-void shuffle_connect_free_peer(struct shuffle_pool *pool, struct shuffle_remote *peer);
+/* Frees the remote, unless it is a member, is registered, or is connected or connecting. */
+void shuffle_connect_free_remote(struct shuffle_pool *pool, struct shuffle_remote *remote);
 
-/* Checks the peer's deadline. The peer may be freed as a result. */
-void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *peer);
+/* Checks the remote's deadline. The remote may be freed as a result. */
+void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remote);

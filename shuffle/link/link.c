@@ -84,7 +84,7 @@ struct shuffle_link *shuffle_link_open(
     return link;
 }
 
-struct shuffle_remote *shuffle_link_peer(
+struct shuffle_remote *shuffle_link_remote(
         const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     return link->peer == 0 ? NULL : shuffle_remotes_find(&pool->peers, link->peer);
@@ -145,12 +145,12 @@ struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct 
     return &event->action;
 }
 
-/* Reports the link as DOWN and detaches it from its peer. If a newer link from the same peer was
- * waiting for this link to end, WELCOME is sent on the newer link. */
+/* Reports the link as DOWN and detaches it from its remote. If a newer link from the same remote
+ * was waiting for this link to end, WELCOME is sent on the newer link. */
 static void detach_link(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct shuffle_ending *ending)
 {
-    struct shuffle_remote *peer = shuffle_link_peer(pool, link);
+    struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
     if (ending->drop < SHUFFLE_DROP_COUNT) {
         pool->drops[ending->drop]++;
@@ -160,8 +160,8 @@ static void detach_link(
         shuffle_link_emit(pool, link, SHUFFLE_POOL_DOWN, ending);
         link->is_up_reported = false;
     }
-    if (peer != NULL && link->outgoing) {
-        shuffle_connect_lost(pool, peer, ending);
+    if (remote != NULL && link->outgoing) {
+        shuffle_connect_lost(pool, remote, ending);
     }
     if (link->is_superseded) {
         link->is_superseded = false;
@@ -169,17 +169,17 @@ static void detach_link(
     }
 }
 
-/* Frees the link and adds its counters to the peer's. */
+/* Frees the link and adds its counters to the remote's. */
 static void free_link(struct shuffle_pool *pool, struct shuffle_link *link)
 {
-    struct shuffle_remote *peer = shuffle_link_peer(pool, link);
+    struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
     pool->drops[SHUFFLE_DROP_UNSENT] += link->out.queued_frames;
-    if (peer != NULL) {
-        peer->count.frames_out += link->count.frames_out;
-        peer->count.bytes_out += link->count.bytes_out;
-        peer->accepted_count -= link->outgoing ? 0 : 1;
-        shuffle_connect_free_peer(pool, peer);
+    if (remote != NULL) {
+        remote->count.frames_out += link->count.frames_out;
+        remote->count.bytes_out += link->count.bytes_out;
+        remote->accepted_count -= link->outgoing ? 0 : 1;
+        shuffle_connect_free_remote(pool, remote);
     }
     outbox_close(&link->out);
     shuffle_secure_close(link->secure);

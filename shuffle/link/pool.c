@@ -232,17 +232,17 @@ void shuffle_pool_stream_open(
     link->streams_open++;
 }
 
-/* --- frames for a peer --- */
+/* --- frames for a remote --- */
 
-/* Returns 0 if frames for the peer can be sent or queued, and an error otherwise. */
-static int check_peer_state(const struct shuffle_pool *pool, const struct shuffle_remote *peer,
+/* Returns 0 if frames for the remote can be sent or queued, and an error otherwise. */
+static int check_remote_state(const struct shuffle_pool *pool, const struct shuffle_remote *remote,
         uint64_t id, struct error *err)
 {
-    if (peer == NULL || !shuffle_remote_is_known(peer)) {
+    if (remote == NULL || !shuffle_remote_is_known(remote)) {
         return error_set(err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown", id);
     }
-    if (peer->state == SHUFFLE_REMOTE_BACKOFF || peer->state == SHUFFLE_REMOTE_STOPPED) {
-        return error_set(err, ERR_IO, "%s", peer->why);
+    if (remote->state == SHUFFLE_REMOTE_BACKOFF || remote->state == SHUFFLE_REMOTE_STOPPED) {
+        return error_set(err, ERR_IO, "%s", remote->why);
     }
     return pool->leaving ? error_set(err, ERR_IO, "this node is leaving") : 0;
 }
@@ -252,22 +252,22 @@ static int fail_full(uint64_t id, struct error *err)
     return error_set(err, ERR_FULL, "the queue for node %" PRIu64 " is full", id);
 }
 
-/* Sends a frame on the link to the peer, or queues it until that link is up. */
-static int send_to(struct shuffle_pool *pool, struct shuffle_remote *peer,
+/* Sends a frame on the link to the remote, or queues it until that link is up. */
+static int send_to(struct shuffle_pool *pool, struct shuffle_remote *remote,
         const struct outbox_frame *frame, struct error *err)
 {
-    struct shuffle_link *link = shuffle_link_find(pool, peer->link);
+    struct shuffle_link *link = shuffle_link_find(pool, remote->link);
 
-    if (peer->state == SHUFFLE_REMOTE_LINKED) {
+    if (remote->state == SHUFFLE_REMOTE_LINKED) {
         assert(link != NULL);
-        return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(peer->id, err);
+        return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(remote->id, err);
     }
-    if (outbox_push(&peer->pending, frame) != 0) {
+    if (outbox_push(&remote->pending, frame) != 0) {
         pool->drops[SHUFFLE_DROP_QUEUE]++;
-        return fail_full(peer->id, err);
+        return fail_full(remote->id, err);
     }
-    if (peer->state == SHUFFLE_REMOTE_IDLE) {
-        shuffle_connect_start(pool, peer);
+    if (remote->state == SHUFFLE_REMOTE_IDLE) {
+        shuffle_connect_start(pool, remote);
     }
     return 0;
 }
@@ -286,20 +286,20 @@ int shuffle_pool_send(struct shuffle_pool *pool, uint64_t now_ms, uint64_t id,
         const struct outbox_frame *frame, struct error *err)
 {
     struct shuffle_link *link = cached_link(pool, id);
-    struct shuffle_remote *peer;
+    struct shuffle_remote *remote;
     int code;
 
     pool->now_ms = now_ms;
-    if (link != NULL) { /* This is the usual case of several frames in a row to one peer. */
+    if (link != NULL) { /* This is the usual case of several frames in a row to one remote. */
         return shuffle_link_push(pool, link, frame) == 0 ? 0 : fail_full(id, err);
     }
-    peer = shuffle_remotes_find(&pool->peers, id);
-    code = check_peer_state(pool, peer, id, err);
+    remote = shuffle_remotes_find(&pool->peers, id);
+    code = check_remote_state(pool, remote, id, err);
     if (code == 0) {
-        code = send_to(pool, peer, frame, err);
+        code = send_to(pool, remote, frame, err);
     }
     if (code == 0) {
-        pool->latest = peer->state == SHUFFLE_REMOTE_LINKED ? peer->link : 0;
+        pool->latest = remote->state == SHUFFLE_REMOTE_LINKED ? remote->link : 0;
     }
     return code;
 }
@@ -356,25 +356,25 @@ int shuffle_pool_vnode_data(struct shuffle_pool *pool, uint64_t now_ms, uint64_t
 static int send_barrier(struct shuffle_pool *pool, uint64_t id, struct bytes payload,
         uint64_t cut_id, struct error *err)
 {
-    struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
-    int code = check_peer_state(pool, peer, id, err);
+    struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
+    int code = check_remote_state(pool, remote, id, err);
     struct outbox_frame frame = {.tag = SHUFFLE_TAG_BARRIER, .body = payload};
 
     if (code != 0) {
         return code;
     }
-    frame.kind = peer->speaks_weft ? OUTBOX_URGENT : OUTBOX_CONTROL;
-    if (peer->state == SHUFFLE_REMOTE_LINKED) {
-        return send_to(pool, peer, &frame, err);
+    frame.kind = remote->speaks_weft ? OUTBOX_URGENT : OUTBOX_CONTROL;
+    if (remote->state == SHUFFLE_REMOTE_LINKED) {
+        return send_to(pool, remote, &frame, err);
     }
-    if (peer->barriers_count == SHUFFLE_REMOTE_BARRIERS_MAX) {
+    if (remote->barriers_count == SHUFFLE_REMOTE_BARRIERS_MAX) {
         return error_set(err, ERR_FULL, "%d barriers are already queued for node %" PRIu64,
                 SHUFFLE_REMOTE_BARRIERS_MAX, id);
     }
-    peer->barriers[peer->barriers_count++] = cut_id;
-    code = send_to(pool, peer, &frame, err);
+    remote->barriers[remote->barriers_count++] = cut_id;
+    code = send_to(pool, remote, &frame, err);
     if (code != 0) {
-        peer->barriers_count--;
+        remote->barriers_count--;
         return code;
     }
     return 1;
@@ -397,12 +397,12 @@ void shuffle_pool_barrier(struct shuffle_pool *pool, uint64_t now_ms, uint64_t p
     }
 }
 
-/* Returns the peer, or NULL if it is unknown or does not speak Weft's dialect. */
-static const struct shuffle_remote *weft_peer(const struct shuffle_pool *pool, uint64_t id)
+/* Returns the remote, or NULL if it is unknown or does not speak Weft's dialect. */
+static const struct shuffle_remote *weft_remote(const struct shuffle_pool *pool, uint64_t id)
 {
-    const struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
 
-    return peer != NULL && peer->speaks_weft ? peer : NULL;
+    return remote != NULL && remote->speaks_weft ? remote : NULL;
 }
 
 bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t number)
@@ -412,11 +412,11 @@ bool shuffle_pool_is_encrypted(const struct shuffle_pool *pool, uint32_t number)
     return link != NULL && link->secure != NULL && link->secure->is_ready;
 }
 
-/* True if the link to the peer is encrypted, or will be once it is established. */
-static bool will_encrypt(const struct shuffle_pool *pool, const struct shuffle_remote *peer)
+/* True if the link to the remote is encrypted, or will be once it is established. */
+static bool will_encrypt(const struct shuffle_pool *pool, const struct shuffle_remote *remote)
 {
-    return peer->state == SHUFFLE_REMOTE_LINKED ? shuffle_pool_is_encrypted(pool, peer->link)
-                                                : shuffle_connect_key(pool, peer) != NULL;
+    return remote->state == SHUFFLE_REMOTE_LINKED ? shuffle_pool_is_encrypted(pool, remote->link)
+                                                  : shuffle_connect_key(pool, remote) != NULL;
 }
 
 int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer,
@@ -432,11 +432,11 @@ int shuffle_pool_control(struct shuffle_pool *pool, uint64_t now_ms, uint64_t pe
 
     assert(text.size < SHUFFLE_FRAME_MAX - sizeof(head));
     pool->now_ms = now_ms;
-    if (weft_peer(pool, peer) == NULL) {
+    if (weft_remote(pool, peer) == NULL) {
         return error_set(
                 err, ERR_NOT_FOUND, "node %" PRIu64 " is unknown, or is not a Weft node", peer);
     }
-    if (kind == SHUFFLE_CONTROL_KEYS && !will_encrypt(pool, weft_peer(pool, peer))) {
+    if (kind == SHUFFLE_CONTROL_KEYS && !will_encrypt(pool, weft_remote(pool, peer))) {
         return error_set(
                 err, ERR_DENIED, "the connection to node %" PRIu64 " is not encrypted", peer);
     }
@@ -577,9 +577,9 @@ size_t shuffle_pool_idle_bytes(const struct shuffle_pool *pool)
 
 uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t id)
 {
-    const struct shuffle_remote *peer = shuffle_remotes_find(&pool->peers, id);
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, id);
 
-    return peer != NULL && peer->state == SHUFFLE_REMOTE_LINKED ? peer->link : 0;
+    return remote != NULL && remote->state == SHUFFLE_REMOTE_LINKED ? remote->link : 0;
 }
 
 uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t id)
@@ -598,23 +598,23 @@ uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t id)
 static void check_link(const struct shuffle_pool *pool, const struct shuffle_link *link)
 {
     bool may_write = link->outgoing || link->dialect == SHUFFLE_WEFT_DIALECT;
-    const struct shuffle_remote *peer = shuffle_link_peer(pool, link);
+    const struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
     assert(may_write || outbox_is_empty(&link->out));
-    assert(link->outgoing || link->peer == 0 || peer != NULL);
+    assert(link->outgoing || link->peer == 0 || remote != NULL);
     assert(!link->is_up_reported || link->state == SHUFFLE_LINK_UP);
 }
 
-static void check_peer(const struct shuffle_pool *pool, const struct shuffle_remote *peer)
+static void check_remote(const struct shuffle_pool *pool, const struct shuffle_remote *remote)
 {
     bool has_link =
-            peer->state == SHUFFLE_REMOTE_CONNECTING || peer->state == SHUFFLE_REMOTE_LINKED;
+            remote->state == SHUFFLE_REMOTE_CONNECTING || remote->state == SHUFFLE_REMOTE_LINKED;
     bool is_waiting =
-            peer->state == SHUFFLE_REMOTE_CONNECTING || peer->state == SHUFFLE_REMOTE_RESOLVING;
+            remote->state == SHUFFLE_REMOTE_CONNECTING || remote->state == SHUFFLE_REMOTE_RESOLVING;
 
-    assert(has_link == (shuffle_link_find(pool, peer->link) != NULL));
-    assert(is_waiting || outbox_is_empty(&peer->pending));
-    assert(is_waiting || peer->barriers_count == 0);
+    assert(has_link == (shuffle_link_find(pool, remote->link) != NULL));
+    assert(is_waiting || outbox_is_empty(&remote->pending));
+    assert(is_waiting || remote->barriers_count == 0);
 }
 
 void shuffle_pool_check(const struct shuffle_pool *pool)
@@ -634,6 +634,6 @@ void shuffle_pool_check(const struct shuffle_pool *pool)
     assert(links_count == pool->links_count);
     assert(accepted_count == pool->accepted_count);
     for (size_t i = 0; i < pool->peers.count; i++) {
-        check_peer(pool, pool->peers.items[i]);
+        check_remote(pool, pool->peers.items[i]);
     }
 }

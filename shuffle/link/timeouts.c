@@ -140,7 +140,7 @@ static void state_timed_out(struct shuffle_pool *pool, struct shuffle_link *link
     }
     if (link->state == SHUFFLE_LINK_CONNECTING) {
         /* Reset the back-off, because the connect timeout already spaces the attempts out. */
-        shuffle_link_peer(pool, link)->backoff_ms = pool->options.reconnect_min_ms;
+        shuffle_link_remote(pool, link)->backoff_ms = pool->options.reconnect_min_ms;
     }
     if (late[link->state].what != NULL) {
         end_timed_out(pool, link, late[link->state].drop, late[link->state].what, timeout_ms);

@@ -554,16 +554,16 @@ POOL_TEST(a_frame_can_be_rejected_by_its_reader)
 POOL_TEST(counters_add_up_per_peer)
 {
     struct net *net = begin(2, false);
-    const struct shuffle_remote *peer;
+    const struct shuffle_remote *remote;
 
     send_batch(net, 0, 2, 1);
     net_run(net);
     net_kill(net, 1);
     net_run(net);
-    peer = pool_of(net, 0)->peers.items[0];
-    assert_int_equal(peer->id, 2);
-    assert_int_equal(peer->count.frames_out, 2);
+    remote = pool_of(net, 0)->peers.items[0];
+    assert_int_equal(remote->id, 2);
+    assert_int_equal(remote->count.frames_out, 2);
     assert_int_equal(pool_of(net, 0)->count.frames_out, 2);
-    assert_int_equal(peer->count.bytes_out, 13 + 321);
+    assert_int_equal(remote->count.bytes_out, 13 + 321);
     assert_int_equal(pool_of(net, 0)->count.bytes_out, 334);
 }
