@@ -3,13 +3,14 @@
  * limits in encode_test.c. */
 #include "gossip/wire/message.h"
 
+#include <sodium.h>
+
 #include "base/macros.h"
 #include "gossip/wire/decode.h"
 #include "gossip/wire/encode.h"
 #include "tests/cmocka.h"
 #include "tests/unit/gossip/bytes.h"
 #include "tests/unit/gossip/examples.h"
-#include "tests/unit/sha256.h"
 
 enum {
     TEXT_BYTES = 8192,
@@ -392,17 +393,12 @@ static const struct two_block_row {
 
 static void assert_sha256(struct bytes b, const char *expected)
 {
-    char hex[SHA256_HEX_BYTES];
+    uint8_t digest[crypto_hash_sha256_BYTES];
+    char hex[2 * sizeof(digest) + 1];
 
-    assert_string_equal(sha256_hex(b, hex), expected);
-}
-
-TEST(sha256_matches_its_test_vectors)
-{
-    assert_sha256(
-            bytes_text("abc"), "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
-    assert_sha256(
-            bytes_of(NULL, 0), "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
+    assert_true(sodium_init() >= 0);
+    assert_int_equal(crypto_hash_sha256(digest, b.data, b.size), 0);
+    assert_string_equal(sodium_bin2hex(hex, sizeof(hex), digest, sizeof(digest)), expected);
 }
 
 TEST(digests_of_two_blocks_have_their_exact_size)
