@@ -351,7 +351,7 @@ struct world {
     struct world_fact *facts; /* The hash table of facts about KV entries. */
     size_t facts_count;
 
-    void *test_data; /* It belongs to tests/sim/harness.h, and is freed with the world. */
+    void *test_data; /* It belongs to tests/sim/harness.c, and is freed with the world. */
     /* Filters the datagrams that a node receives, for tests; may be NULL. */
     bool (*accepts)(struct world *w, struct world_node *n, const struct world_packet *packet);
 };

@@ -140,6 +140,11 @@ target_link_libraries(clients_tests PRIVATE weft_clients_c_adaptors)
 target_link_libraries(control_tests PRIVATE weft_commit)
 target_link_libraries(cli_tests PRIVATE weft_node)
 target_sources(conf_tests PRIVATE ${PROJECT_SOURCE_DIR}/conf/manual/settings_text.c)
+target_sources(shuffle_tests PRIVATE unit/shuffle/link/pool_harness.c)
+
+# The faults, conditions and counters that tests add to the simulator (sim/harness.h).
+add_library(sim_harness STATIC sim/harness.c)
+target_link_libraries(sim_harness PRIVATE test_flags PUBLIC weft_sim)
 
 # The simulated programs and the checks of exactly-once delivery, groups and peers, which weft-sim
 # uses too. They run after every simulated event, so they are worth optimizing.
@@ -152,7 +157,7 @@ target_link_libraries(sim_commits PRIVATE test_flags weft_sim weft_cli)
 
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*_test.c)
 set(simulations FOLDER sim COST 4000 SOURCES ${sources}
-    LIBRARIES sim_commits weft_sim_adaptors weft_cli)
+    LIBRARIES sim_commits sim_harness weft_sim_adaptors weft_cli)
 weft_tests(sim_tests ${simulations})
 weft_tests(slow_sim_tests SLOW ${simulations})
 target_sources(sim_tests PRIVATE sim/files/disk.c)
@@ -180,7 +185,7 @@ endforeach()
 # weft-sim measures Weft's guarantees in simulated clusters (tests/sim/experiments/experiment.h).
 file(GLOB experiments CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/experiments/*.c)
 add_executable(weft-sim ${experiments})
-target_link_libraries(weft-sim PRIVATE test_flags sim_commits weft_sim weft_cli)
+target_link_libraries(weft-sim PRIVATE test_flags sim_commits sim_harness weft_cli)
 target_link_options(weft-sim PRIVATE ${WEFT_LINK_PARTS})
 # The small rows of all experiments; `./dev sim` has the others.
 computing_test(sim_experiments extended 5000 weft-sim --small --seed 1)
@@ -210,7 +215,7 @@ foreach(source ${fuzz_targets})
 endforeach()
 
 foreach(name node_checkpoint node_core shuffle_cluster)
-    target_link_libraries(${name}_fuzz PRIVATE weft_sim weft_cli)
+    target_link_libraries(${name}_fuzz PRIVATE sim_harness weft_cli)
 endforeach()
 
 # Taps: calls of FUNCTIONS, which LIBRARY has, go to __wrap_NAME in SOURCES, and that may call

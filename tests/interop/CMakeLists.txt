@@ -9,6 +9,6 @@ target_link_options(interop_twin PRIVATE ${WEFT_LINK_WHOLE})
 add_dependencies(interop_tools interop_twin)
 
 add_executable(interop_model model/model.c)
-target_link_libraries(interop_model PRIVATE weft_flags weft_sim)
+target_link_libraries(interop_model PRIVATE weft_flags sim_harness)
 target_link_options(interop_model PRIVATE ${WEFT_LINK_WHOLE})
 add_dependencies(interop_tools interop_model)

@@ -1,5 +1,6 @@
 #include "tests/sim/groups/members.h"
 
+#include "base/hash.h"
 #include "base/macros.h"
 #include "node/core/cluster/member_view.h"
 #include "shuffle/wire/record.h"

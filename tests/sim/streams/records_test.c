@@ -1,6 +1,7 @@
 /* Streams between nodes (docs/internals/wire.md, "Streams"): waiting, formats and placement. */
 #include "tests/sim/streams/cluster.h"
 
+#include "base/hash.h"
 #include "base/macros.h"
 
 /* ---- without faults ---- */

@@ -1,5 +1,6 @@
 #include "tests/sim/streams/cluster.h"
 
+#include "base/hash.h"
 #include "node/core/node_internal.h"
 
 enum {

@@ -2,6 +2,8 @@
 #include "base/prng.h"
 #include "tests/unit/shuffle/link/pool_harness.h"
 
+#include <inttypes.h>
+
 #define KEY_A "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff"
 #define KEY_B "ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff"
 
