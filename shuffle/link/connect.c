@@ -504,7 +504,6 @@ void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remo
     } else {
         end_backoff(pool, remote);
     }
-    shuffle_connect_free_remote(pool, remote);
 }
 
 /* --- requests for a link --- */

@@ -206,5 +206,5 @@ void shuffle_connect_drop_pending(
 /* Frees the remote, unless it is a member, is registered, or is connected or connecting. */
 void shuffle_connect_free_remote(struct shuffle_pool *pool, struct shuffle_remote *remote);
 
-/* Checks the remote's deadline. The remote may be freed as a result. */
+/* Ends the wait for an address, or the back-off, if the remote's deadline has passed. */
 void shuffle_connect_tick(struct shuffle_pool *pool, struct shuffle_remote *remote);

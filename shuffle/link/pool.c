@@ -615,6 +615,9 @@ static void check_remote(const struct shuffle_pool *pool, const struct shuffle_r
     assert(has_link == (shuffle_link_find(pool, remote->link) != NULL));
     assert(is_waiting || outbox_is_empty(&remote->pending));
     assert(is_waiting || remote->barriers_count == 0);
+    assert(remote->state != SHUFFLE_REMOTE_RESOLVING || remote->is_member);
+    /* An unknown remote is freed as soon as its last link has ended. */
+    assert(shuffle_remote_is_known(remote) || has_link || remote->accepted_count > 0);
 }
 
 void shuffle_pool_check(const struct shuffle_pool *pool)
