@@ -202,6 +202,12 @@ void commit_on_connection_lost(struct commit *c, uint64_t id)
     commit_phases_repeat_request(c, id);
 }
 
+void commit_on_contact(struct commit *c, uint64_t now_ms, uint64_t id)
+{
+    commit_probes_on_reply(c, id);
+    commit_blocked_on_contact(c, now_ms, id);
+}
+
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id)
 {
     const struct shuffle_member_entry *entry = shuffle_members_find(c->members, id);

@@ -115,6 +115,10 @@ void commit_on_partitions_installed(
 /* Reports that a connection to or from the member has ended, which may have lost a message. */
 void commit_on_connection_lost(struct commit *c, uint64_t id);
 
+/* Reports that both connections with the member carry data. Its answers may be waiting after
+ * records, so it is neither unreachable nor silent. This affects only timeouts, never a vote. */
+void commit_on_contact(struct commit *c, uint64_t now_ms, uint64_t id);
+
 /* Reports that the member with that id has changed or was removed from the table. */
 void commit_on_member_changed(struct commit *c, uint64_t now_ms, uint64_t id);
 

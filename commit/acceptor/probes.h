@@ -11,7 +11,9 @@
  *   every node                    the voters, while any node is reported or isolated
  *
  * All candidates are therefore judged at the same time, and not one leader after another. An
- * unreachable node is probed until it replies. An idle cluster sends no probes. */
+ * unreachable node is probed until it replies. An idle cluster sends no probes.
+ *
+ * On a full link, contact (commit_on_contact) takes the place of a reply that is delayed. */
 #pragma once
 
 #include "commit/state/state.h"

@@ -296,6 +296,20 @@ static void prolong_cut(struct commit *c, uint64_t now_ms)
     lead->deadline_ms = MAX(lead->deadline_ms, until_ms);
 }
 
+void commit_blocked_on_contact(struct commit *c, uint64_t now_ms, uint64_t id)
+{
+    struct commit_participant *participant = commit_participants_find(&c->lead, id);
+
+    if (participant == NULL || participant->has_answered ||
+            now_ms >= c->lead.phase_started_ms + PROLONG_MAX_MS) {
+        return;
+    }
+    participant->heard_ms = now_ms;
+    if (c->lead.phase == COMMIT_PHASE_CUTTING) {
+        prolong_cut(c, now_ms);
+    }
+}
+
 /* Returns whether the report names a stage of the running cut. It also counts the report as a
  * keepalive, and notes the stages that were late. */
 static bool apply_report_to_cut(

@@ -35,6 +35,9 @@ void commit_blocked_on_answer(struct commit *c, uint64_t now_ms, uint64_t from);
 /* Handles the keepalive of a member whose promise or acceptance waits for its disk. */
 void commit_blocked_on_storing(struct commit *c, uint64_t now_ms, uint64_t from);
 
+/* Counts contact with a member as its keepalive in the running phase, for up to two minutes. */
+void commit_blocked_on_contact(struct commit *c, uint64_t now_ms, uint64_t id);
+
 /* Marks the participants as silent that have neither answered nor sent a keepalive for a second,
  * and returns whether there were any new ones. Nodes of Weft 0.2 send no keepalives, so they are
  * marked only if `with_old_releases` is set. */

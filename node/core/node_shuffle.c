@@ -215,6 +215,9 @@ bool node_perform_pool_action(struct node *n, const struct shuffle_pool_action *
     case SHUFFLE_POOL_REFUSED:
         node_refuse_connection(n, action);
         break;
+    case SHUFFLE_POOL_CONTACT:
+        commit_on_contact(&n->commit, n->now_ms, action->peer);
+        break;
     }
     return true;
 }

@@ -128,25 +128,13 @@ static void handle_pong(
 {
     (void)frame;
     link->ping_ms = 0;
+    shuffle_congestion_on_pong(pool, link);
     if (shuffle_link_has_output(link)) {
         /* A PONG shows that the peer is still receiving, so restart the timeout for stalled output,
          * even if the socket buffer is still too full for a write. */
         link->progress_ms = pool->now_ms;
     }
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
-}
-
-/* Sends an unsolicited PONG on an accepted link while a frame is still arriving. On a slow network,
- * that frame can delay the peer's PING for longer than `peer_timeout`. Without a PONG, the peer
- * would then close the link. */
-static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *link)
-{
-    if (link->outgoing || link->state != SHUFFLE_LINK_UP || link->dialect != SHUFFLE_WEFT_DIALECT) {
-        return;
-    }
-    if (pool->now_ms >= link->progress_ms + SHUFFLE_CONFIRM_MS && !shuffle_link_has_output(link)) {
-        (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, 0);
-    }
 }
 
 static void handle_close(
@@ -452,8 +440,8 @@ bool shuffle_input_next(struct shuffle_pool *pool, struct shuffle_pool_action *a
         shuffle_link_update_reading(pool, link);
         if (shuffle_input_held_bytes(link) > 0) {
             shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_UNFINISHED_MAX_MS);
-            confirm_progress(pool, link);
         }
+        shuffle_congestion_on_input(pool, link);
         break;
     case INBOX_LONG:
         handle_long(pool, link);

@@ -12,7 +12,6 @@ enum {
     SHUFFLE_CLOSE_MS = 1000,
     SHUFFLE_RECONNECT_MS = 1000, /* The retry interval while a link to a peer is needed. */
     SHUFFLE_PING_AFTER_MS = 2000, /* idle time before a keepalive PING */
-    SHUFFLE_CONFIRM_MS = 1000, /* the interval of unsolicited PONGs while a frame arrives */
     /* The minimum speed of a partly received frame. Every 10 seconds, at least 16 KiB or 1/64 of
      * the frame must arrive, whichever is more. */
     SHUFFLE_UNFINISHED_MAX_MS = 10000,
@@ -77,14 +76,19 @@ struct shuffle_pool_action *shuffle_link_emit(struct shuffle_pool *pool, struct 
 
 void shuffle_link_stop_waiting(struct shuffle_pool *pool, struct shuffle_link *link);
 
-/* Queues a WRITE action. Call it after adding a frame to an empty outbox. */
+/* Queues a WRITE action. Call it after adding a frame to an empty queue. */
 void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *link);
+
+static inline bool shuffle_link_is_queue_empty(const struct shuffle_link *link)
+{
+    return outbox_is_empty(&link->out) && link->streams.blocks_count == 0;
+}
 
 /* Queues a frame. Returns ERR_FULL, and counts the drop, if the outbox rejects it. */
 static inline int shuffle_link_push(
         struct shuffle_pool *pool, struct shuffle_link *link, const struct outbox_frame *frame)
 {
-    bool was_empty = outbox_is_empty(&link->out);
+    bool was_empty = shuffle_link_is_queue_empty(link);
 
     assert(link->outgoing || link->dialect == SHUFFLE_WEFT_DIALECT);
     if (outbox_push(&link->out, frame) != 0) {
@@ -134,6 +138,14 @@ extern const struct shuffle_ending shuffle_link_superseded;
 void shuffle_link_update_reading(struct shuffle_pool *pool, struct shuffle_link *link);
 
 bool shuffle_link_has_output(const struct shuffle_link *link);
+
+/* --- shuffle/link/congestion.c --- */
+
+/* Called when all frames of a read have been handled. */
+void shuffle_congestion_on_input(struct shuffle_pool *pool, struct shuffle_link *link);
+
+void shuffle_congestion_on_pong(struct shuffle_pool *pool, struct shuffle_link *link);
+bool shuffle_congestion_is_stuck(const struct shuffle_link *link, uint64_t now_ms);
 
 /* --- shuffle/link/handshake.c --- */
 

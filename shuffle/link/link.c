@@ -73,6 +73,7 @@ struct shuffle_link *shuffle_link_open(
     link->address = *address;
     link->received_ms = pool->now_ms;
     link->progress_ms = pool->now_ms;
+    link->confirmed_ms = pool->now_ms;
     link->sample.frames_in = UINT64_MAX;
     link->deadline_ms = pool->now_ms + pool->options.connect_timeout_ms;
     inbox_init(&link->in, &pool->pieces, pool->options.blocks, pool->options.max_frame_bytes);
@@ -156,6 +157,9 @@ static void detach_link(
         pool->drops[ending->drop]++;
     }
     stop_input(pool, link);
+    if (remote != NULL && link->outgoing && link->is_up_reported) {
+        remote->was_stuck = shuffle_congestion_is_stuck(link, pool->now_ms);
+    }
     if (link->is_up_reported) {
         shuffle_link_emit(pool, link, SHUFFLE_POOL_DOWN, ending);
         link->is_up_reported = false;
@@ -174,7 +178,7 @@ static void free_link(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     struct shuffle_remote *remote = shuffle_link_remote(pool, link);
 
-    pool->drops[SHUFFLE_DROP_UNSENT] += link->out.queued_frames;
+    pool->drops[SHUFFLE_DROP_UNSENT] += link->out.queued_frames + link->streams.blocks_count;
     if (remote != NULL) {
         remote->count.frames_out += link->count.frames_out;
         remote->count.bytes_out += link->count.bytes_out;
@@ -182,6 +186,7 @@ static void free_link(struct shuffle_pool *pool, struct shuffle_link *link)
         shuffle_connect_free_remote(pool, remote);
     }
     outbox_close(&link->out);
+    shuffle_fair_queue_close(&link->streams);
     shuffle_secure_close(link->secure);
     pool->links[shuffle_link_slot(link->number)] = NULL;
     pool->links_count--;
@@ -235,6 +240,7 @@ void shuffle_link_close(
     assert(!shuffle_link_is_closing(link));
     close_text(ending, text, sizeof(text));
     frame.body = bytes_text(text);
+    shuffle_fair_queue_fill(&link->streams, &link->out, SIZE_MAX); /* Close must come last. */
     if (!may_write(link) || shuffle_link_push(pool, link, &frame) != 0) {
         shuffle_link_end(pool, link, ending);
         return;
@@ -326,6 +332,7 @@ void shuffle_link_reject_frame(struct shuffle_pool *pool, struct shuffle_link *l
 void shuffle_link_request_write(struct shuffle_pool *pool, struct shuffle_link *link)
 {
     link->progress_ms = pool->now_ms;
+    link->queued_since_ms = pool->now_ms;
     shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_PING_AFTER_MS);
     shuffle_pool_emit(pool, SHUFFLE_POOL_WRITE)->action.link = link->number;
 }
@@ -355,6 +362,9 @@ int shuffle_link_push_urgent(struct shuffle_pool *pool, struct shuffle_link *lin
 
 bool shuffle_link_has_output(const struct shuffle_link *link)
 {
+    if (link->streams.blocks_count > 0) {
+        return true;
+    }
     return link->secure == NULL ? !outbox_is_empty(&link->out)
                                 : shuffle_secure_has_output(link->secure, &link->out);
 }
@@ -363,7 +373,8 @@ bool shuffle_link_has_output(const struct shuffle_link *link)
 static size_t encrypt_output(
         struct shuffle_pool *pool, struct shuffle_link *link, struct bytes *piece, size_t bytes_max)
 {
-    *piece = shuffle_secure_output(link->secure, &link->out, pool->options.blocks, &pool->control);
+    *piece = shuffle_secure_output(
+            link->secure, &link->out, bytes_max, pool->options.blocks, &pool->control);
     if (link->secure->is_starved) {
         shuffle_pool_arm(pool, pool->now_ms + SHUFFLE_RETRY_MS);
     }
@@ -379,6 +390,7 @@ size_t shuffle_pool_output(struct shuffle_pool *pool, uint32_t number, struct by
     if (link == NULL) {
         return 0;
     }
+    shuffle_fair_queue_fill(&link->streams, &link->out, bytes_max);
     return link->secure == NULL ? outbox_gather(&link->out, pieces, pieces_max, bytes_max)
                                 : encrypt_output(pool, link, &pieces[0], bytes_max);
 }

@@ -19,6 +19,7 @@
 #include "base/addr.h"
 #include "base/frames/inbox.h"
 #include "base/frames/outbox.h"
+#include "shuffle/link/fair_queue.h"
 #include "shuffle/link/secure.h"
 #include "shuffle/link/sent_frames.h"
 #include "shuffle/wire/close_reason.h"
@@ -64,6 +65,8 @@ struct shuffle_link {
 
     struct inbox in;
     struct outbox out;
+    /* The records of streams and groups wait here, and enter `out` just before their write. */
+    struct shuffle_fair_queue streams;
     struct shuffle_secure *secure; /* NULL if the link is not encrypted */
     struct shuffle_sent sent; /* used only on outgoing links to LaminarDB peers */
 
@@ -74,6 +77,10 @@ struct shuffle_link {
     uint64_t received_ms; /* when the latest byte was received */
     struct shuffle_link_sample sample;
     uint64_t progress_ms; /* when output was last written or queued */
+    uint64_t queued_since_ms; /* when the queue was last empty */
+    /* When the latest unsolicited PONG was sent, and how many frames had arrived by then. */
+    uint64_t confirmed_ms;
+    uint64_t confirmed_frames;
     uint64_t ping_ms; /* when the unanswered PING was sent, or 0 if there is none */
     /* Usually 0. If this link is a test connection ("Scouts" in timeouts.c), this is the number of
      * the unresponsive link that caused the test. */

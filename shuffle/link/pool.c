@@ -171,6 +171,33 @@ static enum outbox_kind kind_of(uint8_t tag)
     }
 }
 
+/* The payload of a stream's frame begins with the stream's number, and that of a group's frame with
+ * the random number of its run. If two ids collide, those two merely share their turns. */
+static uint32_t flow_of(struct bytes payload)
+{
+    struct reader r = reader_of(payload);
+
+    return reader_u32le(&r);
+}
+
+/* Queues a NEED after the waiting records of its stream. Returns false if there are none, or if
+ * there is no memory. */
+static bool queue_need(struct shuffle_pool *pool, struct shuffle_link *link, struct bytes payload)
+{
+    struct block *block;
+
+    if (!shuffle_fair_queue_has_flow(&link->streams, flow_of(payload))) {
+        return false;
+    }
+    block = block_new(pool->options.blocks, payload.size);
+    if (block == NULL) {
+        return false;
+    }
+    block_append(block, payload);
+    block_frame(block, SHUFFLE_TAG_NEED);
+    return shuffle_pool_block(pool, pool->now_ms, link->number, block) == 0;
+}
+
 int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t number, uint8_t tag,
         struct bytes head, struct bytes body)
 {
@@ -183,7 +210,14 @@ int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t numb
     if (link == NULL) {
         return ERR_NOT_FOUND;
     }
+    if (tag == SHUFFLE_TAG_NEED && queue_need(pool, link, head)) {
+        return 0;
+    }
     frame.kind = kind_of(tag);
+    if (frame.kind != OUTBOX_URGENT) {
+        /* OPEN and FAIL wait for no turn, so that a stream's end precedes its successor's start. */
+        shuffle_fair_queue_flush_flow(&link->streams, &link->out, flow_of(head));
+    }
     if (shuffle_link_push(pool, link, &frame) != 0) {
         shuffle_link_close(pool, link, &ending);
         return ERR_FULL;
@@ -201,8 +235,9 @@ int shuffle_pool_block(
     if (link == NULL) {
         return ERR_NOT_FOUND;
     }
-    was_empty = outbox_is_empty(&link->out);
-    outbox_push_block(&link->out, block);
+    was_empty = shuffle_link_is_queue_empty(link);
+    shuffle_fair_queue_push(
+            &link->streams, flow_of(bytes_skip(block_bytes(block), FRAME_HEADER_BYTES)), block);
     link->count.frames_out++;
     pool->count.frames_out++;
     if (was_empty) {

@@ -113,6 +113,8 @@ enum shuffle_pool_action_type {
     /* A connection from `address` was refused, because it lacked the right key. `key` and `code`
      * give the details. */
     SHUFFLE_POOL_REFUSED,
+    /* Both connections with `peer` have just proved to work (shuffle/link/congestion.h). */
+    SHUFFLE_POOL_CONTACT,
 };
 
 /* An action for the adaptor or the owner. Only the fields listed next to its type are set.
@@ -189,15 +191,16 @@ uint32_t shuffle_pool_link_to(const struct shuffle_pool *pool, uint64_t peer);
 uint32_t shuffle_pool_link_from(const struct shuffle_pool *pool, uint64_t peer);
 
 /* Copies a CONTROL frame or a stream's frame into the queue of an established Weft link. OPEN,
- * DATA, NEED and FAIL are sent in order, but all other frames overtake them. A MARK could overtake
- * its stream's OPEN, so the caller must wait for OPENED before it sends a MARK.
+ * DATA, NEED and FAIL keep their order within their stream, whose number begins `head`. All other
+ * frames overtake them. A MARK could overtake its stream's OPEN, so the caller must wait for OPENED
+ * before it sends a MARK.
  *
  * Returns ERR_NOT_FOUND if the link has ended. If the queue is full, returns ERR_FULL and closes
  * the link, because a lost frame would leave the two nodes in inconsistent states. */
 int shuffle_pool_frame(struct shuffle_pool *pool, uint64_t now_ms, uint32_t link, uint8_t tag,
         struct bytes head, struct bytes body);
 
-/* Appends a block that holds one whole frame (`block_frame`) to the link's queue, and takes
+/* Appends a block that holds one whole frame (`block_frame`) to its stream's queue, and takes
  * ownership of the block. Returns ERR_NOT_FOUND if the link has ended, in which case the caller
  * keeps the block. The queue's limit does not apply, because the block is already allocated. */
 int shuffle_pool_block(

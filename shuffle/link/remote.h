@@ -74,6 +74,11 @@ struct shuffle_remote {
     uint64_t ups; /* how often the outgoing link came up */
     uint64_t ups_at_failure; /* The value of `ups` when a round of attempts last failed. */
 
+    /* The remote's latest bytes, and its latest piece of a frame, are recent until these times. */
+    uint64_t heard_until_ms;
+    uint64_t arriving_until_ms;
+    bool was_stuck; /* The previous link ended while it was stuck, and no PONG has come since. */
+
     struct outbox pending; /* frames that wait until the link is up */
     /* The `cut_id` field of each Barrier frame in `pending`. */
     uint64_t barriers[SHUFFLE_REMOTE_BARRIERS_MAX];

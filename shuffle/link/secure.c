@@ -409,13 +409,14 @@ static void encrypt_outbox(struct shuffle_secure *s, struct outbox *out, struct 
     outbox_advance(out, done);
 }
 
-struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out,
+struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out, size_t bytes_max,
         struct block_pool *blocks, struct block_pool *reserved)
 {
     if (s->unsent_ciphertext == NULL && s->is_ready && !outbox_is_empty(out)) {
         size_t wanted =
                 MIN(out->queued_bytes + SMALL_OUTPUT_BYTES / 2, SHUFFLE_SECURE_OUTPUT_BYTES);
 
+        wanted = MIN(wanted, bytes_max);
         s->unsent_ciphertext = wanted <= SMALL_OUTPUT_BYTES ? NULL : block_new(blocks, wanted);
         if (s->unsent_ciphertext == NULL) {
             s->unsent_ciphertext = block_new(reserved, SMALL_OUTPUT_BYTES);

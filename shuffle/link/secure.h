@@ -91,10 +91,10 @@ void shuffle_secure_receive(struct shuffle_secure *s, struct bytes bytes);
 enum shuffle_secure_status shuffle_secure_next(
         struct shuffle_secure *s, struct inbox *in, uint8_t *buffer, struct block_pool *blocks);
 
-/* Returns the next bytes to write, and encrypts more from the outbox if necessary. The result is
- * empty if there is no output or no memory, and is valid until `shuffle_secure_advance` is
- * called. */
-struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out,
+/* Returns the next bytes to write. If none are left, encrypts about `bytes_max` more from the
+ * outbox. The result is empty if there is no output or no memory, and is valid until
+ * `shuffle_secure_advance` is called. */
+struct bytes shuffle_secure_output(struct shuffle_secure *s, struct outbox *out, size_t bytes_max,
         struct block_pool *blocks, struct block_pool *reserved);
 
 /* Discards the first `bytes` of the output after they have been written. */

@@ -14,6 +14,7 @@
 #include "base/addr_posix.h"
 #include "base/macros.h"
 #include "base/xmalloc.h"
+#include "shuffle/link/congestion.h"
 
 enum {
     PIECES_MAX = 64, /* the most buffers in one write */
@@ -44,6 +45,8 @@ struct shuffle_tcp_conn {
     uv_write_t writing;
     uv_shutdown_t finishing;
     size_t writing_bytes; /* the size of the write that is waiting for room, or 0 */
+    uint64_t writing_ms; /* when that write began to wait */
+    size_t unsent_limit; /* see shuffle/link/congestion.h */
     bool is_connected;
     bool is_read_stopped; /* paused by the pool */
     bool is_dirty; /* has output to write */
@@ -324,6 +327,35 @@ static unsigned gather(struct shuffle_tcp_conn *conn, uv_buf_t buffers[], size_t
     return (unsigned)count;
 }
 
+static void set_unsent_limit(struct shuffle_tcp_conn *conn, size_t limit)
+{
+    const int bytes = (int)limit;
+    int fd;
+
+    if (limit != conn->unsent_limit && uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0) {
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof(bytes));
+    }
+    conn->unsent_limit = limit;
+}
+
+/* Returns how many bytes the kernel has yet to send, or 0 if it does not tell. */
+static size_t count_unsent(const struct shuffle_tcp_conn *conn)
+{
+    int bytes = 0;
+    int fd;
+
+    if (uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0) {
+        (void)ioctl(fd, SIOCOUTQNSD, &bytes);
+    }
+    return (size_t)bytes;
+}
+
+static void adjust_unsent_limit(struct shuffle_tcp_conn *conn, uint64_t waited_ms, bool has_run_dry)
+{
+    set_unsent_limit(
+            conn, shuffle_congestion_adjust_limit(conn->unsent_limit, waited_ms, has_run_dry));
+}
+
 static void on_room(uv_write_t *request, int status)
 {
     struct shuffle_tcp_conn *conn = request->data;
@@ -337,6 +369,7 @@ static void on_room(uv_write_t *request, int status)
     if (status < 0) {
         report_end(conn, status);
     } else {
+        adjust_unsent_limit(conn, now_ms(self) - conn->writing_ms, count_unsent(conn) == 0);
         shuffle_pool_written(self->pool, now_ms(self), conn->link, bytes);
         mark_dirty(conn);
     }
@@ -356,6 +389,7 @@ static void wait_for_room(struct shuffle_tcp_conn *conn)
         return;
     }
     conn->writing_bytes = bytes;
+    conn->writing_ms = now_ms(conn->self);
     conn->writing.data = conn;
     status = uv_write(&conn->writing, (uv_stream_t *)&conn->tcp, &buffer, 1, on_room);
     if (status != 0) {
@@ -371,6 +405,12 @@ static bool can_defer_write_error(const struct shuffle_tcp_conn *conn, int why)
     return !conn->is_read_stopped && (why == UV_EPIPE || why == UV_ECONNRESET);
 }
 
+/* True if the unsent limit has cut a write short. Ciphertext may end just before the limit. */
+static bool reaches_limit(const struct shuffle_tcp_conn *conn, size_t bytes)
+{
+    return bytes >= conn->unsent_limit / 8 * 7;
+}
+
 /* Delays small output to coalesce writes, and returns true if it did. When records are spread over
  * many peers, each loop iteration adds only a little output to each connection. The delay ends when
  * the output reaches HELD_MAX_BYTES, when it stops growing, or after one millisecond. */
@@ -380,7 +420,7 @@ static bool hold_back(struct shuffle_tcp_conn *conn, size_t bytes)
     bool is_new = conn->held_bytes == 0;
     bool has_grown = bytes > conn->held_bytes;
 
-    if (bytes < HELD_MIN_BYTES || bytes >= HELD_MAX_BYTES ||
+    if (bytes < HELD_MIN_BYTES || bytes >= HELD_MAX_BYTES || reaches_limit(conn, bytes) ||
             self->held_bytes + bytes > HELD_ALL_BYTES ||
             (!is_new && conn->held_ms != now_ms(self)) ||
             (!has_grown && conn->held_turn != self->turn)) {
@@ -404,7 +444,8 @@ static void write_some(struct shuffle_tcp_conn *conn)
     struct shuffle_tcp *self = conn->self;
     uv_buf_t buffers[PIECES_MAX];
     size_t bytes;
-    unsigned count = gather(conn, buffers, PIECES_MAX, SHUFFLE_TCP_WRITE_BYTES, &bytes);
+    unsigned count = gather(
+            conn, buffers, PIECES_MAX, MIN(conn->unsent_limit, SHUFFLE_TCP_WRITE_BYTES), &bytes);
     int written;
 
     if (count == 0 || hold_back(conn, bytes)) {
@@ -421,7 +462,12 @@ static void write_some(struct shuffle_tcp_conn *conn)
     shuffle_pool_written(self->pool, now_ms(self), conn->link, (size_t)written);
     if ((size_t)written < bytes) {
         wait_for_room(conn);
-    } else if (shuffle_pool_has_output(self->pool, conn->link)) {
+        return;
+    }
+    if (reaches_limit(conn, bytes) && count_unsent(conn) == 0) {
+        adjust_unsent_limit(conn, 0, true);
+    }
+    if (shuffle_pool_has_output(self->pool, conn->link)) {
         mark_dirty(conn);
         ask_for_more(self);
     }
@@ -527,6 +573,7 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     if (shuffle_pool_accepted(self->pool, now_ms(self), &address, &link) == 0) {
         bind_to_link(conn, link);
         conn->is_connected = true;
+        set_unsent_limit(conn, SHUFFLE_UNSENT_FIRST_BYTES);
         update_reading(conn);
     } else {
         close_conn(conn);
@@ -642,6 +689,7 @@ static void on_connected(uv_connect_t *request, int status)
         end_race(conn);
         bind_to_link(conn, conn->link);
         conn->is_connected = true;
+        set_unsent_limit(conn, SHUFFLE_UNSENT_FIRST_BYTES);
         update_reading(conn);
         report_retransmissions(self, conn->scouted);
         shuffle_pool_connected(self->pool, now_ms(self), conn->link);

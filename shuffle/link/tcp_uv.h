@@ -9,7 +9,8 @@
  * loop, each marked connection writes up to 1 MiB with one `uv_try_write`. To coalesce writes, the
  * adaptor delays output of less than 512 KiB for up to a millisecond, as long as more keeps being
  * added. If the socket buffer is full, the adaptor queues a small `uv_write`, whose completion
- * signals that there is room.
+ * signals that there is room. On a slow connection, the unsent limit (shuffle/link/congestion.h)
+ * keeps the writes and the socket buffer small.
  *
  * To avoid starving timers and gossip, the adaptor limits its reads in each turn to about 1 MiB per
  * connection and 8 MiB in total.
@@ -31,7 +32,7 @@ enum {
     SHUFFLE_TCP_READ_BYTES = 256 * 1024,
     SHUFFLE_TCP_WRITE_BYTES = 1024 * 1024,
     /* The maximum size of the write that is queued when the socket buffer is full. */
-    SHUFFLE_TCP_WAIT_BYTES = 16 * 1024,
+    SHUFFLE_TCP_WAIT_BYTES = 4 * 1024,
     SHUFFLE_TCP_TURN_LINK_BYTES = 1024 * 1024,
     SHUFFLE_TCP_TURN_BYTES = 8 * 1024 * 1024,
 };

@@ -72,6 +72,17 @@ enum shuffle_reason_code {
     SHUFFLE_WAIT_BUFFER_FULL = 68, /* Only for the stage `laminar`. */
     SHUFFLE_WAIT_PEER_NOT_ACCEPTING = 69, /* Only for the stage `laminar`. */
     SHUFFLE_WAIT_OTHER_HANDLE = 70, /* A peer's thread sleeps in the handle of another stage. */
+
+    /* Any stage or group whose records wait for the connection with a node. */
+    SHUFFLE_WAIT_NETWORK_FULL = 80, /* The connection carries data, so this is not a fault. */
+    SHUFFLE_WAIT_NETWORK_STUCK = 81,
+};
+
+/* The condition of a connection to another node. */
+enum shuffle_path {
+    SHUFFLE_PATH_CLEAR,
+    SHUFFLE_PATH_FULL, /* It carries data, but more has been waiting for a while. */
+    SHUFFLE_PATH_STUCK, /* It is in use, but nothing moves on it. */
 };
 
 struct shuffle_reason {

@@ -87,7 +87,8 @@ static void receive(struct fuzz *f, struct side *s, struct bytes bytes)
 static void move(struct fuzz *f, int from, size_t size, size_t change)
 {
     struct side *s = &f->sides[from];
-    struct bytes output = shuffle_secure_output(s->secure, &s->out, &f->blocks, &f->blocks);
+    struct bytes output =
+            shuffle_secure_output(s->secure, &s->out, SIZE_MAX, &f->blocks, &f->blocks);
     uint8_t *copy;
 
     if (output.size == 0) {

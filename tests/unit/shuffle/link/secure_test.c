@@ -217,7 +217,7 @@ TEST(a_removed_or_repeated_first_message_ends_the_connection)
         outbox_init(&out, blocks, blocks, 1000);
         a->permits_aegis = b->permits_aegis = true;
         for (int i = 0; i < 2; i++) {
-            sent = shuffle_secure_output(i == 0 ? a : b, &out, blocks, blocks);
+            sent = shuffle_secure_output(i == 0 ? a : b, &out, SIZE_MAX, blocks, blocks);
             assert_int_equal(deliver(i == 0 ? b : a, sent, blocks), SHUFFLE_SECURE_READY);
             shuffle_secure_advance(i == 0 ? a : b, sent.size);
         }
@@ -225,7 +225,7 @@ TEST(a_removed_or_repeated_first_message_ends_the_connection)
                 outbox_push(&out, &(struct outbox_frame){.kind = OUTBOX_URGENT, .tag = 1}), 0);
         assert_int_equal(
                 outbox_push(&out, &(struct outbox_frame){.kind = OUTBOX_CONTROL, .tag = 2}), 0);
-        sent = shuffle_secure_output(a, &out, blocks, blocks);
+        sent = shuffle_secure_output(a, &out, SIZE_MAX, blocks, blocks);
         first = SHUFFLE_SECURE_LENGTH_BYTES + (size_t)sent.data[1];
         assert_true(a->has_sent_offer || getenv("NEEDS_AEGIS") == NULL);
         if (is_repeated) {

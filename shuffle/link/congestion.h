@@ -1,0 +1,37 @@
+/* Congestion: keeping a full connection responsive, and telling it from a broken one.
+ *
+ * The unsent limit. No frame can overtake bytes that have been gathered for a write, encrypted, or
+ * passed to the kernel. The adaptor therefore keeps at most the *unsent limit* in each of those
+ * places. The limit follows the connection's rate, so that it holds a few milliseconds of data.
+ * Bytes that are in flight do not count, so a long round trip needs no larger limit.
+ *
+ * Contact. A message can still wait for seconds, in the network's queues or after a large record.
+ * While frames arrive in pieces, the receiving node therefore sends a PONG on that connection four
+ * times a second, and makes sure that its own connection carries something too. A node has
+ * *contact* with a peer when it gets a PONG, and the peer's connection has just brought some bytes.
+ * This proves as much as the answer to a message: both connections work, and the peer's process
+ * runs. The acknowledgements of TCP would not prove that, because a frozen process has a kernel. */
+#pragma once
+
+#include "shuffle/wire/reason.h"
+
+struct shuffle_pool;
+
+/* The unsent limit is always a power of two, like the capacity of a block of ciphertext. */
+enum {
+    SHUFFLE_UNSENT_MIN_BYTES = 16 << 10,
+    SHUFFLE_UNSENT_FIRST_BYTES = 64 << 10,
+    SHUFFLE_UNSENT_MAX_BYTES = 4 << 20,
+};
+
+/* Returns the next unsent limit of a connection that has waited `waited_ms` for room. `has_run_dry`
+ * means that the kernel had nothing left to send by then. */
+size_t shuffle_congestion_adjust_limit(size_t limit, uint64_t waited_ms, bool has_run_dry);
+
+/* Returns the condition of the connection on which this node sends to the peer. */
+enum shuffle_path shuffle_congestion_path_to(
+        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
+
+/* Returns true while the peer's frames keep arriving in pieces, as on a full connection. */
+bool shuffle_congestion_is_arriving_from(
+        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
