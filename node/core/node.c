@@ -34,6 +34,7 @@
 #include "node/monitor/programs/sink_reports.h"
 #include "node/monitor/programs/source_reports_json.h"
 #include "node/monitor/sampling/sampling.h"
+#include "shuffle/link/congestion.h"
 
 enum {
     BLOCKS_CACHED_BYTES = 16 * 1024 * 1024, /* The most memory in free blocks that is cached. */
@@ -125,6 +126,20 @@ static bool has_backlog(const void *node, uint32_t program)
     return local_has_backlog(&n->local, node_client_of(program));
 }
 
+static enum shuffle_path path_to(const void *node, uint64_t peer)
+{
+    const struct node *n = node;
+
+    return shuffle_congestion_path_to(&n->pool, n->now_ms, peer);
+}
+
+static bool is_arriving_from(const void *node, uint64_t peer)
+{
+    const struct node *n = node;
+
+    return shuffle_congestion_is_arriving_from(&n->pool, n->now_ms, peer);
+}
+
 static struct block_pool *admit_record(void *node, uint32_t client, size_t bytes)
 {
     struct node *n = node;
@@ -156,6 +171,8 @@ static void start_shuffle(struct node *n, uint64_t now_ms)
     streams.unfinished = &n->commit.decided.unfinished;
     streams.find_job_title = node_find_job_title;
     streams.has_backlog = has_backlog;
+    streams.path_to = path_to;
+    streams.is_arriving_from = is_arriving_from;
     streams.owner = n;
     shuffle_streams_init(&n->streams, &streams, now_ms);
     shuffle_groups_init(&n->groups, &n->streams, n->options.seed + NODE_SEED_OFFSET_GROUPS);

@@ -149,6 +149,12 @@ struct shuffle_sink_pace {
     uint64_t pause_cut; /* the cut that ended the latest pause */
 };
 
+/* The latest time at which a cut was waiting for records on a full connection from `node`. */
+struct shuffle_sink_arrival {
+    uint64_t node;
+    uint64_t at_ms;
+};
+
 struct shuffle_sink {
     /* Written by sink.c. */
     struct shuffle_sink *next;
@@ -192,6 +198,9 @@ struct shuffle_sink {
 
     /* Written by pace.c. */
     struct shuffle_sink_pace pace;
+
+    /* Written by blocked.c. */
+    struct shuffle_sink_arrival arrival;
 
     /* Written by own_mark.c. */
     /* Outside a cut, the node may send the client a mark that asks it to sync its files. This is

@@ -196,6 +196,8 @@ static const char *const texts[] = {
         [SHUFFLE_WAIT_NEW_SINKS] = "waiting for the new sinks of stage $S to respond",
         [SHUFFLE_WAIT_BUFFER_FULL] = "waiting for a sink on node $N, whose buffer is full",
         [SHUFFLE_WAIT_PEER_NOT_ACCEPTING] = "waiting for node $N, which is not accepting records",
+        [SHUFFLE_WAIT_NETWORK_FULL] =
+                "waiting for the network: the connection between node $L and node $N is full",
 };
 
 bool shuffle_stage_describe_wait(const struct shuffle_streams *st,

@@ -1,6 +1,7 @@
 /* Finds and reports the exactly-once stages that cannot be cut at present. See blocked.h. */
 #include "shuffle/exactly_once/blocked.h"
 
+#include "base/macros.h"
 #include "shuffle/cut/cuts.h"
 #include "shuffle/data_path/context.h"
 #include "shuffle/data_path/instream.h"
@@ -94,6 +95,44 @@ static const struct shuffle_instream *find_unmarked(
     return in;
 }
 
+/* Returns a stream whose part of the cut is still crossing a connection that moves, or NULL. If
+ * records are queued in the stream's window, the sink is the bottleneck instead. */
+static const struct shuffle_instream *find_arriving(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    if (sink->cut.state != SHUFFLE_SINK_CUT_PENDING) {
+        return NULL;
+    }
+    for (const struct shuffle_instream *in = sink->streams; in != NULL; in = in->next) {
+        bool is_incomplete = !shuffle_cut_is_aligned(&st->commit->cut, in) ||
+                             in->received_records < in->mark.records_before;
+
+        if (is_incomplete && in->waiting.blocks.head == NULL &&
+                shuffle_streams_is_arriving_from(st, in->source.node)) {
+            return in;
+        }
+    }
+    return NULL;
+}
+
+static void note_arrivals(struct shuffle_streams *st)
+{
+    for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
+            sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
+        const struct shuffle_instream *in = find_arriving(st, sink);
+
+        if (in != NULL) {
+            sink->arrival = (struct shuffle_sink_arrival){in->source.node, st->now_ms};
+        }
+    }
+}
+
+uint64_t shuffle_blocked_network_ms(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink)
+{
+    return MAX(sink->arrival.at_ms, st->commit->begun_ms) - st->commit->begun_ms;
+}
+
 void shuffle_blocked_add_late(struct shuffle_streams *st)
 {
     for (struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
@@ -101,6 +140,10 @@ void shuffle_blocked_add_late(struct shuffle_streams *st)
         const struct shuffle_instream *in = find_unmarked(st, sink);
 
         if (sink->cut.state == SHUFFLE_SINK_CUT_NONE) {
+            continue;
+        }
+        if (2 * shuffle_blocked_network_ms(st, sink) > st->now_ms - st->commit->begun_ms) {
+            shuffle_blocked_add(st, sink->stage, SHUFFLE_WAIT_NETWORK_FULL, sink->arrival.node);
             continue;
         }
         if (in != NULL) {
@@ -165,9 +208,11 @@ void shuffle_blocked_report_if_due(struct shuffle_streams *st)
             !shuffle_cut_is_running(&commit->cut)) {
         return;
     }
-    if (st->now_ms >= commit->checked_ms + CHECK_MS &&
-            (shuffle_blocked_rebuild(st) || st->now_ms >= commit->reported_ms + REPORT_MS)) {
-        shuffle_blocked_report(st);
+    if (st->now_ms >= commit->checked_ms + CHECK_MS) {
+        note_arrivals(st);
+        if (shuffle_blocked_rebuild(st) || st->now_ms >= commit->reported_ms + REPORT_MS) {
+            shuffle_blocked_report(st);
+        }
     }
     shuffle_streams_arm_turn(st, commit->checked_ms + CHECK_MS);
 }

@@ -32,3 +32,8 @@ bool shuffle_blocked_has_stage_in_cut(const struct shuffle_streams *st);
 
 /* Rebuilds and reports the list when that is due. Called at the end of each turn. */
 void shuffle_blocked_report_if_due(struct shuffle_streams *st);
+
+/* Returns how long the sink has waited for a full connection in the latest cut. That time is not
+ * held against the sink. */
+uint64_t shuffle_blocked_network_ms(
+        const struct shuffle_streams *st, const struct shuffle_sink *sink);

@@ -75,8 +75,8 @@ uint64_t shuffle_commit_wait_max_ms(const struct shuffle_streams *st)
 }
 
 /* Returns the time after which a sink is late for the running cut. If the leader has granted the
- * maximum time, the node also waits for the sinks that it knows to be slow. Its keepalives
- * then prolong the cut. */
+ * maximum time, the node also waits for the sinks that it knows to be slow, and for records that
+ * are still arriving. Its keepalives then prolong the cut. */
 static uint64_t sink_deadline_ms(const struct shuffle_streams *st)
 {
     const struct shuffle_commit *commit = st->commit;
@@ -88,7 +88,8 @@ static uint64_t sink_deadline_ms(const struct shuffle_streams *st)
     }
     for (const struct shuffle_sink *sink = shuffle_sink_with_mode(st->sinks, &shuffle_exactly_once);
             sink != NULL; sink = shuffle_sink_with_mode(sink->next, &shuffle_exactly_once)) {
-        uint64_t patience_ms = shuffle_pace_patience_ms(st, sink);
+        uint64_t patience_ms =
+                shuffle_pace_patience_ms(st, sink) + shuffle_blocked_network_ms(st, sink);
 
         if (sink->cut.state != SHUFFLE_SINK_CUT_NONE && patience_ms > timeout_ms) {
             timeout_ms = patience_ms;

@@ -7,6 +7,7 @@
 #include "shuffle/data_path/programs.h"
 #include "shuffle/data_path/sink_state.h"
 #include "shuffle/data_path/sink_streams.h"
+#include "shuffle/exactly_once/blocked.h"
 #include "shuffle/exactly_once/commit_cut.h"
 #include "shuffle/exactly_once/own_mark.h"
 #include "shuffle/sources_sinks/sink.h"
@@ -107,8 +108,8 @@ void shuffle_pace_on_sink_late(struct shuffle_streams *st, struct shuffle_sink *
 {
     if (sink->pace.state != SHUFFLE_SINK_EMPTYING) {
         enter(st, sink, SHUFFLE_SINK_EMPTYING);
-        sink->pace.since_ms = st->commit->begun_ms;
-        sink->pace.emptying_ms = st->commit->begun_ms;
+        sink->pace.since_ms = st->commit->begun_ms + shuffle_blocked_network_ms(st, sink);
+        sink->pace.emptying_ms = sink->pace.since_ms;
     }
 }
 
@@ -138,11 +139,12 @@ void shuffle_pace_on_mark_sent(struct shuffle_streams *st, struct shuffle_sink *
 
 void shuffle_pace_on_cut_echo(struct shuffle_streams *st, struct shuffle_sink *sink)
 {
-    uint64_t took_ms = st->now_ms - st->commit->begun_ms;
+    uint64_t network_ms = shuffle_blocked_network_ms(st, sink);
+    uint64_t took_ms = st->now_ms - st->commit->begun_ms - network_ms;
     const struct shuffle_streams_action action = {.type = SHUFFLE_STREAMS_SINK_WRITTEN,
             .barrier = {.cut_id = st->commit->cut.cut_id},
             .stage = bytes_text(sink->stage->name),
-            .interval_ms = (uint32_t)(st->now_ms - sink->cut.awaited_ms)};
+            .interval_ms = (uint32_t)(st->now_ms - sink->cut.awaited_ms + network_ms)};
 
     shuffle_actions_push(&st->actions, &action, action.stage);
     if (sink->pace.state == SHUFFLE_SINK_FILLING &&
