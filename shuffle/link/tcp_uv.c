@@ -332,7 +332,11 @@ static void set_unsent_limit(struct shuffle_tcp_conn *conn, size_t limit)
     const int bytes = (int)limit;
     int fd;
 
-    if (limit != conn->unsent_limit && uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0) {
+    if (limit == conn->unsent_limit ||
+            !shuffle_congestion_needs_limit(conn->self->pool, conn->link)) {
+        return;
+    }
+    if (uv_fileno((const uv_handle_t *)&conn->tcp, &fd) == 0) {
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof(bytes));
     }
     conn->unsent_limit = limit;
@@ -529,6 +533,7 @@ static struct shuffle_tcp_conn *new_conn(struct shuffle_tcp *self)
     struct shuffle_tcp_conn *conn = xcalloc(1, sizeof(*conn));
 
     conn->self = self;
+    conn->unsent_limit = SHUFFLE_UNSENT_MAX_BYTES;
     (void)uv_tcp_init(self->loop, &conn->tcp);
     (void)uv_timer_init(self->loop, &conn->race);
     conn->tcp.data = conn;
@@ -573,7 +578,6 @@ static void on_accepted(void *owner, int fd, const struct sockaddr *from)
     if (shuffle_pool_accepted(self->pool, now_ms(self), &address, &link) == 0) {
         bind_to_link(conn, link);
         conn->is_connected = true;
-        set_unsent_limit(conn, SHUFFLE_UNSENT_FIRST_BYTES);
         update_reading(conn);
     } else {
         close_conn(conn);

@@ -108,6 +108,7 @@ static void act(struct end *end, const struct shuffle_pool_action *action)
         break;
     case SHUFFLE_POOL_BARRIER_SENT:
     case SHUFFLE_POOL_REFUSED:
+    case SHUFFLE_POOL_CONTACT:
         break;
     }
 }
