@@ -59,6 +59,7 @@ BENCHES = {
     "peers": ("an all-to-all shuffle, compared with ZeroMQ and bare TCP", nodes("peers")),
     "streaming": ("a GROUP BY, latency and barriers, compared with timely and Flink",
                   nodes("streaming")),
+    "links": ("links of a limited rate, compared with a load on bare TCP", nodes("links")),
     "group": ("a round of a group, compared with Open MPI", nodes("group")),
     "commit": ("the cost of exactly-once delivery, and recovery from crashes",
                nodes("commit")),
@@ -86,9 +87,10 @@ BENCHES = {
 }
 
 # These run only by name: LaminarDB compiles for minutes, "static" needs ./dev package, the soak
-# takes an hour, "keys", "large" and "streaming" take minutes, and the others are parts of "job".
-BY_NAME = {"laminar", "static", "job-postgres-soak", "keys", "large", "streaming", "job-totals",
-           "job-latency", "job-members", "job-awk", "job-start"}
+# takes an hour, "keys", "large", "links" and "streaming" take minutes, and the others are parts of
+# "job".
+BY_NAME = {"laminar", "static", "job-postgres-soak", "keys", "large", "links", "streaming",
+           "job-totals", "job-latency", "job-members", "job-awk", "job-start"}
 
 
 def parse():

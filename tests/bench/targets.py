@@ -214,3 +214,13 @@ TARGETS = {
 # The targets of these rows apply to their values, although they have a baseline.
 OF_VALUE = {"lines of 100 B, send to recv", "checkpoint, 3 idle nodes, p99",
             "share of busy threads after adding workers"}
+
+# The rate of a limited link does not depend on the machine, so these targets apply to the values.
+FULL_LINK = {"files sent exactly once on a full link": AtLeast(80, 56)} | {
+    f"{name} on a full link{cipher}": target
+    for cipher in ("", ", encrypted")
+    for name, target in {"a request": AtMost(200, 400), "a group's round": AtMost(100, 200),
+                         "a commit": AtMost(300, 600), "a checkpoint": AtMost(300, 600),
+                         "the load": AtLeast(90, 63)}.items()}
+TARGETS |= FULL_LINK
+OF_VALUE |= FULL_LINK.keys()

@@ -1,0 +1,262 @@
+#!/usr/bin/env python3
+"""Three hosts with links of a limited rate, which an all-to-all load fills.
+
+    tests/bench/links_bench.py --weft build/release/weft [--rounds 9] [--json] [GROUP...]
+
+The baseline is the same load on bare TCP connections, which leaves only the network's own queues
+in the way of other work. The hosts are network namespaces, so this benchmark needs root.
+"""
+
+import concurrent.futures
+import contextlib
+import ctypes
+import itertools
+import os
+import pathlib
+import secrets
+import socket
+import statistics
+import threading
+import time
+
+import rows
+
+HOSTS = 1, 2, 3
+PAIRS = list(itertools.permutations(HOSTS, 2))
+RECORD = bytes(64 << 10)
+WARM_UP_S, MEASURE_S, FILE_S = 2, 4, 12
+LIMIT_S = 60
+THREADS = concurrent.futures.ThreadPoolExecutor(32)
+
+
+class Network(contextlib.ExitStack):
+    """The hosts, each with a node."""
+
+    def __init__(self, cluster, mbit, is_encrypted=False, **settings):
+        import weft
+        from support.cluster import agree
+        from support.hosts import Hosts
+
+        super().__init__()
+        self.dir = pathlib.Path(cluster.dir)
+        self.bytes_per_s = mbit * 125_000
+        self.hosts = self.enter_context(contextlib.closing(Hosts(len(HOSTS))))
+        self.hosts.limit(mbit)
+        key = self.dir / "key"
+        key.touch(0o600)
+        key.write_text(secrets.token_hex(32))
+        settings |= {"security.key_file": key} if is_encrypted else {"security.insecure": "yes"}
+        self.nodes = {i: cluster.node(i, launcher=self.hosts.launcher(i), **settings, **{
+            "gossip.bind": f"{self.hosts.address(i)}:7741", "gossip.interval": "500ms",
+            "shuffle.bind": f"{self.hosts.address(i)}:7742", "checkpoint.expect": len(HOSTS),
+            "node.data_dir": self.dir / f"data{i}"}).start() for i in HOSTS}
+        agree(self.nodes.values(), HOSTS)
+        self.clients = {i: weft.connect(node.socket) for i, node in self.nodes.items()}
+
+    def spawn(self, host, *arguments):
+        process = self.nodes[host].spawn(*map(str, arguments), stderr=None)
+        self.callback(process.end)
+        return process
+
+    def open_socket(self, host):
+        def enter_and_open():
+            with open(f"/run/netns/{self.hosts.names[host]}", "rb") as namespace:
+                assert ctypes.CDLL(None).setns(namespace.fileno(), 0) == 0
+            return self.enter_context(socket.socket())
+
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:
+            return thread.submit(enter_and_open).result()
+
+    def open_peers(self, stage):
+        peers = {i: self.enter_context(self.clients[i].peers(stage, LIMIT_S)) for i in HOSTS}
+        for handle in peers.values():
+            handle.list(wait=len(HOSTS))
+        return peers
+
+
+# --- loads ---
+
+
+class Load:
+    """Every host sends to every other one during a `with` block. Afterwards, `share` is the payload
+    that has arrived after the warm-up, as a percentage of the links' rate."""
+
+    def __init__(self, network):
+        self.network = network
+        self.ending = threading.Event()
+        self.sent, self.received = [], []
+
+    def __enter__(self):
+        self.threads = self.start()
+        time.sleep(WARM_UP_S)
+        self.began = time.monotonic(), sum(self.received)
+        return self
+
+    def __exit__(self, *error):
+        capacity = (time.monotonic() - self.began[0]) * self.network.bytes_per_s * len(HOSTS)
+        self.share = 100 * (sum(self.received) - self.began[1]) / capacity
+        self.ending.set()
+        for thread in self.threads:
+            thread.result(LIMIT_S)
+        assert sum(self.received) == sum(self.sent) > 0
+
+
+class TcpLoad(Load):
+    def start(self):
+        threads = []
+        for sender, receiver in PAIRS:
+            client, listener = map(self.network.open_socket, (sender, receiver))
+            listener.bind((self.network.hosts.address(receiver), 0))
+            listener.listen()
+            client.connect(listener.getsockname())
+            threads += THREADS.submit(self.send, client), THREADS.submit(self.receive, listener)
+        return threads
+
+    def send(self, connection):
+        with connection:
+            while not self.ending.is_set():
+                connection.sendall(RECORD)
+                self.sent.append(len(RECORD))
+
+    def receive(self, listener):
+        with listener.accept()[0] as connection:
+            while data := connection.recv(len(RECORD), socket.MSG_WAITALL):
+                self.received.append(len(data))
+
+
+class PeerLoad(Load):
+    """Each sender ends with a barrier, and `barriers_s` lists how long those have taken."""
+
+    def start(self):
+        self.barriers_s = []
+        peers = self.network.open_peers("bulk-" + secrets.token_hex(4))
+        return [*(THREADS.submit(self.send, peers[sender], receiver) for sender, receiver in PAIRS),
+                *(THREADS.submit(self.receive, handle) for handle in peers.values())]
+
+    def send(self, handle, receiver):
+        while not self.ending.is_set():
+            handle.send_to(receiver, RECORD)
+            self.sent.append(len(RECORD))
+        handle.fan_out_barrier([receiver], checkpoint=time.monotonic_ns())
+
+    def receive(self, handle):
+        for _ in HOSTS[1:]:
+            while (message := handle.recv()).kind != "barrier":
+                self.received.append(len(message.record))
+            self.barriers_s.append((time.monotonic_ns() - message.barrier.checkpoint) / 1e9)
+
+
+# --- light work beside the load ---
+
+
+def prepare_light_work(network):
+    """Returns the operations by their names."""
+    import weft
+
+    peers = network.open_peers("calls")
+    members = list(THREADS.map(lambda client: network.enter_context(client.group("rounds", 3)),
+                               network.clients.values()))
+    network.callback(lambda: list(THREADS.map(lambda member: member.finish(), members)))
+    network.spawn(2, "recv", "orders", "-q", "--follow", "--commit-interval", "7ms",
+                  "--commit-to", network.dir / "orders")
+    producer = weft.Producer("orders", path=network.nodes[1].socket)
+    network.callback(producer.close)
+
+    def request():
+        peers[1].send_to(2, b"ping")
+        peers[2].send_to(1, peers[2].recv().record)
+        assert peers[1].recv().record == b"ping"
+
+    def group_round():
+        assert set(THREADS.map(lambda member: member.allreduce(1), members)) == {len(HOSTS)}
+
+    def checkpoint():
+        assert network.clients[1].checkpoint()["outcome"] == "committed"
+
+    return {"a request": request, "a group's round": group_round,
+            "a commit": lambda: producer.send(b"order"), "a checkpoint": checkpoint}
+
+
+def median_ms(operation):
+    times, end = [], time.monotonic() + MEASURE_S
+    while (start := time.monotonic()) < end:
+        operation()
+        times.append(1000 * (time.monotonic() - start))
+        time.sleep(0.1)
+    return statistics.median(times)
+
+
+def bench_neighbours(cluster, rounds, is_encrypted):
+    results = {PeerLoad: [], TcpLoad: []}
+    with Network(cluster, 50, is_encrypted) as network:
+        work = prepare_light_work(network)
+        for operation in work.values():
+            operation()
+        for _, kind in itertools.product(range(rounds), results):
+            with kind(network) as load:
+                times = dict(zip(work, THREADS.map(median_ms, work.values())))
+            results[kind].append({**times, "the load": load.share})
+    for name in results[PeerLoad][0]:
+        rows.compare(f"{name} on a full link{', encrypted' if is_encrypted else ''}",
+                     "ms" if name in work else "%", "TCP load",
+                     *([result[name] for result in each] for each in results.values()))
+
+
+# --- files and barriers ---
+
+
+def send_files(network, stage):
+    """Sends a file from each host exactly once. Returns the percentage of the links' rate."""
+    file = network.dir / "input"
+    # A third of the lines stays on its host.
+    count = FILE_S * network.bytes_per_s * 3 // 2 // 1000
+    file.write_bytes(b"".join(b"%0999d\n" % i for i in range(count)))
+    sinks = [network.spawn(i, "recv", stage, "-q", "--sources", len(HOSTS),
+                           "--commit-to", network.dir / f"{stage}.{i}") for i in HOSTS]
+    time.sleep(WARM_UP_S)
+    began = time.monotonic()
+    sources = [network.spawn(i, "send", stage, file, "-q", "--sinks", len(HOSTS)) for i in HOSTS]
+    assert all(program.wait(LIMIT_S) == 0 for program in sources + sinks)
+    seconds = time.monotonic() - began
+    committed = sum(map(os.path.getsize, network.dir.glob(f"{stage}.*/{stage}-*")))
+    assert committed == len(HOSTS) * os.path.getsize(file)
+    return 100 * FILE_S / seconds
+
+
+def run_alone(load):
+    with load:
+        time.sleep(MEASURE_S)
+    return load
+
+
+def bench_files(cluster, rounds):
+    with Network(cluster, 20) as network:
+        shares = [(send_files(network, f"files{i}"), run_alone(TcpLoad(network)).share)
+                  for i in range(rounds)]
+    rows.compare("files sent exactly once on a full link", "%", "TCP load", *zip(*shares))
+
+
+def bench_window(cluster, rounds, window):
+    with Network(cluster, 20, **{"shuffle.window": window}) as network:
+        loads = [run_alone(PeerLoad(network)) for _ in range(rounds)]
+    rows.tell(f"a barrier with a window of {window}",
+              statistics.median(s for load in loads for s in load.barriers_s), "s")
+    rows.tell(f"the load with a window of {window}",
+              statistics.median(load.share for load in loads), "%")
+
+
+def main():
+    groups = {"neighbours": [lambda c: bench_neighbours(c, rounds, is_encrypted=False)],
+              "encrypted": [lambda c: bench_neighbours(c, rounds, is_encrypted=True)],
+              "files": [lambda c: bench_files(c, rounds)],
+              "windows": [lambda c: bench_window(c, rounds, "2MiB"),
+                          lambda c: bench_window(c, rounds, "256KiB")]}
+    arguments = rows.begin(__doc__.splitlines()[0], tuple(groups))
+    rounds = arguments.rounds
+    if os.geteuid() != 0:
+        raise SystemExit("the benchmark links creates network namespaces, so it must run as root")
+    rows.run(bench for name in arguments.groups for bench in groups[name])
+
+
+if __name__ == "__main__":
+    main()
