@@ -62,10 +62,15 @@ static void exercise_outgoing_link(struct shuffle_pool *pool, uint64_t peer, boo
 
 static void confirm_progress(struct shuffle_pool *pool, struct shuffle_link *link)
 {
+    bool is_same_frame = link->confirmed_frames == link->count.frames_in;
+
+    if (is_same_frame) {
+        shuffle_link_remote(pool, link)->slow_frame_until_ms = pool->now_ms + SILENT_MS;
+    }
     if (!shuffle_link_has_output(link)) {
         (void)shuffle_link_push_number(pool, link, SHUFFLE_TAG_PONG, 0);
     }
-    exercise_outgoing_link(pool, link->peer, link->confirmed_frames == link->count.frames_in);
+    exercise_outgoing_link(pool, link->peer, is_same_frame);
     link->confirmed_frames = link->count.frames_in;
     link->confirmed_ms = pool->now_ms;
 }
@@ -138,4 +143,13 @@ bool shuffle_congestion_is_arriving_from(
     const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, peer);
 
     return remote != NULL && now_ms < remote->arriving_until_ms;
+}
+
+bool shuffle_congestion_delays_answers(
+        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer)
+{
+    const struct shuffle_remote *remote = shuffle_remotes_find(&pool->peers, peer);
+
+    return (remote != NULL && now_ms < remote->slow_frame_until_ms) ||
+           shuffle_congestion_path_to(pool, now_ms, peer) == SHUFFLE_PATH_FULL;
 }

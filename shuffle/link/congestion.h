@@ -38,3 +38,8 @@ enum shuffle_path shuffle_congestion_path_to(
 /* Returns true while the peer's frames keep arriving in pieces, as on a full connection. */
 bool shuffle_congestion_is_arriving_from(
         const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);
+
+/* Returns true if the connection to the peer is full, or if one of the peer's frames takes long to
+ * arrive. Heavy traffic on a fast connection does not count. */
+bool shuffle_congestion_delays_answers(
+        const struct shuffle_pool *pool, uint64_t now_ms, uint64_t peer);

@@ -77,6 +77,7 @@ struct shuffle_remote {
     /* The remote's latest bytes, and its latest piece of a frame, are recent until these times. */
     uint64_t heard_until_ms;
     uint64_t arriving_until_ms;
+    uint64_t slow_frame_until_ms; /* Until then, one frame counts as holding up the peer's link. */
     bool was_stuck; /* The previous link ended while it was stuck, and no PONG has come since. */
 
     struct outbox pending; /* frames that wait until the link is up */
